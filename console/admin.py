@@ -24,7 +24,7 @@ from console.pages.stopping import StopAdmin
 from console.pages.terms import TermsPage
 from console.pages.webhooks import WebhookDeliveryAdmin, WebhookEndpointAdmin
 from console.summaries import register_summarisers
-from keys.services.backup_decision import ShareBackup
+from keys.exports.backup_decision import ShareBackup
 from peers.kits.decision import MakeKit
 from peers.plans.decisions import NewKey, PlannedMove
 

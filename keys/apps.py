@@ -10,26 +10,26 @@ class KeysConfig(AppConfig):
         from django.contrib.auth.signals import user_logged_in, user_logged_out, user_login_failed
 
         from audit import names, services
-        from keys import keystore_errors  # noqa: F401 - registers its counter
         from keys import names as own
         from keys.accounts.logins import login_failure_record, login_record, logout_record
         from keys.accounts.operators import OperatorGroups, RemovePasskeys
         from keys.address_book.decimals import TokenDecimals
-        from keys.migrating import check_way_back, update_groups
+        from keys.exports.backup_decision import ShareBackup
+        from keys.exports.reactivation import LetAct
+        from keys.exports.whole_key import ExportHandler
+        from keys.keygen.handler import KeygenHandler
+        from keys.keygen.importing import ImportHandler
         from keys.policies.attaching import PolicyOfKey, PolicyOfUser
         from keys.policies.call_decisions import CALLS
         from keys.policies.editing import RemoveRule
         from keys.policies.schedules import ChangeSchedule
-        from keys.services.backup_decision import ShareBackup
-        from keys.services.key_export import ExportHandler
-        from keys.services.key_import import ImportHandler
-        from keys.services.keygen import KeygenHandler
-        from keys.services.reactivation import LetAct
-        from keys.services.sign_handler import SignHandler
-        from keys.services.users import NewApiKey
+        from keys.safeguards import keystore_errors  # noqa: F401 - registers its counter
+        from keys.safeguards.migrating import check_way_back, update_groups
+        from keys.safeguards.stopping import Start
         from keys.sessions.handler import register
         from keys.shares.bans import LiftBans
-        from keys.stopping import Start
+        from keys.signing.handler import SignHandler
+        from keys.users import NewApiKey
 
         names.register(own.names)
         register(KeygenHandler())

@@ -12,7 +12,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from keys.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
+from keys.kits.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
 from keys.kits.writing import write_new
 from mpc.errors import Malformed
 from mpc.sealing import SealError, seal, unseal

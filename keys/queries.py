@@ -4,8 +4,8 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from uuid import UUID
 
-from keys.key_ids import PublicKey
 from keys.models import KeyShare, PartyIdentity
+from keys.validation.key_ids import PublicKey
 from vertex.postgres.rows import attach, database_time, execute, fetch, fetch_each
 
 # Two endings of a query for a key's shares. The second sorts all generations, so use it only if the first finds none.

@@ -15,7 +15,7 @@ from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 from audit.models import Decision
 from keys import clock
 from keys.models import ApiKey, CountedRequest, Message, Operation, ProtocolSession, RuleCount, UsedSid, WebhookDelivery
-from keys.services.users import MADE_WITH
+from keys.users import MADE_WITH
 
 BATCH = 200  # maximum number of rows of each kind that one sweep deletes
 MESSAGE_LIFE = timedelta(days=30)  # of mail and chat messages, sent or not

@@ -11,9 +11,9 @@ from django.db.models.functions import Coalesce, Now
 
 from keys import queries
 from keys.accounts.tokens import TokenPrincipal
-from keys.key_ids import KeyId, PublicKey
 from keys.models import ApiKey, ApiUser, KeyShare, key_title
 from keys.shares.generations import precedence
+from keys.validation.key_ids import KeyId, PublicKey
 from mpc.identity import encode_keygen_id
 from mpc.schemes import scheme_of
 from vertex.errors import ApiError, get_or_refuse

@@ -1,14 +1,14 @@
 """Tasks of the workers. Every task may run twice."""
 
+from keys.audit_head import head_task
 from keys.calls.sealed_secrets import box_renew
-from keys.host_changes import check_rules
-from keys.keystore_watch import watch_keystore
+from keys.exports.backup import backup_export
+from keys.keygen.create import key_create_task
 from keys.messages.sending import send_messages_task
+from keys.party_lists import party_list_task
 from keys.policies.external import question_task
-from keys.services.audit_head import head_task
-from keys.services.backup import backup_export
-from keys.services.create import key_create_task
-from keys.services.party_lists import party_list_task
+from keys.safeguards.host_changes import check_rules
+from keys.safeguards.keystore_watch import watch_keystore
 from keys.sessions.tasks import export_task, import_task, keygen_task, next_session_task
 from keys.webhooks.sending import send_task
 

@@ -18,8 +18,8 @@ from django.db.migrations.executor import MigrationExecutor
 from django.http.request import validate_host
 
 from audit import siem
-from keys import lost_periods
 from keys.models import Operator, Recipient, Stop
+from keys.safeguards import lost_periods
 from keystore import KeystoreError, keystore
 from keystore.vault import VaultKeystore
 from node import arithmetic_check, message_check, multiplication_check, queries, relay_check, server_checks

@@ -3,7 +3,7 @@
 import statistics
 import time
 
-from keys.services.signature_counts import Ending, count_in_metrics
+from keys.signing.outcomes import Ending, count_in_metrics
 from vertex import metrics
 
 ROUTES, FLUSHES = 30, 20  # the other series of requests that each flush must read, and the flushes that are timed

@@ -11,7 +11,7 @@ from celery.signals import worker_init, worker_ready, worker_shutdown
 from django.conf import settings
 
 from keys.calls.sealed_secrets import ensure_box
-from keys.host_changes import MarkKeeper, check_restore
+from keys.safeguards.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
 from node import arithmetic_check

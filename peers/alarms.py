@@ -9,7 +9,7 @@ from prometheus_client.registry import Collector
 
 from keys.models import PartyOffer
 from keys.names import verified_names
-from keys.services.offers import ALARM_LASTS
+from keys.signing.offers import ALARM_LASTS
 from mpc.identity import encode_keygen_id
 from peers.models import Peer
 from peers.models.peers import UNFINISHED_ALARM

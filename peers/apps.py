@@ -9,15 +9,15 @@ class PeersConfig(AppConfig):
         from prometheus_client import REGISTRY
 
         from audit import names, peer_names, services
+        from keys import users
         from keys.policies import callers
-        from keys.services import users
         from keys.sessions import handler
         from keys.signals import callers_changed, database_restored, generation_changed
         from peers import as_callers, generations, revived, signals, sweep
         from peers.alarms import PeerAlarmCollector
         from peers.kits import custodians
         from peers.kits.decision import MakeKit
-        from peers.kits.session import KitHandler
+        from peers.kits.handler import KitHandler
         from peers.names import PeerDirectory
         from peers.parties import statements
         from peers.plans import progress, standing
@@ -25,8 +25,8 @@ class PeersConfig(AppConfig):
         from peers.selectors import subject_names
         from peers.services.accepting import AcceptPeer
         from peers.services.suspending import ResumePeer
-        from peers.signing.initiator import InitiatorHandler
-        from peers.signing.invited import InvitedHandler
+        from peers.signing.cosigner_handler import InvitedHandler
+        from peers.signing.initiator_handler import InitiatorHandler
         from reshare.services import move_keys
 
         handler.register(InitiatorHandler())

@@ -14,7 +14,7 @@ from peers.parties import exchange as parties
 from peers.plans import answering
 from peers.signing import awaited, replies
 from peers.signing.history import Conduct
-from peers.signing.invitations import handle_invitation
+from peers.signing.received_invitations import handle_invitation
 
 
 def deliver(relay: str, letterbox: str, letter: bytes) -> None:

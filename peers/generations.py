@@ -11,8 +11,8 @@ from audit import services as audit
 from audit.models import Decision
 from keys.models import KeyShare, ProtocolSession
 from keys.policies.call_decisions import CALLS, is_futile
-from keys.services.sign_handler import RELEASED
 from keys.shares.generations import present_share
+from keys.signing.handler import RELEASED
 from peers.models import SigningRequest
 from peers.plans.steps import step
 from peers.signing import activation, requests

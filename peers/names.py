@@ -8,7 +8,7 @@ from django.db.models import Q
 from audit.models import Event
 from audit.models.events import BY_PEERS
 from audit.searching import whole_pattern
-from keys.services.party_lists import digits_of
+from keys.party_lists import digits_of
 from peers import queries, selectors
 from peers.models import FormerCard, Peer, PeerParty
 

@@ -2,14 +2,14 @@
 
 from peers.delivery import deliver
 from peers.generations import generation_changed_task
-from peers.kits.session import kit_task
+from peers.kits.handler import kit_task
 from peers.ledger import ledger_task
 from peers.letters.letterboxes import letterboxes_task
 from peers.parties.exchange import which_parties_task
 from peers.plans.steps import step_task
 from peers.schedule.starting import scheduled_refreshes_task
 from peers.signing.awaited import decided_task
-from peers.signing.inviting import ask_task, settle_task
+from peers.signing.sent_invitations import ask_task, settle_task
 
 __all__ = [
     "ask_task",

@@ -19,7 +19,7 @@ class ReshareConfig(AppConfig):
         from reshare.orders.backups_decision import BackupsDestroyed
         from reshare.orders.decisions import CHOICES
         from reshare.orders.move_decision import MoveKeys
-        from reshare.protocol.session import ReshareHandler
+        from reshare.protocol.handler import ReshareHandler
         from reshare.services import restore_backup  # noqa: F401 (connects its signal receivers)
 
         names.register(holding_names)

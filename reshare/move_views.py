@@ -12,8 +12,8 @@ from audit import services as audit
 from audit.services.decisions import renewing
 from keys.calls import worker_calls
 from keys.models import Operation
-from keys.request_fields import PageSerializer
 from keys.selectors import READERS, key_seen_by, seen_by, with_share_ids
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     ApiView,

@@ -7,7 +7,11 @@ from drf_spectacular.utils import extend_schema_field, extend_schema_serializer
 from rest_framework import serializers
 
 from keys.models import Scheme
-from keys.request_fields import (
+from keys.party_lists import MAX_PARTIES
+from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
+from keys.serializers.people import ACCEPT_KIT_RISK
+from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, IdListField, IdListMixin, QuorumField, RoomSerializer
+from keys.validation.fields import (
     MAX_NAME,
     HexField,
     KeyIdField,
@@ -19,11 +23,7 @@ from keys.request_fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.request_names import RequestSerializer, Unsupported
-from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
-from keys.serializers.people import ACCEPT_KIT_RISK
-from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, IdListField, IdListMixin, QuorumField, RoomSerializer
-from keys.services.party_lists import MAX_PARTIES
+from keys.validation.unknown_fields import RequestSerializer, Unsupported
 from mpc.wire import MAX_RECEIPT_BYTES, MAX_RECEIPTS
 from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare

@@ -8,15 +8,15 @@ from rest_framework.response import Response
 
 from audit import services as audit
 from audit.models import Deletion
+from keys.expected_key import after_comparison
 from keys.models import Operation
 from keys.receipts.receipts import Bundle
-from keys.request_fields import PageSerializer
 from keys.selectors import share_id_of
 from keys.serializers.answers import KeyIdAnswer, ReceiptsAnswer, ReceivedAnswer
 from keys.serializers.calls import ReceiptsSerializer
 from keys.serializers.people import DecisionSerializer
-from keys.services.expected_key import after_comparison
 from keys.shares.permissions import possible_errors
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     ApiView,

@@ -16,10 +16,11 @@ from django.test import Client
 from django.test.client import ClientHandler
 
 from audit.models import Event
+from keys import users
 from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.calls import worker_calls
+from keys.keygen import create
 from keys.models import ApiUser, KeyShare, Operation, Operator, ProtocolSession
-from keys.services import create, users
 from tests import contract
 
 PASSWORD = "a long password of no importance"

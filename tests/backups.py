@@ -9,8 +9,8 @@ from django.core.management import call_command
 
 from keys.calls import answers
 from keys.calls.sealed_secrets import AnswerKey, box_public, ensure_box
+from keys.exports.backup import backup_export, backup_request
 from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession, Receipt
-from keys.services.backup import backup_export, backup_request
 from keys.shares.erasure import material_destroy
 from keystore import keystore
 from reshare.evidence import acceptor_record

@@ -8,7 +8,7 @@ from uuid import UUID
 
 from django.db import connections
 
-from keys.sessions import crews
+from keys.sessions import move_batches
 
 
 def in_crew(*calls: Callable[[], Any]) -> list[Any]:
@@ -16,16 +16,16 @@ def in_crew(*calls: Callable[[], Any]) -> list[Any]:
 
     def run(number: int) -> Any:
         try:
-            with crews.member_of("test", UUID(int=number)):
+            with move_batches.member_of("test", UUID(int=number)):
                 return calls[number]()
         finally:
             connections.close_all()
 
     made: list[Future[Any]] = []
-    with ThreadPoolExecutor(len(calls)) as pool, crews.member_of("test", UUID(int=len(calls))):
+    with ThreadPoolExecutor(len(calls)) as pool, move_batches.member_of("test", UUID(int=len(calls))):
         for number in range(len(calls)):
             made.append(pool.submit(run, number))
             deadline = time.monotonic() + 1
-            while len(crews._crews["test"]._queue) <= number and time.monotonic() < deadline:
+            while len(move_batches._crews["test"]._queue) <= number and time.monotonic() < deadline:
                 time.sleep(0.001)
     return [each.exception() or each.result() for each in made]

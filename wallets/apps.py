@@ -8,7 +8,7 @@ class WalletsConfig(AppConfig):
     def ready(self) -> None:
         from audit import names, services
         from keys.policies.statements import register_history
-        from keys.signing_steps import step_taken
+        from keys.signing.steps import step_taken
         from peers import revived
         from wallets.ethereum.payments import approvals, orders, states
         from wallets.history.notes import has_other_version, note_step

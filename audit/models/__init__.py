@@ -1,10 +1,10 @@
 """The tables of the event log, of operators' decisions and of the deletion ledger."""
 
 from audit.models.decisions import Decision
+from audit.models.deletions import Deletion
 from audit.models.events import AuditHead, Event, Segment
 from audit.models.holdings import Holding
 from audit.models.kits import Kit, KitDrill
-from audit.models.ledger import Deletion
 from audit.models.refusals import Refusal
 from audit.models.siem import SiemCursor
 

@@ -17,8 +17,7 @@ from audit.services.decisions import (
     use_decision,
     withdraw,
 )
-from audit.services.events import head_sign, record, record_each, recorded_last
-from audit.services.ledger import (
+from audit.services.deletions import (
     DeleteShare,
     deletion_confirm,
     deletion_mark,
@@ -26,6 +25,7 @@ from audit.services.ledger import (
     deletion_ready,
     deletion_reject,
 )
+from audit.services.events import head_sign, record, record_each, recorded_last
 from audit.services.refusals import record_counted_refusals, record_refusal
 from audit.services.segments import NotSent, seal
 from audit.services.siem_settings import adopt_siem

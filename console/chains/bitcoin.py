@@ -7,9 +7,9 @@ from django.conf import settings
 from django.utils.html import format_html
 
 from console.chains.hints import Hints
-from console.toolkit.assets import Asset
-from console.toolkit.kind_sentences import Parameters, counted_listing
-from console.toolkit.labels import Fact, whole
+from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.labels import Fact, whole
+from console.toolkit.wording.rule_kinds import Parameters, counted_listing
 from keys.address_book.book import Book
 from keys.address_book.wording import Wording
 from keys.chains.bitcoin import of_other_networks

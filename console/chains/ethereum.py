@@ -5,10 +5,10 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from console.chains.hints import Hints, called, named_at
-from console.toolkit.assets import Asset
-from console.toolkit.kind_sentences import Labelled, Parameters, counted_listing, joined
-from console.toolkit.labels import Fact, Text, whole
-from console.toolkit.phrases import callers_box
+from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.effects import callers_box
+from console.toolkit.wording.labels import Fact, Text, whole
+from console.toolkit.wording.rule_kinds import Labelled, Parameters, counted_listing, joined
 from keys.address_book.book import Book
 from keys.address_book.wording import Wording
 from keys.policies.statements import coverage_of

@@ -4,9 +4,9 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from console.toolkit.assets import Asset
-from console.toolkit.kind_sentences import Labelled, Parameters
-from console.toolkit.labels import Fact
+from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.labels import Fact
+from console.toolkit.wording.rule_kinds import Labelled, Parameters
 from keys.address_book.book import Book
 from keys.address_book.wording import Wording
 from transactions.chains import chain_name

@@ -4,10 +4,10 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from console.chains.hints import Hints, called
-from console.toolkit.assets import Asset
-from console.toolkit.kind_sentences import Parameters, counted_listing
-from console.toolkit.labels import Fact
-from console.toolkit.phrases import callers_box
+from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.effects import callers_box
+from console.toolkit.wording.labels import Fact
+from console.toolkit.wording.rule_kinds import Parameters, counted_listing
 from keys.address_book.book import Book
 from keys.address_book.wording import Wording
 from transactions.chains import SOLANA

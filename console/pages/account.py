@@ -20,13 +20,13 @@ from unfold.forms import AdminOwnPasswordChangeForm
 
 from audit import passkey_proofs, passkeys
 from console.pages.people import token_page
-from console.toolkit.decision_form import actor_of, origin_of
-from console.toolkit.fresh import fresh_number, use_number
+from console.toolkit.forms.decision import actor_of, origin_of
+from console.toolkit.forms.fresh import fresh_number, use_number
+from keys import users
 from keys.accounts.operators import passkey_add, passkey_remove, password_changed
 from keys.accounts.sessions import signed_in_recently
 from keys.messages.recipients import address_set, recipient_test
 from keys.models import ApiKey, Operator, Passkey, Recipient
-from keys.services import users
 from vertex.errors import ApiError
 from vertex.throttles import password_wait
 

@@ -14,11 +14,11 @@ from unfold.decorators import display
 
 from console.pages.people import actor, for_each
 from console.pages.policy_pages import render
-from console.toolkit.admins import ReadOnlyAdmin
-from console.toolkit.kind_sentences import joined
-from console.toolkit.labels import whole
-from console.toolkit.sentences import actor_name
-from console.toolkit.typed_fields import ServiceForm, Text, as_sentence, whole_number
+from console.toolkit.forms.fields import ServiceForm, Text, as_sentence, whole_number
+from console.toolkit.lists.admins import ReadOnlyAdmin
+from console.toolkit.wording.events import actor_name
+from console.toolkit.wording.labels import whole
+from console.toolkit.wording.rule_kinds import joined
 from keys.address_book.decimals import decimals_propose
 from keys.address_book.services import address_add, address_remove
 from keys.chains.table import named_chains

@@ -26,10 +26,10 @@ from console.pages.policy_pages import (
     search,
     waiting_url,
 )
-from console.toolkit.admins import ReadOnlyAdmin
-from console.toolkit.decision_form import actor_of
-from console.toolkit.policy_change import change_warnings, move_advice
-from console.toolkit.rule_sentences import book_for, policy_html
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.lists.admins import ReadOnlyAdmin
+from console.toolkit.wording.policy_change import change_warnings, move_advice
+from console.toolkit.wording.rules import book_for, policy_html
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.attaching import PolicyOfKey, PolicyOfUser, key_policy_set, user_policy_set
 from keys.policies.callers import waiver_sentence

@@ -11,15 +11,15 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect, JsonRes
 
 from audit.names import uuids_in
 from console.pages.decisions import DecisionPage
-from console.toolkit.decision_form import actor_of
+from console.toolkit.forms.decision import actor_of
 from keys import clock
 from keys.calls.answers import Answer
 from keys.calls.call import Call, Preference
 from keys.calls.performing import perform
 from keys.calls.sealed_secrets import AnswerKey
+from keys.exports.backup import download_request
+from keys.exports.backup_decision import may_download
 from keys.models import KeyShare, Operation
-from keys.services.backup import download_request
-from keys.services.backup_decision import may_download
 from vertex.errors import ApiError
 
 

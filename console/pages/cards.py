@@ -4,8 +4,8 @@ from django import forms
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from console.toolkit.labels import Fact, Text, bold, whole
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.wording.labels import Fact, Text, bold, whole
+from console.toolkit.wording.summaries import Case, Summary
 
 _TYPED = {"class": "vx-input", "autocomplete": "off", "autocapitalize": "none", "spellcheck": "false"}
 

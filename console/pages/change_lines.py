@@ -10,11 +10,11 @@ from django.utils.html import format_html
 from audit.names import names_of
 from console.pages import moves, plans
 from console.pages.policy_pages import page_url
-from console.toolkit import plan_words
-from console.toolkit.change_rows import Change
-from console.toolkit.labels import Text, quoted
-from console.toolkit.parties import change_of, keygen_ids, quorum_text
-from console.toolkit.reshare_progress import missing_in_reshare
+from console.toolkit.lists.change_rows import Change
+from console.toolkit.status.reshare_progress import missing_in_reshare
+from console.toolkit.wording import plans as plan_words
+from console.toolkit.wording.labels import Text, quoted
+from console.toolkit.wording.parties import change_of, keygen_ids, quorum_text
 from keys.models import KeyShare, Scheme
 from peers.models import Plan
 from peers.plans.state import PlanState

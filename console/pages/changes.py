@@ -14,9 +14,9 @@ from django.views.decorators.http import require_safe
 from audit.names import uuids_in
 from audit.searching import cleaned, pattern, spellings
 from console.pages.change_lines import lines_of
-from console.toolkit.admins import BadList
-from console.toolkit.change_rows import KINDS, Position, Wanted, newest_changes
-from console.toolkit.search_terms import MOST_KEYS, TOO_MANY_KEYS, terms_of
+from console.toolkit.lists.admins import BadList
+from console.toolkit.lists.change_rows import KINDS, Position, Wanted, newest_changes
+from console.toolkit.lists.search_terms import MOST_KEYS, TOO_MANY_KEYS, terms_of
 from keys.models import KeyShare
 from peers.models import Plan, PlannedKey
 from peers.plans.content import parse

@@ -13,10 +13,10 @@ from unfold.decorators import display
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.pages.policy_pages import render
-from console.toolkit.admins import ReadOnlyAdmin
-from console.toolkit.decision_form import actor_of
-from console.toolkit.kit_forms import ChallengeForm, EnrolForm, owner_text
-from console.toolkit.labels import whole
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.forms.kits import ChallengeForm, EnrolForm, owner_text
+from console.toolkit.lists.admins import ReadOnlyAdmin
+from console.toolkit.wording.labels import whole
 from keys.kits.custodians import fingerprint, public_text
 from peers.kits import custodians, files
 from peers.models import Custodian

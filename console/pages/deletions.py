@@ -28,15 +28,15 @@ from console.pages.decisions import DecisionPage
 from console.pages.receipts import urls as receipt_urls
 from console.summaries.reshares import deletion_change, party_names, with_signed
 from console.summaries.words import key_text
-from console.toolkit.admins import names_on
-from console.toolkit.deletion_filters import REMAINING, CompanyFilter, RemainingFilter, held_by, reasons_of
-from console.toolkit.exporting import ExportingAdmin, plain
-from console.toolkit.labels import badge
-from console.toolkit.parties import UNVERIFIED, is_verified, quorum_text, vertex_label
-from console.toolkit.period import CreationFilter
-from console.toolkit.progress import PartyRow, missing_parties
-from console.toolkit.sentences import actor_name
-from console.toolkit.summaries import Case, readings_of
+from console.toolkit.lists.admins import names_on
+from console.toolkit.lists.deletion_filters import REMAINING, CompanyFilter, RemainingFilter, held_by, reasons_of
+from console.toolkit.lists.exporting import ExportingAdmin, plain
+from console.toolkit.lists.period import CreationFilter
+from console.toolkit.status.progress import PartyRow, missing_parties
+from console.toolkit.wording.events import actor_name
+from console.toolkit.wording.labels import badge
+from console.toolkit.wording.parties import UNVERIFIED, is_verified, quorum_text, vertex_label
+from console.toolkit.wording.summaries import Case, readings_of
 from mpc.identity import decode_keygen_id
 from reshare.models import Reshare
 from reshare.selectors import progress

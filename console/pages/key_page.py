@@ -18,18 +18,18 @@ from console.pages import attaching, callers, key_addresses, signatures, spendin
 from console.pages.decisions import decision_url, links
 from console.pages.ledger import card_of
 from console.pages.plans import lines_of
-from console.toolkit import skipped
-from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import ring
-from console.toolkit.labels import plain_name
-from console.toolkit.parties import quorum_text
-from console.toolkit.sentences import names_for, sentence, vocabularies_for
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.status import skipped
+from console.toolkit.wording.events import names_for, sentence, vocabularies_for
+from console.toolkit.wording.labels import plain_name
+from console.toolkit.wording.parties import quorum_text
 from keys import selectors
+from keys.exports import reactivation
+from keys.exports.backup_decision import ShareBackup, may_download
 from keys.models import KeyShare, ShareExport
 from keys.names import verified_names
 from keys.selectors import public_key_hex
-from keys.services import reactivation
-from keys.services.backup_decision import ShareBackup, may_download
 from keys.shares import bans
 from keys.shares.generations import generations_of, share_standing_for
 from mpc.identity import decode_keygen_id, encode_keygen_id

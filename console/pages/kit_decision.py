@@ -8,7 +8,7 @@ from django.http import HttpRequest, HttpResponse
 
 from audit.services import OperatorAnswer
 from console.pages.decisions import DecisionPage
-from console.toolkit.kit_forms import ConfirmCustodianForm
+from console.toolkit.forms.kits import ConfirmCustodianForm
 from peers.kits.decision import new_custodians
 
 

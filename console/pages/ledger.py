@@ -21,8 +21,8 @@ from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.reshares import party_names
 from console.toolkit.kit_links import download_urls
-from console.toolkit.parties import UNVERIFIED, vertex_label
-from console.toolkit.survival import outlook_of, state_of, survival_note, tone_of
+from console.toolkit.wording.parties import UNVERIFIED, vertex_label
+from console.toolkit.wording.survival import outlook_of, state_of, survival_note, tone_of
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
 from peers.models import KitFile
@@ -51,7 +51,7 @@ class Action(NamedTuple):
 
 
 class Loss(NamedTuple):
-    """Keys that have each lost so many `vertices`, with the words of `console.toolkit.survival` about the first."""
+    """Keys that have each lost so many `vertices`, with the words of `wording.survival` about the first."""
 
     shares: list[KeyShare]
     vertices: int

@@ -19,11 +19,11 @@ from audit.models import AuditHead, Event, Segment
 from audit.models.events import BY_PEOPLE
 from audit.searching import bytes_of, cleaned, rows_of_attempt, spellings, whole_pattern
 from audit.services.people import OPERATOR
-from console.toolkit.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
-from console.toolkit.exporting import ExportingAdmin, plain
-from console.toolkit.labels import short
-from console.toolkit.period import PeriodFilter
-from console.toolkit.sentences import SENTENCES, ids_of, names_for, sentence, vocabularies_for
+from console.toolkit.lists.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
+from console.toolkit.lists.exporting import ExportingAdmin, plain
+from console.toolkit.lists.period import PeriodFilter
+from console.toolkit.wording.events import SENTENCES, ids_of, names_for, sentence, vocabularies_for
+from console.toolkit.wording.labels import short
 from peers.names import events_of
 
 

@@ -22,13 +22,14 @@ from audit.services.people import PROPOSE
 from console.pages import plans
 from console.pages.decisions import decision_url
 from console.pages.ledger import remain_of
-from console.toolkit import plan_words, skipped
-from console.toolkit.admins import GrowingAdmin
-from console.toolkit.decision_form import actor_of
-from console.toolkit.labels import Text, badge, counted, quoted
-from console.toolkit.parties import change_text
-from console.toolkit.reshare_progress import MovedKeys
-from console.toolkit.vertices import Vertices, known_digits
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.lists.admins import GrowingAdmin
+from console.toolkit.status import skipped
+from console.toolkit.status.reshare_progress import MovedKeys
+from console.toolkit.wording import plans as plan_words
+from console.toolkit.wording.labels import Text, badge, counted, quoted
+from console.toolkit.wording.parties import change_text
+from console.toolkit.wording.vertices import Vertices, known_digits
 from peers.models import Plan
 from peers.plans import facts
 from peers.plans.content import works_without

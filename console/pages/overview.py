@@ -22,18 +22,18 @@ from audit.services.people import PROPOSE
 from console.pages import ledger
 from console.pages.decisions import agreement_on, current_question, decision_url
 from console.pages.plans import lines_of
-from console.toolkit import skipped
-from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Chart, bar_chart
-from console.toolkit.first_steps import first_steps
-from console.toolkit.labels import Text
-from console.toolkit.lost_keys import lost_keys
-from console.toolkit.missing import missing, next_step
-from console.toolkit.sentences import actor_name
-from console.toolkit.summaries import Case, readings_of
-from console.toolkit.trouble import Health, Trouble, siem_health
-from keys import lost_periods
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.status import skipped
+from console.toolkit.status.first_steps import first_steps
+from console.toolkit.status.lost_keys import lost_keys
+from console.toolkit.status.trouble import Health, Trouble, siem_health
+from console.toolkit.wording.events import actor_name
+from console.toolkit.wording.labels import Text
+from console.toolkit.wording.missing import missing, next_step
+from console.toolkit.wording.summaries import Case, readings_of
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
+from keys.safeguards import lost_periods
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
 from peers.models import Plan

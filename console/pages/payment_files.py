@@ -5,11 +5,11 @@ from itertools import chain
 
 from django.http import HttpRequest, StreamingHttpResponse
 
-from console.toolkit.csv_cells import Amount, SheetTime
-from console.toolkit.csv_export import csv_response
-from keys import lost_periods
+from console.toolkit.lists.csv_cells import Amount, SheetTime
+from console.toolkit.lists.csv_export import csv_response
 from keys.address_book.vocabulary import Vocabulary
 from keys.chains.phrases import plain
+from keys.safeguards import lost_periods
 from transactions.chains import CHAINS, chain_name, coin_decimals
 from transactions.effects import ChainId, Effect
 from wallets.history import selectors

@@ -14,11 +14,11 @@ from django.views.decorators.http import require_safe
 
 from audit.names import names_of
 from console.pages.payment_files import AFTER_RESTORE, payments_file
-from console.toolkit.labels import Text, joined, named
-from console.toolkit.phrases import html
-from console.toolkit.search_terms import terms_of
-from console.toolkit.sentences import actor_name
-from keys import lost_periods
+from console.toolkit.lists.search_terms import terms_of
+from console.toolkit.wording.effects import html
+from console.toolkit.wording.events import actor_name
+from console.toolkit.wording.labels import Text, joined, named
+from keys.safeguards import lost_periods
 from transactions.chains import CHAINS, chain_name
 from vertex.errors import ApiError
 from wallets.ethereum.payments import states

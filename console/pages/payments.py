@@ -7,10 +7,10 @@ from typing import Any
 from django.utils.html import format_html
 
 from console.chains.table import hints_of
-from console.toolkit.labels import Fact, Text, bold, whole
-from console.toolkit.phrases import callers_box, html
-from console.toolkit.sentences import actor_name
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.wording.effects import callers_box, html
+from console.toolkit.wording.events import actor_name
+from console.toolkit.wording.labels import Fact, Text, bold, whole
+from console.toolkit.wording.summaries import Case, Summary
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.chains.phrases import capitalized

@@ -21,16 +21,16 @@ from audit.services.people import PROPOSE
 from console.pages import requests
 from console.pages.cards import CardForm, large_digits
 from console.pages.decisions import decision_url, links
-from console.toolkit.admins import ReadOnlyAdmin
-from console.toolkit.decision_form import actor_of
-from console.toolkit.labels import badge
-from console.toolkit.parties import quorum_text
-from console.toolkit.plan_words import known
-from console.toolkit.sentences import names_for, sentence
-from console.toolkit.trouble import Trouble
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.lists.admins import ReadOnlyAdmin
+from console.toolkit.status.trouble import Trouble
+from console.toolkit.wording.events import names_for, sentence
+from console.toolkit.wording.labels import badge
+from console.toolkit.wording.parties import quorum_text
+from console.toolkit.wording.plans import known
 from keys.models import Policy, Scheme
 from keys.policies.callers import effective_callers
-from keys.stopping import MAX_REASON
+from keys.safeguards.stopping import MAX_REASON
 from peers import selectors
 from peers.alarms import UNFINISHED
 from peers.cards import own_card, read_card

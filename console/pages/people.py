@@ -17,13 +17,13 @@ from audit.services.people import PROPOSE
 from console.pages.attaching import default_policy_html
 from console.pages.decisions import decision_url
 from console.pages.policy_pages import may_write
-from console.toolkit.admins import ReadOnlyAdmin
-from console.toolkit.labels import badge
+from console.toolkit.lists.admins import ReadOnlyAdmin
+from console.toolkit.wording.labels import badge
+from keys import users
 from keys.accounts.operators import OperatorGroups, RemovePasskeys, operator_disable
 from keys.accounts.sessions import session_end
 from keys.models import ApiKey, ApiUser, ConsoleSession, Operator
 from keys.selectors import users_with_counts
-from keys.services import users
 from vertex.errors import ApiError
 
 

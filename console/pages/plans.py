@@ -20,16 +20,16 @@ from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.pages.policy_pages import page_url, render
-from console.toolkit import plan_words
-from console.toolkit.admins import GrowingAdmin, names_on
-from console.toolkit.decision_form import actor_of
-from console.toolkit.labels import Text, badge
-from console.toolkit.reshare_progress import missing_in_reshare
-from console.toolkit.sentences import actor_name
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.lists.admins import GrowingAdmin, names_on
+from console.toolkit.status.reshare_progress import missing_in_reshare
+from console.toolkit.wording import plans as plan_words
+from console.toolkit.wording.events import actor_name
+from console.toolkit.wording.labels import Text, badge
 from keys import clock
 from keys.models import KeyShare
+from keys.safeguards.stopping import MAX_REASON
 from keys.selectors import public_key_hex
-from keys.stopping import MAX_REASON
 from peers.kits.files import unfinished_kits
 from peers.models import Plan, PlannedKey
 from peers.plans import facts, progress

@@ -19,10 +19,10 @@ from console.pages import attaching
 from console.pages.callers import callers_of_policy
 from console.pages.policy_pages import SHOWN, change, check_may_write, may_write, page_url, render, row_or_404, search
 from console.pages.rules import RuleAdmin
-from console.toolkit.admins import FirstRows, ReadOnlyAdmin
-from console.toolkit.decision_form import actor_of
-from console.toolkit.policy_form import PolicyForm, ScheduleForm
-from console.toolkit.rule_sentences import policy_sentences, rule_sentences, sentences_html
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.forms.policy import PolicyForm, ScheduleForm
+from console.toolkit.lists.admins import FirstRows, ReadOnlyAdmin
+from console.toolkit.wording.rules import policy_sentences, rule_sentences, sentences_html
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies import editing
 from keys.policies.content import content_of, schedule_of

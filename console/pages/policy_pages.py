@@ -15,8 +15,8 @@ from audit.models import Decision
 from audit.names import uuids_in
 from audit.searching import MAX_SEARCH, cleaned, stored_id
 from audit.services.decisions import open_proposal
-from console.toolkit.admins import ReadOnlyAdmin
-from console.toolkit.rule_sentences import policy_html
+from console.toolkit.lists.admins import ReadOnlyAdmin
+from console.toolkit.wording.rules import policy_html
 from keys.models import Operator, Policy, Rule
 from keys.policies.content import content_of
 from vertex.errors import ApiError

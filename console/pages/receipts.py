@@ -14,7 +14,7 @@ from django.utils import timezone
 
 from audit.models import Deletion
 from audit.services.people import PROPOSE
-from console.toolkit.decision_form import actor_of
+from console.toolkit.forms.decision import actor_of
 from keys.models import KeyShare
 from reshare.ledger import files
 from reshare.ledger.entries import Account, accounts_of

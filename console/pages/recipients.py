@@ -15,8 +15,8 @@ from unfold.decorators import display
 
 from console.pages.people import actor, for_each
 from console.pages.webhooks import ManagedAdmin
-from console.toolkit.labels import badge
-from console.toolkit.typed_fields import Name, ServiceForm
+from console.toolkit.forms.fields import Name, ServiceForm
+from console.toolkit.wording.labels import badge
 from keys.accounts.sessions import signed_in_recently
 from keys.messages.daily_limit import PACED
 from keys.messages.recipients import channel_create, channel_delete, recipient_test

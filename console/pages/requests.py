@@ -15,13 +15,13 @@ from django.utils.html import format_html
 from audit.services.people import PROPOSE
 from console.pages.plans import lines_of, progress_url
 from console.pages.policy_pages import page_url, render
-from console.toolkit import once
-from console.toolkit.admins import BadList, ReadOnlyAdmin
-from console.toolkit.decision_form import actor_of
-from console.toolkit.kit_forms import KitForm
-from console.toolkit.labels import bold, counted, quoted
-from console.toolkit.request_forms import NewKeyForm, QuorumForm, RefreshForm, ReplacementForm
-from console.toolkit.terms_form import in_console_words
+from console.toolkit.forms import once
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.forms.kits import KitForm
+from console.toolkit.forms.requests import NewKeyForm, QuorumForm, RefreshForm, ReplacementForm
+from console.toolkit.forms.terms import in_console_words
+from console.toolkit.lists.admins import BadList, ReadOnlyAdmin
+from console.toolkit.wording.labels import bold, counted, quoted
 from keys.models import KeyShare
 from keys.selectors import public_key_hex
 from peers.kits.decision import COST

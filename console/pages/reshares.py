@@ -25,13 +25,13 @@ from console.pages.decisions import links
 from console.pages.ledger import remain_of
 from console.pages.report import report_page
 from console.summaries.reshares import signed_names, with_signed
-from console.toolkit.admins import GrowingAdmin, names_on
-from console.toolkit.decision_form import actor_of
 from console.toolkit.drawings import Ring, ring
-from console.toolkit.labels import Fact, Text, badge, facts, plain_name, quoted
-from console.toolkit.parties import change_of, keygen_ids, party_ids, quorum_text
-from console.toolkit.plan_words import LOST, phase_badge
-from console.toolkit.progress import PartyRow, missing_parties
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.lists.admins import GrowingAdmin, names_on
+from console.toolkit.status.progress import PartyRow, missing_parties
+from console.toolkit.wording.labels import Fact, Text, badge, facts, plain_name, quoted
+from console.toolkit.wording.parties import change_of, keygen_ids, party_ids, quorum_text
+from console.toolkit.wording.plans import LOST, phase_badge
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from reshare import selectors
 from reshare.models import Reshare

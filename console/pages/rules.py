@@ -12,11 +12,11 @@ from unfold.decorators import display
 
 from audit import services as audit
 from console.pages.policy_pages import SHOWN, change, check_may_write, may_write, page_url, render, row_or_404
-from console.toolkit.admins import ReadOnlyAdmin
-from console.toolkit.decision_form import actor_of
-from console.toolkit.rule_form_base import RuleForm
-from console.toolkit.rule_forms import RULE_FORMS, kind_title
-from console.toolkit.rule_sentences import rule_sentences, sentences_html
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.forms.rule_base import RuleForm
+from console.toolkit.forms.rules import RULE_FORMS, kind_title
+from console.toolkit.lists.admins import ReadOnlyAdmin
+from console.toolkit.wording.rules import rule_sentences, sentences_html
 from keys.models import Policy, Rule
 from keys.policies import editing
 from vertex.errors import ApiError

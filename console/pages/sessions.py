@@ -12,8 +12,8 @@ from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.peer_names import with_peers
-from console.toolkit.admins import GrowingAdmin, KnownValuesFilter
-from console.toolkit.labels import short
+from console.toolkit.lists.admins import GrowingAdmin, KnownValuesFilter
+from console.toolkit.wording.labels import short
 from keys.models import ProtocolSession
 
 

@@ -18,9 +18,9 @@ from audit.names import uuids_in
 from audit.searching import rows_of_attempt, spellings, whole_pattern
 from audit.services.people import PROPOSE
 from console.pages import key_page, requests
-from console.toolkit.admins import GrowingAdmin
-from console.toolkit.decision_form import actor_of
-from console.toolkit.labels import badge, short
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.lists.admins import GrowingAdmin
+from console.toolkit.wording.labels import badge, short
 from keys.models import ApiUser, KeyShare, PartyName
 from keys.names import party_name
 from keys.policies.received_rules import received_rules_attach

@@ -15,7 +15,7 @@ from django.utils.html import format_html
 from django.views.decorators.http import require_GET, require_POST
 
 from audit.passkeys import Refused
-from console.toolkit.decision_form import origin_of
+from console.toolkit.forms.decision import origin_of
 from keys.accounts import provider
 from keys.accounts.operators import account_connect
 from keys.accounts.sessions import signed_in_recently

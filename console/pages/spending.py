@@ -6,9 +6,9 @@ from typing import NamedTuple
 
 from django.utils.html import format_html
 
-from console.toolkit.day_totals import day_total
-from console.toolkit.labels import Text
-from console.toolkit.phrases import html
+from console.toolkit.wording.day_totals import day_total
+from console.toolkit.wording.effects import html
+from console.toolkit.wording.labels import Text
 from keys.address_book.book import Book
 from keys.address_book.vocabulary import Vocabulary
 from keys.address_book.wording import Wording

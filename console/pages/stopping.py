@@ -9,10 +9,10 @@ from django.template.response import TemplateResponse
 
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
-from console.toolkit.admins import ReadOnlyAdmin
-from console.toolkit.decision_form import actor_of
-from keys import lost_periods, stopping
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.lists.admins import ReadOnlyAdmin
 from keys.models import Stop
+from keys.safeguards import lost_periods, stopping
 
 
 @admin.register(Stop)

@@ -9,9 +9,9 @@ from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
 from console.pages.decisions import DecisionPage
-from console.toolkit.decision_form import actor_of
-from console.toolkit.plan_words import only_asks_itself
-from console.toolkit.terms_form import TermsForm
+from console.toolkit.forms.decision import actor_of
+from console.toolkit.forms.terms import TermsForm
+from console.toolkit.wording.plans import only_asks_itself
 from peers.models import Plan
 from peers.plans.decisions import PlannedMove, terms_of, terms_set
 from peers.plans.state import read

@@ -13,7 +13,7 @@ from django.views.decorators.http import require_safe
 
 from console.pages.decisions import links
 from console.summaries.payment_orders import UNREADABLE, payment_vocabularies
-from console.toolkit.phrases import html
+from console.toolkit.wording.effects import html
 from keys import clock
 from keys.address_book.wording import Wording
 from keys.chains.phrases import capitalized

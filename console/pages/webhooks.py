@@ -10,8 +10,8 @@ from unfold.decorators import display
 
 from audit.searching import pattern
 from console.pages.people import actor, for_each
-from console.toolkit.admins import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin
-from console.toolkit.labels import badge
+from console.toolkit.lists.admins import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin
+from console.toolkit.wording.labels import badge
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks.endpoints import delivery_retry, endpoint_delete
 from keys.webhooks.events import EVENTS, TEST

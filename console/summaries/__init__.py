@@ -1,4 +1,4 @@
-"""The summarisers, which put each kind of decision into words. `console.toolkit.summaries` explains their results."""
+"""A summariser for each kind of decision. `console.toolkit.wording.summaries` describes them."""
 
 from console.pages.cards import card_summary
 from console.summaries import (
@@ -13,7 +13,7 @@ from console.summaries import (
     reshares,
     shares,
 )
-from console.toolkit.summaries import register
+from console.toolkit.wording.summaries import register
 from keys.policies.call_decisions import CALLS
 
 

@@ -3,9 +3,9 @@
 from django.utils.html import format_html
 
 from console.pages.cards import large_digits
-from console.toolkit.labels import Fact, bold, counted, joined
-from console.toolkit.sentences import actor_name
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.wording.events import actor_name
+from console.toolkit.wording.labels import Fact, bold, counted, joined
+from console.toolkit.wording.summaries import Case, Summary
 
 
 def api_key_summary(case: Case) -> Summary:

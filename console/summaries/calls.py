@@ -11,8 +11,8 @@ from django.utils.html import format_html
 from audit.names import uuids_in
 from console.pages.payments import load_vocabularies, signature_summary
 from console.summaries.words import key_text
-from console.toolkit.labels import Fact, facts
-from console.toolkit.parties import (
+from console.toolkit.wording.labels import Fact, facts
+from console.toolkit.wording.parties import (
     change_of,
     keygen_ids,
     party_ids,
@@ -21,7 +21,7 @@ from console.toolkit.parties import (
     stranger_warnings,
     vertex_label,
 )
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.wording.summaries import Case, Summary
 from keys.models import KeyShare
 
 _ABOUT_THE_QUORUM = ("reshare", "delete")

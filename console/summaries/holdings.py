@@ -6,9 +6,9 @@ from typing import Any
 from django.utils.html import format_html
 
 from audit.models import Holding
-from console.toolkit.labels import Fact, Text, quoted, whole
-from console.toolkit.parties import party_label, vertex_label
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.wording.labels import Fact, Text, quoted, whole
+from console.toolkit.wording.parties import party_label, vertex_label
+from console.toolkit.wording.summaries import Case, Summary
 
 _REPLACED = ("number", "holdings")
 _ONE = {

@@ -6,11 +6,11 @@ from typing import Any
 
 from django.utils.html import format_html
 
-from console.toolkit.kit_forms import owner_text
-from console.toolkit.labels import Fact, bold, counted, joined, quoted, short, whole
-from console.toolkit.parties import quorum_text
-from console.toolkit.plan_words import kit_text, known
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.forms.kits import owner_text
+from console.toolkit.wording.labels import Fact, bold, counted, joined, quoted, short, whole
+from console.toolkit.wording.parties import quorum_text
+from console.toolkit.wording.plans import kit_text, known
+from console.toolkit.wording.summaries import Case, Summary
 from keys.models import Scheme
 from peers.kits.decision import new_custodians
 

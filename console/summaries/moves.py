@@ -11,11 +11,11 @@ from django.utils.html import format_html, format_html_join
 
 from audit.names import uuids_in
 from console.summaries.words import policies_text
-from console.toolkit.day_totals import totals_of_move
-from console.toolkit.labels import Fact, Text, bold, counted, joined, quoted, whole
-from console.toolkit.parties import ClaimedName, change_text, is_verified, quorum_text, vertex_label
-from console.toolkit.summaries import Case, Summary
-from console.toolkit.vertices import Vertices, known_digits
+from console.toolkit.wording.day_totals import totals_of_move
+from console.toolkit.wording.labels import Fact, Text, bold, counted, joined, quoted, whole
+from console.toolkit.wording.parties import ClaimedName, change_text, is_verified, quorum_text, vertex_label
+from console.toolkit.wording.summaries import Case, Summary
+from console.toolkit.wording.vertices import Vertices, known_digits
 from reshare.models import Move, MovedKey
 from reshare.orders.kept_backups import waiting_decision
 from reshare.orders.move_decision import CHANGED_KEYS

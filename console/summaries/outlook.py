@@ -6,9 +6,9 @@ from typing import Any
 from django.conf import settings
 from django.utils.html import format_html
 
-from console.toolkit.day_totals import totals_of_move
-from console.toolkit.labels import Fact, Text
-from console.toolkit.plan_words import listed
+from console.toolkit.wording.day_totals import totals_of_move
+from console.toolkit.wording.labels import Fact, Text
+from console.toolkit.wording.plans import listed
 
 Statement = Mapping[str, Any]
 _WARNINGS = {

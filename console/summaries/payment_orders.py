@@ -8,9 +8,9 @@ from django.utils.html import format_html
 
 from audit.names import uuids_in
 from console.pages.payments import effect_facts
-from console.toolkit.labels import Fact, Text, whole
-from console.toolkit.phrases import html
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.wording.effects import html
+from console.toolkit.wording.labels import Fact, Text, whole
+from console.toolkit.wording.summaries import Case, Summary
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_in

@@ -12,9 +12,10 @@ from audit.names import uuids_in
 from console.summaries.moves import EXPORTED, changed_ids, changed_warnings, key_list, left_out_advice
 from console.summaries.outlook import outlook_facts, outlook_warnings
 from console.summaries.words import merged_policies_text, policies_text
-from console.toolkit.labels import Fact, Text, bold, counted, whole
-from console.toolkit.parties import vertex_label
-from console.toolkit.plan_words import (
+from console.toolkit.forms.terms import in_console_words
+from console.toolkit.wording.labels import Fact, Text, bold, counted, whole
+from console.toolkit.wording.parties import vertex_label
+from console.toolkit.wording.plans import (
     absent_text,
     listed,
     move_text,
@@ -23,11 +24,10 @@ from console.toolkit.plan_words import (
     old_quorum,
     only_asks_itself,
 )
-from console.toolkit.rule_sentences import how_often
-from console.toolkit.summaries import Case, Summary
-from console.toolkit.terms_form import in_console_words
+from console.toolkit.wording.rules import how_often
+from console.toolkit.wording.summaries import Case, Summary
 from keys.models import ApiUser
-from keys.services.users import api_keys_issued
+from keys.users import api_keys_issued
 from peers.models import Plan
 from reshare.models import Move
 from reshare.orders.move_decision import CHANGED_KEYS

@@ -7,10 +7,10 @@ from uuid import UUID
 from django.utils.html import format_html
 
 from console.summaries.words import key_text, policies_text
-from console.toolkit.labels import Fact, Text, bold, counted, quoted, whole
-from console.toolkit.policy_change import change_warnings, move_advice
-from console.toolkit.rule_sentences import how_often, rule_sentences, sentences_html
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.wording.labels import Fact, Text, bold, counted, quoted, whole
+from console.toolkit.wording.policy_change import change_warnings, move_advice
+from console.toolkit.wording.rules import how_often, rule_sentences, sentences_html
+from console.toolkit.wording.summaries import Case, Summary
 from transactions.amounts import smallest_units
 from transactions.chains import chain_name
 

@@ -11,8 +11,9 @@ from audit.models import Deletion
 from audit.names import names_of, uuids_in
 from audit.statement import DeletionStatement
 from console.summaries.words import key_text
-from console.toolkit.labels import Fact, Text, facts, joined, whole
-from console.toolkit.parties import (
+from console.toolkit.wording.events import actor_name
+from console.toolkit.wording.labels import Fact, Text, facts, joined, whole
+from console.toolkit.wording.parties import (
     change_of,
     is_verified,
     keygen_ids,
@@ -22,9 +23,8 @@ from console.toolkit.parties import (
     quorum_text,
     stranger_warnings,
 )
-from console.toolkit.sentences import actor_name
-from console.toolkit.summaries import Case, Summary
-from console.toolkit.vertices import Vertices, known_digits
+from console.toolkit.wording.summaries import Case, Summary
+from console.toolkit.wording.vertices import Vertices, known_digits
 from reshare.models import Reshare
 
 # The wish and the final sentence of each order. The blank is for the key.

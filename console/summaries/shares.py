@@ -5,9 +5,9 @@ from collections.abc import Iterator
 from django.utils.html import format_html
 
 from console.summaries.words import key_text, policies_text
-from console.toolkit.labels import Fact, joined, whole
-from console.toolkit.parties import parties_text, party_ids, party_label
-from console.toolkit.summaries import Case, Summary
+from console.toolkit.wording.labels import Fact, joined, whole
+from console.toolkit.wording.parties import parties_text, party_ids, party_label
+from console.toolkit.wording.summaries import Case, Summary
 
 
 def backup_summary(case: Case) -> Summary:

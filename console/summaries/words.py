@@ -6,10 +6,10 @@ from typing import Any
 
 from django.utils.html import format_html, format_html_join
 
-from console.toolkit.kind_sentences import Listing
-from console.toolkit.labels import Text, quoted
-from console.toolkit.rule_sentences import book_for, policy_html, sentences_html
-from console.toolkit.summaries import Case
+from console.toolkit.wording.labels import Text, quoted
+from console.toolkit.wording.rule_kinds import Listing
+from console.toolkit.wording.rules import book_for, policy_html, sentences_html
+from console.toolkit.wording.summaries import Case
 from vertex_input.repeated_rules import RepeatedRules
 
 _WRITTEN_OUT = 20  # among more policies, a large rule that they share is shown only once

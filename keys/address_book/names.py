@@ -3,7 +3,7 @@
 import re
 import unicodedata
 
-from keys.request_fields import character_at
+from keys.validation.fields import character_at
 from transactions.chains import CHAINS
 
 MAX_NAME = 64

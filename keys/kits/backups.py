@@ -9,8 +9,8 @@ from typing import NamedTuple
 
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from keys.backup_container import BACKUP, Container, Content, parse_content
 from keys.backup_open import backup_in, read_backup_key
+from keys.kits.backup_container import BACKUP, Container, Content, parse_content
 from keys.kits.custodians import fingerprint
 from keys.kits.files import SHARE, block, blocks_or_faults_in
 from keys.kits.key_files import confirmed_machine, read_key, unsealed

@@ -5,7 +5,7 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.message_digest import HASH_ALGOS
+from keys.chains.message_digest import HASH_ALGOS
 from keys.policies.claims import DAY, Approval, Claim, Count, Limit
 from keys.policies.ethereum import Ethereum
 from keys.policies.fields import ClockField, TimeZoneField, WeiField, choices_field
@@ -13,7 +13,7 @@ from keys.policies.request import ACTIONS, GuardedCall
 from keys.policies.rule_kind import KINDS_WITH, BuiltIn, RuleParameters
 from keys.policies.transfers.rule import Transfers
 from keys.policies.windows import WEEKDAYS, is_open
-from keys.request_fields import HexField, StrictIntegerField, StrictListField
+from keys.validation.fields import HexField, StrictIntegerField, StrictListField
 from transactions.ethereum import NotATransaction, parse_transaction
 
 __all__ = ["KINDS", "KINDS_WITH"]

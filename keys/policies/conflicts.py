@@ -12,9 +12,9 @@ from django.utils import timezone
 from keys.chains.allowed import Allowed
 from keys.chains.ethereum import Ethereum
 from keys.chains.family import Family
+from keys.chains.message_digest import HASH_ALGOS
 from keys.chains.rule_sets import Rules, RuleSet, common_prefixes, names
 from keys.chains.table import FAMILIES, families_in, families_of
-from keys.message_digest import HASH_ALGOS
 from keys.policies.request import ACTIONS
 from keys.policies.windows import overlap
 

@@ -9,7 +9,6 @@ from django.db import transaction
 from audit.models import Decision
 from audit.services import DecisionKind, Question
 from keys.models import ApiUser, KeyShare, Policy, Rule
-from keys.name_forms import insert_named
 from keys.policies.admission import check_added_rule, check_new_policy
 from keys.policies.builtin import KINDS
 from keys.policies.callers import check_removable, lock_callers
@@ -30,6 +29,7 @@ from keys.policies.external import check_key
 from keys.policies.spent import take_over_counts
 from keys.policies.waiting import end_refused_sessions
 from keys.signals import callers_changed
+from keys.validation.name_forms import insert_named
 from vertex.errors import ApiError
 from vertex.outbound import url_problem
 

@@ -7,7 +7,7 @@ from keys.policies.claims import DAY, Claim, Count, Limit
 from keys.policies.fields import MAX_LIST, AddressField, WeiField
 from keys.policies.request import GuardedCall
 from keys.policies.rule_kind import BuiltIn, RuleParameters
-from keys.request_fields import StrictBooleanField, StrictIntegerField, StrictListField
+from keys.validation.fields import StrictBooleanField, StrictIntegerField, StrictListField
 from transactions.chains import CHAINS, amount
 from transactions.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
 

@@ -11,7 +11,7 @@ from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
 from keys.chains.table import named_chains
-from keys.request_fields import HexField, StrictCharField, StrictChoiceField, StrictIntegerField, StrictListField
+from keys.validation.fields import HexField, StrictCharField, StrictChoiceField, StrictIntegerField, StrictListField
 from transactions.addresses import canonical_address
 from transactions.chains import CHAINS
 from transactions.effects import ChainId, Unreadable

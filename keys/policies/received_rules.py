@@ -10,12 +10,12 @@ from django.db.models import Exists, OuterRef, Q
 
 from audit import services as audit
 from keys.models import ApiUser, KeyShare, Policy, Rule
-from keys.name_forms import shortened
 from keys.policies.attaching import attach_to_keys, with_other_attempts
 from keys.policies.builtin import KINDS
 from keys.policies.changes import lock_key, lock_keys, lock_rules
 from keys.policies.content import why_missing
 from keys.policies.editing import check_server, policy_store, rule_store
+from keys.validation.name_forms import shortened
 from vertex.errors import ApiError
 
 

@@ -10,8 +10,8 @@ import msgspec
 
 from keys.chains.bitcoin import spend_of
 from keys.chains.family import Family
+from keys.chains.message_digest import HASH_ALGOS, digest_of
 from keys.chains.table import family_for
-from keys.message_digest import HASH_ALGOS, digest_of
 from keys.models import KeyShare
 from mpc.hashing import TH
 from mpc.schemes import scheme_of

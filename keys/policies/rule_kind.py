@@ -8,7 +8,7 @@ from rest_framework import serializers
 
 from keys.policies.claims import Claim, Limit
 from keys.policies.request import ACTIONS, GuardedCall, plain
-from keys.request_names import RequestSerializer
+from keys.validation.unknown_fields import RequestSerializer
 from vertex.errors import as_api_error
 
 # For each parameter, other names that people give it.

@@ -6,7 +6,7 @@ A call ends early if a changed policy refuses it, or if its API key was revoked.
 from django.db import transaction
 from django.db.models import QuerySet
 
-from keys.caller import check_caller
+from keys.calls.caller import check_caller
 from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Denied, Permit, check_again
 from keys.sessions.services import UNSTARTED, session_fail

@@ -24,9 +24,10 @@ from django.db.models import QuerySet
 from audit import heads
 from audit import services as audit
 from audit.selectors import chain_head, log_contains
-from keys import lost_periods, vertex_identity
+from keys import vertex_identity
 from keys.models import PartyIdentity, PeerHead
 from keys.receipts import queries
+from keys.safeguards import lost_periods
 from keystore import JournalChanged, keystore
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id

@@ -9,8 +9,8 @@ from keys.address_book.names import MAX_NAME
 from keys.address_book.services import MAX_CHAIN, MAX_DECIMALS
 from keys.chains.table import named_chains
 from keys.policies.fields import ChainField
-from keys.request_fields import StrictCharField, StrictIntegerField
-from keys.request_names import RequestSerializer
+from keys.validation.fields import StrictCharField, StrictIntegerField
+from keys.validation.unknown_fields import RequestSerializer
 
 
 @extend_schema_field(

@@ -6,7 +6,7 @@ from drf_spectacular.drainage import set_override
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
-from keys.request_fields import KEYGEN_ID
+from keys.validation.fields import KEYGEN_ID
 
 
 class Hex(serializers.CharField):

@@ -6,10 +6,10 @@ from typing import Any
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
-from keys.request_fields import HexField, KeyIdField
-from keys.request_names import OFF, RequestSerializer, Unsupported
 from keys.serializers.calls import SignersField
 from keys.serializers.rooms import NOT_COMPARED
+from keys.validation.fields import HexField, KeyIdField
+from keys.validation.unknown_fields import OFF, RequestSerializer, Unsupported
 from transactions.bitcoin import MAX_PSBT
 
 _IN_PSBT = Unsupported("The PSBT decides what is signed, and with which child of the key. Leave this out.")

@@ -5,9 +5,11 @@ from typing import Any
 from django.conf import settings
 from rest_framework import serializers
 
-from keys.message_digest import HASH_ALGOS
+from keys.chains.message_digest import HASH_ALGOS
 from keys.receipts.receipts import MAX_RECEIPTS
-from keys.request_fields import (
+from keys.serializers.ethereum import EthereumFields, RecipientPathField
+from keys.serializers.rooms import NO_POLICY, NOT_COMPARED, IdListMixin, QuorumField, RoomSerializer, RoomSizeField
+from keys.validation.fields import (
     MAX_NAME,
     HashAlgoField,
     HexField,
@@ -19,9 +21,7 @@ from keys.request_fields import (
     StrictUUIDField,
     TweakField,
 )
-from keys.request_names import OFF, RequestSerializer, Unsupported
-from keys.serializers.ethereum import EthereumFields, RecipientPathField
-from keys.serializers.rooms import NO_POLICY, NOT_COMPARED, IdListMixin, QuorumField, RoomSerializer, RoomSizeField
+from keys.validation.unknown_fields import OFF, RequestSerializer, Unsupported
 from vertex.errors import ApiError
 
 MAX_MESSAGE = 65_536  # maximum length of a message for Ed25519 and BIP340, in bytes; ECDSA signs a hash

@@ -6,10 +6,10 @@ from rest_framework import serializers
 
 from audit.models import Decision
 from audit.services.decisions import DECISION_KINDS
-from keys.request_fields import PageSerializer, StrictCharField, StrictChoiceField
-from keys.request_names import RequestSerializer
 from keys.serializers.answer_fields import Hex, PartyNames
 from keys.serializers.effects import Described
+from keys.validation.fields import PageSerializer, StrictCharField, StrictChoiceField
+from keys.validation.unknown_fields import RequestSerializer
 
 
 class ReasonSerializer(RequestSerializer):

@@ -8,8 +8,8 @@ from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
 from keys.policies.fields import WeiField
-from keys.request_fields import PathField, StrictUUIDField
-from keys.request_names import RequestSerializer
+from keys.validation.fields import PathField, StrictUUIDField
+from keys.validation.unknown_fields import RequestSerializer
 from transactions.effects import Unreadable
 from transactions.ethereum import Unsigned, read, typed_data_message
 from vertex.errors import ApiError

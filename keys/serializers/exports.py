@@ -4,11 +4,11 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.request_fields import MAX_NAME, HexField, StrictCharField, StrictChoiceField
-from keys.request_names import RequestSerializer, Unsupported
 from keys.serializers.calls import KeygenSerializer
 from keys.serializers.private_keys import PrivateKeyField
 from keys.serializers.rooms import ExpectedKeyMixin, RoomSerializer
+from keys.validation.fields import MAX_NAME, HexField, StrictCharField, StrictChoiceField
+from keys.validation.unknown_fields import RequestSerializer, Unsupported
 
 
 class ExportSerializer(ExpectedKeyMixin, RoomSerializer):

@@ -4,7 +4,7 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.request_fields import (
+from keys.validation.fields import (
     MAX_NAME,
     HexField,
     NameField,
@@ -15,7 +15,7 @@ from keys.request_fields import (
     StrictIntegerField,
     StrictUUIDField,
 )
-from keys.request_names import OFF, RequestSerializer, Unsupported
+from keys.validation.unknown_fields import OFF, RequestSerializer, Unsupported
 
 MAX_LIFE = 10 * 366 * 86_400  # the longest life of an API key with an expiry date, in seconds
 ACCEPT_KIT_RISK = "Approve a move or a kit although that kit needs only former parties, or too few companies."

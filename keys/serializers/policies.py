@@ -5,13 +5,16 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.message_digest import HASH_ALGOS
+from keys.chains.message_digest import HASH_ALGOS
 from keys.models import Policy, Rule
 from keys.policies.builtin import KINDS, KINDS_WITH
 from keys.policies.external import ALGORITHMS
 from keys.policies.request import ACTIONS
 from keys.policies.rule_kind import PARAMETER_SYNONYMS
-from keys.request_fields import (
+from keys.serializers.bitcoin import PsbtField, PsbtSerializer
+from keys.serializers.effects import Described
+from keys.serializers.ethereum import EthereumFields, check_ethereum_fields
+from keys.validation.fields import (
     MAX_NAME,
     HashAlgoField,
     HexField,
@@ -28,10 +31,7 @@ from keys.request_fields import (
     TweakField,
     UrlField,
 )
-from keys.request_names import RequestSerializer, Unsupported
-from keys.serializers.bitcoin import PsbtField, PsbtSerializer
-from keys.serializers.effects import Described
-from keys.serializers.ethereum import EthereumFields, check_ethereum_fields
+from keys.validation.unknown_fields import RequestSerializer, Unsupported
 
 MAX_URL, MAX_PEM, MAX_RULES = 2000, 8000, 100
 _OF_RULE = Unsupported("It belongs to a rule. Make one with add-built-in-rule, and add its id to the policy.")

@@ -5,7 +5,7 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.request_fields import HexField
+from keys.validation.fields import HexField
 
 _BASE58 = "[1-9A-HJ-NP-Za-km-z]"
 _KEY_PAIR = "a Solana key pair, whose first 32 bytes are the seed"

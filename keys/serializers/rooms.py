@@ -6,7 +6,7 @@ from django.conf import settings
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
-from keys.request_fields import (
+from keys.validation.fields import (
     KEYGEN_ID,
     MAX_NAME,
     HexField,
@@ -16,7 +16,7 @@ from keys.request_fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.request_names import RequestSerializer, Unsupported
+from keys.validation.unknown_fields import RequestSerializer, Unsupported
 
 NOT_COMPARED = Unsupported("This route doesn't compare the public key. GET /keys/{key_id} shows it.")
 NO_POLICY = Unsupported("This route attaches no policy. An operator calls /admin/policies/attach-policy-to-key.")

@@ -5,8 +5,8 @@ from typing import Any
 from rest_framework import serializers
 
 from keys.models import WebhookDelivery
-from keys.request_fields import StrictChoiceField, StrictListField, UrlField
-from keys.request_names import RequestSerializer, Unsupported
+from keys.validation.fields import StrictChoiceField, StrictListField, UrlField
+from keys.validation.unknown_fields import RequestSerializer, Unsupported
 from keys.webhooks.events import EVENTS, TEST
 
 

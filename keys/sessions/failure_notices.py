@@ -15,8 +15,8 @@ from django.db import connection
 from keys.models import ProtocolSession
 from keys.sessions import relays
 from keys.sessions.attendance import SOME_PARTY, THIS_PARTY
-from keys.sessions.crews import step_aside
 from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, WaitEnded
+from keys.sessions.move_batches import step_aside
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError

@@ -15,7 +15,7 @@ from django.db.models.functions import Now
 
 from keys.models import ProtocolSession
 from keys.sessions import queries
-from keys.sessions.crews import execute_all, together
+from keys.sessions.move_batches import execute_all, together
 from vertex.postgres.rows import now_plus
 
 

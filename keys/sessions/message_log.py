@@ -13,8 +13,8 @@ from django.conf import settings
 
 from keys.models import ProtocolSession
 from keys.sessions import queries
-from keys.sessions.crews import execute_all, flush_all, together
 from keys.sessions.lease import Lease, LeaseLost
+from keys.sessions.move_batches import execute_all, flush_all, together
 from keys.shares.session_keys import NOTHING_SENT, SessionRecord, record_read, record_write
 from keystore import JournalChanged, KeyGone, Tampered, keystore
 from mpc.hashing import TH

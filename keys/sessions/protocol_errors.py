@@ -2,10 +2,10 @@
 
 import re
 
-from keys.sessions.driver import Refused, TimedOut
 from keys.sessions.failure_notices import PartyFailed
 from keys.sessions.faults import OldFormRefused, PartyFault, ProvenFault
 from keys.sessions.message_log import RolledBack
+from keys.sessions.runner import Refused, TimedOut
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
 from mpc.errors import Abort, Blame, ParameterMismatch, ProtocolError

@@ -12,7 +12,7 @@ import redis
 from django.conf import settings
 
 from keys.models import ProtocolSession
-from keys.sessions.crews import step_aside, together
+from keys.sessions.move_batches import step_aside, together
 from relay.client import MAX_WAIT, TIMEOUT, Exchanged, ExchangeQuery, Message, Relay, RelayUnavailable, RoomExchange
 from vertex import metrics, redis_commands
 from vertex.errors import ApiError

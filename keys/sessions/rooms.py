@@ -11,12 +11,12 @@ from django.conf import settings
 from django.db import connection
 
 from keys import clock
-from keys.key_ids import KeyId
 from keys.models import KeyShare, ProtocolSession
-from keys.sessions.crews import step_aside
 from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED, PartyFault
 from keys.sessions.inboxes import inboxes_at
+from keys.sessions.move_batches import step_aside
 from keys.sessions.relays import relay, watching
+from keys.validation.key_ids import KeyId
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
 from relay.client import RELEASES_DIFFER, TOO_OLD, Joined, Message, Parties, RelayRefused, RelayUnavailable

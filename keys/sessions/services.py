@@ -21,20 +21,20 @@ from audit.peer_names import name_peers_in
 from keys import clock
 from keys.calls import abandoned
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.safeguards.stopping import check_running
 from keys.sessions import failover, lateness, queries
 from keys.sessions.attendance import missing_parties_error, refusal_error
-from keys.sessions.crews import step_aside
 from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
 from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, WaitEnded
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease, LeaseLost
+from keys.sessions.move_batches import step_aside
 from keys.sessions.refusals import send_refusal
 from keys.sessions.relays import relay, resolve
 from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, group_of, join, size_range
 from keys.shares.session_keys import session_material_destroy
-from keys.stopping import check_running
 from keystore import KeystoreClosed, KeystoreUnavailable
 from mpc.errors import Blame
 from mpc.hello import HELLO_ROUND

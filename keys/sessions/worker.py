@@ -15,20 +15,20 @@ from audit import services as audit
 from keys import clock
 from keys.calls import operations
 from keys.models import ProtocolSession
+from keys.safeguards.stopping import check_running
 from keys.sessions import queries
 from keys.sessions.attendance import refusal_error
-from keys.sessions.crews import hurry, member_of
-from keys.sessions.driver import Driver, NotAllJoined, Parked
 from keys.sessions.failure_notices import Notice
 from keys.sessions.handler import SessionHandler, handler_of, kinds_of
 from keys.sessions.lease import Lease, LeaseLost, claim, load_session
+from keys.sessions.move_batches import hurry, member_of
 from keys.sessions.protocol_errors import EXPECTED, TRANSIENT_ERRORS, api_error, cause_of
 from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
 from keys.sessions.rooms import JOIN_WAIT, join
+from keys.sessions.runner import Driver, NotAllJoined, Parked
 from keys.sessions.services import leave, running_fields, session_fail, worker_lost_error
 from keys.sessions.timing import Timing
 from keys.shares.session_keys import session_material_destroy
-from keys.stopping import check_running
 from keystore import KeystoreError, KeystoreUnavailable
 from mpc.errors import Blame, ProtocolError
 from relay.client import RelayRefused, RelayUnavailable

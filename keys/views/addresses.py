@@ -9,9 +9,9 @@ from rest_framework.response import Response
 
 from keys.address_book.services import address_add, address_remove
 from keys.models import NamedAddress
-from keys.request_fields import PageSerializer
 from keys.selectors import fields_of
 from keys.serializers.addresses import NamedAddressAnswer, NamedAddressListAnswer, NamedAddressSerializer
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ReaderView, paged, run_call_now, valid
 from vertex.errors import ApiError

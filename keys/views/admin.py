@@ -9,9 +9,8 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys import clock
+from keys import clock, users
 from keys.models import ApiKey, ApiUser, KeyShare
-from keys.request_fields import PageSerializer
 from keys.selectors import fields_of, public_key_hex, users_with_counts
 from keys.serializers.answers import (
     ApiKeyListAnswer,
@@ -28,7 +27,7 @@ from keys.serializers.people import (
     RevokeSerializer,
     UserSerializer,
 )
-from keys.services import users
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ReaderView, body_or_query, paged, run_call_now, valid
 from vertex.errors import get_or_refuse

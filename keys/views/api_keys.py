@@ -4,10 +4,10 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.request_fields import PageSerializer
+from keys import users
 from keys.serializers.answers import ApiKeyListAnswer, IssuedKeyAnswer
 from keys.serializers.people import OwnKeySerializer, RevokeSerializer
-from keys.services import users
+from keys.validation.fields import PageSerializer
 from keys.views.admin import api_key_shown, make_api_key
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, paged, valid

@@ -16,10 +16,10 @@ from audit.services import OperatorAnswer
 from keys.names import add_party_names
 from keys.policies.as_approval import STATES, approval_of, approvals
 from keys.policies.request import ACTIONS
-from keys.request_fields import PageSerializer
 from keys.selectors import seen_by
 from keys.serializers.answer_fields import Hex, PartyNames
 from keys.serializers.people import DecisionSerializer
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ApiView, paged, valid
 from vertex.errors import ApiError

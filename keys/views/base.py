@@ -21,12 +21,12 @@ from keys.calls import answers, operations, performing
 from keys.calls.answers import Answer, Pending, Unfinished
 from keys.calls.call import NO_WAIT, Call, Preference, call_digest
 from keys.calls.sealed_secrets import AnswerKey
-from keys.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.models import Operation
-from keys.request_fields import PageSerializer, stray_in_uuid
 from keys.selectors import READERS, page_after, with_share_ids
 from keys.sessions.rooms import Room
 from keys.sessions.services import report_refusal, session_cancel
+from keys.validation.fields import PageSerializer, stray_in_uuid
+from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.views.authentication import principal_in, user_in
 from keys.views.invalid_calls import report_invalid_call
 from keys.views.refusals import RecordingView

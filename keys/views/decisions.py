@@ -12,13 +12,13 @@ from audit import services as audit
 from audit.models import Decision, Deletion
 from audit.peer_names import keygen_ids_in
 from audit.prospects import warnings_about
-from keys import lost_periods, stopping
 from keys.address_book.vocabulary import vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_to_sign
 from keys.models import KeyShare, Stop
 from keys.names import add_party_names
 from keys.policies.as_approval import approval_of, approvals
+from keys.safeguards import lost_periods, stopping
 from keys.selectors import fields_of, seen_by
 from keys.serializers.decisions import (
     DecisionDetailAnswer,

@@ -7,6 +7,10 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.calls.sealed_secrets import AnswerKey
+from keys.expected_key import after_comparison
+from keys.exports.backup import backup_request, download_request, propose_backup
+from keys.exports.whole_key import export_request
+from keys.keygen.importing import import_request, importer_request
 from keys.models import Operation
 from keys.selectors import key_seen_by, share_id_of
 from keys.serializers.exports import (
@@ -17,10 +21,6 @@ from keys.serializers.exports import (
     RecipientSerializer,
 )
 from keys.serializers.people import DecisionSerializer
-from keys.services.backup import backup_request, download_request, propose_backup
-from keys.services.expected_key import after_comparison
-from keys.services.key_export import export_request
-from keys.services.key_import import import_request, importer_request
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import OperatorDecision, ProtocolCall, UserView, operator_answer, parse_key_id, perform_call, valid

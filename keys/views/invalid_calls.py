@@ -8,9 +8,9 @@ from django.db import Error as DatabaseError
 from rest_framework.exceptions import APIException, ValidationError
 from rest_framework.request import Request
 
-from keys.request_fields import StrictKeyIdField, StrictUUIDField
 from keys.sessions.refusals import send_refusal
 from keys.sessions.rooms import Room, RoomRefused
+from keys.validation.fields import StrictKeyIdField, StrictUUIDField
 from keys.views.authentication import principal_in
 from vertex.errors import ApiError
 

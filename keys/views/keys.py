@@ -10,10 +10,12 @@ from rest_framework.response import Response
 from audit.peer_names import keygen_ids_in
 from audit.services import decide
 from keys import selectors
+from keys.exports import reactivation
+from keys.keygen import receipts as keygen_receipts
+from keys.keygen.create import key_rename
 from keys.models import KeyShare
 from keys.names import add_party_names
 from keys.receipts.receipts import Bundle
-from keys.request_fields import PageSerializer
 from keys.serializers.answers import (
     EcdsaPubkeyAnswer,
     ExportIdAnswer,
@@ -25,11 +27,10 @@ from keys.serializers.answers import (
 )
 from keys.serializers.calls import Bip340DeriveSerializer, DeriveSerializer, ReceiptsSerializer, RenameSerializer
 from keys.serializers.people import DecisionSerializer
-from keys.services import keygen_receipts, reactivation
-from keys.services.create import key_rename
 from keys.shares import bans
 from keys.shares.permissions import possible_errors, require
 from keys.shares.wallet_facts import wallet_facts
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, OperatorDecision, UserView, operator_answer, paged, parse_key_id, valid
 from mpc.frost.keys import signing_key

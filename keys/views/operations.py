@@ -10,9 +10,9 @@ from rest_framework.response import Response
 
 from keys.calls.answers import public_result
 from keys.models import Operation
-from keys.request_fields import PageSerializer
 from keys.selectors import fields_of, seen_by
 from keys.serializers.answers import OperationAnswer, OperationListAnswer
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, paged
 from vertex.openapi import refuses

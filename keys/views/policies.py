@@ -14,7 +14,6 @@ from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
 from keys.chains.table import is_recognised, read_request
 from keys.effects import stored_effects
-from keys.key_ids import parse_public_key
 from keys.models import KeyShare, Policy, Rule, Scheme
 from keys.policies import attaching, editing, received_rules, schedules
 from keys.policies.check import explain
@@ -41,6 +40,7 @@ from keys.serializers.policies import (
     RulesAnswer,
     ScheduleSerializer,
 )
+from keys.validation.key_ids import parse_public_key
 from keys.views.authentication import principal_in
 from keys.views.base import AdminView, ApiView, ReaderView, body_or_query, run_call_now, valid
 from transactions.effects import Unreadable

@@ -26,9 +26,9 @@ from keys.serializers.calls import (
     Ed25519SignSerializer,
     NewKeySerializer,
 )
-from keys.services.batch_signing import batch_request
-from keys.services.signing import sign_request, signing_cancel, signing_unfinished_error
 from keys.shares.permissions import possible_errors
+from keys.signing.batch import batch_request
+from keys.signing.start import sign_request, signing_cancel, signing_unfinished_error
 from keys.views.authentication import user_in
 from keys.views.base import ProtocolCall, RoomCall, UserView, perform_call, valid
 from vertex.openapi import protocol_call

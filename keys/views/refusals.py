@@ -12,8 +12,8 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from audit import services as audit
-from keys.key_ids import parse_public_key
 from keys.selectors import share_id_of
+from keys.validation.key_ids import parse_public_key
 from keys.views.authentication import principal_in
 from vertex.authority import documented
 from vertex.errors import ApiError

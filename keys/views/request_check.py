@@ -13,9 +13,9 @@ from rest_framework.exceptions import ParseError, UnsupportedMediaType, Validati
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from keys.request_names import MAX_UNKNOWN, RequestSerializer
-from keys.request_spellings import Names
-from keys.request_verdicts import check_verdict
+from keys.validation.spellings import Names
+from keys.validation.unknown_fields import MAX_UNKNOWN, RequestSerializer
+from keys.validation.verdicts import check_verdict
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER
 from vertex.requests import DROPPED_HEADERS

@@ -9,7 +9,6 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.models import WebhookDelivery, WebhookEndpoint
-from keys.request_fields import PageSerializer
 from keys.selectors import READERS, fields_of
 from keys.serializers.webhooks import (
     DeliveryListAnswer,
@@ -18,6 +17,7 @@ from keys.serializers.webhooks import (
     WebhookListAnswer,
     WebhookSerializer,
 )
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, paged, run_call_now, valid
 from keys.webhooks import endpoints

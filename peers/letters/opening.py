@@ -6,7 +6,7 @@ from datetime import datetime, timedelta
 from django.conf import settings
 
 from keys.models import PartyOffer
-from keys.services.offers import record_downgrade
+from keys.signing.offers import record_downgrade
 from peers.letters import queries
 from peers.letters.envelope import BadLetter
 from peers.letters.kinds import Content

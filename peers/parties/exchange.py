@@ -17,7 +17,7 @@ from django.db.models import QuerySet
 
 from keys import vertex_identity
 from keys.models import KeyShare, PartyIdentity
-from keys.services.party_lists import is_member, sign_membership
+from keys.party_lists import is_member, sign_membership
 from keys.shares.storage import ShareUnusable
 from mpc.hashing import TH
 from peers.letters.envelope import fingerprint_of

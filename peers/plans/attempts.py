@@ -8,16 +8,16 @@ from uuid import UUID
 
 from django.conf import settings
 
+from keys.keygen.handler import keygen_request
 from keys.models import KeyShare, ProtocolSession
-from keys.services.keygen import keygen_request
 from keys.sessions import failover, relays
 from keys.sessions.refusals import send_refusal
 from keys.sessions.rooms import Room, rejoin
 from keys.sessions.services import process_join_answer, report_refusal, session_fail
-from peers.kits.session import kit_session_open
+from peers.kits.handler import kit_session_open
 from peers.letters.plan_kinds import Attempt
 from peers.models import PlannedKey
-from peers.plans import relay_choice, seating
+from peers.plans import memberships, relay_choice
 from peers.plans.causes import Refused
 from peers.plans.facts import keygen_id
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState
@@ -53,9 +53,9 @@ def accept(state: PlanState, attempt: Attempt) -> None:
         raise Refused("conflict")
     if attempt.seats.keys() != set(plan.joining):
         raise Refused("invalid")
-    seating.take_seats(state, key, attempt.seats)
+    memberships.take_seats(state, key, attempt.seats)
     parties = _new_parties(state, key)
-    seating.remember_holders(state, key)
+    memberships.remember_holders(state, key)
     key.moved.update(new_parties=sorted(parties))
     state.update(key, room=room, error="", attempts=key.row.attempts + 1, tried_at=state.now)
     key.seen = key.seen._replace(session=None, session_id=None, reshare=None, run=None, error=None, filled=False)

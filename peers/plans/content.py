@@ -10,7 +10,7 @@ import msgspec
 from django.conf import settings
 from msgspec import Meta, Struct
 
-from keys.request_fields import MAX_NAME
+from keys.validation.fields import MAX_NAME
 from mpc.hashing import TH
 from mpc.kit.header import MAX_CUSTODIANS, fewest_owners
 from mpc.quorums import deletions_range

@@ -4,7 +4,7 @@ from typing import Any
 
 from audit.models import Decision
 from keys.models import ApiUser
-from keys.services.users import api_keys_issued
+from keys.users import api_keys_issued
 from peers.plans.state import PlanState
 
 

@@ -10,8 +10,8 @@ import msgspec
 from audit.peer_names import holders_of
 from keys.models import KeyShare, Scheme
 from keys.names import store_reported_name
+from keys.party_lists import digits_of
 from keys.policies.check import refusal_now
-from keys.services.party_lists import digits_of
 from mpc.identity import encode_keygen_id
 from peers.plans import grants
 from peers.plans.content import Content, Key

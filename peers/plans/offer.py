@@ -10,18 +10,18 @@ import msgspec
 
 from audit.models import Decision
 from keys.models import ApiUser, Policy, Rule
-from keys.name_forms import shortened
 from keys.policies.admission import check_rules_of_new_key
 from keys.policies.callers import effective_callers, judges_content, lock_callers
 from keys.policies.changes import lock_policy
 from keys.policies.content import content_of
 from keys.policies.received_rules import policy_with_rules, shared_rules, why_unusable
 from keys.policies.schedules import shortest
-from keys.services.users import api_keys_issued, user_without_key
+from keys.users import api_keys_issued, user_without_key
+from keys.validation.name_forms import shortened
 from peers.plans.earlier_terms import earlier_decision, still_holds
 from peers.plans.facts import passed_on, title_of
 from peers.plans.grants import Policies, access_of, any_judges
-from peers.plans.seating import rules_of_new_key
+from peers.plans.memberships import rules_of_new_key
 from peers.plans.state import KeyState, PlanState
 from peers.plans.terms import Terms, lock_terms, policy_hash, waiver_condition
 from vertex.errors import ApiError, get_or_refuse

@@ -4,7 +4,7 @@ Present holders pass, so that a key can be refreshed, and moved away from them o
 """
 
 from keys.models import PartyOffer
-from keys.services.offers import ALARM_LASTS, refuses_old_form
+from keys.signing.offers import ALARM_LASTS, refuses_old_form
 from peers.letters.kinds import WhichParties
 from peers.letters.opening import CONTACT_EVERY
 from peers.models import Activity, PeerParty

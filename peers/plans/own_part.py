@@ -12,10 +12,10 @@ from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.callers import effective_callers
 from keys.policies.check import Denied, policy_check
 from peers.kits.checks import check_keys, custodian_refusal
-from peers.kits.session import MAX_RELEASES, releases_of
+from peers.kits.handler import MAX_RELEASES, releases_of
 from peers.letters.plan_kinds import Position, Stage
 from peers.models import Plan
-from peers.plans import attempts, facts, old_form, seating, signatures
+from peers.plans import attempts, facts, memberships, old_form, signatures
 from peers.plans.decisions import kind_of
 from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
@@ -33,7 +33,7 @@ def advance(state: PlanState) -> None:
     if not plan.steps:
         plan.steps = 1
         plan.signature = plan.signature or signatures.sign_plan(state.digest)
-        seating.sign_own_part(state)
+        memberships.sign_own_part(state)
     for key in state.in_stage("complete"):
         state.update(key, done=True)
     for key in state.in_stage("failed"):
@@ -52,7 +52,7 @@ def advance(state: PlanState) -> None:
         for key in state.in_stage("idle"):
             state.leave_out(key, stop)
     elif state.joins and is_approved(state):
-        seating.make_parties(state)
+        memberships.make_parties(state)
 
 
 def is_approved(state: PlanState) -> bool:

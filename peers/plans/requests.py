@@ -19,7 +19,7 @@ from keys import clock
 from keys.calls import abandoned
 from keys.models import KeyShare, Operation
 from keys.policies.admission import check_new_key
-from keys.stopping import check_running
+from keys.safeguards.stopping import check_running
 from peers.models import Plan
 from peers.plans import quorums
 from peers.plans.content import LIFE, Content, Key, Kind, most_keys

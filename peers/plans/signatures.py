@@ -13,7 +13,7 @@ from cryptography.hazmat.primitives.hashes import SHA256
 
 from audit import chain
 from keys.models import PartyIdentity
-from keys.services.party_lists import is_member
+from keys.party_lists import is_member
 from mpc.hashing import TH
 from peers.letters.plan_kinds import Callers, Policy, Rule, Rules, Seat
 from peers.own_keys import own_keys

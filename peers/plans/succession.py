@@ -7,12 +7,12 @@ from uuid import UUID, uuid4
 from django.db.models import QuerySet
 
 from keys.models import ApiUser, KeyShare, Policy
-from keys.name_forms import has_name, shortened
 from keys.policies.attaching import attach_to_keys
 from keys.policies.callers import effective_callers, judges_content, replace_callers
 from keys.policies.changes import Authority, actor_of, lock_keys, lock_rules
 from keys.policies.content import schedule_of
 from keys.policies.editing import policy_store
+from keys.validation.name_forms import has_name, shortened
 from mpc.hashing import TH
 from peers.as_callers import lock_named
 from peers.models import PlannedKey, StandingApproval

@@ -10,16 +10,16 @@ from django.db import transaction
 
 from audit import services as audit
 from keys.calls import abandoned, operations
-from keys.key_ids import PublicKey
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.check import Denied, Permit
 from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
+from keys.safeguards.stopping import check_running
 from keys.selectors import key_of
-from keys.services.signature_counts import Ending, count, counting_errors, outcome_of
-from keys.services.signing import check_request, signed_data
 from keys.shares.generations import present_share
-from keys.stopping import check_running
+from keys.signing.outcomes import Ending, count, counting_errors, outcome_of
+from keys.signing.start import check_request, signed_data
+from keys.validation.key_ids import PublicKey
 from peers.models import SigningRequest
 from peers.signing import queries
 from peers.signing.bodies import MAX_BODIES, size_of

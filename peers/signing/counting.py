@@ -8,7 +8,7 @@ import redis
 from django.conf import settings
 from django.db import transaction
 
-from keys.services.signature_counts import REFUSALS, Ending, Outcome, count, outcome_of
+from keys.signing.outcomes import REFUSALS, Ending, Outcome, count, outcome_of
 from peers.models import SigningRequest
 from peers.signing.history import Conduct, History
 from vertex import redis_commands

@@ -13,10 +13,10 @@ import structlog
 from django.conf import settings
 
 from keys.models import KeyShare
-from keys.services.batch_signing import MAX_SHARED
 from keys.sessions import lateness, relays
 from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
+from keys.signing.batch import MAX_SHARED
 from peers.signing import queries
 from peers.signing.bodies import MAX_BODIES, body_of, size_of
 from peers.signing.history import ROOM_RETRIES, Conduct, Roster, Step

@@ -4,9 +4,9 @@ from typing import Any
 
 from keys.models import KeyShare
 from keys.policies.request import plain
-from keys.services.batch_signing import MAX_SHARED
 from keys.sessions.psbts import psbt_params
 from keys.shares.permissions import require
+from keys.signing.batch import MAX_SHARED
 from peers.signing.bodies import MAX_BODIES, size_of
 from vertex.errors import ApiError
 

@@ -6,12 +6,12 @@ from functools import partial
 from uuid import UUID
 
 from keys import clock
-from keys.caller import revoked_error
+from keys.calls.caller import revoked_error
 from keys.models import KeyShare
-from keys.services.signature_counts import SIGNER_REFUSED, SIGNER_WAITS
 from keys.sessions import relays
 from keys.sessions.rooms import group_of
 from keys.sessions.signing_requests import may_be_signed
+from keys.signing.outcomes import SIGNER_REFUSED, SIGNER_WAITS
 from peers.letters.kinds import Answer, Reply
 from peers.signing import queries, requests
 from peers.signing.counting import outcome_of_peer

@@ -13,10 +13,10 @@ from django.db import transaction
 
 from audit import services as audit
 from keys.calls import operations
-from keys.services.signature_counts import count
 from keys.sessions import relays
 from keys.sessions.signing_requests import may_be_signed
-from keys.signing_steps import SigningStep
+from keys.signing.outcomes import count
+from keys.signing.steps import SigningStep
 from peers.models import SigningRequest
 from peers.signing import queries
 from peers.signing.counting import initiator_ending

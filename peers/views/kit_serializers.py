@@ -4,7 +4,10 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.request_fields import (
+from keys.serializers.answer_fields import Hex
+from keys.serializers.decisions import ReasonSerializer
+from keys.serializers.people import ConfirmationSerializer
+from keys.validation.fields import (
     MAX_NAME,
     NameField,
     Paged,
@@ -15,10 +18,7 @@ from keys.request_fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.request_names import RequestSerializer, Unsupported
-from keys.serializers.answer_fields import Hex
-from keys.serializers.decisions import ReasonSerializer
-from keys.serializers.people import ConfirmationSerializer
+from keys.validation.unknown_fields import RequestSerializer, Unsupported
 from mpc.kit.header import MAX_CUSTODIANS
 from peers.views.plan_serializers import MAX_NAMED_KEYS
 from vertex.openapi import AcceptedAnswer

@@ -7,7 +7,12 @@ from drf_spectacular.utils import extend_schema_serializer
 from rest_framework import serializers
 
 from keys.models import Scheme
-from keys.request_fields import (
+from keys.serializers import calls
+from keys.serializers.answer_fields import Hex
+from keys.serializers.answers import KeyIdAnswer
+from keys.serializers.people import ConfirmationSerializer
+from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, QuorumField
+from keys.validation.fields import (
     MAX_NAME,
     KeyIdField,
     NameField,
@@ -17,12 +22,7 @@ from keys.request_fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.request_names import RequestSerializer, Unsupported
-from keys.serializers import calls
-from keys.serializers.answer_fields import Hex
-from keys.serializers.answers import KeyIdAnswer
-from keys.serializers.people import ConfirmationSerializer
-from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, QuorumField
+from keys.validation.unknown_fields import RequestSerializer, Unsupported
 from peers.plans.terms import MAX_KEYS_A_DAY
 from reshare import serializers as rooms
 from reshare.models import Reshare

@@ -8,10 +8,10 @@ from drf_spectacular.utils import OpenApiResponse, PolymorphicProxySerializer, e
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from keys.expected_key import after_comparison
+from keys.keygen.handler import keygen_request
 from keys.models import KeyShare, Operation
 from keys.selectors import key_of, with_share_ids
-from keys.services.expected_key import after_comparison
-from keys.services.keygen import keygen_request
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, ProtocolCall, UserView, perform_call, preference_in, valid

@@ -4,9 +4,9 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.request_fields import StrictBooleanField, StrictCharField
-from keys.request_names import Unsupported
 from keys.serializers.decisions import ReasonSerializer
+from keys.validation.fields import StrictBooleanField, StrictCharField
+from keys.validation.unknown_fields import Unsupported
 
 STATES = ("active", "suspended")
 _OF_POLICY = Unsupported(

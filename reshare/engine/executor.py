@@ -15,7 +15,7 @@ from typing import Any
 import structlog
 
 from keys.receipts import audit_heads
-from keys.sessions.crews import one_commit, short_waits, step_aside, together
+from keys.sessions.move_batches import one_commit, short_waits, step_aside, together
 from keystore.directory import one_flush
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.snapshot import Snapshot, take_snapshots

@@ -5,10 +5,10 @@ from typing import Any
 from rest_framework import serializers
 
 from audit.models import Holding
-from keys.request_fields import StrictBooleanField, StrictCharField, StrictDictField, StrictListField
-from keys.request_names import RequestSerializer
 from keys.serializers.answer_fields import Hex, KeygenId
 from keys.serializers.people import DecisionSerializer
+from keys.validation.fields import StrictBooleanField, StrictCharField, StrictDictField, StrictListField
+from keys.validation.unknown_fields import RequestSerializer
 from reshare.ledger.files import FORMAT, MAX_ENTRIES
 from reshare.ledger.survival import Condition
 

@@ -10,12 +10,12 @@ from audit import services as audit
 from audit.holdings import standing
 from audit.models import Holding
 from keys.models import Key, KeyShare
-from keys.request_fields import PageSerializer
 from keys.selectors import key_seen_by, seen_by
 from keys.serializers.answers import ReceivedAnswer
 from keys.serializers.decisions import DecisionDetailAnswer
 from keys.serializers.people import DecisionSerializer
 from keys.shares.generations import share_standing_for
+from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, operator_answer, paged, parse_key_id, valid
 from keys.views.decisions import decision_answer

@@ -3,9 +3,9 @@
 Such a party takes part in a reshare only to get a new share.
 """
 
+from keys.keygen.receipts import sid_of
 from keys.models import KeyShare
 from keys.receipts.storage_proofs import keygen_statement
-from keys.services.keygen_receipts import sid_of
 from mpc.keygen import verify_preimage
 from mpc.wire import Description
 from reshare.evidence import preimages

@@ -12,9 +12,9 @@ from django.db import transaction
 from django.db.models.functions import Now
 
 from audit import services as audit
-from keys.caller import check_caller
 from keys.calls import operations, worker_calls
 from keys.calls.abandoned import require_pending
+from keys.calls.caller import check_caller
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.selectors import key_of

@@ -16,10 +16,10 @@ from audit.peer_names import peers_by_digits, with_peers
 from keys import clock
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from keys.names import verified_names
+from keys.party_lists import PartyList, own_list, read_list
 from keys.policies.check import refusal_now
 from keys.policies.content import LIMIT, rules_size
 from keys.selectors import keygen_id, public_key_hex
-from keys.services.party_lists import PartyList, own_list, read_list
 from keys.shares.kits import certificates_of
 from keys.shares.permissions import require
 from mpc.identity import decode_keygen_id, encode_keygen_id

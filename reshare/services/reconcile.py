@@ -18,13 +18,13 @@ from django.db.models import QuerySet
 from django.utils import timezone
 
 from audit import services as audit
-from keys import host_changes
 from keys.calls.sealed_secrets import ensure_box
+from keys.exports.whole_key import restore_export_marks
+from keys.keygen import receipts as keygen_receipts
 from keys.models import KeyShare, PartyIdentity
 from keys.receipts import audit_heads
+from keys.safeguards import host_changes
 from keys.selectors import public_key_hex
-from keys.services import keygen_receipts
-from keys.services.key_export import restore_export_marks
 from keys.sessions.sweep import queue_woken_sessions
 from keys.shares.bans import destroy_banned_pairs
 from keys.shares.erasure import share_key_exists

@@ -16,12 +16,12 @@ from django.dispatch import receiver
 from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer, decide
-from keys.backup_container import TO_VERTEX, Container
 from keys.calls import abandoned, operations, worker_calls
 from keys.calls.sealed_secrets import box_public, open_in_worker, seal_to_workers
+from keys.exports import reactivation
+from keys.exports.backup import Content, backup_mode, parse_content
+from keys.kits.backup_container import TO_VERTEX, Container
 from keys.models import ApiUser, KeyShare, Operation, PartyIdentity, ShareExport
-from keys.services import reactivation
-from keys.services.backup import Content, backup_mode, parse_content
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_import

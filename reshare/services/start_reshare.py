@@ -6,18 +6,18 @@ from uuid import UUID
 
 from django.conf import settings
 
+from keys.keygen.handler import party_list
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.request import Action
 from keys.selectors import key_of
-from keys.services.keygen import party_list
-from keys.services.offers import refuse_old_partners
 from keys.sessions.relays import resolve
 from keys.sessions.rooms import Room, RoomRefused
 from keys.sessions.services import in_flight, session_open
 from keys.shares import bans
 from keys.shares.kits import certificates_of_share
 from keys.shares.permissions import require
+from keys.signing.offers import refuse_old_partners
 from mpc.identity import encode_keygen_id
 from mpc.quorums import deletions_range
 from mpc.schemes import scheme_of

@@ -18,7 +18,7 @@ from audit import verify as offline
 from audit.files import SEGMENT_HEADER
 from audit.models import AuditHead, Event
 from audit.services import head_sign
-from keys.services.audit_head import head_data
+from keys.audit_head import head_data
 from tests.audit.logged import PEM, peer_head_line, sign, verify
 
 CHECKOUT = Path(__file__).resolve().parents[2]

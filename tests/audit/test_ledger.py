@@ -322,7 +322,7 @@ def test_error_of_a_signal_receiver_rolls_back_the_decision(signal: Signal) -> N
 @pytest.mark.usefixtures("one_person")
 def test_decision_is_rolled_back_if_its_event_cannot_be_recorded(monkeypatch: pytest.MonkeyPatch) -> None:
     deletion = ready_deletion()
-    monkeypatch.setattr("audit.services.ledger.record", Mock(side_effect=OSError("disk full")))
+    monkeypatch.setattr("audit.services.deletions.record", Mock(side_effect=OSError("disk full")))
     with pytest.raises(OSError, match="disk full"):
         confirm(deletion, "admin")
     deletion.refresh_from_db()

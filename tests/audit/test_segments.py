@@ -17,8 +17,9 @@ from audit import verify as offline
 from audit.heads import PublicKey
 from audit.models import AuditHead, Event, Segment
 from audit.services import head_sign, record, seal, segments
-from keys import host_changes, vertex_identity
+from keys import vertex_identity
 from keys.models import Node
+from keys.safeguards import host_changes
 from tests.audit.logged import PEM, append, as_owner, sign, verify
 
 NAME = "audit-{:012}-{:012}.jsonl"

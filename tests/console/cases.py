@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision, Deletion, Holding
-from keys import stopping, vertex_identity
+from keys import vertex_identity
 from keys.models import (
     ApiUser,
     KeyShare,
@@ -22,10 +22,11 @@ from keys.models import (
     Policy,
     ShareExport,
 )
+from keys.party_lists import PartyList, digits_of
 from keys.policies.approvals import arguments_of, subject_of
 from keys.policies.builtin import KINDS
 from keys.policies.request import GuardedCall
-from keys.services.party_lists import PartyList, digits_of
+from keys.safeguards import stopping
 from mpc.identity import encode_keygen_id
 from peers.models import Peer, PeerParty
 from reshare.engine.deletion_ledger import open_row

@@ -11,10 +11,10 @@ from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision, Event
-from keys import stopping
+from keys import users
 from keys.accounts.operators import passkey_add
 from keys.models import ApiKey, Operator, Passkey, Stop
-from keys.services import users
+from keys.safeguards import stopping
 from tests.api import Api
 from tests.audit.shown import ready_deletion
 from tests.console.pages import buttons, visible

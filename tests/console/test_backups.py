@@ -9,14 +9,14 @@ from django.db import transaction
 from django.test import override_settings
 
 from audit.models import Decision, Event, Holding
-from keys import stopping
-from keys.backup_container import BACKUP, Container, parse_content
 from keys.backup_open import read_backup_key
 from keys.calls import worker_calls
+from keys.exports.backup import backup_export
+from keys.kits.backup_container import BACKUP, Container, parse_content
 from keys.models import KeyShare, Operation, Operator, Rule, ShareExport
 from keys.policies import editing
 from keys.policies.external import NoServerApproval
-from keys.services.backup import backup_export
+from keys.safeguards import stopping
 from keys.shares.storage import share_open
 from mpc.sealing import unseal
 from tests.api import error_of

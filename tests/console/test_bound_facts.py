@@ -7,7 +7,7 @@ from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
 from audit.models import Decision
-from console.toolkit import summaries
+from console.toolkit.wording import summaries
 from reshare.models import MovedKey
 from tests.console import cases
 from tests.console.pages import visible

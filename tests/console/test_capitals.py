@@ -3,8 +3,8 @@
 import pytest
 
 from audit.models import Event
-from console.toolkit.sentences import sentence
-from console.toolkit.typed_fields import as_sentence
+from console.toolkit.forms.fields import as_sentence
+from console.toolkit.wording.events import sentence
 
 VALUES = ("bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4", "mipcBbFg9gMiCh81Kj8tqqdgoZub1ZJRfn", "payroll", "a", "max_fee")
 

@@ -7,8 +7,8 @@ import pytest
 from audit import services as audit
 from audit.models import Decision
 from audit.services.decisions import DECISION_KINDS
-from console.toolkit.day_totals import totals_of_move
-from console.toolkit.rule_sentences import rule_sentences
+from console.toolkit.wording.day_totals import totals_of_move
+from console.toolkit.wording.rules import rule_sentences
 from keys.address_book.services import address_add, address_remove
 from keys.models import KeyShare, NamedAddress
 from tests.api import Api

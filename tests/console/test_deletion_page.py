@@ -14,7 +14,7 @@ from pytest_django import Settings
 
 from audit.models import Deletion, Event, Segment
 from audit.services import deletion_mark, record, statement_hash
-from console.toolkit.labels import badge, short
+from console.toolkit.wording.labels import badge, short
 from tests.audit.conftest import no_signal_receivers  # noqa: F401
 from tests.audit.console import PASSWORD, client_of
 from tests.audit.shown import KEY_ID, PARTIES, RID, keygen_id_of, open_deletion, ready_deletion

@@ -8,7 +8,7 @@ from django.db import OperationalError
 
 from audit.models import Event
 from audit.services import events as appending
-from console.toolkit.sentences import SENTENCES, names_for, sentence
+from console.toolkit.wording.events import SENTENCES, names_for, sentence
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind

@@ -13,9 +13,9 @@ from django.utils import timezone
 
 from audit.models import Decision, Deletion, Event, Holding
 from audit.services import record
-from console.toolkit.admins import FirstRows
-from console.toolkit.csv_cells import Amount, cell
-from console.toolkit.csv_export import in_chunks
+from console.toolkit.lists.admins import FirstRows
+from console.toolkit.lists.csv_cells import Amount, cell
+from console.toolkit.lists.csv_export import in_chunks
 from keys.accounts.operators import GROUPS
 from keys.models import Operator
 from tests.api import Api, error_of

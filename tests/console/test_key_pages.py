@@ -13,7 +13,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from audit.models import Decision, Event
-from console.toolkit.admins import FirstRows
+from console.toolkit.lists.admins import FirstRows
 from keys.accounts.tokens import principal_of
 from keys.models import (
     ApiKey,
@@ -29,7 +29,7 @@ from keys.models import (
     WebhookEndpoint,
 )
 from keys.policies.check import policy_check
-from keys.services.users import user_create
+from keys.users import user_create
 from mpc.identity import encode_keygen_id
 from tests.audit.console import PASSWORD, client_of
 from tests.keys.policies.test_ethereum import dynamic

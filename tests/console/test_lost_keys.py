@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from console.toolkit import lost_keys
+from console.toolkit.status import lost_keys
 from keys.models import KeyShare, PairState, PartyIdentity
 from reshare.services import reconcile
 from tests.audit.console import client_of

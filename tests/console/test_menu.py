@@ -12,7 +12,7 @@ from django.utils import timezone
 from audit.models import AuditHead, Segment
 from console.toolkit.menu import TITLES
 from keys.models import ConsoleSession, KeyShare, NamedAddress, Operator, Recipient
-from keys.services.users import api_key_create
+from keys.users import api_key_create
 from peers.models import Peer
 from tests.audit.console import PASSWORD, client_of
 from tests.console import cases

@@ -14,7 +14,7 @@ from keys.chains.bitcoin import bitcoin_wallet
 from keys.chains.solana import solana_address
 from keys.models import KeyShare, Operation, WebhookEndpoint
 from keys.policies.check import policy_check
-from keys.services.signing import check_request, signed_data
+from keys.signing.start import check_request, signed_data
 from tests.api import Api
 from tests.audit.console import client_of
 from tests.console.pages import visible

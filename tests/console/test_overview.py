@@ -11,8 +11,8 @@ from django.utils import timezone
 from pytest_django import Settings
 
 from audit.models import Deletion
-from keys import stopping
 from keys.models import ApiUser, KeyShare, Operation
+from keys.safeguards import stopping
 from node import health
 from reshare.models import Reshare
 from tests.audit.console import PASSWORD, client_of

@@ -15,8 +15,8 @@ from audit.models import Decision, Refusal
 from keys.chains.ethereum import ethereum_address
 from keys.models import ApiUser, KeyShare, Policy, ProtocolSession
 from keys.policies.check import policy_check
-from keys.services.sign_handler import SignHandler
-from keys.services.signing import check_request, signed_data
+from keys.signing.handler import SignHandler
+from keys.signing.start import check_request, signed_data
 from tests.audit.console import client_of
 from tests.console.pages import visible
 from tests.console.test_key_pages import SEALED, share, url

@@ -10,9 +10,9 @@ from django.test import Client
 from django.utils import timezone
 
 from console.pages.plans import progress_url
-from console.toolkit import once, terms_form
-from keys import stopping
+from console.toolkit.forms import once, terms
 from keys.models import ApiUser, KeyShare
+from keys.safeguards import stopping
 from peers.models import Peer, Plan
 from peers.plans import facts
 from tests.audit.console import client_of
@@ -172,7 +172,7 @@ def test_party_of_no_peer_can_be_named_as_absent(operator: Client, scene: Scene)
 
 @pytest.mark.parametrize("offered", [200, 0], ids=["chosen from a list", "typed by name"])
 def test_new_key_has_the_chosen_terms(operator: Client, monkeypatch: pytest.MonkeyPatch, offered: int) -> None:
-    monkeypatch.setattr(terms_form, "OFFERED", offered)
+    monkeypatch.setattr(terms, "OFFERED", offered)
     user, limits = ApiUser.objects.create(name="payments"), policy("Limits")
     rows = {"user_id": user.pk, "policy_id": limits.pk} if offered else {"user_id": "payments", "policy_id": "Limits"}
     sent = filled(operator.get(NEW_KEY)) | GOOD_KEY | rows | {"callers": "b"}

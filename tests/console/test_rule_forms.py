@@ -9,8 +9,8 @@ from django.test import Client
 from pytest_django import Settings
 
 from audit.models import Event
-from console.toolkit.policy_form import OFFERED
-from console.toolkit.rule_forms import RULE_FORMS
+from console.toolkit.forms.policy import OFFERED
+from console.toolkit.forms.rules import RULE_FORMS
 from keys.models import Policy, Rule
 from tests.audit.console import client_of
 from tests.console.pages import visible

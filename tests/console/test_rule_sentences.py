@@ -6,8 +6,8 @@ from typing import Any
 
 import pytest
 
-from console.toolkit.rule_forms import RULE_FORMS
-from console.toolkit.rule_sentences import KNOWN_KINDS, policy_html, rule_sentences
+from console.toolkit.forms.rules import RULE_FORMS
+from console.toolkit.wording.rules import KNOWN_KINDS, policy_html, rule_sentences
 from keys.models import Rule
 from keys.policies.builtin import KINDS
 from tests.keys.policies.test_external import OTHER, OURS, RSA, pem

@@ -9,7 +9,7 @@ from django.test import Client
 from django.urls import reverse
 
 from audit.models import Decision, Deletion, Event
-from console.toolkit import search_terms
+from console.toolkit.lists import search_terms
 from keys.accounts.operators import GROUPS
 from keys.models import KeyShare, NamedAddress, Operator
 from keys.shares import address_index

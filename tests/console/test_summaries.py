@@ -14,8 +14,8 @@ from pytest_django import Settings
 
 from audit.models import Decision, Deletion
 from audit.services.decisions import DECISION_KINDS
-from console.toolkit.progress import PartyRow, missing_parties
-from console.toolkit.summaries import Case, readings_of, summarised_kinds
+from console.toolkit.status.progress import PartyRow, missing_parties
+from console.toolkit.wording.summaries import Case, readings_of, summarised_kinds
 from keys.models import KeyShare, PartyName
 from node import health
 from reshare.engine.deletion_ledger import open_row

@@ -6,9 +6,9 @@ import pytest
 from pytest_django import DjangoAssertNumQueries
 
 from console.summaries.words import merged_policies_text, policies_text
-from console.toolkit.number_words import in_words
-from console.toolkit.policy_change import change_warnings
-from console.toolkit.rule_sentences import policy_html, rule_sentences
+from console.toolkit.wording.number_words import in_words
+from console.toolkit.wording.policy_change import change_warnings
+from console.toolkit.wording.rules import policy_html, rule_sentences
 from keys.models import NamedAddress
 from tests.console.test_rule_sentences import text_of
 from transactions.ethereum import checksum_address

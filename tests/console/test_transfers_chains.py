@@ -6,9 +6,9 @@ import pytest
 
 from console.chains.table import hints_of
 from console.pages.spending import daily_limits
-from console.toolkit.assets import Asset
-from console.toolkit.rule_forms import EthereumForm
-from console.toolkit.rule_sentences import rule_sentences
+from console.toolkit.forms.rules import EthereumForm
+from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.rules import rule_sentences
 from keys.models import NamedAddress
 from tests.api import Api
 from tests.console.pages import visible

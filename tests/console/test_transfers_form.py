@@ -9,10 +9,10 @@ import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
 
-from console.toolkit.assets import Asset
-from console.toolkit.transfer_fields import MAX_ASSETS
-from console.toolkit.transfers_form import OFFERED
-from console.toolkit.typed_fields import Amount
+from console.toolkit.forms.fields import Amount
+from console.toolkit.forms.transfer_fields import MAX_ASSETS
+from console.toolkit.forms.transfers import OFFERED
+from console.toolkit.wording.assets import Asset
 from keys.models import NamedAddress, Policy, Rule
 from tests.audit.console import client_of
 from tests.console.pages import visible

@@ -8,10 +8,10 @@ import redis
 
 from audit.names import TypedName
 from audit.siem import Backlog
-from console.toolkit.trouble import Trouble
+from console.toolkit.status.trouble import Trouble
 from keys.models import Stop
-from keys.services.signature_counts import Ending, count
 from keys.sessions import lateness
+from keys.signing.outcomes import Ending, count
 from peers.models import PeerParty
 from tests.audit.console import client_of
 from tests.console.pages import visible

@@ -4,7 +4,7 @@ import pytest
 
 from tests.house import sql
 
-SERVICE = "keys/services/signing.py"
+SERVICE = "keys/signing/start.py"
 REFUSED = {
     "query": (SERVICE, 'run("SELECT id FROM keys_keyshare")'),
     "query without a table": (SERVICE, 'run("SELECT 1")'),

@@ -11,7 +11,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from django.core.management import CommandError, call_command
 
-from keys.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
+from keys.kits.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
 from mpc.sealing import seal, unseal
 from tests.saved import pipe_in, saved_forms
 

@@ -15,10 +15,10 @@ import pytest
 import redis
 import structlog
 
+from keys import users
 from keys.calls.sealed_secrets import AnswerKey, ensure_box
+from keys.exports.backup import Container
 from keys.models import Operation
-from keys.services import users
-from keys.services.backup import Container
 from keys.sessions import worker
 from keys.shares.identities import identity_open
 from keys.shares.storage import pairs_open, share_open

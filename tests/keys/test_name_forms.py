@@ -7,13 +7,13 @@ import pytest
 from rest_framework.exceptions import ValidationError
 
 from audit.searching import cleaned, whole_pattern
-from console.toolkit.rule_sentences import printable
-from console.toolkit.typed_fields import Name
+from console.toolkit.forms.fields import Name
+from console.toolkit.wording.rules import printable
 from keys.models import ApiUser, Policy, Rule
-from keys.name_forms import has_name
 from keys.policies.editing import policy_create, rule_store
-from keys.request_fields import NameField
-from keys.services.users import user_create
+from keys.users import user_create
+from keys.validation.fields import NameField
+from keys.validation.name_forms import has_name
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.django_db

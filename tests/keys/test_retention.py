@@ -10,7 +10,7 @@ from django.core.management import call_command
 from django.utils import timezone
 
 from audit.models import Decision
-from keys import retention
+from keys import retention, users
 from keys.calls import operations, queries
 from keys.models import (
     ApiKey,
@@ -24,9 +24,9 @@ from keys.models import (
     WebhookDelivery,
     WebhookEndpoint,
 )
-from keys.services import sign_handler, users
 from keys.sessions.lease import Lease
 from keys.sessions.services import room_full
+from keys.signing import handler as sign_handler
 from mpc.errors import Abort
 from node import sweep
 from tests.api import Api, error_of

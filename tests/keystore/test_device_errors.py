@@ -8,7 +8,7 @@ from uuid import uuid4
 import pkcs11
 import pytest
 
-from keys.keystore_watch import check_keystore
+from keys.safeguards.keystore_watch import check_keystore
 from keystore import KeystoreUnavailable, Tampered, keystore
 from keystore.sealing import Envelope
 from keystore.token_objects import Place

@@ -14,7 +14,7 @@ import certifi
 import pytest
 
 from cluster import vault as servers
-from keys.keystore_watch import check_keystore
+from keys.safeguards.keystore_watch import check_keystore
 from keystore import JournalChanged, KeyGone, KeystoreClosed, KeystoreUnavailable, vault_http
 from keystore.sealing import MasterKeys
 from keystore.vault import VaultKeystore, VaultPlaces

@@ -7,7 +7,7 @@ import pytest
 from django.conf import settings as configured
 from django.core.management import call_command
 
-from keys.keystore_watch import check_keystore
+from keys.safeguards.keystore_watch import check_keystore
 from keystore import KeystoreUnavailable, keystore, opening
 from node import doctor, health
 from tests.keystore.providers import MASTER, Vault

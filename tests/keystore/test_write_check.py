@@ -7,8 +7,8 @@ from unittest.mock import Mock
 
 import pytest
 
-from keys import keystore_watch
-from keys.keystore_watch import check_keystore, check_writes
+from keys.safeguards import keystore_watch
+from keys.safeguards.keystore_watch import check_keystore, check_writes
 from node import doctor, health
 from node.gauges import services
 from tests.keystore.providers import Vault

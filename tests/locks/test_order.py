@@ -5,7 +5,7 @@ from django.db import transaction
 
 from audit import services as audit
 from keys.policies.changes import lock_key, lock_policy
-from keys.services.queries import lock_share
+from keys.signing.queries import lock_share
 from peers.as_callers import lock_named
 from tests.keys.policies.called import policy_for
 from tests.peers.waiting import new_key

@@ -13,11 +13,11 @@ from django.test import Client
 
 from cluster.bench.growth import REQUESTS
 from cluster.bench.queries import Size, examples, multiply
-from keys.lost_events import STOPPING
 from keys.models import Operation
 from keys.queries import last_event_of
-from keys.services.users import api_key_create
+from keys.safeguards.lost_events import STOPPING
 from keys.sessions.worker import run_next_session
+from keys.users import api_key_create
 from node import sweep
 from tests.audit.console import client_of
 from tests.life import Party, Vertex, in_parallel

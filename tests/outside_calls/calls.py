@@ -11,7 +11,7 @@ from django.conf import settings
 
 from cluster.caller import new_room
 from cluster.transfers import ETHER, transfer
-from keys.services.sign_handler import RELEASED
+from keys.signing.handler import RELEASED
 from transactions.ethereum import address_of, keccak256
 from wallets.signing import PATIENCE as WALLETS_PATIENCE
 

@@ -19,7 +19,7 @@ from django.conf import settings
 from django.db import connection
 
 from keys.receipts import vertex_signatures
-from keys.sessions import crews, inboxes, signature_queue, tasks
+from keys.sessions import inboxes, move_batches, signature_queue, tasks
 from keystore import opening
 from node import listen, news, sweep, worker
 from node.safely import call_safely
@@ -102,7 +102,7 @@ class Vertex:
         if self.name != settings.VERTEX_NAME:
             settings.VERTEX_NAME, settings.VERTEX_KEYSTORE = self.name, str(self.keystore)
             opening._read_settings.cache_clear()
-        crews._crews = self.crews
+        move_batches._crews = self.crews
         connection.settings_dict, connection._pool = connection.settings_dict | {"NAME": self._database}, self._pool
         if (now := self._scheduler.now) != self._database_time:
             self._database_time = now
@@ -216,7 +216,7 @@ class World:
         patch.setattr("os.fsync", lambda file: None)
         patch.setattr("os.urandom", self._random.randbytes)  # ids decide the order of rows and of parties
         patch.setattr("random._urandom", self._random.randbytes)
-        for module, name in (crews, "_crews"), (visits, "_beats"):
+        for module, name in (move_batches, "_crews"), (visits, "_beats"):
             patch.setattr(module, name, getattr(module, name))
         patch.setattr(tasks, "_turns", dict(tasks._turns))
         patch.setattr("celery.signals.worker_shutting_down.connect", lambda *args, **named: None)

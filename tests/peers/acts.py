@@ -7,7 +7,7 @@ from typing import Any
 from django.db import transaction
 from django.test import override_settings
 
-from keys.services.offers import check_offers
+from keys.signing.offers import check_offers
 from mpc.forms import CORRECTED, OLD
 from mpc.sign import Offered
 from peers.letters import refusals

@@ -14,8 +14,8 @@ from django.utils import timezone
 
 from audit.models import Decision, Event
 from audit.services import OperatorAnswer, decide
-from keys import host_changes
 from keys.models import Policy, Stop
+from keys.safeguards import host_changes
 from peers.cards import own_card, read_card
 from peers.models import Activity, Peer, PeerParty
 from peers.own_keys import OwnKeys

@@ -9,12 +9,12 @@ import pytest
 
 from audit.models import Decision, Event
 from keys.models import KeyShare, Operation, ProtocolSession
-from keys.services.users import operator_token_create
 from keys.sessions.faults import PartyFault
+from keys.users import operator_token_create
 from peers.models import SigningRequest
 from peers.signing import requests
 from peers.signing.history import Conduct, Step
-from peers.signing.initiator import SILENT, InitiatorHandler
+from peers.signing.initiator_handler import SILENT, InitiatorHandler
 from peers.signing.planning import plan_share
 from tests.api import Api, error_of
 from tests.peers.waiting import DIGEST, new_key, waiting_batch, waiting_call

@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric.utils import decode_dss_signature
 
 from keys import vertex_identity
 from keys.cards.signed import MAX_CARD, PREFIX, write_card
-from keys.services.party_lists import digits_of
+from keys.party_lists import digits_of
 from peers.cards import check_digits, own_card, read_card
 from peers.own_keys import OwnKeys, ensure_card, own_keys
 from tests.peers.made import new_keys

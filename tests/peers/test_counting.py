@@ -9,17 +9,17 @@ from django.db import transaction
 from msgspec.structs import replace
 
 from keys.policies.check import Denied
-from keys.services.sign_handler import end_of
-from keys.services.signature_counts import SIGNER_REFUSED, SIGNER_WAITS, Ending, counting_errors
 from keys.sessions.faults import PartyFault
 from keys.sessions.rooms import refused_error
+from keys.signing.handler import end_of
+from keys.signing.outcomes import SIGNER_REFUSED, SIGNER_WAITS, Ending, counting_errors
 from mpc.batch import NOT_AGREED
 from mpc.errors import Abort
 from peers.letters.kinds import Asked, Invitation
 from peers.models import SigningRequest
 from peers.signing.counting import count_invited, initiator_ending
 from peers.signing.history import Conduct, History
-from peers.signing.invitations import _request_id_of
+from peers.signing.received_invitations import _request_id_of
 from peers.signing.replies import _reason_to_end
 from vertex import metrics
 from vertex.errors import ApiError

@@ -11,9 +11,9 @@ from prometheus_client import REGISTRY
 
 from audit.models import Event
 from keys.models import PartyOffer
-from keys.services import queries
-from keys.services.offers import ALARM_LASTS, check_offers
 from keys.sessions.faults import OldFormRefused
+from keys.signing import queries
+from keys.signing.offers import ALARM_LASTS, check_offers
 from mpc.forms import CORRECTED, OLD
 from mpc.sign import Offered
 from node.notices.alarms import Alarms

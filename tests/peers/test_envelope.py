@@ -13,7 +13,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from keys.services import party_lists
+from keys import party_lists
 from keys.sessions.inboxes import address_at
 from mpc.sealing import seal
 from peers.letters.envelope import MAX_LETTER, TYPE, BadLetter

@@ -12,16 +12,16 @@ from audit.models import Decision
 from keys.models import KeyShare, Operation, ProtocolSession
 from keys.policies import approvals
 from keys.policies.request import GuardedCall
-from keys.services.sign_handler import RELEASED
 from keys.sessions.relays import resolve
 from keys.sessions.rooms import refused_error
 from keys.sessions.services import session_fail
+from keys.signing.handler import RELEASED
 from peers.generations import generation_changed_task
 from peers.letters.kinds import Answer, Asked, Invitation, Reply
 from peers.letters.opening import Received
 from peers.models import Activity, PeerParty, SigningRequest
 from peers.signing import activation, replies
-from peers.signing.invitations import handle_invitation
+from peers.signing.received_invitations import handle_invitation
 from tests.api import error_of
 from tests.keys.policed import SIGN, decide_waiting_call, passes, rule
 from tests.keys.policies.called import denial

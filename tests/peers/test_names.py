@@ -13,7 +13,7 @@ from django.utils.html import strip_tags
 from audit import peer_names
 from audit import services as audit
 from audit.models import Decision, Event
-from console.toolkit.sentences import names_for, sentence
+from console.toolkit.wording.events import names_for, sentence
 from keys import vertex_identity
 from keys.calls import operations
 from keys.models import (
@@ -27,11 +27,11 @@ from keys.models import (
     WebhookDelivery,
     WebhookEndpoint,
 )
-from keys.services.party_lists import PartyList, digits_of
-from keys.services.users import user_create
+from keys.party_lists import PartyList, digits_of
 from keys.sessions.rooms import PartyRefused, refused_error
 from keys.sessions.services import session_fail
 from keys.shares import bans
+from keys.users import user_create
 from keys.webhooks.events import announce
 from mpc.identity import encode_keygen_id
 from peers import queries

@@ -8,17 +8,17 @@ from django.db.models import F
 from django.utils import timezone
 
 from keys.models import Operation, ProtocolSession
-from keys.services.sign_handler import RELEASED
 from keys.sessions import relays
 from keys.sessions.faults import PartyFault
 from keys.sessions.protocol_errors import api_error
 from keys.sessions.rooms import refused_error
 from keys.sessions.services import session_fail
 from keys.sessions.sweep import queue_woken_sessions
+from keys.signing.handler import RELEASED
 from mpc.errors import Blame
 from peers.letters.kinds import Answer, Reply
 from peers.models import SigningRequest
-from peers.signing import initiator, inviting, replies
+from peers.signing import initiator_handler, replies, sent_invitations
 from peers.signing.cancelling import end_overdue_call
 from peers.signing.history import Conduct
 from relay.client import RelayUnavailable
@@ -65,7 +65,7 @@ def reply(peer, conduct):
 
 
 def silent(peer):
-    end(PartyFault("not all have joined in time", initiator.SILENT))
+    end(PartyFault("not all have joined in time", initiator_handler.SILENT))
 
 
 def relay_down(peer):
@@ -220,7 +220,7 @@ def test_next_request_begins_at_the_relay_that_has_worked(key, settings, django_
     play([silent])
     session = open_session()
     with django_capture_on_commit_callbacks(execute=True):
-        initiator.InitiatorHandler().answer_calls(session, [b"signature"])
+        initiator_handler.InitiatorHandler().answer_calls(session, [b"signature"])
     ProtocolSession.objects.update(finished_at=timezone.now(), state="done")
     Operation.objects.update(idempotency_key=None)
     ask(key)
@@ -234,14 +234,14 @@ def test_question_that_the_relay_does_not_take_blames_no_peer_and_takes_the_othe
 
     used = []
     settings.VERTEX_RELAY_ALLOWED = {"two.test": "key"}
-    monkeypatch.setattr(inviting, "send", send)
-    monkeypatch.setattr(inviting, "invitations", lambda key, topic, peers, items, room: peers)
+    monkeypatch.setattr(sent_invitations, "send", send)
+    monkeypatch.setattr(sent_invitations, "invitations", lambda key, topic, peers, items, room: peers)
     ask(key)
     SigningRequest.objects.update(item=SigningRequest.objects.get().item | {"only_asks": True})
     end(api_error(RelayUnavailable("the relay does not answer")))
     replies.sweep()
     for _ in range(2):
-        inviting.ask_task(str(SigningRequest.objects.get().attempt))
+        sent_invitations.ask_task(str(SigningRequest.objects.get().attempt))
     assert (used, blamed(), Operation.objects.get().state) == (["2", "1"], [], "pending")
 
 

@@ -21,7 +21,7 @@ from peers.signing import planning
 from peers.signing.bodies import fields_of
 from peers.signing.calls import SigningCall
 from peers.signing.cancelling import unfinished_error
-from peers.signing.invitations import handle_invitation
+from peers.signing.received_invitations import handle_invitation
 from tests.api import Api
 from tests.keys.policed import policy_of, rule
 from tests.peers.waiting import _new_operation, new_key

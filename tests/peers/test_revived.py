@@ -9,8 +9,9 @@ from django.utils import timezone
 
 from audit.models import Decision
 from audit.services import revived as decisions
-from keys import clock, host_changes
+from keys import clock
 from keys.models import Message, Operation
+from keys.safeguards import host_changes
 from peers import delivery, revived
 from peers.letters.kinds import Decided, Settled
 from peers.letters.plan_kinds import Ask, End
@@ -20,7 +21,7 @@ from tests.console.pages import visible
 from tests.keys.messages.outbox import person, queued
 from tests.keys.policed import bind, rule
 from tests.keys.policies.called import denial
-from tests.keys.test_lost_periods import lose
+from tests.keys.safeguards.test_lost_periods import lose
 from tests.peers.made import new_peer
 from tests.peers.plans.scene import scene
 from tests.peers.waiting import new_key, waiting_call

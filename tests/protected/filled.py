@@ -10,7 +10,7 @@ from django.utils import timezone
 
 from audit.models import Decision
 from keys import vertex_identity
-from keys.backup_container import Container, parse_content
+from keys.kits.backup_container import Container, parse_content
 from keys.models import ApiUser, KeyShare, PairState, Policy
 from mpc.identity import Identity
 from peers.models import Peer

@@ -7,12 +7,12 @@ import base64
 import re
 
 from audit.models import Decision, Holding
+from keys import users
 from keys.address_book.services import address_add
 from keys.calls.sealed_secrets import ensure_box
 from keys.kits.custodians import fingerprint
 from keys.models import ApiKey, KeyShare, Operation, Policy, Rule
 from keys.selectors import keygen_id
-from keys.services import users
 from keys.webhooks.endpoints import endpoint_create
 from mpc.identity import encode_keygen_id
 from peers.models import Peer, StandingApproval

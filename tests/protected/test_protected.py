@@ -3,7 +3,7 @@
 import pytest
 from django.db import connection
 
-from keys import stopping
+from keys.safeguards import stopping
 from keys.views import rooms
 from tests.api import PASSWORD
 from tests.protected import evidence, pages, routes

@@ -11,12 +11,12 @@ from pytest_django import Settings
 
 from audit.models import Decision, Event
 from keys.models import PairState
-from keys.services.users import api_key_create
 from keys.shares import bans
+from keys.users import api_key_create
 from keystore import keystore
 from mpc.identity import encode_keygen_id
 from reshare.models import Reshare
-from reshare.protocol.session import ReshareHandler
+from reshare.protocol.handler import ReshareHandler
 from reshare.services.start_reshare import departing_request, existing_request, refresh_request
 from tests.api import Api, error_of
 from tests.audit.console import client_of

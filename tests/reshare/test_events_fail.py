@@ -26,10 +26,13 @@ from audit.heads import PublicKey
 from audit.models import Decision, Holding, SiemCursor
 from audit.services import adopt_siem
 from audit.services import events as appending
-from keys import host_changes, stopping, vertex_identity
+from keys import users, vertex_identity
 from keys.accounts import operators
 from keys.accounts.sessions import session_end
 from keys.calls.sealed_secrets import AnswerKey
+from keys.exports import backup, whole_key
+from keys.keygen import create
+from keys.keygen import handler as keygen
 from keys.models import (
     ConsoleSession,
     KeyShare,
@@ -41,7 +44,7 @@ from keys.models import (
 from keys.names import party_name
 from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
-from keys.services import backup, create, key_export, keygen, sign_handler, users
+from keys.safeguards import host_changes, stopping
 from keys.sessions import services as sessions
 from keys.sessions.attendance import missing_parties_error
 from keys.sessions.lease import Lease
@@ -49,6 +52,7 @@ from keys.sessions.rooms import Room
 from keys.shares.copies import declare_copy, declare_destroyed, declare_unerased
 from keys.shares.kits import record_kit
 from keys.shares.storage import journal_entry
+from keys.signing import handler as sign_handler
 from keystore import keystore
 from mpc.errors import Abort, Blame
 from mpc.identity import encode_keygen_id
@@ -59,7 +63,7 @@ from mpc.wire import decode
 from reshare.ledger.kits import add_drills
 from reshare.models import Move, Reshare
 from reshare.orders import moves
-from reshare.protocol.session import ReshareHandler
+from reshare.protocol.handler import ReshareHandler
 from reshare.services import clean_up, reconcile
 from reshare.services.decommission import decommission
 from reshare.services.delete_share import delete_request
@@ -236,12 +240,12 @@ def sign_done() -> Act:
 def key_exported() -> Act:
     params = {"recipient": public("b").hex(), "caller": "admin", "permit": PERMIT}
     running = session("export", new_share(), params=params)
-    return lambda: key_export.mark_exported(running, Lease(running.id, 0))
+    return lambda: whole_key.mark_exported(running, Lease(running.id, 0))
 
 
 def export_done() -> Act:
     running = session("export", new_share(), operation=operation())
-    return lambda: key_export.ExportHandler().finish(running, Lease(running.id, 0), None)
+    return lambda: whole_key.ExportHandler().finish(running, Lease(running.id, 0), None)
 
 
 def share_exported() -> Act:

@@ -7,17 +7,18 @@ import pytest
 from django.db import transaction
 
 from audit.models import Decision, Refusal
-from keys import stopping
 from keys.calls.sealed_secrets import AnswerKey
+from keys.exports import backup
 from keys.models import KeyShare, PairState, Policy, ProtocolSession, ShareExport
 from keys.policies import attaching, editing
 from keys.policies.check import Permit, use_permits
 from keys.policies.request import GuardedCall
-from keys.services import backup, batch_signing
+from keys.safeguards import stopping
 from keys.shares.storage import journal_entry, share_row_from_journal, share_store
+from keys.signing import batch as batch_signing
 from reshare.engine import step_runner
 from reshare.models import Reshare
-from reshare.protocol import session as kind
+from reshare.protocol import handler as kind
 from reshare.services import delete_share
 from reshare.services.start_reshare import departing_request, existing_request, joining_request, refresh_request
 from tests.audit.logged import refused_calls

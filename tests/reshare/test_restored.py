@@ -8,7 +8,7 @@ from pytest_django import Settings
 
 from audit.models import Event
 from keys.models import KeyShare, Operation
-from keys.services.users import api_key_create
+from keys.users import api_key_create
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare, SharingOrder
 from reshare.services import restore_backup

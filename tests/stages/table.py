@@ -27,7 +27,8 @@ class Stage:
 
 # The apps' tests run in one process and go through all layers.
 APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transactions/ vertex/ wallets/ client/src/"
-SESSIONS = "keys/calls/ keys/receipts/ keys/services/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
+PROTOCOLS = "keys/signing/ keys/keygen/ keys/exports/ keys/party_lists keys/users keys/audit_head keys/expected_key"
+SESSIONS = f"{PROTOCOLS} keys/calls/ keys/receipts/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
 PAYMENTS = "wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
 STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
 GUIDES = "docs/api docs/openapi docs/event-log docs/policies docs/recovery docs/rooms docs/tutorial"
@@ -60,9 +61,7 @@ STAGES = (
     Stage("model", "check", "reshare/model", "reshare/rule/ docs/lifecycle"),
     Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware docs/site/", real=True),
     Stage("outside_calls", "check", "outside_calls", f"peers/ wallets/ keystore/ {BACK_ENDS} {SESSIONS}"),
-    Stage(
-        "spreadsheet", "long", "spreadsheet", "console/toolkit/csv console/toolkit/export console/pages/payment_files"
-    ),
+    Stage("spreadsheet", "long", "spreadsheet", "console/toolkit/lists/ console/pages/payment_files"),
     Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
     Stage("package", "check", "package deploy/charts", f"{PACKAGING} vertex/variables client/ docs/kubernetes"),
     Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),

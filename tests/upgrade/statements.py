@@ -13,7 +13,7 @@ from django.db import transaction
 from audit import models as audit
 from audit.services.decisions import DECISION_KINDS
 from keys import models as keys
-from keys.stopping import SUBJECT
+from keys.safeguards.stopping import SUBJECT
 from peers.models import Peer
 from reshare.models import Reshare
 from vertex.errors import ApiError

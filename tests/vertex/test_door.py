@@ -14,8 +14,8 @@ import pytest
 from django.db import connection
 from django.utils import timezone
 
+from keys import users
 from keys.models import ApiKey
-from keys.services import users
 from keys.views import authentication, base
 from vertex import asgi, door
 from vertex.postgres.pool import Pool

@@ -9,8 +9,8 @@ import pytest
 from django.db import connection
 
 from audit.siem import SEAL_LOCK
-from keys import lost_periods
 from keys.receipts import audit_heads
+from keys.safeguards import lost_periods
 from node.listen import LISTEN_LOCK
 from reshare.engine.lock import exclusively, those_free
 from reshare.services.reconcile import reconcile_lock

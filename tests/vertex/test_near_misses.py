@@ -9,10 +9,10 @@ from django.urls import URLPattern, get_resolver
 from rest_framework import serializers
 
 from keys.policies.builtin import KINDS
-from keys.request_fields import StrictChoiceField, StrictDictField, StrictListField
-from keys.request_names import RequestSerializer
-from keys.request_synonyms import SYNONYMS
 from keys.serializers.policies import EvaluatedSignSerializer
+from keys.validation.fields import StrictChoiceField, StrictDictField, StrictListField
+from keys.validation.synonyms import SYNONYMS
+from keys.validation.unknown_fields import RequestSerializer
 from keys.views.base import ApiView
 from keys.views.request_check import declared
 from vertex.auth import IsUser

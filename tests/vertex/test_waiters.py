@@ -14,7 +14,7 @@ from cluster.peers import wait_until
 from keys.accounts.tokens import principal_of
 from keys.models import ApiKey, ApiUser, KeyShare, Policy
 from keys.policies.queries import rules_of_policies
-from keys.services import sign_handler
+from keys.signing import handler as sign_handler
 from peers.plans import state as plans
 from peers.signing import requests
 from reshare.engine.lock import exclusively

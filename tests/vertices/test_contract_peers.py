@@ -3,7 +3,7 @@
 from uuid import uuid4
 
 from cluster.cluster import Cluster
-from keys.services.party_lists import digits_of
+from keys.party_lists import digits_of
 from tests.peers.made import new_keys
 from tests.vertices.outside import Caller
 

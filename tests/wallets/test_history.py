@@ -17,8 +17,8 @@ from keys.effects import effects_for_log
 from keys.models import KeyShare, LostPeriod, NamedAddress
 from keys.policies.check import Permit
 from keys.policies.request import GuardedCall
-from keys.services.signing import check_request, signed_data
-from keys.signing_steps import SigningStep
+from keys.signing.start import check_request, signed_data
+from keys.signing.steps import SigningStep
 from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.pages import visible

@@ -5,8 +5,8 @@ from datetime import timedelta
 import pytest
 from django.db.models.functions import Now
 
-from keys import stopping
 from keys.models import Stop
+from keys.safeguards import stopping
 from tests.wallets.cases import (
     BY_PEER,
     COUNT,

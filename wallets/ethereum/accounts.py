@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from django.db.models import Count, Min, Q, QuerySet
 
 from keys.chains.ethereum import ethereum_address
-from keys.key_ids import PublicKey
 from keys.models import ApiUser, KeyShare
 from keys.selectors import key_of
 from keys.shares.permissions import require
+from keys.validation.key_ids import PublicKey
 from transactions.ethereum import address_of
 from vertex.errors import ApiError
 from wallets.models import Account

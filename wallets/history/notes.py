@@ -20,7 +20,7 @@ from keys.effects import effects_in, stored_effects
 from keys.models import KeyShare
 from keys.policies.check import Permit
 from keys.policies.request import GuardedCall
-from keys.signing_steps import SigningStep
+from keys.signing.steps import SigningStep
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
 from transactions.effects import Effect, Reading, Unreadable

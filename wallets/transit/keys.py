@@ -6,11 +6,11 @@ from typing import Any
 
 from django.db.models import Q, QuerySet
 
-from keys.key_ids import PublicKey, parse_public_key
 from keys.models import ApiUser, KeyShare
-from keys.name_forms import has_name
 from keys.selectors import key_of
 from keys.shares.permissions import require
+from keys.validation.key_ids import PublicKey, parse_public_key
+from keys.validation.name_forms import has_name
 from transactions.effects import Unreadable
 from transactions.solana.addresses import address_of, parse_address
 from vertex.errors import ApiError

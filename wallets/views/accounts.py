@@ -9,9 +9,9 @@ from rest_framework.response import Response
 
 from keys import selectors
 from keys.models import KeyShare
-from keys.request_fields import Paged, PathField, QueryIntegerField
-from keys.request_names import RequestSerializer
 from keys.shares.permissions import possible_errors, require
+from keys.validation.fields import Paged, PathField, QueryIntegerField
+from keys.validation.unknown_fields import RequestSerializer
 from keys.views.authentication import user_in
 from keys.views.base import UserView, paged, parse_key_id, valid
 from vertex.errors import ApiError

@@ -8,11 +8,11 @@ from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys import lost_periods
-from keys.request_fields import Paged, StrictCharField
+from keys.safeguards import lost_periods
 from keys.selectors import READERS, fields_of
 from keys.serializers.decisions import LostPeriodAnswer
 from keys.serializers.effects import EffectAnswer
+from keys.validation.fields import Paged, StrictCharField
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, valid
 from wallets.history import selectors

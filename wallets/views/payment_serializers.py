@@ -5,9 +5,9 @@ from typing import Any
 from rest_framework import serializers
 
 from keys.policies.fields import WeiField
-from keys.request_fields import PageSerializer, StrictChoiceField, StrictIntegerField
-from keys.request_names import RequestSerializer
 from keys.selectors import fields_of
+from keys.validation.fields import PageSerializer, StrictChoiceField, StrictIntegerField
+from keys.validation.unknown_fields import RequestSerializer
 from transactions.ethereum import checksum_address
 from wallets.ethereum.fees import tip_of
 from wallets.ethereum.params import MAX_NONCE

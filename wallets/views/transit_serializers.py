@@ -6,9 +6,9 @@ from typing import Any
 from drf_spectacular.drainage import set_override
 from rest_framework import serializers
 
-from keys.request_fields import StrictCharField, StrictChoiceField
-from keys.request_names import OFF, RequestSerializer, Unsupported
 from keys.serializers.calls import MAX_MESSAGE
+from keys.validation.fields import StrictCharField, StrictChoiceField
+from keys.validation.unknown_fields import OFF, RequestSerializer, Unsupported
 from wallets.transit.keys import VERSION
 
 # Ed25519 has its own hash, so Vault signs the same with each of these. Its `none` means `prehashed`.

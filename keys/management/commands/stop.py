@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandParser
 
-from keys import stopping
+from keys.safeguards import stopping
 
 
 class Command(BaseCommand):

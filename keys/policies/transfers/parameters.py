@@ -17,7 +17,7 @@ from keys.policies.fields import (
     FixedHexField,
 )
 from keys.policies.rule_kind import RuleParameters
-from keys.request_fields import (
+from keys.validation.fields import (
     MAX_NAME,
     HexField,
     StrictBooleanField,
@@ -26,7 +26,7 @@ from keys.request_fields import (
     StrictIntegerField,
     StrictListField,
 )
-from keys.request_names import RequestSerializer
+from keys.validation.unknown_fields import RequestSerializer
 from transactions.chains import CHAINS, chain_name, coin_decimals
 
 MAX_DECIMALS = 36

@@ -14,7 +14,7 @@ from audit.models import Event
 from keys.accounts.operators import GROUPS, groups_ensure
 from keys.accounts.tokens import principal_of
 from keys.models import Operator
-from keys.services.users import operator_token_create
+from keys.users import operator_token_create
 
 pytestmark = pytest.mark.django_db
 ENTRY: dict[str, Any] = {"username": "anna", "password": "correct horse battery", "groups": ["approver"]}

@@ -13,9 +13,9 @@ from fido2.utils import websafe_encode
 from audit import chain
 from audit.models import Decision, Event
 from audit.passkey_proofs import SignatureCheck
-from keys import stopping
 from keys.accounts.operators import passkey_add
 from keys.models import Operator, Passkey, Stop
+from keys.safeguards import stopping
 from tests.api import PASSWORD
 from tests.keys.accounts.authenticator import Authenticator
 

@@ -12,10 +12,10 @@ from django.test import Client
 from django.utils import timezone
 
 from audit.models import Decision, Event
+from keys import users
 from keys.accounts import sessions, signing_in
 from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.models import ConsoleSession, Operator
-from keys.services import users
 from tests.api import PASSWORD, Api, error_of
 from vertex import liveness
 from vertex.rates import Rate

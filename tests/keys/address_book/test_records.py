@@ -14,9 +14,9 @@ from keys.chains.ethereum import ethereum_address
 from keys.models import KeyShare, Operation, WebhookEndpoint
 from keys.policies.approvals import arguments_of, subject_of
 from keys.policies.request import GuardedCall, plain
-from keys.services.sign_handler import release
-from keys.services.signing import check_request
 from keys.sessions.lease import Lease
+from keys.signing.handler import release
+from keys.signing.start import check_request
 from mpc.protocol import Release
 from peers.models import SigningRequest
 from peers.signing.history import History

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from django.utils.html import strip_tags
 
-from console.toolkit.phrases import html
+from console.toolkit.wording.effects import html
 from keys.address_book.book import Book
 from keys.address_book.vocabulary import Vocabulary, vocabulary_of
 from keys.address_book.wording import Wording

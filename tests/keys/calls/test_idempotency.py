@@ -6,7 +6,7 @@ from unittest.mock import Mock, call
 import pytest
 
 from keys.models import ApiKey, ApiUser, KeyShare, Operation
-from keys.services.users import api_key_create
+from keys.users import api_key_create
 from keys.views import rooms
 from relay.client import RelayUnavailable
 from tests.api import Api, error_of, row_counts

@@ -10,9 +10,11 @@ import pytest
 import redis
 from django.db import OperationalError
 
+from keys import users
 from keys.calls import abandoned, operations, queries, wakes
 from keys.models import Operation, ProtocolSession
-from keys.services import batch_signing, signing, users
+from keys.signing import batch as batch_signing
+from keys.signing import start as signing
 from keys.views import protocols
 from tests.api import Api, error_of
 from tests.life import Party, Vertex

@@ -9,9 +9,9 @@ import pytest
 
 from audit.models import Decision
 from console.chains.table import HINTS
-from console.toolkit.assets import Asset
-from console.toolkit.rule_sentences import rule_sentences
-from console.toolkit.typed_fields import Amount
+from console.toolkit.forms.fields import Amount
+from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.rules import rule_sentences
 from keys.address_book.services import address_add
 from keys.chains.allowed import Allowed
 from keys.chains.family import Judged

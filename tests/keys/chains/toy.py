@@ -8,7 +8,7 @@ import pytest
 
 from console.chains.hints import Hints
 from console.chains.table import HINTS
-from console.toolkit.labels import Fact
+from console.toolkit.wording.labels import Fact
 from keys.address_book.book import Book
 from keys.address_book.wording import Wording
 from keys.chains.allowed import Allowed

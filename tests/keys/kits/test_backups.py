@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from keys.backup_container import Container, parse_content
+from keys.kits.backup_container import Container, parse_content
 from keys.kits.files import SHARE, block
 from mpc.identity import encode_keygen_id
 from mpc.schemes import SCHEMES

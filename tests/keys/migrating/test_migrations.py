@@ -15,12 +15,12 @@ from django.db.migrations.recorder import MigrationRecorder
 from audit import services as audit
 from audit.models import Decision, Deletion, Segment
 from audit.services import OperatorAnswer
-from keys import stopping
+from keys import users
 from keys.accounts.operators import GROUPS, groups_ensure
 from keys.models import ApiKey, CountedRequest, KeyShare, Operator, Policy, Statement
 from keys.policies.as_approval import approval_of, approvals
 from keys.policies.check import Denied, policy_check
-from keys.services import users
+from keys.safeguards import stopping
 from peers.models import Peer
 from tests.decided import decide, with_approval
 from tests.keys import corpus

@@ -8,12 +8,12 @@ import pytest
 from keys.models import KeyShare, Operation, ProtocolSession
 from keys.policies.check import policy_check
 from keys.policies.request import plain
-from keys.services.signing import check_request
+from keys.signing.start import check_request
 from peers.signing.bodies import MAX_BODIES, body_of, fields_of, size_of
 from tests.api import Api
 from tests.keys.policed import Fields, bind, rule
 from tests.keys.policies.messages import COIN, FEE, THIEF, TOKEN, account, permit, sent, text, typed
-from tests.keys.services.test_batch_signing import result_types, sign
+from tests.keys.signing.test_batch_signing import result_types, sign
 from tests.life import Vertex
 from transactions.ethereum import MAX_DOCUMENT
 from vertex.errors import ApiError

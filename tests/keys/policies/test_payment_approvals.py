@@ -11,7 +11,7 @@ from audit import services as audit
 from audit.models import Decision
 from keys.models import KeyShare
 from keys.policies.check import Denied
-from keys.stopping import check_running
+from keys.safeguards.stopping import check_running
 from peers import delivery
 from peers.letters.kinds import Decided, Settled
 from peers.models import Peer
@@ -20,7 +20,7 @@ from tests.keys.policies.called import attach, denial, policy_for
 from tests.keys.policies.messages import COIN, FEE, THIEF, USDC, sent, tokens
 from tests.keys.policies.test_repetitions import sibling
 from tests.keys.policies.test_transfers_counts import in_one_batch, use
-from tests.keys.test_host_changes import lost_in_a_restore
+from tests.keys.safeguards.test_host_changes import lost_in_a_restore
 from tests.peers.made import new_peer
 from transactions.ethereum.unsigned import MAX_SIZE
 from vertex.errors import ApiError

@@ -14,11 +14,11 @@ from keys import retention
 from keys.models import ApiUser, CountedRequest, KeyShare, PartyIdentity, Rule, RuleCount
 from keys.policies import attaching, editing
 from keys.policies.check import Denied, explain, policy_check, use_permits
+from keys.safeguards.stopping import stop
 from keys.sessions import worker
-from keys.stopping import stop
 from tests.keys.policed import SIGN, Fields, bind, decide_waiting_call, passes, policy_of, rule
 from tests.keys.policies.test_ethereum import dynamic
-from tests.keys.services.test_batch_signing import request_batch
+from tests.keys.signing.test_batch_signing import request_batch
 from tests.life import Vertex, in_parallel
 from tests.reshare.requests import new_parties, refresh
 from vertex.errors import ApiError

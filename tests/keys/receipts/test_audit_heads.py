@@ -19,9 +19,9 @@ from audit.models import Event
 from audit.selectors import chain_head
 from audit.services import record
 from keys import vertex_identity
-from keys.host_changes import check_restore
 from keys.models import PeerHead, Receipt
 from keys.receipts import audit_heads, receipts
+from keys.safeguards.host_changes import check_restore
 from keystore import keystore
 from mpc.identity import encode_keygen_id
 from node import sweep

@@ -12,8 +12,8 @@ from django.db import OperationalError, transaction
 
 from audit import services as audit
 from audit.models import Event
-from keys.sessions import crews, relays
-from keys.sessions.crews import commit_all, flush_all, hurry, together
+from keys.sessions import move_batches, relays
+from keys.sessions.move_batches import commit_all, flush_all, hurry, together
 from keys.shares.session_keys import SessionRecord, record_write
 from keystore import KeystoreUnavailable, keystore
 from relay.client import RelayRefused
@@ -28,10 +28,10 @@ def count_parts(items: list[int]) -> list[tuple[int, int]]:
 
 
 def test_each_session_gets_its_own_result_and_a_step_has_a_limit() -> None:
-    crews._crews.clear()  # the errors of earlier tests may still refer to their crews
+    move_batches._crews.clear()  # the errors of earlier tests may still refer to their crews
     results = in_crew(*(partial(together, count_parts, number) for number in range(MAX_ROOMS + 2)))
     assert results == list(enumerate([MAX_ROOMS] * MAX_ROOMS + [2, 2]))
-    assert not crews._crews
+    assert not move_batches._crews
 
 
 def test_request_waits_for_sessions_that_are_a_step_behind() -> None:
@@ -40,7 +40,7 @@ def test_request_waits_for_sessions_that_are_a_step_behind() -> None:
 
 
 def test_session_that_hangs_stops_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(crews, "PATIENCE", 0.2)
+    monkeypatch.setattr(move_batches, "PATIENCE", 0.2)
     ended = threading.Event()
     assert in_crew(partial(ended.wait, 10), lambda: (together(list, 1), ended.set())) == [True, (1, None)]
 

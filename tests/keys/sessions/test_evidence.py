@@ -9,11 +9,11 @@ import pytest
 
 from audit.models import Event
 from keys.models import ProtocolSession
-from keys.sessions import driver
-from keys.sessions.driver import Driver
+from keys.sessions import runner
 from keys.sessions.evidence import EVIDENCE, MAX_KEPT, blame_data, equivocation_blame, judge_evidence
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
+from keys.sessions.runner import Driver
 from keys.sessions.timing import Timing
 from mpc import dealing
 from mpc.envelope import make_body, make_header, pack_bodies
@@ -169,10 +169,10 @@ def test_amount_of_evidence_that_is_verified_is_limited(vertex: Vertex, monkeypa
     session = ProtocolSession.objects.select_related("share__identity").first()
     assert session is not None
     judged: list[bytes] = []
-    monkeypatch.setattr(driver, "judge_evidence", lambda evidence, **_: judged.append(evidence))
+    monkeypatch.setattr(runner, "judge_evidence", lambda evidence, **_: judged.append(evidence))
     one = Driver(session, handler_of(session), Lease(session.id, session.fence), Timing(session))
     one._check_evidence(b"before the sid is known")
     one._sid = SID
     for _ in range(200):
         one._check_evidence(b"junk")
-    assert len(judged) == driver.MAX_FRAMES - 1
+    assert len(judged) == runner.MAX_FRAMES - 1

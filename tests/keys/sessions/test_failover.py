@@ -9,8 +9,8 @@ from unittest.mock import Mock
 import pytest
 from django.utils import timezone
 
+from keys.keygen.handler import keygen_request
 from keys.models import KeyShare, ProtocolSession
-from keys.services.keygen import keygen_request
 from keys.sessions import evidence, relays, rooms, services
 from keys.sessions.receipt_exchange import SETTLED
 from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable

@@ -8,9 +8,9 @@ import pytest
 from django.db.models import F
 
 from keys.calls.sealed_secrets import AnswerKey
+from keys.keygen.handler import KeygenHandler
 from keys.models import KeyShare, Operation, ProtocolSession
-from keys.services.keygen import KeygenHandler
-from keys.sessions import driver, services, worker
+from keys.sessions import runner, services, worker
 from keys.sessions.handler import handler_of
 from keys.sessions.sweep import sweep
 from keys.shares import identities, session_keys
@@ -18,7 +18,7 @@ from keystore import KeystoreUnavailable
 from mpc.errors import Abort
 from mpc.identity import Identity
 from relay.client import Message
-from reshare.protocol import session as reshare_session
+from reshare.protocol import handler as reshare_session
 from reshare.services.start_reshare import departing_request, joining_request, refresh_request
 from tests.keys.session_runs import session_of
 from tests.reshare.requests import new_quorum, refresh, request_fields
@@ -161,7 +161,7 @@ def test_unsigned_notice_does_not_count_once_its_party_has_sent_a_hello(vertex):
 
 def test_export_ends_at_the_recipient_if_the_other_party_fails(vertex, monkeypatch):
     a, b = vertex.keygen("ab", 2, SCHEME)
-    monkeypatch.setattr(driver, "ROUND_WAIT", 25.0)
+    monkeypatch.setattr(runner, "ROUND_WAIT", 25.0)
     export = type(handler_of(ProtocolSession(kind="export")))
     fail_at(monkeypatch, b, export, "checkpoint", ApiError("reshare_conflict", "a reshare runs"))
     vertex.export([a, b], a, AnswerKey().public)

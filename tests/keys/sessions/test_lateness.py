@@ -19,10 +19,10 @@ from django.test.utils import CaptureQueriesContext
 from audit.names import TypedName
 from keys.calls.answers import unfinished_error
 from keys.models import Operation, PairState, PartyName, ProtocolSession
-from keys.services.sign_handler import SignHandler
-from keys.sessions import driver, lateness, relays, services, timing, worker
+from keys.sessions import lateness, relays, runner, services, timing, worker
 from keys.sessions.lease import claim
 from keys.sessions.sweep import sweep
+from keys.signing.handler import SignHandler
 from mpc.identity import encode_keygen_id
 from peers.models import Peer, PeerParty
 from peers.names import PeerDirectory
@@ -219,7 +219,7 @@ FIRST_ROUND = {
 
 @pytest.mark.parametrize(("joined", "names", "missing"), FIRST_ROUND.values(), ids=FIRST_ROUND)
 def test_signer_without_a_first_message_is_named_but_not_banned(vertex, monkeypatch, joined, names, missing):
-    monkeypatch.setattr(driver, "ROUND_WAIT", 0.01)
+    monkeypatch.setattr(runner, "ROUND_WAIT", 0.01)
     a, b, c = parties = as_peers(vertex.keygen("abc", 2))
     room = ask(vertex, "sign", parties, "ab", 2)
     join_without_worker(b)
@@ -270,7 +270,7 @@ def test_signer_that_stops_in_a_later_round_is_named_by_all(vertex, logged, monk
     room = sign_in_full_room(vertex, parties)
     slots = vertex.relay.rooms[room].slots
     hold_up(monkeypatch, b, partial(wait_until, lambda: len(logged("session_failed")) == 2))
-    original = driver.Driver._exchange
+    original = runner.Driver._exchange
 
     def impatient(self, outgoing, **how):
         """Let the time of a end once a and c have posted their signature shares."""
@@ -278,7 +278,7 @@ def test_signer_that_stops_in_a_later_round_is_named_by_all(vertex, logged, monk
         if self._party == a.identity and sum(place[1] == 2 for place in list(slots)) >= 2:
             self._until = 0
 
-    monkeypatch.setattr(driver.Driver, "_exchange", impatient)
+    monkeypatch.setattr(runner.Driver, "_exchange", impatient)
     vertex.run_signers()
     assert "round 2: 1 message did not arrive in time; missing: b; answered: c" in error_of(a, parties)
     assert "by an unsigned report; missing: b; answered: a" in error_of(c, parties)
@@ -304,7 +304,7 @@ def test_slow_signer_is_recorded_once_by_each_other_signer(vertex, logged, monke
 
 
 def test_signer_that_joins_late_is_slow(vertex, monkeypatch):
-    monkeypatch.setattr(driver, "SLOW", 60.0)
+    monkeypatch.setattr(runner, "SLOW", 60.0)
     a, b, _ = parties = new_key(vertex, "abc", 2)
     ask(vertex, "sign", parties, "ab", 2)
     run(a)  # which waits for `JOIN_WAIT`
@@ -318,7 +318,7 @@ def test_parked_session_names_the_party_without_a_worker(vertex, monkeypatch, ki
     a, b, c = parties = parties_for(vertex, kind)
     ask(vertex, kind, parties, "abc", 3)
     run(c)
-    monkeypatch.setattr(driver, "SLOW", 0.0)
+    monkeypatch.setattr(runner, "SLOW", 0.0)
     run(a)
     run(a)
     waiting = without_ids(unfinished_error(session_of(a).operation_id).message, parties)
@@ -338,7 +338,7 @@ def test_party_is_named_if_the_room_is_gone_at_the_deadline(vertex, monkeypatch,
     ask(vertex, "keygen", parties, "ab", 2)
     run(a)
     ProtocolSession.objects.update(deadline=F("created_at"))
-    monkeypatch.setattr(driver, "exchange", Mock(side_effect=fault))
+    monkeypatch.setattr(runner, "exchange", Mock(side_effect=fault))
     run(a)
     assert error_of(a, parties) == "round 0: 1 message did not arrive in time; missing: b; answered: no other party"
 
@@ -346,7 +346,7 @@ def test_party_is_named_if_the_room_is_gone_at_the_deadline(vertex, monkeypatch,
 def test_party_that_has_waited_does_not_blame_itself_for_a_message_at_the_deadline(vertex, monkeypatch):
     a, b = parties = as_peers([vertex.party(name, SCHEME) for name in "ab"])
     ask(vertex, "keygen", parties, "ab", 2)
-    monkeypatch.setattr(driver, "SLOW", 0.0)
+    monkeypatch.setattr(runner, "SLOW", 0.0)
     run(a)
     run(b)
     ProtocolSession.objects.filter(share=a.key_id).update(deadline=F("created_at"))
@@ -369,7 +369,7 @@ def test_party_that_returns_before_its_own_deadline_learns_that_it_was_late(vert
 
 
 def test_punctual_signature_records_its_phases_without_a_query_or_a_request(vertex, monkeypatch):
-    for module in (driver, lateness):
+    for module in (runner, lateness):
         monkeypatch.setattr(module, "SLOW", 60.0)
     parties = new_key(vertex, "ab", 2)
     vertex.relay.parties, report, costs = Mock(), timing.Timing.report, []
@@ -381,7 +381,7 @@ def test_punctual_signature_records_its_phases_without_a_query_or_a_request(vert
 
     monkeypatch.setattr(timing.Timing, "report", watched)
     monkeypatch.setattr(lateness, "redis_commands", commands := Mock())
-    monkeypatch.setattr(driver, "JOIN_WAIT", 60.0)
+    monkeypatch.setattr(runner, "JOIN_WAIT", 60.0)
     phases = ("queue", "join", "compute", "wait")
     before = [counted("vertex_phase_seconds_count", kind="sign", phase=phase) for phase in phases]
     assert [call.state for call in vertex.sign(parties)] == ["done"] * 2

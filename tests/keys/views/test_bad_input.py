@@ -14,8 +14,8 @@ from keys.calls.sealed_secrets import AnswerKey
 from keys.models import BoxKey, KeyShare
 from keys.policies.check import Permit
 from keys.policies.request import GuardedCall
-from keys.services import signing
 from keys.sessions import services
+from keys.signing import start as signing
 from keys.views import protocols, rooms
 from mpc.identity import encode_keygen_id
 from peers.views import plans

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
+from keys import users
 from keys.models import ProtocolSession
-from keys.services import users
 from tests.api import Api, error_of, row_counts
-from tests.keys.services.test_batch_signing import digest, result_types, run_signers
+from tests.keys.signing.test_batch_signing import digest, result_types, run_signers
 from tests.life import Party, Vertex, in_parallel
 
 UUID, OTHER = "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e11", "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e12"

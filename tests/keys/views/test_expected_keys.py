@@ -5,8 +5,8 @@ from unittest.mock import Mock
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from keys.keygen import importing
 from keys.models import ProtocolSession
-from keys.services import key_import
 from keys.sessions import services
 from keys.views import exports
 from mpc.ed25519 import ED25519
@@ -29,8 +29,8 @@ def started(monkeypatch):
     service = Mock()
     monkeypatch.setattr(services, "relay", lambda url: MemoryRelay())
     monkeypatch.setattr("keys.sessions.relays.relay", lambda url: MemoryRelay())
-    monkeypatch.setattr(key_import, "generation_open", service)
-    monkeypatch.setattr(key_import, "seal_to_workers", lambda *parts: b"sealed")
+    monkeypatch.setattr(importing, "generation_open", service)
+    monkeypatch.setattr(importing, "seal_to_workers", lambda *parts: b"sealed")
     monkeypatch.setattr(exports, "export_request", service)
     monkeypatch.setattr(start_reshare, "old_party_request", service)
     monkeypatch.setattr(start_reshare, "refresh_request", service)

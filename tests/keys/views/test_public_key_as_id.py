@@ -14,11 +14,11 @@ from django.utils import timezone
 from rest_framework import serializers
 
 from audit.models import Decision, Event
-from keys.key_ids import PublicKey
 from keys.models import KeyShare, Operation
-from keys.request_fields import StrictKeyIdField
 from keys.selectors import key_of, share_id_of
 from keys.sessions import relays
+from keys.validation.fields import StrictKeyIdField
+from keys.validation.key_ids import PublicKey
 from keys.views import policies
 from keys.views.base import ApiView
 from keys.views.request_check import declared

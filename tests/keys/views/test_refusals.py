@@ -9,7 +9,7 @@ from django.db import OperationalError
 
 from audit.models import Event, Refusal
 from audit.services import events
-from console.toolkit.sentences import names_for, sentence
+from console.toolkit.wording.events import names_for, sentence
 from keys.models import ApiKey, KeyShare
 from tests.api import Api, error_of
 from tests.keys.policed import UUID, bind, rule

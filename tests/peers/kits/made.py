@@ -17,7 +17,7 @@ from mpc.kit.making import AskConsent, ReleasePart
 from mpc.kit.parts import Kit
 from mpc.protocol import SystemRng
 from mpc.wire import encode
-from peers.kits import session
+from peers.kits import handler as session
 from peers.kits.custodians import challenge_for
 from peers.kits.requests import kit_request
 from peers.letters.plan_kinds import Attempt, Start

@@ -8,8 +8,8 @@ from django.utils import timezone
 from msgspec.structs import replace
 
 from audit.models import Kit
-from keys import stopping
 from keys.models import KeyShare, Operation, ProtocolSession
+from keys.safeguards import stopping
 from keystore import keystore
 from mpc.wire import encode
 from peers.kits import checks

@@ -7,8 +7,8 @@ from secrets import token_bytes
 from typing import Any
 from unittest.mock import patch
 
+from keys import party_lists
 from keys.models import KeyShare, PartyIdentity
-from keys.services import party_lists
 from mpc.identity import Identity
 from peers.letters.plan_kinds import Callers, Rules, Seat
 from peers.models import Peer

@@ -4,7 +4,7 @@ import pytest
 from django.utils.html import strip_tags
 
 from audit.models import Decision
-from console.toolkit.summaries import Case, readings_of
+from console.toolkit.wording.summaries import Case, readings_of
 from keys.models import RuleRequest
 from keys.policies import external
 from keys.policies.check import Permit, policy_check

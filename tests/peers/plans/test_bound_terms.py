@@ -9,8 +9,8 @@ from msgspec.structs import replace
 
 from audit import services as audit
 from audit.models import Decision
+from keys import users
 from keys.models import ApiKey, ApiUser, KeyShare, Rule
-from keys.services import users
 from peers.models import Plan
 from peers.plans import requests
 from peers.plans.content import Key

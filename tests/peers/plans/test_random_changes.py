@@ -12,7 +12,7 @@ from itertools import combinations, count
 import pytest
 from django.db import transaction
 
-from console.toolkit.day_totals import day_total
+from console.toolkit.wording.day_totals import day_total
 from keys.models import KeyShare
 from keys.policies import editing
 from peers.models import PeerParty

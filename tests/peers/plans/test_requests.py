@@ -8,8 +8,8 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Event
-from keys import stopping
 from keys.models import KeyShare, Operation, ProtocolSession
+from keys.safeguards import stopping
 from peers.models import Peer, Plan
 from peers.plans import content, facts, progress, requests
 from reshare.models import Move

@@ -10,8 +10,8 @@ from django.db.models import F
 from django.utils import timezone
 
 from audit.models import Event, Holding
-from keys import stopping
 from keys.models import ApiUser, KeyShare, PartyIdentity, Policy
+from keys.safeguards import stopping
 from node.gauges.work import refreshes
 from peers.models import Plan, RefreshTry
 from peers.plans.content import parse

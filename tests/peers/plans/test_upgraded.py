@@ -5,9 +5,9 @@ import pytest
 from audit import services as audit
 from audit.models import Decision
 from console.summaries.plans import new_key_summary, planned_move_summary
-from console.toolkit.summaries import Case
+from console.toolkit.wording.summaries import Case
+from keys import users
 from keys.models import ApiUser, KeyShare
-from keys.services import users
 from peers.models import Peer, Plan
 from peers.plans.decisions import terms_set
 from tests.peers.plans.scene import JUDGING

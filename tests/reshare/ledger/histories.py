@@ -4,9 +4,9 @@ import random
 from contextlib import suppress
 from dataclasses import dataclass, field
 
-from keys.backup_container import Container
+from keys.exports.backup import parse_content
+from keys.kits.backup_container import Container
 from keys.models import KeyShare
-from keys.services.backup import parse_content
 from keys.shares.storage import share_open
 from keystore import keystore
 from reshare.ledger.decisions import DESTROYED, HOLDER

@@ -19,9 +19,9 @@ from audit.models import Event, Holding
 from cluster.queries import end_connections
 from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.calls.sealed_secrets import ensure_box
+from keys.keygen.handler import keygen_request
+from keys.keygen.importing import import_request
 from keys.models import ApiUser, KeyShare, ProtocolSession, Receipt, Stop
-from keys.services.key_import import import_request
-from keys.services.keygen import keygen_request
 from keys.sessions import services, worker
 from keys.shares.generations import present_share
 from keystore import opening

@@ -13,9 +13,9 @@ from audit import declarations
 from audit.declarations import MAX_COUNT, Declaration
 from audit.holdings import disputed
 from audit.models import Holding
-from keys.backup_container import Container
+from keys.exports.backup import parse_content
+from keys.kits.backup_container import Container
 from keys.receipts import receipts, vertex_signatures
-from keys.services.backup import parse_content
 from keys.shares import copies
 from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id

@@ -9,9 +9,9 @@ from audit.declarations import Declaration
 from audit.holdings import totals
 from audit.models import Deletion, Holding
 from audit.prospects import warnings_about
-from keys.backup_container import Container
+from keys.exports.backup import parse_content
+from keys.kits.backup_container import Container
 from keys.models import ProtocolSession, ShareExport
-from keys.services.backup import parse_content
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keystore import keystore
@@ -71,7 +71,7 @@ def test_backups_of_parties_that_did_not_vote_count_after_a_clean_reshare(sites)
 
 
 def test_receipt_alone_names_the_copies(sites, monkeypatch):
-    monkeypatch.setattr("reshare.protocol.session.messages_for", lambda row: [])
+    monkeypatch.setattr("reshare.protocol.handler.messages_for", lambda row: [])
     sites.generate("ab")
     sites.back_up("b")
     sites.reshare("ab", confirming="a")

@@ -4,7 +4,7 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Event, Holding
-from console.toolkit.request_forms import QuorumForm, ReplacementForm
+from console.toolkit.forms.requests import QuorumForm, ReplacementForm
 from keys import clock
 from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpoint
 from mpc.identity import encode_keygen_id

@@ -14,7 +14,7 @@ from node.notices.alarms import Alarms
 from reshare.engine.executor import advance
 from reshare.ledger.selectors import ledgers_of_keys, to_data
 from reshare.models import MovedKey, Reshare
-from reshare.protocol.session import ReshareHandler
+from reshare.protocol.handler import ReshareHandler
 from reshare.services.proof_scopes import Scope
 from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.write_proof import proof_of, report_about

@@ -13,9 +13,9 @@ from django.utils import timezone
 from audit.models import Event
 from keys.calls import operations, worker_calls
 from keys.calls.sealed_secrets import AnswerKey, ensure_box, renewal_due
+from keys.exports import reactivation
+from keys.exports.backup import Container, backup_export, backup_request, parse_content
 from keys.models import KeyShare, Operation, PairState, ProtocolSession, ShareExport
-from keys.services import reactivation
-from keys.services.backup import Container, backup_export, backup_request, parse_content
 from keys.shares import bans
 from keys.shares.permissions import require
 from keys.shares.storage import journal_name, pairs_open, share_open
@@ -24,7 +24,7 @@ from mpc.errors import Malformed
 from mpc.identity import encode_keygen_id
 from mpc.wire import encode
 from reshare.evidence import acceptor_record
-from reshare.protocol.session import ReshareHandler
+from reshare.protocol.handler import ReshareHandler
 from reshare.rule.types import Ballot
 from reshare.services.reconcile import reconcile
 from reshare.services.restore_backup import agreed_task, restore_request, restore_task

@@ -14,7 +14,7 @@ from mpc.errors import Abort
 from reshare.engine.step_runner import StepRunner
 from reshare.models import Reshare
 from reshare.orders import attempt_orders
-from reshare.protocol.session import ReshareHandler, _keep_from_hellos
+from reshare.protocol.handler import ReshareHandler, _keep_from_hellos
 from reshare.services import start_reshare
 from reshare.services.start_reshare import existing_request, joining_request, refresh_request
 from tests.life import Killed, Party, Vertex

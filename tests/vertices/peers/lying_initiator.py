@@ -11,8 +11,8 @@ import msgspec
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.hashes import SHA256
 
+from keys import party_lists
 from keys.cards.signed import der_of
-from keys.services import party_lists
 from mpc.hashing import TH
 from mpc.identity import Identity
 from peers.cards import read_card

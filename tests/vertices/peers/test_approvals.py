@@ -5,7 +5,7 @@ from uuid import uuid4
 
 import pytest
 
-from keys.lost_periods import LAST
+from keys.safeguards.lost_periods import LAST
 from tests.faults.evidence import Vault
 from tests.vertices.outside import Caller, until
 from tests.vertices.peers.companies import Companies

@@ -10,10 +10,10 @@ from threading import Event
 import pytest
 
 from keys.policies.approvals import MAX_OPEN
-from keys.services.batch_signing import MAX_SHARED
+from keys.signing.batch import MAX_SHARED
 from peers.letters.arrivals import THREADS_EACH
 from peers.letters.kinds import Reply, Settled
-from peers.signing.invitations import MAX_SESSIONS
+from peers.signing.received_invitations import MAX_SESSIONS
 from peers.signing.unfinished import MAX_UNSIGNED
 from relay.settings import LETTERBOX_LETTERS
 from tests.vertices.outside import until

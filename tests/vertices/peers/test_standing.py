@@ -8,7 +8,7 @@ from datetime import datetime
 import pytest
 
 from cluster.peers import wait_for_letterboxes
-from keys.host_changes import RECORD
+from keys.safeguards.host_changes import RECORD
 from tests.faults.evidence import Vault
 from tests.vertices.outside import sign, until
 from tests.vertices.peers.companies import Companies

@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import structlog
 
-from keys.stopping import check_running
+from keys.safeguards.stopping import check_running
 from vertex.errors import ApiError, as_api_error
 from vertex.outages import despite_outages, is_backend_down
 from wallets.ethereum.accounts import signer_of

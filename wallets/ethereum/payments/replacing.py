@@ -4,7 +4,7 @@ from dataclasses import replace
 
 from django.db.models.functions import Now
 
-from keys.stopping import check_running
+from keys.safeguards.stopping import check_running
 from mpc.hashing import TH
 from transactions.ethereum import parse_address
 from vertex.errors import ApiError

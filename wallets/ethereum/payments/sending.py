@@ -5,7 +5,7 @@ import re
 from django.db.models.functions import Now
 
 from keys import clock
-from keys.stopping import check_running
+from keys.safeguards.stopping import check_running
 from vertex.errors import ApiError
 from wallets.ethereum.chain import Chain, reason_of
 from wallets.ethereum.node import NodeError, NodeRefused, NodeUnavailable

@@ -1,0 +1,110 @@
+"""The form of a new policy: its rules, its grants and its callers. The form of a policy's schedule."""
+
+from collections.abc import Collection
+from typing import Any
+from uuid import UUID
+
+from django import forms
+
+from audit.names import uuids_in
+from console.toolkit.forms.fields import Name, ServiceForm, Several, Text, Tick, whole_number
+from console.toolkit.forms.rules import kind_title
+from console.toolkit.wording.rule_kinds import NOUNS
+from keys.models import Policy, Rule
+from keys.policies import editing
+from keys.serializers.policies import MAX_RULES
+from peers.models import Peer
+
+OFFERED = 50  # number of the newest rules that the form offers
+
+
+class _Days(Text):
+    """The days between two refreshes. Its value is None if the field is empty."""
+
+    def __init__(self) -> None:
+        super().__init__(label="Days between refreshes", required=False, help_text="Leave it empty for no schedule.")
+
+    def clean(self, value: Any) -> int | None:
+        if not (text := super().clean(value)):
+            return None
+        if not 1 <= (days := whole_number(text)) <= Policy.MAX_REFRESH_DAYS:
+            raise forms.ValidationError(f"Type 1 to {Policy.MAX_REFRESH_DAYS} days, or nothing for no schedule.")
+        return days
+
+
+def _confirms_refresh() -> Tick:
+    hint = "Otherwise each refresh waits for operators. This grant counts only in a key's own policy."
+    return Tick("Delete old shares without an operator, but only in a refresh", hint)
+
+
+class ScheduleForm(ServiceForm):
+    """The schedule of an existing policy."""
+
+    refresh_every_days = _Days()
+    confirms_refresh = _confirms_refresh()
+
+
+class PolicyForm(ServiceForm):
+    """A new policy. `ticked` has the ids of rules that the form must offer, however old they are."""
+
+    name = Name()
+    rules = Several("Rules", {}, required=False, help_text="A call must pass all of them.")
+    no_rules = Tick("No rules: this policy refuses nothing")
+    allows = Several(
+        "Grants",
+        {action: f"{NOUNS[action][1].capitalize()} may bypass the rules" for action in Policy.GRANTED},
+        required=False,
+        help_text="These actions give the key to a holder that can sign without the rules.",
+    )
+    confirms_deletion = Tick(
+        "Delete old shares without an operator",
+        "This also covers reshares that change the quorum. It counts only in a key's own policy.",
+    )
+    confirms_refresh = _confirms_refresh()
+    refresh_every_days = _Days()
+    callers = Several(
+        "Peers that may ask for signatures",
+        {},
+        required=False,
+        help_text="They need a rule that judges what is signed: about Ethereum transactions or the beginning of "
+        "messages, an operator's approval of signatures, or a rule server.",
+    )
+    callers_sign_anything = Tick(
+        "These peers need no such rule", "This waiver lets them have anything signed that no rule refuses."
+    )
+
+    def __init__(self, data: Any, ticked: Collection[str]) -> None:
+        ids = uuids_in(ticked)
+        super().__init__(data, initial={"rules": ids})
+        rules = Rule.objects.only("name", "kind")
+        newest = list(rules.order_by("-created_at")[: OFFERED + 1])
+        offered = sorted({*newest[:OFFERED], *rules.filter(pk__in=ids)}, key=lambda rule: rule.name)
+        self._offer("rules", [(str(rule.pk), f"{rule.name} ({kind_title(rule.kind)})") for rule in offered])
+        self._offer("callers", [(name, name) for name in Peer.objects.order_by("name").values_list("name", flat=True)])
+        if len(newest) > OFFERED:
+            more = f"These are the newest {OFFERED}. The policy's page finds and adds older ones."
+            self.fields["rules"].help_text = f"{self.fields['rules'].help_text} {more}"
+
+    def _offer(self, name: str, choices: list[tuple[str, str]]) -> None:
+        field = self.fields[name]
+        assert isinstance(field, Several)
+        field.choices = choices
+        field.error_messages["invalid_choice"] = "One that you ticked doesn't exist any more. Check the others."
+
+    def clean_rules(self) -> list[UUID]:
+        if len(self.cleaned_data["rules"]) > MAX_RULES:
+            raise forms.ValidationError(f"Tick at most {MAX_RULES} rules. The policy's page adds more.")
+        return list(map(UUID, self.cleaned_data["rules"]))
+
+    def clean(self) -> None:
+        given = self.cleaned_data
+        if "rules" in given and bool(given["rules"]) == given["no_rules"]:
+            both = "You ticked rules and “No rules”. Choose one."
+            self.add_error("rules", both if given["no_rules"] else "Tick at least one rule, or “No rules”.")
+        if given["callers_sign_anything"] and given.get("callers") == []:
+            self.add_error("callers_sign_anything", "No peer is ticked. Tick one, or do without the waiver.")
+
+    def save(self, actor: str) -> Policy:
+        """Store the policy of a valid form. Raise ApiError if the service refuses it."""
+        fields = {name: value for name, value in self.cleaned_data.items() if name != "no_rules"}
+        return editing.policy_create(**fields, actor=actor)

@@ -1,0 +1,88 @@
+"""The filters of old shares: by the company that holds them, and by why they still exist."""
+
+from collections.abc import Iterable
+from typing import Any
+
+from django.conf import settings
+from django.contrib import admin
+from django.db.models import CharField, Exists, Func, OuterRef, Q, QuerySet
+from django.http import HttpRequest
+
+from audit.models import Deletion, Holding
+from audit.searching import whole_pattern
+from console.toolkit.lists.admins import BadList
+from peers.models import Peer, PeerParty
+from reshare.engine.alarms import Alarm
+from reshare.models import Reshare
+
+State = Reshare.State
+# The words and the tone for each reason why an old share still exists.
+REMAINING = {
+    "overdue": ("overdue", "bad"),
+    "due": ("being erased", "busy"),
+    "in_use": ("still in use", "gone"),
+    "lost": ("lost with its vertex", "warn"),
+}
+
+
+def remaining(reason: str) -> Q:
+    """Return the condition for the old shares that exist for a reason of `REMAINING`. No share has two reasons."""
+    shares = Holding.objects.filter(origin=OuterRef("gid"), party=OuterRef("party"), kind=Holding.Kind.SHARE)
+    lost = Q(Exists(shares.filter(lost_at__isnull=False)))
+    late = _of(~Q(alarms=[]) & Q(alarms__contains=[Alarm.DELETIONS_OVERDUE.value]))
+    replaced = _of(Q(state__in=(State.COMMITTED, State.COMPLETE)))
+    undecided = _of(Q(state__in=(State.WAITING, State.RUNNING, State.VOTING)))
+    found = {"overdue": late & ~lost, "due": replaced & ~late & ~lost, "in_use": undecided, "lost": replaced & lost}
+    return ~Q(state=Deletion.State.ERASED) & found[reason]
+
+
+def _of(reshares: Q) -> Q:
+    in_hex = Func("rid", template="encode(%(expressions)s, 'hex')", output_field=CharField())
+    return Q(attempt__in=Reshare.objects.filter(reshares, rid__isnull=False).values_list(in_hex))
+
+
+def reasons_of(rows: Iterable[Deletion]) -> dict[Any, str]:
+    """Return the key of `REMAINING` for each of these deletions that has one, by id."""
+    found = Deletion.objects.filter(pk__in=[row.pk for row in rows if row.state != Deletion.State.ERASED])
+    return {pk: each for each in REMAINING for pk in found.filter(remaining(each)).values_list("pk", flat=True)}
+
+
+def held_by(company: str) -> Q | None:
+    """Return the condition for the old shares of this vertex or of a peer. Return None if neither has the name."""
+    if company.casefold() == settings.VERTEX_NAME.casefold():
+        return Q(own=True)
+    peer = Peer.objects.filter(name__regex=whole_pattern(company[:100])).first()
+    return Q(own=False, party__in=PeerParty.objects.filter(peer=peer).values("party")) if peer else None
+
+
+class CompanyFilter(admin.SimpleListFilter):
+    """A filter by the verified holder of a share."""
+
+    title, parameter_name = "company", "company"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> Iterable[tuple[str, str]]:
+        peers = Peer.objects.order_by("name").values_list("name", "name")
+        return [(settings.VERTEX_NAME, f"{settings.VERTEX_NAME} (this vertex)"), *peers]
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Deletion]) -> QuerySet[Deletion]:
+        if not (company := self.value()):
+            return queryset
+        if (found := held_by(company)) is None:
+            raise BadList("The company is neither this vertex nor one of its peers.")
+        return queryset.filter(found)
+
+
+class RemainingFilter(admin.SimpleListFilter):
+    """A filter that separates overdue shares from those that may still exist."""
+
+    title, parameter_name = "not erased", "remaining"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> Iterable[tuple[str, str]]:
+        return [(reason, words) for reason, (words, _) in REMAINING.items()]
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Deletion]) -> QuerySet[Deletion]:
+        if not (reason := self.value()):
+            return queryset
+        if reason not in REMAINING:
+            raise BadList(f"The filter “remaining” must be one of: {', '.join(REMAINING)}.")
+        return queryset.filter(remaining(reason))

@@ -1,0 +1,142 @@
+"""The terms of a search, and the rows of each list that belong to the keys which a term names.
+
+Ids are read first and then given to a list's query as values. With subqueries, PostgreSQL would read the whole list.
+"""
+
+from collections.abc import Callable
+from functools import cached_property
+from typing import Any
+
+from django.db.models import Q, QuerySet
+from django.db.models.lookups import In
+from django.http import HttpRequest
+
+from audit.models import Decision, Deletion, Holding, Kit
+from audit.models.decisions import ABOUT_PLAN, KEY_ID, PLANNED_NAMES
+from audit.names import uuids_in
+from audit.searching import has_words, stored_id, terms, whole_pattern
+from audit.services.decisions import DECISION_KINDS
+from console.toolkit.lists.shortened import whole_forms
+from keys.models import KeyShare
+from peers.models import Peer, Plan, PlannedKey
+from peers.plans.members import fingerprint
+from reshare.models import MovedKey, Reshare
+from wallets.key_search import shares_for
+
+MOST_KEYS = 100  # keys whose rows one term finds in other lists
+MOST_FORMS = 20  # whole ids for which a shortened one can stand
+TOO_MANY_KEYS = f"Over {MOST_KEYS} keys match, and only the newest are searched. Give more of the name, or a key's id."
+_MOST_GENERATIONS = 500  # shares that are read with one query
+
+
+def _column(rows: QuerySet[Any], name: str = "pk") -> list[Any]:
+    return [each for each in rows.values_list(name, flat=True) if each is not None]
+
+
+class Term:
+    """One name or id of a search. It makes each query once, however many lists are searched."""
+
+    def __init__(self, text: str) -> None:
+        self.text = text
+
+    def rows_of(self, label: str) -> Q:
+        """Return the condition for the rows of a model that belong to this term's keys."""
+        return _ROWS[label](self) if label in _ROWS else Q(pk__in=[])
+
+    @property
+    def has_too_many_keys(self) -> bool:
+        """True if `keys` lacks some of the keys that match."""
+        return len(self._matching_keys) > MOST_KEYS
+
+    @cached_property
+    def condition(self) -> Q:
+        """The condition for the shares that match themselves."""
+        return shares_for(self.text)
+
+    @cached_property
+    def _matching_keys(self) -> list[Any]:
+        found: list[Any] = []
+        while len(found) <= MOST_KEYS:
+            others = KeyShare.objects.filter(self.condition).exclude(identity__in=found).order_by("-created_at")
+            read = _column(others[:_MOST_GENERATIONS], "identity")
+            found += dict.fromkeys(read)
+            if len(read) < _MOST_GENERATIONS:
+                break
+        return found
+
+    @property
+    def keys(self) -> list[Any]:
+        """The ids of the newest `Key`s of which a share matches."""
+        return self._matching_keys[:MOST_KEYS]
+
+    @cached_property
+    def shares(self) -> list[Any]:
+        """The ids of all generations of the keys."""
+        return _column(KeyShare.objects.filter(identity__in=self.keys))
+
+    @cached_property
+    def attempts(self) -> list[str]:
+        """The `rid` of each reshare of the keys, in hex."""
+        return [bytes(each).hex() for each in _column(Reshare.objects.filter(identity__in=self.keys), "rid")]
+
+    @cached_property
+    def requests(self) -> list[str]:
+        """The ids of the keys' moves and plans, also before this vertex has a share, and of a company's moves."""
+        found = _column(MovedKey.objects.filter(share__in=self.shares), "move")
+        found += _column(PlannedKey.objects.filter(share__in=self.shares), "plan")
+        if not (self.has_too_many_keys or stored_id(self.text)):
+            found += _column(Decision.objects.filter(ABOUT_PLAN, has_words(PLANNED_NAMES, self.text)), "subject")
+            for pem in _column(Peer.objects.filter(name__regex=whole_pattern(self.text)), "identity_key"):
+                moves = Plan.objects.filter(kind="move", text__contains=fingerprint(pem))
+                found += _column(moves.order_by("-created_at")[:MOST_KEYS])
+        return uuids_in([str(each) for each in found])
+
+    @cached_property
+    def subjects(self) -> list[str]:
+        """The subjects of the events and decisions about the keys."""
+        shares = KeyShare.objects.filter(identity__in=self.keys)
+        holdings = Holding.objects.filter(key_id__in=self.keys).values_list("id", "origin")
+        reshares = Reshare.objects.filter(identity__in=self.keys).values_list("id", "gid")
+        found = [*self.shares, *self.attempts, *self.requests, *_column(shares, "gid")]
+        found += [each for row in (*holdings, *reshares) for each in row if each]
+        found += _column(Deletion.objects.filter(self.rows_of("audit.Deletion")))
+        found += _column(Kit.objects.filter(public_key__in=_column(shares, "public_key")))
+        return sorted({each.hex() if isinstance(each, bytes | memoryview) else str(each) for each in found})
+
+    @property
+    def calls(self) -> Q:
+        """The condition for the decisions whose statement names one of the shares."""
+        return Q(In(KEY_ID, [str(each) for each in self.shares]))
+
+
+def _events(term: Term) -> Q:
+    """Return the condition for a term's events. Those about a call's decision have the call's hash as their subject."""
+    return Q(subject__in=[*term.subjects, *_column(Decision.objects.filter(term.calls), "subject")])
+
+
+_ROWS: dict[str, Callable[[Term], Q]] = {
+    "audit.Decision": lambda term: Q(kind__in=list(DECISION_KINDS), subject__in=term.subjects) | term.calls,
+    "audit.Deletion": lambda term: Q(key_id__in=term.shares) | Q(attempt__in=term.attempts),
+    "audit.Event": _events,
+    "keys.KeyShare": lambda term: term.condition if term.has_too_many_keys else Q(identity__in=term.keys),
+    "keys.ProtocolSession": lambda term: Q(share__in=term.shares),
+    "peers.Plan": lambda term: Q(pk__in=term.requests),
+    "reshare.Move": lambda term: Q(pk__in=term.requests),
+    "reshare.Reshare": lambda term: Q(identity__in=term.keys),
+}
+
+
+def terms_of(request: HttpRequest, text: str) -> list[Term]:
+    """Return the terms of a search, with whole ids in place of a shortened one. The request keeps them."""
+    known: dict[str, list[Term]] = vars(request).setdefault("search_terms", {})
+    if text not in known:
+        known[text] = [
+            Term(whole) for each in terms(text) if each for whole in whole_forms(each)[:MOST_FORMS] or [each]
+        ]
+    return known[text]
+
+
+def is_incomplete(request: HttpRequest, text: str, label: str) -> bool:
+    """Return whether a search in a model's list leaves out the rows of some keys that match."""
+    by_keys = label in _ROWS and label != "keys.KeyShare"
+    return by_keys and any(term.has_too_many_keys for term in terms_of(request, text))

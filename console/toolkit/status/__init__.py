@@ -1,0 +1,1 @@
+"""The facts about progress and trouble that several pages show."""

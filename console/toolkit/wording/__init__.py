@@ -1,0 +1,1 @@
+"""The words and labels with which pages describe rules, events, parties and decisions."""

@@ -1,0 +1,27 @@
+"""The effects of signatures as HTML. `keys.address_book.wording` has the words."""
+
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+
+from console.toolkit.wording.labels import Text, bold, whole
+from keys.chains.phrases import Address, InBrackets, Name, Phrase, Quoted, made_visible
+
+
+def html(phrase: Phrase) -> SafeString:
+    """Return a phrase as HTML."""
+    return format_html_join("", "{}", ((_part(part),) for part in phrase))
+
+
+def callers_box(text: str) -> SafeString:
+    """Return a caller's whole text in a box, which sets it apart from this vertex's words."""
+    return format_html('<pre class="vx-pre vx-foreign" dir="ltr">{}</pre>', made_visible(text))
+
+
+def _part(part: str) -> Text:
+    if isinstance(part, Address):
+        return format_html('<span class="vx-unbroken">{}</span>', whole(part))
+    if isinstance(part, InBrackets):
+        return format_html('<span class="vx-unbroken">({})</span>', whole(part[1:-1]))
+    if isinstance(part, Quoted):
+        return format_html('<bdi class="vx-foreign" title="The caller has chosen this text">{}</bdi>', part)
+    return bold(part) if isinstance(part, Name) else part

@@ -1,0 +1,308 @@
+"""Sentences that describe events to people. `SENTENCES` has one for each action.
+
+In a sentence, `{actor}` and `{subject}` stand for the event's actor and subject. `{whole_subject}` is never shortened.
+All other names in braces stand for values in the event's `data`.
+"""
+
+import re
+from collections.abc import Iterable, Mapping
+from string import Formatter
+from typing import Any
+
+from django.conf import settings
+from django.utils.html import format_html
+from django.utils.safestring import SafeString
+
+from audit.models import Event
+from audit.names import TypedName, names_of
+from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
+from audit.services.decisions import DECISION_KINDS
+from console.toolkit.wording.capitals import begins_with_own_word
+from console.toolkit.wording.effects import html
+from console.toolkit.wording.labels import named, short, whole
+from keys.address_book.vocabulary import Vocabulary, vocabularies
+from keys.address_book.wording import Wording
+from keys.effects import effects_in
+
+_RESHARE = {
+    # Changes of the attempt's state
+    "running": "{subject} runs",
+    "voting": "{subject}: every party has answered, now the old parties vote",
+    "committed": "{subject} is decided: enough parties have confirmed",
+    "complete": "{subject} is complete: the new shares sign",
+    "clean": "{subject} is clean: each old party has erased the share in its vertex",
+    "superseded": "{subject} was superseded by another reshare",
+    "lost": "{subject} has ended: the shares that remain are recorded as lost",
+    "found": "{subject} no longer counts a share as lost",
+    # Receipts that this vertex has signed
+    "stored": "This vertex has stored its new share, in {subject}",
+    "failed": "This vertex took part in {subject} without success",
+    "confirmed": "This vertex voted for {subject}",
+    "aborted": "This vertex voted to abort {subject}, or it was aborted",
+    "promised": "This vertex promised to take part in {subject}",
+    "deleted": "This vertex confirmed that its old share is erased, in {subject}",
+    "completed": "This vertex confirmed that {subject} is complete",
+    # Steps of the commit rule that change a share or the ledger
+    "adopt": "This vertex took over receipts about {subject} that its restored keystore lacked",
+    "reissue": "This vertex signed its receipts about {subject} again",
+    "erase": "This vertex erased its old share of {subject}",
+    "attest": "This vertex recorded the proof that its old share is erased, in {subject}",
+    "retire": "The old share of {subject} is being replaced",
+    "resume": "The old share of {subject} is in use again, because the reshare was aborted",
+    "remake_row": "The new share was entered in the database again, for {subject}",
+    "drop_row": "The new share was dropped, because the keystore no longer has it, for {subject}",
+    "deal": "This vertex dealt its old share, for {subject}",
+    "supersede": "This vertex dealt its old share again, for {subject}",
+    "store": "The new share is stored and waits until it may sign, in {subject}",
+    "fail": "The new share could not be made, in {subject}",
+    "activate": "The new share may sign now, after {subject}",
+    "announce": "This vertex told the other parties that {subject} is complete",
+    "accept_completed": "This vertex gave up its old share, because {subject} is complete elsewhere",
+    "accept_confirmed": "This vertex gave up its old share, because enough parties have confirmed {subject}",
+    "accept_following": "This vertex gave up its old share, because other parties have in {subject}",
+    "accept_gone": "This vertex gave up its old share in {subject}, because too few others are left to use it",
+    "accept_ordered": "This vertex gave up its old share in {subject}, as its operators decided",
+    "park": "The new share was put aside, because {subject} was aborted",
+    "discard_superseded": "The new share was destroyed: another reshare superseded {subject}",
+    "discard_unanimous": "The new share was destroyed: every party aborted {subject}",
+    "discard_failed": "The new share was destroyed: {subject} failed",
+    "discard_parked": "The new share of {subject} was destroyed, as the operators decided",
+    "confirm": "This vertex voted for {subject}, as its operators or its policy decided",
+    "confirm_gone": "This vertex voted for {subject}, because its old share no longer exists",
+    "abort": "This vertex voted to abort {subject}, as its operators decided",
+    "abort_failed": "This vertex voted to abort {subject}, because a party could not store its new share",
+    "abort_late": "This vertex voted to abort {subject}, because the time was over",
+    "answer": "This vertex answered a proposal to carry on {subject}",
+    "propose": "This vertex proposed to carry on {subject}",
+    "give_up": "This vertex gave up its share of {subject}, as its owner wanted",
+    "book": "The deletion of the old share was entered in the ledger, for {subject}",
+    # Other events
+    "began": "{subject} began",
+    "told": "Another party told this vertex about {subject}",
+    "alarms": "The alarms of {subject} changed from “{before}” to “{standing}”",
+}
+_REQUESTED = {
+    "keygen": "{actor} asked to generate {subject}, {threshold} of {parties}",
+    "import": "{actor} asked to import {subject}",
+    "sign": "{actor} asked for a signature with {subject}",
+    "export": "{actor} asked to export the whole key {subject}",
+    "kit": "This vertex began to make a recovery kit of {subject}, for {actor}",
+    "reshare": "{actor} asked to give {subject} a new quorum",
+}
+_FAILED = {
+    "keygen": "{subject} was not generated: {message}",
+    "import": "{subject} was not imported: {message}",
+    "sign": "A signature with {subject} failed",
+    "export": "{subject} was not exported: {message}",
+    "kit": "An attempt at a recovery kit of {subject} failed: {message}",
+    "reshare": "A reshare of {subject} failed: {message}",
+}
+SENTENCES: dict[str, str] = {
+    **{f"reshare.{what}": text for what, text in _RESHARE.items()},
+    **{f"{kind}.requested": text for kind, text in _REQUESTED.items()},
+    **{f"{kind}.failed": text for kind, text in _FAILED.items()},
+    "reshare.failed": "A reshare failed: {subject}",
+    "address.named": "{actor} gave the name “{name}” to the address {whole_subject}",
+    "address.removed": "{actor} removed the name “{name}” of the address {whole_subject}",
+    "api_key.created": "{actor} made an API key for {subject}",
+    "api_key.revoked": "{actor} revoked the API key {subject}",
+    "approval.approved": "{actor} approved a call ({action}) with {subject}",
+    "approval.asked": "{actor} asked for the approval of a call ({action}) with {subject}",
+    "approval.denied": "{actor} rejected a call ({action}) with {subject}",
+    "approval.used": "{actor} made the approved call ({action}) with {subject}",
+    "audit.cut": "The event log lacks events that this vertex has shared with others: the database was restored or cut",
+    "database.restored": "The database was restored, and lacks the changes of a period",
+    "audit.head_conflict": "The event log of {subject} contradicts what that party signed before",
+    "audit.log_replaced": "{subject} states that it was restored at another vertex, and has another event log now",
+    "audit.sealed": "{actor} moved the events {first} to {last} of this log to a file",
+    "authority.refused": "{actor} may not make the call {call}: {reason}",
+    "custodian.enrolled": "{actor} enrolled the custodian {subject}, with the fingerprint {fingerprint}",
+    "custodian.removed": "{actor} removed the custodian {subject}",
+    "decision.asked": "{actor} asked the operators to decide: “{kind}”, {subject}",
+    "decision.passkey_refused": "The passkey of {actor} did not confirm a decision about {subject}",
+    "decision.password_refused": "{actor} gave a wrong password for a decision about {subject}",
+    "decision.proposed": "{actor} proposed: “{kind}”, {subject}",
+    "decision.rejected": "{actor} rejected: “{kind}”, {subject}",
+    "decision.taken": "{actor} decided: “{kind}”, {subject}",
+    "decision.used": "{actor} made the call that the operators had approved: “{kind}”, {subject}",
+    "deletion.confirmed": "{actor} confirmed the deletion of the old share of {key_id}",
+    "deletion.password_refused": "The password of {actor} did not confirm a decision about {subject}",
+    "deletion.proposed": "{actor} proposed the deletion of the old share of {key_id}",
+    "deletion.rejected": "{actor} rejected the deletion of the old share of {key_id}",
+    "export.done": "The whole key {subject} was exported",
+    "identity.destroyed": "{actor} took this vertex out of the key {subject} for good",
+    "key.created": "{actor} created the key {subject}",
+    "key.expired": "The key {subject} was deleted, because nobody had used it",
+    "key.exported": "This vertex sent its share of {subject} for an export of the whole key",
+    "key.renamed": "{actor} renamed the key “{before}” to “{name}”",
+    "keystore.rotated": "The keystore has a new master key",
+    "kit.downloaded": "{actor} downloaded a recovery kit of {subject}",
+    "kit.released": "This vertex sent its part of a recovery kit of {subject}",
+    "kit.stored": "This vertex verified and stored a recovery kit of {subject}",
+    "move.continued": "{actor} continued {subject} from this vertex",
+    "move.paused": "{actor} paused {subject}",
+    "node.created": "This vertex got its identity",
+    "operation.cancelled": "{actor} cancelled the signing call {subject}",
+    "operator.disabled": "{actor} disabled {subject}",
+    "operator.emergency_login": "{actor} signed in from {address}: the account for emergencies",
+    "operator.ensured": "{actor} created or changed {subject}",
+    "operator.logged_in": "{actor} signed in from {address}",
+    "operator.logged_out": "{actor} signed out",
+    "letter.refused": "This vertex refused {refused} letters in the letterbox of the peer {subject} ({reason})",
+    "operator.login_failed": "Signing in as {subject} failed {refused} times, last from {address}",
+    "operator.password_changed": "{actor} has a new password",
+    "operator.session_ended": "{actor} ended a session of {subject} at the console",
+    "operator_token.created": "{actor} made an API token for {subject}",
+    "pair.banned": "This vertex no longer signs with {peer} under {subject}, because a check failed",
+    "party.downgraded": "{subject} went back from the corrected multiplication to the old one",
+    "party.named": "{actor} named a party of a key “{name}”",
+    "passkey.registered": "{subject} added the passkey “{name}”",
+    "passkey.removed": "{actor} removed the passkey “{name}” of {subject}",
+    "peer.accepted": "{actor} accepted the card of the peer {subject}, with the digits {digits}",
+    "peer.unfinished": "The peer {subject} has begun several signatures here that it did not finish",
+    "peer.removed": "{actor} removed the peer {subject}",
+    "peer.resumed": "{actor} resumed the peer {subject}",
+    "peer.suspended": "{actor} suspended the peer {subject}",
+    "plan.asked": "{actor} made a request to all vertices: {subject}",
+    "plan.cancelled": "{actor} cancelled {subject}",
+    "plan.ended": "This vertex ended {subject}: {done} with new shares, {left_out} left out",
+    "plan.refused": "This vertex refused {refused} letters of {actor} about keys to make or move ({cause})",
+    "policy.callers_replaced": "{actor} approved a move, which changed the callers of {subject}",
+    "policy.attached": "{actor} gave {subject} the policy {policy}",
+    "policy.caller_removed": "{actor} removed the peer “{name}” from the callers of the policy {subject}",
+    "policy.created": "{actor} created the policy {subject}",
+    "policy.deleted": "{actor} deleted the policy “{name}”",
+    "policy.denied": "The rule “{rule}” refused {actor} a call ({action}) with {subject}",
+    "policy.detached": "{actor} took the policy from {subject}",
+    "policy.grants_removed": "{actor} removed all that the policy {subject} allows besides",
+    "policy.of_user": "{actor} changed the default policy of {subject} to {policy}",
+    "policy.rule_added": "{actor} added the rule {rule} to the policy {subject}",
+    "policy.rule_removed": "{actor} removed the rule {rule} from the policy {subject}",
+    "policy.schedule_set": "{actor} changed the refreshes of the policy {subject} (days: {refresh_every_days})",
+    "refresh.skipped": "This vertex skipped the scheduled refresh of {subject}: {reason}",
+    "kit.recorded": "The ledger counts a recovery kit of {subject}, for {threshold} of {custodians} custodians",
+    "kit.drilled": "{actor} added the drill of custodian {number} for a recovery kit of {subject}",
+    "holding.declared": "The ledger counts a copy of {subject} at {party} ({what})",
+    "holding.disputed": "The vertex of {party} disputes a statement about its share or copy of {subject} ({what})",
+    "holding.destroyed": "{party} signed that its copy or parked share of {subject} is destroyed ({what})",
+    "receipts.conflict": "A party signed receipts that contradict each other, in {subject}",
+    "receipts.received": "{actor} brought {new} new receipts of other parties for {subject}",
+    "receipts.refused": "{actor} brought receipts for {subject} that are not valid: {error}",
+    "rule.added": "{actor} created the rule {subject}",
+    "rule.deleted": "{actor} deleted the rule “{name}”",
+    "settings.changed": "The host's settings for this vertex have changed",
+    "share.active": "{subject} is generated and can sign",
+    "share.deletion_asked": "{actor} asked to delete the share of {subject}",
+    "share.exported": "{actor} got a backup of the share of {subject} ({export_type})",
+    "share.key_missing": "The keystore no longer has the share of {subject}",
+    "share.not_restored": "The keystore has a share that could not be entered in the database: {subject}",
+    "share.quarantined": "The share of {subject} is stored and waits for the other parties",
+    "share.restored": "{actor} restored the share of {subject} from a backup",
+    "share.row_restored": "The share of {subject} was entered in the database again, from the keystore",
+    "share.suspended": "The share of {subject} is suspended, because the keystore was restored from an older copy",
+    "share.suspension_lifted": "The share of {subject} may act again",
+    "siem.removed": "The host's settings no longer name the SIEM that had the events up to number {sent_until}",
+    "sign.done": "Signed with {subject}",
+    "sign.released": "This vertex sent its part of a signature with {subject}",
+    "standing_approval.created": "{actor} approved {keys_a_day} new keys a day for the peer {subject}",
+    "standing_approval.ended": "{actor} ended a standing approval for the peer {subject}",
+    "standing_approval.used": "{actor} used a standing approval in {subject}",
+    "user.created": "{actor} created the API user {subject}",
+    "user.deleted": "{actor} deleted the API user “{name}”",
+    "vertex.started": "{actor} started this vertex again",
+    "vertex.stopped": "{actor} stopped this vertex",
+    "webhook.created": "{actor} created a webhook to {url}",
+    "webhook.deleted": "{actor} deleted the webhook to {url}",
+    "webhook.disabled": "The webhook to {url} was disabled, because its server wants no more messages",
+    "webhook.retried": "{actor} sent a webhook's message again",
+}
+_DENIED_BY_NO_RULE = "This vertex refused {actor} a call ({action}) with {subject}: {reason}"
+_KITS_ENDED = "This vertex ended {subject}: {done} with a kit, {left_out} left out"
+_TAG = re.compile("<[^>]*>")
+_WAITS = "The rule “{rule}” asked for an approval of a call ({action}) of {actor} with {subject}"
+_WAITS_BY_NO_RULE = "This vertex asked for an approval of a call ({action}) of {actor} with {subject}"
+
+
+def ids_of(event: Event) -> set[str]:
+    """Return all texts in an event that could be ids, so that their names can be looked up."""
+    texts = (each for each in event.data.values() if isinstance(each, str))
+    return {event.subject, event.actor, *texts, *parties_in(event.subject, event.data)}
+
+
+def names_for(events: Iterable[Event]) -> dict[str, str]:
+    """Return the names of everything that these events mention."""
+    return names_of(each for event in events for each in ids_of(event))
+
+
+def vocabularies_for(events: Iterable[Event]) -> Mapping[str, Vocabulary]:
+    """Return the vocabulary for the effects in these events, by the events' subjects."""
+    listed = list(events)
+    senders = [(event.subject, sender) for event in listed if (sender := _sender(event))]
+    return vocabularies(((event.subject, effects_in(event.data)) for event in listed), senders)
+
+
+def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabulary] | None = None) -> SafeString:
+    """Return an event as a sentence in HTML. `names` is the result of `names_for`, `known` of `vocabularies_for`."""
+    text = SENTENCES.get(event.action, f"{{actor}}: {event.action.replace('_', ' ')}, {{subject}}")
+    if event.action == "policy.denied" and event.data.get("rule") is None:
+        text = _DENIED_BY_NO_RULE
+    if event.action == "policy.denied" and event.data.get("waits"):
+        text = _WAITS if event.data.get("rule") is not None else _WAITS_BY_NO_RULE
+    if event.action == "plan.ended" and event.data.get("kits"):
+        text = _KITS_ENDED
+    values: dict[str, Any] = {**event.data, "subject": event.subject}
+    fields = {field for _, field, _, _ in Formatter().parse(text) if field}
+    peers = _peers_in(event, names)
+    texts = {field: value for field in fields if isinstance(value := values.get(field), str)}
+    in_sentence = parties_in("", texts)
+    names = {**names, **{each: peers[party] for each in texts.values() if (party := as_keygen_id(each)) in peers}}
+    if "message" in texts:
+        values["message"] = with_peers(texts["message"], peers)
+    shown = {field: _shown(field, values.get(field), names) for field in fields}
+    others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
+    shown["whole_subject"] = whole(event.subject)
+    if effects := effects_in(event.data):
+        wording = Wording(effects, (known or vocabularies_for([event]))[event.subject], sender=_sender(event))
+        text, shown["effects"] = f"{text}. The request: {{effects}}", html(wording.phrase())
+    text += " (concerns {other_peers})" if others else ""
+    whole_text = format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
+    capital = " vx-capital" if begins_with_own_word(_TAG.sub("", whole_text)) else ""
+    return format_html('<span class="vx-sentence{}">{}</span>', capital, whole_text)
+
+
+def _sender(event: Event) -> str:
+    """Return the address that would sign an event's effects, or empty text."""
+    return str(event.data.get("sender", "")) if event.data.get("effects") else ""
+
+
+def _peers_in(event: Event, names: Mapping[str, str]) -> dict[str, str]:
+    """Return the peers of an event's parties by keygen id: those that the event has recorded, else the present ones."""
+    known = {**names, **event.data.get(FIELD, {})}
+    found = {party: known[party] for party in parties_in(event.subject, event.data) if party in known}
+    return {
+        each: name for each, name in found.items() if not isinstance(name, TypedName) and name != settings.VERTEX_NAME
+    }
+
+
+def actor_name(actor: str | None, names: Mapping[str, str]) -> SafeString | str:
+    """Return a readable name for an actor of the event log, such as ``operator:alice``. Return a dash for None."""
+    if not actor:
+        return "–"
+    kind, _, who = actor.partition(":")
+    if kind == "user":
+        return names.get(who) or short(who)
+    if kind == "peer":
+        return format_html('the peer <b class="vx-name">{}</b>', who)
+    return {"admin": "The admin token", "system": "This vertex"}.get(kind) or who
+
+
+def _shown(field: str, value: Any, names: Mapping[str, str]) -> SafeString | str:
+    if field == "kind" and value in DECISION_KINDS:
+        return DECISION_KINDS[value].title
+    if isinstance(value, list):
+        return ", ".join(str(each).replace("_", " ") for each in value) or "none"
+    if field == "subject" and str(value).startswith("operator:"):
+        return actor_name(str(value), names)
+    if value is None or value == "":
+        return "none"
+    return named(str(value), names)

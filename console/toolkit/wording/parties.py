@@ -1,0 +1,105 @@
+"""Parties and quorums in words. Only the name of a peer or of this vertex stands alone, because only it is verified."""
+
+from collections import Counter
+from collections.abc import Iterable, Mapping, Sequence
+
+from django.conf import settings
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+
+from audit.names import ReportedName, TypedName
+from console.toolkit.wording.labels import Fact, Text, bold, joined, whole
+from mpc.identity import encode_keygen_id
+
+NO_PEER = "a vertex that is no peer"
+UNVERIFIED = "an unverified vertex"  # for an old share: an absent peer can't prove its parties, so it may be a peer's
+
+
+class ClaimedName(TypedName):
+    """The name that a vertex which is no peer gives itself."""
+
+
+def keygen_ids(parties: Iterable[str]) -> list[str]:
+    """Return the keygen ids of parties in hex, as rows store them."""
+    return [encode_keygen_id(bytes.fromhex(party)) for party in parties]
+
+
+def is_verified(name: str | None) -> bool:
+    """Return whether a value of `audit.names.names_of` is the name of a peer or of this vertex."""
+    return name is not None and not isinstance(name, TypedName)
+
+
+def vertex_label(name: str | None, number: int = 1, *, unknown: str = NO_PEER) -> SafeString:
+    """Return the words for the vertex with this name, or for `number` parties that have it. None is no name."""
+    if name is None:
+        return _marked(unknown if number == 1 else f"{number} vertices that are no peers")
+    times = f" with {number} shares" if number > 1 else ""
+    if isinstance(name, ReportedName):
+        return format_html("{}{}", _marked(f"{name} (as {name.reporter} reports)"), times)
+    if isinstance(name, TypedName):
+        remark = f"it calls itself “{name}”" if isinstance(name, ClaimedName) else f"“{name}”, unverified"
+        return format_html("{}{}", _marked(f"{unknown} ({remark})"), times)
+    return format_html("{}{}{}", bold(name), " (this vertex)" if name == settings.VERTEX_NAME else "", times)
+
+
+def _marked(text: str) -> SafeString:
+    return format_html('<span class="vx-stranger">{}</span>', text)
+
+
+def vertex_labels(names: Iterable[str | None]) -> list[SafeString]:
+    """Return the words for the vertices of some parties, given each party's name. Verified names come first."""
+    # The type is part of the key, because a typed name equals a verified one with the same letters.
+    numbers = Counter((not is_verified(name), name or "", type(name).__name__, name) for name in names)
+    return [vertex_label(key[-1], numbers[key]) for key in sorted(numbers, key=lambda key: key[:-1])]
+
+
+def parties_text(parties: Iterable[str], names: Mapping[str, str], word: str = "and") -> SafeString:
+    """Return the vertices of these keygen ids, such as "a, b and c"."""
+    return joined(vertex_labels(map(names.get, parties)), word)
+
+
+def party_label(party: str, names: Mapping[str, str]) -> SafeString:
+    """Return a party's vertex. If its name is not verified, add the whole keygen id, which people must compare."""
+    name = names.get(party)
+    return vertex_label(name) if is_verified(name) else format_html("{} {}", vertex_label(name), whole(party))
+
+
+def quorum_text(threshold: int, names: Sequence[str | None]) -> SafeString:
+    """Return a quorum as "2 of a, b, c", given each party's name."""
+    return format_html("{} of {}", threshold, format_html_join(", ", "{}", zip(vertex_labels(names))))
+
+
+def change_text(
+    leaving: Sequence[str | None], joining: Sequence[str | None], thresholds: Iterable[tuple[int, int]]
+) -> SafeString:
+    """Return a change of quorums, such as "c leaves and d joins". `thresholds` are pairs of old and new threshold."""
+    parts: list[Text] = [
+        format_html("{} {}{}", joined(labels), verb, "s" if len(labels) == 1 and (names[0] or len(names) == 1) else "")
+        for verb, names in (("leave", leaving), ("join", joining))
+        if (labels := vertex_labels(names))
+    ] or ["no vertex leaves or joins"]
+    changed = sorted({(old, new) for old, new in thresholds if old != new})
+    if changed:
+        steps = " or ".join(f"from {old} to {new}" for old, new in changed)
+        parts.append(f"the threshold goes {steps}")
+    simple = len(leaving) == len(joining) == 1 and not changed
+    return joined(parts) if simple else format_html_join("; ", "{}", zip(parts))
+
+
+def change_of(old: Sequence[str], new: Sequence[str], thresholds: tuple[int, int], names: Mapping[str, str]) -> Text:
+    """Return the change from one quorum to another, given the keygen ids of both."""
+    leaving = [names.get(party) for party in old if party not in new]
+    return change_text(leaving, [names.get(party) for party in new if party not in old], [thresholds])
+
+
+def stranger_warnings(joining: Iterable[str], names: Mapping[str, str]) -> list[Text]:
+    """Return a warning for each of these parties whose vertex is not verified."""
+    text = "A share goes to {}. No peer has proved that it holds this party, so compare the id with its operators: {}"
+    strangers = [party for party in joining if not is_verified(names.get(party))]
+    return [format_html(text, vertex_label(names.get(party)), whole(party)) for party in strangers]
+
+
+def party_ids(parties: Iterable[str], names: Mapping[str, str]) -> list[Fact]:
+    """Return the keygen id of each party, as facts to fold away."""
+    labels = {party: vertex_label(names.get(party)) for party in parties}
+    return [(format_html("Party of {}", label), whole(party)) for party, label in labels.items()]

@@ -1,0 +1,169 @@
+"""Requests through one vertex in words: what they change, and whose answer they wait for."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from typing import Any, NamedTuple
+
+from django.conf import settings
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+
+from console.toolkit.wording.labels import Text, badge, counted, joined, quoted
+from console.toolkit.wording.parties import change_text, quorum_text, vertex_label, vertex_labels
+from keys.models import Scheme
+from peers.plans import facts
+from peers.plans.members import STRANGER
+from peers.plans.state import PlanState
+
+
+class _Outcome(NamedTuple):
+    words: str
+    tone: str
+    missing: str = ""  # what a request waits for, with a place for the vertices
+
+
+_OUTCOMES = {
+    "silent": _Outcome("no answer yet", "warn", "an answer from {}"),
+    "not_asked": _Outcome("not asked yet", "warn", "this vertex's question to {}"),
+    "unreachable": _Outcome("can't be reached", "bad", "an answer from {}"),
+    "suspended": _Outcome("suspended here", "bad", "the end of the suspension of {}"),
+    "checked": _Outcome("has checked it", "busy"),
+    "approval": _Outcome("operators must decide", "warn", "the approval of {}"),
+    "paused": _Outcome("paused or stopped", "warn", "the end of the pause or stop at {}"),
+    "ready": _Outcome("approved", "good"),
+    "refused": _Outcome("refused", "bad"),
+    "rejected": _Outcome("rejected", "bad"),
+    "absent": _Outcome("absent", "gone"),
+    "cancelled": _Outcome("has cancelled it", "gone"),
+    "withdrawn": _Outcome("no longer asked", "gone"),
+}
+SKIPPED = "moved without this vertex"
+# The causes of an end that is no failure.
+_ENDS = {"cancelled": "cancelled", "went_on": SKIPPED, "finished": "reported as done"}
+UNERASED = "old shares remain"
+LOST = "old share lost"
+_PHASES = {
+    "checking": "busy",
+    "deciding": "warn",
+    "running": "busy",
+    "done": "good",
+    "failed": "bad",
+    SKIPPED: "warn",
+    UNERASED: "warn",
+    LOST: "gone",
+    "aborted": "bad",
+    "paused": "warn",
+    "partly done": "warn",
+}
+
+
+def known(names: Iterable[str]) -> list[str | None]:
+    """Return a plan's names as `console.toolkit.wording.parties` takes them."""
+    return [None if name == STRANGER else name for name in names]
+
+
+def listed(names: Iterable[str]) -> SafeString:
+    """Return a plan's names as "a, b and c"."""
+    return joined(vertex_labels(known(names)))
+
+
+def old_quorum(about: Mapping[str, Any]) -> SafeString:
+    """Return the old quorum of a result of `facts.quorums_of`."""
+    return quorum_text(about["old_threshold"], known([*about["staying"], *about["leaving"]]))
+
+
+def new_quorum(about: Mapping[str, Any]) -> SafeString:
+    """Return the new quorum of a result of `facts.quorums_of`."""
+    return quorum_text(about["new_threshold"], known([*about["staying"], *about["joining"]]))
+
+
+def move_text(about: Mapping[str, Any], titles: Sequence[str]) -> SafeString:
+    """Return the keys of a move and its change, such as "3 keys: c leaves and d joins"."""
+    keys = format_html("1 key, {}", quoted(titles[0])) if len(titles) == 1 else counted(len(titles), "key")
+    thresholds = [(about["old_threshold"], about["new_threshold"])]
+    return format_html("{}: {}", keys, change_text(known(about["leaving"]), known(about["joining"]), thresholds))
+
+
+def only_asks_itself(about: Mapping[str, Any]) -> bool:
+    """Return whether this vertex has made a request, and has proposed itself as the only caller."""
+    return bool(about.get("proposed_callers") == [about["initiator"]] == [settings.VERTEX_NAME])
+
+
+def absent_text(about: Mapping[str, Any], *, joins: bool) -> Text:
+    """Return the warning about the absent vertices, or empty text. A vertex that `joins` can't verify their names."""
+    if not about["absent"]:
+        return ""
+    source = format_html(", as {} reports", listed([about["initiator"]])) if joins else ""
+    text = "Absent{}: {}. An absent vertex keeps its old share, which can't sign with the new shares."
+    return format_html(text, source, listed(about["absent"]))
+
+
+def new_key_text(about: Mapping[str, Any], scheme: str, title: str) -> SafeString:
+    """Return a new key and its quorum. A key without a name has its scheme as its title."""
+    kind = f"{Scheme(scheme).label} key"
+    name = format_html(" {}", quoted(title)) if title != kind else ""
+    return format_html("{}{} with the quorum {}", kind, name, new_quorum(about))
+
+
+def kit_text(titles: Sequence[str], threshold: int, custodians: int) -> SafeString:
+    """Return the words after "recovery kit": its keys, and who can open it."""
+    keys = format_html("the key {}", quoted(titles[0])) if len(titles) == 1 else f"each of {len(titles)} keys"
+    return format_html("of {}, for {} of {}", keys, threshold, counted(custodians, "custodian"))
+
+
+def heading_of(state: PlanState) -> SafeString:
+    """Return the sentence about what a plan changes."""
+    about, keys = facts.quorums_of(state), state.content.keys
+    titles = list(map(facts.title_of, keys))
+    if state.plan.kind == "move":
+        return format_html("Move of {}.", move_text(about, titles))
+    if state.plan.kind == "kit":
+        plan = state.content
+        return format_html("Recovery kit {}.", kit_text(titles, plan.kit_threshold, len(plan.custodians)))
+    if state.plan.kind == "key":
+        return format_html("New {}.", new_key_text(about, keys[0].scheme, titles[0]))
+    return format_html("Refresh of the key {} with the quorum {}.", quoted(titles[0]), new_quorum(about))
+
+
+def end_of(stop: Mapping[str, Any] | None, failure: str = "failed") -> str:
+    """Return the words for a plan that has ended with no key done here, given its `Plan.stop`."""
+    return _ENDS.get(stop["cause"]["code"], failure) if stop else failure
+
+
+def phase_badge(phase: str) -> SafeString:
+    """Return a result of `progress.phase_of` or `end_of` as a label."""
+    return badge(phase, _PHASES.get(phase, ""))
+
+
+def missing_answers(outcomes: Iterable[Mapping[str, str]]) -> list[Text]:
+    """Return whose answer or approval is missing, given the result of `progress.outcomes_of`."""
+    names: dict[str, list[str]] = {}
+    for each in outcomes:
+        words = "the statement that old backups are destroyed at {}" if "until" in each else _outcome(each).missing
+        if words:
+            names.setdefault(words, []).append(each["name"])
+    return [format_html(words, listed(vertices)) for words, vertices in names.items()]
+
+
+def missing_text(parts: Sequence[Text]) -> Text:
+    """Return the sentence about all that is missing, or empty text."""
+    return format_html("Missing: {}.", format_html_join("; ", "{}", zip(parts))) if parts else ""
+
+
+def vertex_rows(state: PlanState, outcomes: Iterable[Mapping[str, str]]) -> list[dict[str, Any]]:
+    """Return each vertex with its part and its answer. `reported` is true if only the driver has received that."""
+    own, driver = state.members.name(state.own), state.members.name(state.plan.driver)
+    roles = {state.members.name(each): facts.role_of(state.content, each) for each in state.content.members}
+    return [
+        {
+            "vertex": vertex_label(known([each["name"]])[0]),
+            "here": each["name"] == own,
+            "role": roles[each["name"]] if state.plan.kind == "move" else "",
+            "answer": badge(_outcome(each).words, _outcome(each).tone),
+            "reported": not state.drives and each["name"] not in (own, driver) and each["outcome"] != "suspended",
+        }
+        for each in outcomes
+    ]
+
+
+def _outcome(vertex: Mapping[str, str]) -> _Outcome:
+    return _OUTCOMES.get(vertex["outcome"]) or _Outcome(vertex["outcome"], "gone")

@@ -1,0 +1,89 @@
+"""Warnings about what a key or an API user loses if another policy replaces its present one."""
+
+from collections.abc import Iterator, Mapping
+from typing import Any
+from uuid import UUID
+
+from django.db.models import Q
+from django.utils import timezone
+from django.utils.html import format_html
+
+from audit.services import PROPOSAL_LIFE
+from console.toolkit.wording.labels import Text, counted, quoted
+from console.toolkit.wording.rule_kinds import Listing, actions_text, joined
+from console.toolkit.wording.rules import how_often, policy_sentences, printable
+from keys.models import KeyShare
+from keys.policies.schedules import shortest
+from reshare.models import Move, MovedKey, Reshare
+from reshare.orders.moves import LIFE
+
+Content = Mapping[str, Any]
+_NO_POLICY: Content = {"rules": [], "allows": [], "confirms_deletion": False}
+_NAMED_VALUES = 3
+_COMMITTED = (Reshare.State.COMMITTED, Reshare.State.COMPLETE, Reshare.State.CLEAN)
+
+
+def _keys_in_open_moves(holder: UUID) -> int:
+    """Return how many keys wait to move, given the id of one key or of an API user."""
+    now = timezone.now()
+    waits = Q(move__state=Move.State.WAITING, move__created_at__gt=now - PROPOSAL_LIFE)
+    may_begin = Q(move__state__in=(Move.State.APPROVED, Move.State.PAUSED), move__approved_at__gt=now - LIFE)
+    keys = MovedKey.objects.filter(
+        Q(share=holder) | Q(share__user=holder),
+        waits | may_begin,
+        refused="",
+        move__plan__ended_at=None,
+        share__state__in=(KeyShare.State.ACTIVE, KeyShare.State.RETIRING),
+    )
+    return keys.exclude(facts__gid="").exclude(attempts__state__in=_COMMITTED).values("share").distinct().count()
+
+
+def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) -> Iterator[Text]:
+    """Yield the warnings about a change between two results of `content_of`."""
+    now, then = now or _NO_POLICY, then or _NO_POLICY
+    yield from _ended_rules(now, then)
+    if granted := set(then["allows"]) - set(now["allows"]):
+        yield f"Newly granted: {actions_text(granted)} may bypass the rules about signatures."
+    if of_key and then["confirms_deletion"] and not now["confirms_deletion"]:
+        yield "Newly granted: old shares are deleted without an operator."
+    elif of_key and then.get("confirms_refresh") and not (now.get("confirms_refresh") or now["confirms_deletion"]):
+        yield "Newly granted: in a refresh, old shares are deleted without an operator."
+    days_now, days = now.get("refresh_every_days"), then.get("refresh_every_days")
+    if shortest(days_now, days) != days:
+        yield f"Fewer refreshes: {how_often(days)} instead of {how_often(days_now)}."
+    before, after = (set(each.get("callers", ())) for each in (now, then))
+    for peers, change in ((sorted(before - after), "no longer"), (sorted(after - before), "newly")):
+        if peers:
+            yield f"The peer{'s' * (len(peers) > 1)} {joined(peers)} can {change} ask for signatures under this policy."
+
+
+def move_advice(now: Content | None, then: Content | None, *, holder: UUID, of_key: bool) -> Iterator[Text]:
+    """Yield a sentence if this change would take keys of a key or an API user (`holder`) out of an open move."""
+    is_change = _as_a_move_saw_it(now or _NO_POLICY) != _as_a_move_saw_it(then or _NO_POLICY)
+    if is_change and (moving := _keys_in_open_moves(holder)):
+        keys = "this key" if of_key else f"{counted(moving, 'key')} of this user"
+        yield f"An open move names {keys}. A key whose policy changes is left out of it, so ask for the move again."
+
+
+def _as_a_move_saw_it(policy: Content) -> list[Any]:
+    """Return the parts of a policy that are among a move's facts, as in `policies_with_rules`."""
+    return [policy[part] for part in ("name", "rules", "allows", "confirms_deletion")] if policy["rules"] else []
+
+
+def _ended_rules(now: Content, then: Content) -> Iterator[Text]:
+    """Yield a warning for each rule whose effect ends, with those of its sentences that no new rule has."""
+    kept = [(rule["kind"], rule["parameters"]) for rule in then["rules"]]
+    if not (ended := [rule for rule in now["rules"] if (rule["kind"], rule["parameters"]) not in kept]):
+        return
+    staying = {sentence for _, sentences in policy_sentences(then)[0] for sentence in sentences}
+    for name, sentences in policy_sentences({"rules": ended})[0]:
+        lost = " ".join(_brief(each) for each in sentences if each not in staying)
+        yield format_html("The rule {} ends.{}", quoted(name), f" This no longer holds: {lost}" if lost else "")
+
+
+def _brief(sentence: str) -> str:
+    if not isinstance(sentence, Listing):
+        return printable(sentence)
+    more = len(sentence.values) - _NAMED_VALUES
+    rest = f" and {more:,} more" if more > 0 else ""
+    return printable(f"{sentence.lead} {', '.join(sentence.values[:_NAMED_VALUES])}{rest}.")

@@ -1,0 +1,51 @@
+"""The comparison of a share with what a call states about it, before the call starts a protocol."""
+
+from collections.abc import Callable, Sequence
+from typing import Any
+
+from keys.keygen.handler import party_list
+from keys.models import KeyShare
+from keys.selectors import key_of
+from mpc.schemes import scheme_of
+from vertex.errors import ApiError
+
+
+def after_comparison(start: Callable[..., object]) -> Callable[..., object]:
+    """Return a function that compares the share with the call's statements, and then calls `start` without them.
+
+    The statements are `expected_pubkey`, `old_threshold`, and the thresholds and lists of keygen ids that a refresh
+    is expected to keep. The function raises ApiError if one of them is wrong.
+    """
+
+    def compared(
+        *,
+        expected_pubkey: bytes | None = None,
+        old_threshold: int | None = None,
+        kept_thresholds: Sequence[int] = (),
+        kept_parties: Sequence[list[str]] = (),
+        **call: Any,
+    ) -> object:
+        if expected_pubkey is not None or old_threshold is not None or kept_thresholds or kept_parties:
+            key = key_of(user=call["user"], key_id=call["key_id"], scheme=call["scheme"])
+            if key.public_key is not None:  # otherwise `start` refuses the key because of its state
+                _compare(key, expected_pubkey, old_threshold)
+                _compare_quorum(key, kept_thresholds, kept_parties)
+        return start(**call)
+
+    return compared
+
+
+def _compare(key: KeyShare, public_key: bytes | None, threshold: int | None) -> None:
+    scheme, own = scheme_of(key.scheme), bytes(key.public_key or b"")
+    if public_key is not None and not scheme.matches_key(own, public_key):
+        text = f"expected_pubkey is not the public key of this key_id, which is {scheme.external_key(own).hex()}"
+        raise ApiError("bad_request_params", text)
+    if threshold is not None and threshold != key.threshold:
+        raise ApiError("bad_n_and_t_params", f"old_threshold is not this key's threshold, which is {key.threshold}")
+
+
+def _compare_quorum(key: KeyShare, thresholds: Sequence[int], lists: Sequence[list[str]]) -> None:
+    quorums = [{party.hex() for party in party_list(ids, own=bytes(key.identity.public))} for ids in lists]
+    if any(each != key.threshold for each in thresholds) or any(each != set(key.parties) for each in quorums):
+        text = "a refresh keeps the parties and the threshold: change them with reshare/existing-party"
+        raise ApiError("bad_request_params", text)

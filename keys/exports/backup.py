@@ -1,0 +1,139 @@
+"""The export of a single share as a backup.
+
+A backup contains everything that another vertex needs to use the share, except the state for oblivious transfers. With
+this state, a restored backup would let a banned party continue its attack (cryptography.md, section 9).
+"""
+
+from uuid import UUID
+
+from celery import shared_task
+from django.conf import settings
+from django.db import transaction
+from django.utils import timezone
+
+from audit import services as audit
+from keys.calls import answers, operations, worker_calls
+from keys.calls.caller import check_caller
+from keys.exports.backup_decision import ShareBackup, check_download, may_download
+from keys.kits.backup_container import BACKUP, FORMAT, Container, Content
+from keys.kits.backup_container import parse_content as parse_content
+from keys.models import ApiUser, KeyShare, Operation, ShareExport
+from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
+from keys.safeguards.stopping import check_running
+from keys.selectors import key_of
+from keys.sessions.worker import EXPECTED, api_error
+from keys.shares import bans
+from keys.shares.copies import declare_copy
+from keys.shares.identities import identity_open
+from keys.shares.permissions import require
+from keys.shares.storage import share_open
+from mpc.sealing import SealError, seal
+from mpc.shares import UncheckedShare
+from mpc.wire import decode, encode
+from vertex.errors import ApiError
+
+
+def backup_mode() -> str:
+    """Return how this vertex makes backups, `encrypted` or `plaintext`.
+
+    Raise ApiError `server_share_backup_setting_disabled` if backups are off.
+    """
+    if settings.VERTEX_BACKUP not in ("encrypted", "plaintext"):  # any other value turns backups off
+        raise ApiError("server_share_backup_setting_disabled", "backups are off; operators can set VERTEX_BACKUP")
+    return str(settings.VERTEX_BACKUP)
+
+
+def backup_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme: str, answer_to: bytes) -> None:
+    """Check that a share may be backed up, then have a worker make the backup.
+
+    Raise ApiError if the share may not be backed up. Don't call this in a transaction, because it waits for rule
+    servers.
+    """
+    key = key_of(user=user, key_id=key_id, scheme=scheme)
+    require(key, "backup")
+    backup_mode()
+    _start(operation, key, answer_to, api_key=operation.token)
+
+
+def propose_backup(*, key: KeyShare, answer: audit.OperatorAnswer) -> None:
+    """Propose a backup, unless this operator has an approval. Raise ApiError if another operator must approve it."""
+    if may_download(key, answer.actor):
+        return
+    decision = audit.decide(kind=ShareBackup.name, subject=str(key.id), answer=answer)
+    if decision.decided_by is None:
+        text = f"another operator must approve decision {decision.id} in the console: then repeat this call"
+        raise ApiError("policy_validation_failed", text, decision_id=decision.id)
+
+
+def download_request(*, operation: Operation, key: KeyShare, answer_to: bytes) -> None:
+    """Do what `backup_request` does, for an operator who has agreed to the decision `ShareBackup`."""
+    if not may_download(key, operation.caller):
+        text = "you have no approval, or it is used, has expired, or is about other facts: propose the backup again"
+        raise ApiError("policy_validation_failed", text)
+    _start(operation, key, answer_to, asker=operation.caller)
+
+
+def _start(operation: Operation, key: KeyShare, answer_to: bytes, *, api_key: str = "", asker: str = "") -> None:
+    permit = ask_rule_servers(
+        policy_check(key=key, action="backup", fields={"key_id": key.id}, operators=True, api_key=api_key, asker=asker)
+    )
+    arguments = {"key_id": str(key.id), "answer_to": answer_to.hex(), "permit": permit.to_data()}
+    worker_calls.send_to_worker(operation, task="keys.backup_export", arguments=arguments)
+
+
+@shared_task(name="keys.backup_export")
+def backup_export(operation_id: str) -> None:
+    """Make the backup of a share in a worker, and store it as the call's answer.
+
+    Only the view that waits for the answer can decrypt it. The export is recorded in the transaction that stores the
+    answer.
+    """
+    operation = worker_calls.find_pending(operation_id)
+    if operation is None:
+        return
+    try:
+        with denials_recorded(), transaction.atomic():
+            if not worker_calls.lock_pending(operation.id):
+                return
+            shares = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("identity")
+            key = shares.get(id=UUID(operation.arguments["key_id"]))
+            require(key, "backup")
+            mode = backup_mode()
+            check_caller(operation)
+            with audit.recorded_last():
+                for call, decision in use_permits([Permit.from_data(key, operation.arguments["permit"])]):
+                    if call.is_operators_backup:
+                        check_download(decision, key, operation.caller)
+                secret = {"key_share": _container(key, mode).text()}
+                check_running()  # the journal would keep the declaration of a backup that is refused below
+                declare_copy(key, "backup")
+            ShareExport.objects.create(share=key, caller=operation.caller, kind=f"backup, {mode}")
+            public = bytes.fromhex(operation.arguments["answer_to"])
+            result = answers.seal_answer(operation.id, secret, public=public)
+            operations.finish(operation_id=operation.id, result={**result, "export_type": mode})
+            data = {"export_type": mode}
+            audit.record(action="share.exported", actor=operation.caller, subject=str(key.id), data=data)
+            check_running()
+    except EXPECTED as error:
+        with transaction.atomic():
+            operations.finish(operation_id=operation.id, error=api_error(error))
+
+
+def _container(key: KeyShare, mode: str) -> Container:
+    content = encode(
+        Content(
+            identity=identity_open(key.identity).reveal(),
+            generation=key.generation,
+            made_at=int(timezone.now().timestamp()),
+            banned=bans.banned_parties(key),
+            share=decode(UncheckedShare, share_open(key).encode()),
+        )
+    )
+    if mode == "plaintext":
+        return Container(format=FORMAT, kind="plaintext", body=content)
+    try:
+        body = seal(bytes.fromhex(settings.VERTEX_BACKUP_PUBLIC_KEY), content, BACKUP)
+    except (ValueError, SealError) as error:
+        text = "VERTEX_BACKUP_PUBLIC_KEY is not a valid key, so this vertex makes no backups"
+        raise ApiError("server_share_backup_setting_disabled", text) from error
+    return Container(format=FORMAT, kind="encrypted", body=body)

@@ -1,0 +1,174 @@
+"""Export of a whole private key to one of its parties: the request, and what a worker does with the session.
+
+Before a share is sent, the key is marked as exported. The mark is also in the keystore's journal, so that a database
+restore can't remove it.
+"""
+
+from datetime import datetime, timedelta
+from typing import Any, ClassVar
+
+import msgspec
+from django.conf import settings
+from django.db import transaction
+from django.utils import timezone
+
+from audit import services as audit
+from keys.calls import answers, operations
+from keys.calls.caller import check_caller
+from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, ShareExport
+from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
+from keys.policies.waiting import end_if_refused
+from keys.safeguards.stopping import check_running
+from keys.selectors import key_of, public_key_hex
+from keys.sessions.handler import SessionHandler
+from keys.sessions.lease import Lease
+from keys.sessions.rooms import Room
+from keys.sessions.services import in_flight, leave, session_open
+from keys.shares.copies import declare_copy
+from keys.shares.identities import identity_open
+from keys.shares.permissions import require
+from keys.shares.storage import share_open
+from keystore import keystore
+from mpc.export import ExportRequest, export
+from mpc.identity import decode_keygen_id
+from mpc.protocol import Checkpoint, Protocol, Release, Rng
+from mpc.secret import Secret
+from vertex.errors import ApiError
+
+_JOURNAL = "exported/"
+
+
+def export_request(
+    *,
+    user: ApiUser,
+    operation: Operation,
+    key_id: Any,
+    scheme: str,
+    export_to: str,
+    room: Room,
+    answer_to: bytes,
+) -> None:
+    """Join the room for the export of a whole key. A worker starts when the room is full.
+
+    ``answer_to``: the public key (32 bytes) to which the private key is sealed if this party is the recipient. Raise
+    ApiError if the export is not allowed.
+    """
+    key = key_of(user=user, key_id=key_id, scheme=scheme)
+    require(key, "export")
+    if not settings.VERTEX_EXPORT:
+        raise ApiError(
+            "server_share_backup_setting_disabled",
+            "exports of whole keys are off at this vertex: its operator can allow them with VERTEX_EXPORT=1",
+        )
+    try:
+        recipient = decode_keygen_id(export_to).hex()
+    except ValueError as error:
+        raise ApiError("bad_request_params", f"export_to: {error}") from error
+    if recipient not in key.parties:
+        raise ApiError("bad_request_params", "export_to must be the export id of a party of this key")
+    fields = {"key_id": key.id, "export_to": export_to, **room.fields}
+    permit = policy_check(key=key, action="export", fields=fields, operators=True, api_key=operation.token)
+    session_open(
+        kind="export",
+        share=key,
+        operation=operation,
+        params={
+            "recipient": recipient,
+            "answer_to": answer_to.hex(),
+            "caller": operation.caller,
+            "permit": permit.to_data(),
+        },
+        room=room,
+        min_size=key.threshold or 0,
+        max_size=len(key.parties),
+        actor=f"user:{user.id}",
+        data={"recipient": recipient},
+    )
+
+
+class ExportHandler(SessionHandler):
+    name: ClassVar[str] = "export"
+    queue: ClassVar[str] = "protocol"
+    durable: ClassVar[bool] = False
+    time_limit: ClassVar[timedelta] = timedelta(seconds=30)
+
+    def begin_to_wait(self, session: ProtocolSession) -> None:
+        end_if_refused(session)
+
+    def begin(self, session: ProtocolSession) -> bool:
+        """Ask rule servers to approve the export, now that all parties have joined."""
+        permit = Permit.from_data(session.share, session.params["permit"])
+        session.params["permit"] = ask_rule_servers(permit, by_worker=True).to_data()
+        return True
+
+    def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Secret | None]:
+        key = session.share
+        require(key, "export")
+        recipient = bytes.fromhex(session.params["recipient"])
+        request = ExportRequest(room=session.room, size=session.room_size or 0, recipient=recipient)
+        return export(identity_open(key.identity), share_open(key), request, rng)
+
+    def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
+        if isinstance(checkpoint, Release):
+            return mark_exported(session, lease)
+        return super().checkpoint(session, lease, checkpoint)
+
+    def finish(self, session: ProtocolSession, lease: Lease, result: Secret | None) -> None:
+        answer: dict[str, Any] = {}
+        if result is not None and session.operation_id:
+            public, chain_code = bytes.fromhex(session.params["answer_to"]), session.share.chain_code or b""
+            secret = {"private_key": result.reveal().hex(), "chain_code": chain_code.hex()}
+            scheme = session.share.scheme
+            secret |= {"scheme": scheme, "public_key": public_key_hex(scheme, session.share.public_key) or ""}
+            answer = answers.seal_answer(session.operation_id, secret, public=public)
+        with transaction.atomic():
+            lease.update(state=ProtocolSession.State.DONE, finished_at=timezone.now(), lease_until=None)
+            if session.operation_id:
+                operations.finish(operation_id=session.operation_id, result=answer)
+            audit.record(
+                action="export.done", actor="system", subject=str(session.share_id), data={"session": str(session.id)}
+            )
+        leave(session)
+
+
+def mark_exported(session: ProtocolSession, lease: Lease) -> None:
+    """Mark the key as exported, before this party sends its share. Raise ApiError if it must not send the share."""
+    with denials_recorded(), transaction.atomic():
+        shares = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("identity")
+        key = shares.get(id=session.share_id)
+        require(key, "export")
+        if in_flight(key):
+            raise ApiError(
+                "reshare_conflict",
+                "a key generation, import or reshare of this key is still running; repeat the call when it has ended",
+            )
+        check_caller(session.operation)
+        with audit.recorded_last():
+            use_permits([Permit.from_data(key, session.params["permit"])])
+            exported_at = key.exported_at or timezone.now()
+            keystore().journal.replace(_name(key), msgspec.msgpack.encode(exported_at))
+            lease.update(round=2)
+            KeyShare.objects.filter(id=key.id).update(exported_at=exported_at)
+            declare_copy(key, "export", at=bytes.fromhex(session.params["recipient"]))
+        ShareExport.objects.create(share=key, caller=session.params["caller"], kind=ShareExport.WHOLE_KEY)
+        data = {"session": str(session.id), "recipient": session.params["recipient"]}
+        audit.record(action="key.exported", actor="system", subject=str(key.id), data=data)
+        check_running()
+
+
+def _name(key: KeyShare) -> str:
+    return f"{_JOURNAL}{bytes(key.identity.public).hex()}/{bytes(key.gid or b'').hex()}"
+
+
+def restore_export_marks() -> None:
+    """Mark each key as exported if the keystore's journal says so.
+
+    This runs at start, because a restored database may lack the marks.
+    """
+    for name in keystore().journal.list(_JOURNAL):
+        entry, (_, identity, gid) = keystore().journal.read(name), name.split("/")
+        unmarked = KeyShare.objects.filter(
+            identity__public=bytes.fromhex(identity), gid=bytes.fromhex(gid), exported_at=None
+        )
+        if entry is not None:
+            unmarked.update(exported_at=msgspec.msgpack.decode(entry, type=datetime))

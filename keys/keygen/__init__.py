@@ -1,0 +1,1 @@
+"""A key's first shares, by a key generation or an import."""

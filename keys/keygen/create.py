@@ -1,0 +1,86 @@
+"""The calls that create and rename keys. Each new key gets a party identity of its own.
+
+A worker creates the key, because the web process never opens the keystore.
+"""
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from uuid import UUID
+
+from celery import shared_task
+from django.conf import settings
+from django.db import transaction
+
+from audit import services as audit
+from keys.calls import operations
+from keys.models import KeyShare
+from keys.selectors import keygen_id
+from keys.shares.identities import identity_create
+from keys.signing import queries
+from keystore import keystore
+from vertex.errors import ApiError
+from vertex.requests import bound_request_id
+
+
+@shared_task(name="keys.key_create")
+def key_create_task(operation_id: str, scheme: str = "") -> None:
+    """Create the key for a pending call, in a worker. `scheme` is ignored, but a queued task may contain it."""
+    key_create(operation_id=UUID(operation_id))
+
+
+@transaction.atomic
+def key_create(*, operation_id: UUID) -> KeyShare | None:
+    """Create a key and its party identity, and answer the pending call. The key gets its share later, from a protocol.
+
+    Return None if the call has ended. If the user has too many keys without a share, fail the call and return None.
+    """
+    # The user is locked, so that simultaneous calls can't exceed the limit.
+    found = queries.lock_pending_call_and_user(operation_id)
+    if found is None:
+        return None
+    operation, user = found
+    most = settings.VERTEX_MAX_UNUSED_KEYS
+    if KeyShare.objects.filter(user=user, gid=None).count() >= most:
+        text = f"this user has {most} keys without a share: generate or join with one of them instead"
+        operations.finish(operation_id=operation.id, error=ApiError("too_many_unused_keys", text))
+        return None
+    arguments = operation.arguments or {"scheme": operation.action.partition(".")[0]}  # a stored call may have none
+    key = KeyShare(
+        user=user, scheme=arguments["scheme"], name=arguments.get("name", ""), policy_id=user.default_policy_id
+    )
+    with bound_request_id(operation.request_id), _with_identity(key):
+        queries.insert_key_later(key)
+        operations.finish(operation_id=operation.id, result={"key_id": str(key.id), "keygen_id": keygen_id(key)})
+        _record_creation(key, operation.caller)
+    return key
+
+
+def key_store(key: KeyShare, *, actor: str) -> None:
+    """Give an unsaved key a party identity, and store it in the caller's transaction. Called by workers."""
+    with _with_identity(key):
+        key.save(force_insert=True)
+        _record_creation(key, actor)
+
+
+@contextmanager
+def _with_identity(key: KeyShare) -> Iterator[None]:
+    key.identity = identity_create()
+    try:
+        yield
+    except BaseException:  # the identity's row is rolled back, so destroy the data key that encrypted the identity
+        keystore().keys.destroy(key.identity.data_key or "")
+        raise
+
+
+def _record_creation(key: KeyShare, actor: str) -> None:
+    data = {"scheme": key.scheme, "name": key.name, "keygen_id": keygen_id(key)}
+    audit.record(action="key.created", actor=actor, subject=str(key.id), data=data)
+
+
+@transaction.atomic
+def key_rename(*, key: KeyShare, name: str, actor: str) -> None:
+    """Rename a key. Each reshare makes a new share of the same public key, and all these shares get the name."""
+    same = KeyShare.objects.filter(user_id=key.user_id, scheme=key.scheme, public_key=key.public_key)
+    rows = KeyShare.objects.filter(id=key.id) if key.public_key is None else same
+    rows.update(name=name)
+    audit.record(action="key.renamed", actor=actor, subject=str(key.id), data={"name": name, "before": key.title})

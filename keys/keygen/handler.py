@@ -1,0 +1,201 @@
+"""Key generation: the request, and what a worker does with the session.
+
+The key is `quarantined` once its share is stored. It becomes `active` when each party has confirmed, by a signed
+`STORED` receipt, that it has stored its share of the same key.
+"""
+
+from datetime import timedelta
+from typing import Any, ClassVar
+from uuid import UUID
+
+import msgspec
+from django.conf import settings
+from django.db import transaction
+from django.utils import timezone
+
+from audit import services as audit
+from keys.calls import operations
+from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.receipts import receipts
+from keys.receipts.storage_proofs import is_keygen_receipt, issue_keygen_receipt, keygen_statement, stored_parties
+from keys.selectors import key_of
+from keys.sessions.handler import SessionHandler
+from keys.sessions.lease import Lease
+from keys.sessions.rooms import Room
+from keys.sessions.services import in_flight, session_open
+from keys.shares import bans
+from keys.shares.copies import declare_copy
+from keys.shares.identities import identity_open
+from keys.shares.permissions import require
+from keys.shares.storage import ShareUnusable, share_open, share_row_from_journal, share_store
+from keys.signing.offers import refuse_old_partners
+from keystore import keystore
+from mpc.errors import Abort
+from mpc.identity import decode_keygen_id
+from mpc.keygen import KeygenConfig, KeygenResult, keygen, verify_preimage
+from mpc.protocol import Protocol, Rng
+from vertex.errors import ApiError
+
+State = KeyShare.State
+
+
+def party_list(texts: list[str], *, own: bytes | None) -> list[bytes]:
+    """Return the identities in a list of keygen ids, sorted. This party's own identity is added if it is missing."""
+    try:
+        parties = [decode_keygen_id(text) for text in texts]
+    except ValueError as error:
+        raise ApiError("bad_request_params", f"keygen ids: {error}") from error
+    if len(set(parties)) != len(parties):
+        raise ApiError("bad_request_params", "a keygen id is listed twice")
+    return sorted({*parties} if own is None else {*parties, own})
+
+
+def keygen_request(**parameters: Any) -> None:
+    """Join the room for a key generation. A worker starts when the room is full."""
+    generation_open(kind="keygen", more={}, **parameters)
+
+
+def generation_open(
+    *,
+    kind: str,
+    more: dict[str, Any],
+    user: ApiUser,
+    operation: Operation | None,
+    key_id: UUID,
+    scheme: str,
+    num_parties: int,
+    threshold: int,
+    keygen_ids: list[str],
+    room: Room,
+    actor: str = "",
+) -> None:
+    """Join the room of a protocol that makes a key's first shares: a key generation or an import.
+
+    ``more``: parameters of an import. ``actor`` asks, by default the user. Raise ApiError if a parameter is invalid.
+    """
+    key = key_of(user=user, key_id=key_id, scheme=scheme)
+    require(key, "keygen")
+    own = bytes(key.identity.public)
+    parties = party_list(keygen_ids, own=own)
+    if not 2 <= threshold <= num_parties <= settings.VERTEX_MAX_PARTIES:
+        limit = settings.VERTEX_MAX_PARTIES
+        raise ApiError("bad_n_and_t_params", f"use numbers with 2 <= threshold <= num_parties <= {limit}")
+    if len(parties) != num_parties:
+        raise ApiError(
+            "bad_request_params",
+            f"this party and the keygen_ids are {len(parties)} parties, but num_parties is {num_parties}",
+        )
+    bans.refuse_banned(key, parties)
+    refuse_old_partners(key, parties)
+
+    def begin(session: ProtocolSession) -> None:
+        locked = KeyShare.objects.select_for_update().get(id=key.id)
+        require(locked, "keygen")
+        if in_flight(locked, besides=session):
+            raise ApiError("already_performed_keygen", "another protocol is making a share for this key")
+
+    session_open(
+        kind=kind,
+        share=key,
+        operation=operation,
+        params={"threshold": threshold, "parties": [party.hex() for party in parties], **more},
+        room=room,
+        min_size=num_parties,
+        max_size=num_parties,
+        actor=actor or f"user:{user.id}",
+        data={"threshold": threshold, "parties": num_parties},
+        begin=begin,
+    )
+
+
+class KeygenHandler(SessionHandler):
+    name: ClassVar[str] = "keygen"
+    queue: ClassVar[str] = "protocol"
+    durable: ClassVar[bool] = True
+    time_limit: ClassVar[timedelta] = timedelta(days=1)
+
+    def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[KeygenResult]:
+        return keygen(identity_open(session.share.identity), self._config(session), rng)
+
+    @staticmethod
+    def _config(session: ProtocolSession) -> KeygenConfig:
+        return KeygenConfig(
+            room=session.room,
+            scheme=session.share.scheme,
+            t=session.params["threshold"],
+            identities=tuple(bytes.fromhex(party) for party in session.params["parties"]),
+        )
+
+    def finish(self, session: ProtocolSession, lease: Lease, result: KeygenResult) -> None:
+        try:
+            stored = self._stored(session.share, lease, result)
+        except ShareUnusable as error:
+            raise Abort(str(error)) from error
+        with transaction.atomic():
+            receipts.store_statement(subject=result.sid, digest=result.digest, preimage=result.preimage)
+            receipts.store(stored, receipts.parse(stored))
+            lease.update(state=ProtocolSession.State.SETTLING, sid=result.sid, params=session.params)
+
+    def _stored(self, key: KeyShare, lease: Lease, result: KeygenResult) -> bytes:
+        """Store the sealed share, then return this party's `STORED` receipt.
+
+        Raise LeaseLost if another worker has taken over the session, or ShareUnusable if the share can't be opened.
+        """
+        lease.extend()
+        extra = {"sid": result.sid.hex(), "preimage": result.preimage.hex()}
+        record = share_store(key=key, share=result.share, pairs=result.pairs, digest=result.digest, extra=extra)
+        with transaction.atomic():
+            key, changed = share_row_from_journal(record)
+            if changed:
+                data = {"gid": result.gid.hex(), "digest": result.digest.hex()}
+                audit.record(action="share.quarantined", actor="system", subject=str(key.id), data=data)
+        if result.importer is not None:
+            declare_copy(key, "import", at=result.importer)
+        return issue_keygen_receipt(
+            identity=identity_open(key.identity), share=share_open(key), sid=result.sid, digest=result.digest
+        )
+
+    def accepts_receipt(self, receipt: receipts.Receipt) -> bool:
+        return is_keygen_receipt(receipt)
+
+    def advance(self, session: ProtocolSession) -> bool:
+        return keygen_advance(key=session.share, sid=bytes(session.sid or b""), operation_id=session.operation_id)
+
+
+def keygen_advance(*, key: KeyShare, sid: bytes, operation_id: UUID | None) -> bool:
+    """Activate a key if all parties have stored their shares. Return whether the key is active."""
+    statement = keygen_statement(party=bytes(key.identity.public), sid=sid)
+    if statement is None:
+        return False
+    facts = verify_preimage(bytes(statement.preimage))
+    public_shares = dict(zip(facts.identities, facts.public_shares, strict=True))
+    stored = stored_parties(subject=sid, scheme=facts.scheme, digest=facts.digest, public_shares=public_shares)
+    if stored != set(facts.identities):
+        return False
+    _journal_complete(key, sid)
+    with transaction.atomic():
+        rows = KeyShare.objects.filter(id=key.id, state=State.QUARANTINED).update(
+            state=State.ACTIVE, activated_at=timezone.now()
+        )
+        if rows:
+            result: dict[str, Any] = {}
+            if operation_id:
+                operations.finish(operation_id=operation_id, result=result)
+            data = {"gid": facts.gid.hex(), "public_key": facts.public_key.hex()}
+            audit.record(action="share.active", actor="system", subject=str(key.id), data=data)
+    return True
+
+
+def journal_complete_name(key: KeyShare, sid: bytes) -> str:
+    """Return the name of the journal entry with all parties' `STORED` receipts for a key generation."""
+    return f"keygen/{bytes(key.identity.public).hex()}/{sid.hex()}"
+
+
+def _journal_complete(key: KeyShare, sid: bytes) -> None:
+    """Write the `STORED` receipts of all parties to the keystore's journal, before the key becomes active.
+
+    After a database restore the receipts are read from the journal, so that no peer has to send them again.
+    """
+    name, journal = journal_complete_name(key, sid), keystore().journal
+    if journal.read(name) is None:
+        journal.replace(name, msgspec.msgpack.encode([encoded for encoded, _ in receipts.find(sid)]))

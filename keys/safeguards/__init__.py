@@ -1,0 +1,1 @@
+"""The emergency stop, and the checks for restored databases, changed settings and failing keystores."""

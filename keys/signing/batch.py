@@ -1,0 +1,117 @@
+"""The call `batch-sign`: several signing requests, each in its own room or all in one room."""
+
+from contextlib import suppress
+from datetime import datetime
+from typing import Any
+
+from django.db import transaction
+
+from keys.calls import operations
+from keys.calls.abandoned import require_pending
+from keys.models import ApiUser, KeyShare, Operation
+from keys.policies.counts import Planned
+from keys.selectors import key_of
+from keys.sessions.rooms import Room, group_of
+from keys.sessions.services import report_refusal, session_open
+from keys.sessions.signing_requests import Item
+from keys.signing.outcomes import Ending, count, counting_errors, outcome_of
+from keys.signing.start import check_request, sign_request
+from vertex.errors import ApiError
+
+MAX_SHARED = 200  # maximum product of requests and counterparties in one room; limits the load on the relay
+Fields = dict[str, Any]
+
+
+def batch_request(
+    *, user: ApiUser, operation: Operation, scheme: str, requests: list[Fields], deadline: datetime
+) -> None:
+    """Join the room of a batch, or the rooms of its requests.
+
+    Raise ApiError if the batch as a whole is invalid. Errors of single requests are part of the call's answer.
+    """
+    require_pending(operation)
+    rooms = {fields["room_uuid"] for fields in requests}
+    if len(rooms) == len(requests):
+        _sign_in_separate_rooms(user, operation, scheme, requests, deadline)
+    elif len(rooms) > 1:
+        raise ApiError("bad_request_params", "a batch must name one room for all requests, or a different one for each")
+    elif len({(each["key_id"], each.get("relay_address"), each.get("room_size")) for each in requests}) > 1:
+        raise ApiError("bad_request_params", "requests in one room must name the same key, relay and room size")
+    else:
+        _sign_in_one_room(user, operation, scheme, requests, deadline)
+
+
+def _sign_in_separate_rooms(
+    user: ApiUser, operation: Operation, scheme: str, requests: list[Fields], deadline: datetime
+) -> None:
+    """Start a signing session for each request. If one request is refused, the others go on."""
+    for part, asked in zip(operations.create_parts(operation, parts=len(requests)), requests, strict=True):
+        room = Room.take(fields := dict(asked), deadline)
+        try:
+            with report_refusal(room, user):
+                sign_request(user=user, operation=part, scheme=scheme, room=room, **fields)
+        except ApiError as error:
+            with transaction.atomic():
+                operations.finish(operation_id=part.id, error=error)
+
+
+def _sign_in_one_room(
+    user: ApiUser, operation: Operation, scheme: str, requests: list[Fields], deadline: datetime
+) -> None:
+    """Start one signing session for all requests.
+
+    If this party refuses every request, it informs the other parties in the room at once. Otherwise its first message
+    tells them which requests it refuses.
+    """
+    room = Room.take(dict(requests[0]), deadline)
+    with counting_errors("room", len(requests)), report_refusal(room, user):
+        key, items, event_data = _check_requests(user, scheme, requests, room)
+    if key is None or not event_data:
+        with suppress(ApiError), report_refusal(room, user):
+            raise ApiError(items[0]["error"]["err_type"], "every request was refused")
+        with transaction.atomic():
+            operations.finish(operation_id=operation.id, result=[{"Error": item["error"]} for item in items])
+        return
+    with counting_errors("room", len(event_data)):
+        session_open(
+            kind="sign",
+            share=key,
+            operation=operation,
+            params={"items": items},
+            room=room,
+            min_size=key.threshold or 0,
+            max_size=min(len(key.parties), 1 + MAX_SHARED // len(requests)),
+            actor=f"user:{user.id}",
+            data=event_data,
+        )
+
+
+def _check_requests(
+    user: ApiUser, scheme: str, requests: list[Fields], room: Room
+) -> tuple[KeyShare | None, list[Item], list[dict[str, Any]]]:
+    """Check a batch. Return its key, each request's parameters or error, and the data for the event log."""
+    items: list[Item] = []
+    event_data: list[dict[str, Any]] = []
+    try:
+        key = key_of(user=user, key_id=requests[0]["key_id"], scheme=scheme)
+    except ApiError as error:
+        count(*[Ending("room", outcome_of(error), error)] * len(requests))
+        return None, [{"error": error.body}] * len(requests), event_data
+    room.group = group_of(key, room.uuid)
+    if len(requests) * ((key.threshold or 1) - 1) > MAX_SHARED:
+        raise ApiError(
+            "batch_too_large",
+            f"in one room, requests times counterparties must be at most {MAX_SHARED}: send several smaller batches",
+        )
+    planned, refused = Planned(), []
+    for fields in requests:
+        try:
+            checked = check_request(key=key, fields=fields | {"key_id": key.id}, planned=planned)
+        except ApiError as error:
+            items.append({"error": error.body})
+            refused.append(Ending("room", outcome_of(error), error, key.id))
+        else:
+            items.append(checked.params)
+            event_data.append(checked.event_data)
+    count(*refused)
+    return key, items, event_data

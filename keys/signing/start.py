@@ -1,0 +1,110 @@
+"""Requests for signatures, in `web`: their checks, and their end after a timeout. Workers run `sign_handler`."""
+
+import hashlib
+from dataclasses import dataclass
+from typing import Any
+from uuid import UUID
+
+from keys.chains.message_digest import digest_of
+from keys.effects import effect_params
+from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.policies.check import Permit, policy_check
+from keys.policies.counts import Planned
+from keys.policies.request import GuardedCall, plain
+from keys.selectors import key_of
+from keys.serializers.ethereum import check_ethereum_fields
+from keys.sessions.psbts import psbt_params
+from keys.sessions.rooms import Room, group_of
+from keys.sessions.services import session_cancel, session_open
+from keys.sessions.signing_requests import digests_of, unfinished_error
+from keys.shares.permissions import require
+from keys.signing.outcomes import counting_errors, outcome_of
+from keys.signing.steps import SigningStep
+from mpc.schemes import scheme_of
+from vertex.errors import ApiError
+
+
+@dataclass(frozen=True)
+class Checked:
+    """A request that may be signed. ``params`` are for the worker, ``event_data`` is for the event log."""
+
+    params: dict[str, Any]
+
+    @property
+    def event_data(self) -> dict[str, Any]:
+        return {"digest": self.params["digest"], "path": self.params["path"]}
+
+
+def check_request(
+    *,
+    key: KeyShare,
+    fields: dict[str, Any],
+    planned: Planned | None = None,
+    peer: str = "",
+    not_after: int | None = None,
+    or_soon: bool = False,
+) -> Checked:
+    """Check that this share can sign a request now, alone or in a batch. Raise ApiError if it can't.
+
+    `require` describes `or_soon`, and `policy_check` the three arguments before it.
+    """
+    signed = signed_data(key, fields)
+    try:
+        require(key, "sign", or_soon=or_soon)
+        permit = policy_check(key=key, action="sign", fields=fields, planned=planned, peer=peer, not_after=not_after)
+    except ApiError as error:
+        unchecked = Permit(GuardedCall.from_fields(key, "sign", fields, peer=peer))
+        SigningStep(key, signed | {"permit": unchecked.to_data()}, outcome_of(error), error).report()
+        raise
+    return Checked(signed | {"permit": permit.to_data()})
+
+
+def signed_data(key: KeyShare, fields: dict[str, Any]) -> dict[str, Any]:
+    """Return the parameters of a session that state what a request signs. Raise ApiError if its fields don't fit."""
+    signed = psbt_params(key, fields) if "psbt" in fields else message_params(key.scheme, fields)
+    return signed | effect_params(fields, key)
+
+
+def message_params(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
+    """Return the parameters of the one signature of a request's `msg`. Raise ApiError if its fields don't fit."""
+    message, path = fields["msg"], list(fields.get("derivation_path") or ())
+    if scheme_of(scheme).pairwise:
+        check_ethereum_fields(fields)
+        return {"digest": digest_of(message, fields["hash_algo"]).hex(), "path": path}
+    asked = {"message": message.hex(), "tweak": plain(fields.get("tweak"))}
+    return {"digest": hashlib.sha256(message).hexdigest(), "path": path} | asked
+
+
+@counting_errors("room")
+def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room, **fields: Any) -> None:
+    """Request a signature, by joining the signers' room. A worker starts when the room is full.
+
+    ``fields`` are validated. Raise ApiError if the share or a policy doesn't allow the signature.
+    """
+    key = key_of(user=user, key_id=fields["key_id"], scheme=scheme)
+    fields["key_id"] = key.id
+    room.group = group_of(key, room.uuid)
+    checked = check_request(key=key, fields=fields | room.fields)
+    session_open(
+        kind="sign",
+        share=key,
+        operation=operation,
+        params=checked.params,
+        room=room,
+        min_size=key.threshold or 0,
+        max_size=len(key.parties),
+        actor=f"user:{user.id}",
+        data=checked.event_data,
+    )
+
+
+def signing_cancel(operation_id: UUID) -> None:
+    """End the sessions of a call or batch that timed out, unless a worker has them."""
+    for call in (operation_id, *Operation.objects.filter(parent=operation_id).values_list("id", flat=True)):
+        session_cancel(call)
+
+
+def signing_unfinished_error(operation_id: UUID) -> ApiError:
+    """Return the error for a call with a room that still goes on when its caller's wait is over."""
+    session = ProtocolSession.objects.filter(operation_id=operation_id).first()
+    return unfinished_error(operation_id, digests_of(session) if session else ())

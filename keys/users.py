@@ -1,0 +1,237 @@
+"""Changes of API users and their API keys. A new token is returned once, and only its hash is stored."""
+
+import secrets
+from collections.abc import Callable, Mapping
+from datetime import datetime, timedelta
+from typing import Any
+from uuid import UUID
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import Exists, OuterRef, Q
+from django.utils import timezone
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import DecisionKind, OperatorAnswer, Question
+from keys import clock
+from keys.accounts.tokens import token_digest
+from keys.models import ApiKey, ApiUser, KeyShare, Operator, ProtocolSession
+from keys.policies.waiting import end_sessions_of_token
+from keys.validation.name_forms import insert_named
+from vertex.errors import ApiError, get_or_refuse
+from vertex_input.characters import name_fault
+
+MADE_WITH = "key:"  # prefix of `ApiKey.issued_to` if the key was made with another API key
+MAX_OWN_KEYS = 1000  # maximum number of API keys that a user has made, including revoked ones until they are deleted
+_GONE = (KeyShare.State.ERASED, KeyShare.State.DISCARDED)
+_PROMISES: list[Callable[[ApiUser], bool]] = []
+
+
+def register_promise(gets_keys: Callable[[ApiUser], bool]) -> None:
+    """Add a function that returns whether a user can get a key without a further decision."""
+    _PROMISES.append(gets_keys)
+
+
+def api_keys_issued(user: ApiUser) -> dict[str, str]:
+    """Return the actor that was given each of a user's API keys, by the API key's public part.
+
+    Revoked ones count while the user has a valid one, which may have been made with them. Such further API keys are
+    listed only if their maker was deleted.
+    """
+    keys = list(user.api_keys.values_list("public_id", "issued_to", "revoked_at"))
+    makers = {MADE_WITH + public_id for public_id, _, _ in keys}
+    has_valid = any(revoked_at is None for _, _, revoked_at in keys)
+    return {public_id: issued_to for public_id, issued_to, _ in keys if has_valid and issued_to not in makers}
+
+
+@transaction.atomic
+def user_create(*, name: str | None, owner: Operator | None, actor: str) -> tuple[ApiUser, str]:
+    """Create an API user with a first API key.
+
+    Return (user, token). If `name` is empty, the user's id becomes its name.
+    """
+    if name and (fault := name_fault(name)):
+        raise ApiError("bad_request_params", f"the name {fault}")
+    user = ApiUser(owner=owner)
+    user.name = name or str(user.id)
+    if not insert_named(user):
+        raise ApiError("user_name_already_exists", "another user has this name")
+    key, token = _issue(user=user, issued_to=actor)
+    data = {"name": user.name, "owner": user.owner_name, "api_key": key.public_id}
+    audit.record(action="user.created", actor=actor, subject=str(user.id), data=data)
+    return user, token
+
+
+def user_without_key(*, name: str, actor: str) -> ApiUser:
+    """Create an API user that only owns keys, in the caller's transaction. Nobody gets an API key for it."""
+    user, created = ApiUser.objects.get_or_create(name=name)
+    if not created:
+        raise ApiError("bad_request_params", "a user with the owner's name has just been created: read the facts again")
+    data = {"name": user.name, "owner": None, "api_key": None}
+    audit.record(action="user.created", actor=actor, subject=str(user.id), data=data)
+    return user
+
+
+class NewApiKey(DecisionKind):
+    """The decision to make another API key for a user who has key shares.
+
+    Two people decide, because the holder of the new API key can sign with these shares.
+    """
+
+    name = "api_key"
+    title = "Make an API key for this user"
+    meaning = "The person who asked for it is shown the key once, and can sign with this user's keys from then on."
+    done = "The person who asked for it can make the key now, by the same call or action."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        user, caller = _locked(UUID(subject)), arguments.get("caller")
+        shares = user.shares.exclude(state__in=_GONE).count()
+        where = f"to the holder of API key {caller}" if caller else "at the console"
+        statement = {"user": user.name, "keys": shares, "shown": where}
+        return Question(statement, user.id, audit.owner_actors(user.owner_name))
+
+
+def api_key_propose(*, user_id: UUID, actor: str, caller: str = "") -> None:
+    """Propose an API key if two people must decide about it. Raise ApiError until the second one has approved it.
+
+    Call this before `api_key_create`, in a transaction of its own, so that a roll-back can't delete the proposal.
+    `caller` is the public part of the token that makes the call, or empty at the console.
+    """
+    with transaction.atomic():
+        if not _holds_shares(_locked(user_id)) or _valid_decision(user_id, actor, caller) is not None:
+            return
+        waiting = audit.open_proposal(kind=NewApiKey.name, subject=str(user_id))
+        if waiting is None or (waiting.asked_by, waiting.arguments.get("caller", "")) != (actor, caller):
+            waiting = _decide(user_id, actor, caller)
+    if waiting.state == Decision.State.PROPOSED:
+        text = f"this user has keys: another operator must approve decision {waiting.id}; then repeat the call"
+        raise ApiError("policy_validation_failed", text, decision_id=waiting.id)
+
+
+@transaction.atomic
+def api_key_create(
+    *, user_id: UUID, actor: str, caller: str = "", expires_at: datetime | None = None
+) -> tuple[ApiKey, str]:
+    """Make another API key for a user. Return (key, token).
+
+    If the user makes the call with an API key (`caller`), the new key expires no later than that key. Anybody else
+    needs a decision of two people if the user has key shares.
+    """
+    user, issued_to = _locked(user_id), actor  # so that neither user nor `caller` can be removed meanwhile
+    if actor == f"user:{user_id}":
+        if user.api_keys.filter(issued_to__startswith=MADE_WITH).count() >= MAX_OWN_KEYS:
+            text = f"you have made {MAX_OWN_KEYS} API keys: use one of them. Revoked ones are deleted after some time"
+            raise ApiError("bad_request_params", text)
+        valid = user.api_keys.filter(revoked_at=None)
+        maker = get_or_refuse(valid, "access_denied", "the API key that made this call was revoked", public_id=caller)
+        expires_at = min((end for end in (expires_at, maker.expires_at) if end is not None), default=None)
+        issued_to = MADE_WITH + caller
+    elif _holds_shares(user):
+        decision = _valid_decision(user_id, actor, caller) or _decide(user_id, actor, caller)
+        if not audit.use_decision(decision, actor=actor):
+            raise ApiError("policy_validation_failed", "this user has keys: another operator must approve")
+    key, token = _issue(user=user, expires_at=expires_at, issued_to=issued_to)
+    data = {"api_key": key.public_id, "expires_at": expires_at.isoformat() if expires_at else None}
+    audit.record(action="api_key.created", actor=actor, subject=str(user.id), data=data)
+    return key, token
+
+
+def _locked(user_id: UUID) -> ApiUser:
+    users = ApiUser.objects.select_for_update(of=("self",)).select_related("owner")
+    return get_or_refuse(users, "user_id_not_exists", "there is no such user", id=user_id)
+
+
+def _holds_shares(user: ApiUser) -> bool:
+    """Return whether the user has a key share, or a protocol is making one, or operators have approved that it does."""
+    generating = Exists(ProtocolSession.objects.filter(share=OuterRef("pk"), finished_at=None))
+    held = user.shares.exclude(state__in=_GONE).filter(~Q(state=KeyShare.State.CREATED) | generating)
+    approved = Decision.objects.filter(kind__in=("new_key", "move"), state=Decision.State.TAKEN, user_id=user.id)
+    recent = approved.filter(created_at__gt=clock.now() - 2 * audit.PROPOSAL_LIFE, statement__has_key="terms")
+    return held.exists() or recent.exists() or any(gets_keys(user) for gets_keys in _PROMISES)
+
+
+def _decide(user_id: UUID, actor: str, caller: str) -> Decision:
+    arguments = {"caller": caller}
+    return audit.decide(kind=NewApiKey.name, subject=str(user_id), answer=OperatorAnswer(actor), arguments=arguments)
+
+
+def _valid_decision(user_id: UUID, actor: str, caller: str) -> Decision | None:
+    """Return the decision that allows `actor` to make an API key now, or None if there is none.
+
+    The decision is valid only for the token (`caller`) with which the API key was proposed.
+    """
+    last = audit.last_decision(kind=NewApiKey.name, subject=str(user_id))
+    life = timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
+    if last is None or last.state != Decision.State.TAKEN or last.asked_by != actor:
+        return None
+    if last.arguments.get("caller", "") != caller:
+        return None
+    return last if last.decided_at is not None and clock.now() < last.decided_at + life else None
+
+
+@transaction.atomic
+def operator_token_create(
+    *, operator: Operator, actor: str, scope: str = ApiKey.Scope.ACT, expires_at: datetime | None = None
+) -> str:
+    """Make a token for an operator's own automation, and return it."""
+    key, token = _issue(operator=operator, issued_to=actor, scope=scope, expires_at=expires_at)
+    data = {"api_key": key.public_id, "scope": scope, "expires_at": expires_at.isoformat() if expires_at else None}
+    audit.record(action="operator_token.created", actor=actor, subject=f"operator:{operator.username}", data=data)
+    return token
+
+
+def _issue(
+    *,
+    user: ApiUser | None = None,
+    operator: Operator | None = None,
+    expires_at: datetime | None = None,
+    scope: str = ApiKey.Scope.ACT,
+    issued_to: str,
+) -> tuple[ApiKey, str]:
+    public_id = secrets.token_hex(8)
+    token = f"{public_id}_{secrets.token_urlsafe(32)}"
+    key = ApiKey(
+        public_id=public_id, digest=token_digest(token), expires_at=expires_at, issued_to=issued_to, scope=scope
+    )
+    key.user, key.operator = user, operator
+    key.save(force_insert=True)
+    return key, token
+
+
+@transaction.atomic
+def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, caller: str = "") -> None:
+    """Revoke a token and all tokens that were made with it. `api_key`: the token, or its public part (before the `_`).
+
+    The token that makes this call (`caller`) stays valid even if it was made with the revoked one. So a user can
+    make a new token with the old one, then revoke the old one with the new one.
+    """
+    public_id, _, secret = api_key.partition("_")
+    keys = ApiKey.objects.filter(public_id=public_id, revoked_at=None)
+    if secret:
+        keys = keys.filter(digest=token_digest(api_key))
+    if user_id is not None:
+        keys = keys.filter(user_id=user_id)
+    if not keys.exists():
+        raise ApiError("api_key_not_found", "there is no such API key")
+    # Wait for API keys that are being made. The stronger lock of `_locked` could deadlock with a signature.
+    list(ApiUser.objects.select_for_update(of=("self",), no_key=True).filter(api_keys__public_id=public_id))
+    family = [public_id]
+    for each in family:  # the loop also visits the ids that it appends
+        made = ApiKey.objects.filter(issued_to=MADE_WITH + each).exclude(public_id=caller)
+        family += made.values_list("public_id", flat=True)
+    with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
+        for each in family:
+            if ApiKey.objects.filter(public_id=each, revoked_at=None).update(revoked_at=timezone.now()):
+                end_sessions_of_token(each)
+                audit.record(action="api_key.revoked", actor=actor, subject=each, data={})
+
+
+@transaction.atomic
+def user_delete(*, user_id: UUID, actor: str) -> None:
+    """Delete a user and its API keys. Raise ApiError if the user has key shares."""
+    user = _locked(user_id)
+    if user.shares.exists():
+        raise ApiError("user_has_associated_keys", "this user has key shares")
+    user.delete()
+    audit.record(action="user.deleted", actor=actor, subject=str(user_id), data={"name": user.name})

@@ -1,0 +1,1 @@
+"""The checks of a request's fields, and of the names that it doesn't declare."""

@@ -1,0 +1,68 @@
+"""Weaker signs of what an unknown field means: the words of its name, and the form of its value.
+
+They would often be wrong for fields like `name`, so they count only for fields on which protection depends.
+"""
+
+import re
+from collections.abc import Iterator
+from difflib import get_close_matches
+from functools import lru_cache
+from typing import Any
+
+from keys.validation.synonyms import FREE_FORM, OWN_FIRST_WORDS, OWN_LAST_WORDS, PROTECTING
+from vertex_input.names import LONGEST, letters
+
+MAX_WORDS = 8  # words of a name that are compared
+_LONG_NAMES = [letters(name) for name in sorted(PROTECTING) if len(letters(name)) >= 12]
+_WORD = re.compile(r"[A-Z]+\d*(?![a-z])|[A-Z]?[a-z]+\d*")
+_UUID = re.compile(r"(?<![0-9a-f])[0-9a-f]{8}(-?[0-9a-f]{4}){4}[0-9a-f]{8}(?![0-9a-f])", re.IGNORECASE)
+_PATH = re.compile(r"\s*m/\d")
+_SWITCH = re.compile(r"\s*(true|yes|on|1)\s*", re.IGNORECASE)
+# What a text or a number must look like to be meant for a field. `file_path` and `simulation_id` usually don't.
+_FORMS = {"derivation_path": re.compile(r"[\s\dmMhH'/,.\[\]]+"), "dry_run": _SWITCH, "prehashed": _SWITCH}
+
+
+@lru_cache(maxsize=256)
+def _words(name: str) -> tuple[str, ...]:
+    return tuple(word.lower() for word in _WORD.findall(name) if word not in ("x", "X"))[:MAX_WORDS]
+
+
+def is_own_data(name: str) -> bool:
+    """Return whether the name plainly is that of the caller's own data, like `trace_id` or `policy_comment`."""
+    words = _words(name[:LONGEST])
+    return bool(words) and (words[0] in OWN_FIRST_WORDS or words[-1] in OWN_LAST_WORDS)
+
+
+@lru_cache(maxsize=256)
+def _readings(name: str) -> tuple[str, ...]:
+    """Return the letters of each run of words in a name, longest first, and of a long name with about two slips."""
+    words = _words(name)
+    runs = ("".join(words[at : at + n]) for n in range(len(words), 0, -1) for at in range(len(words) - n + 1))
+    return (*runs, *get_close_matches(letters(name), _LONG_NAMES, n=1, cutoff=0.85))
+
+
+def hinted(name: str, value: Any, spellings: dict[str, str]) -> str | None:
+    """Return the field for which an unknown one may be meant. `spellings` maps names and synonyms to their fields."""
+    if not spellings or value is None or is_own_data(name):
+        return None
+    text = str(value)[:LONGEST] if isinstance(value, str | int) else "1"
+    if _PATH.match(text) and "derivationpath" in spellings:
+        return "derivation_path"
+    found = (spellings[each] for each in _readings(name[:LONGEST]) if each in spellings)
+    return next((each for each in found if each not in _FORMS or _FORMS[each].fullmatch(text)), None)
+
+
+def may_refer(name: str, value: Any) -> bool:
+    """Return whether an unknown field may name or describe stored objects: it has an id, a list or an object."""
+    refers = _UUID.search(value[:LONGEST]) if isinstance(value, str) else isinstance(value, list | dict) and value
+    return bool(refers) and not is_own_data(name)
+
+
+def wrapped(name: str, value: Any, levels: int = 3) -> Iterator[tuple[str, Any]]:
+    """Yield the fields inside the value of an unknown field. Of a list only the first item is searched."""
+    if isinstance(value, list) and value:
+        value = value[0]
+    if levels and isinstance(value, dict) and letters(name) not in FREE_FORM:
+        for inner in value.items():
+            yield inner
+            yield from wrapped(*inner, levels - 1)

@@ -1,0 +1,40 @@
+"""The check that no field of a vote contradicts its route, as `{"approve": false}` does in a call to approve."""
+
+from collections.abc import Mapping
+from itertools import islice
+from typing import Any
+
+from rest_framework.exceptions import ValidationError
+
+from keys.validation.hints import is_own_data, wrapped
+from keys.validation.unknown_fields import MAX_UNKNOWN
+from vertex_input.names import letters
+
+_YES = "true 1 yes approve approved approval accept accepted agree agreed allow allowed confirm confirmed"
+_NO = "false 0 no reject rejected deny denied decline declined refuse refused abort aborted cancel veto"
+_VERDICTS = dict.fromkeys(_YES.split(), True) | dict.fromkeys(_NO.split(), False)
+# Names whose value is the verdict.
+_NEUTRAL = dict.fromkeys(("decision", "vote", "verdict", "answer", "action", "status", "state", "outcome"), True)
+_NAMES = _NEUTRAL | {name: verdict for name, verdict in _VERDICTS.items() if name.isalpha()}
+
+
+def check_verdict(path: str, fields: Mapping[str, Any]) -> None:
+    """Raise ValidationError if a field says no in a call that consents, or yes in one that rejects."""
+    verb = path.rstrip("/").rpartition("/")[2]
+    consents = _VERDICTS.get(verb, True)
+    for name, value in islice(fields.items(), 2 * MAX_UNKNOWN):
+        inside = () if is_own_data(name) else islice(wrapped(name, value), MAX_UNKNOWN)
+        if any(_verdict(*each, consents=consents) is (not consents) for each in ((name, value), *inside)):
+            raise ValidationError(
+                {name: f"It says the opposite of `{verb}`. Only the route decides: call the right one."}
+            )
+
+
+def _verdict(name: str, value: Any, *, consents: bool) -> bool | None:
+    word = letters(name).removeprefix("is")
+    if word not in _NAMES or not isinstance(value, str | int):
+        return None
+    if word.startswith("confirm") and not consents:  # it may confirm the rejection
+        return None
+    said = _VERDICTS.get(letters(str(value)))
+    return None if said is None else said == _NAMES[word]

@@ -1,0 +1,335 @@
+"""The protocol session of a reshare: the data stored between its rounds, and the exchange of receipts after them."""
+
+from contextlib import suppress
+from datetime import timedelta
+from functools import partial
+from itertools import compress
+from typing import Any, ClassVar, cast
+
+from django.conf import settings
+from django.db import transaction
+from django.utils import timezone
+
+from audit import services as audit
+from keys.calls import operations
+from keys.calls.caller import check_caller
+from keys.models import KeyShare, ProtocolSession
+from keys.policies.check import Permit, check_dealing
+from keys.policies.content import encode_rules
+from keys.receipts import receipts
+from keys.sessions.handler import SessionHandler
+from keys.sessions.lease import Lease
+from keys.sessions.move_batches import commit_all, together
+from keys.shares import bans
+from keys.shares.identities import identity_open
+from keys.shares.storage import share_open
+from mpc.errors import Abort, Blame, ProtocolError
+from mpc.identity import encode_keygen_id
+from mpc.protocol import Checkpoint, Protocol, Rng
+from mpc.quorums import Role as QuorumRole
+from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
+from reshare import webhook_events
+from reshare.engine.executor import advance
+from reshare.engine.holdings import store_new_shares
+from reshare.engine.snapshot import attempt_of
+from reshare.engine.status import awaits_decision, missing_receipts
+from reshare.erasure_progress import erasures_of
+from reshare.evidence import other_attempts, preimages
+from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
+from reshare.models import Reshare
+from reshare.orders.moves import approved_key, check_still_approved
+from reshare.protocol import kits, queries
+from reshare.protocol.hello import completion_receipts, highest_k
+from reshare.protocol.old_quorum import old_quorum_of
+from vertex.errors import ApiError
+from vertex.postgres.rows import attach, now_plus
+
+Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
+
+
+class ReshareHandler(SessionHandler):
+    name: ClassVar[str] = "reshare"
+    queue: ClassVar[str] = "protocol"
+    durable: ClassVar[bool] = True
+    time_limit: ClassVar[timedelta] = timedelta(seconds=settings.VERTEX_STORE_BY)
+    restores_room_for: ClassVar[timedelta] = timedelta(days=30)
+
+    def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[ReshareResult]:
+        row = _known_row(session)
+        identity, old = row.identity, row.old_share
+        may_deal = old is not None and old.state in (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
+        known = old_quorum_of(old) if old is not None and not may_deal else None
+        if old is not None and not may_deal and known is None:
+            raise Abort(f"the old share of this party is {old.state}, and no record of its quorum is left")
+        expected = session.params.get("expected_pubkey")
+        config = ReshareConfig(
+            room=session.room,
+            size=session.room_size or 0,
+            scheme=row.scheme,
+            new_identities=tuple(bytes.fromhex(party) for party in session.params["parties"]),
+            new_t=row.new_threshold,
+            store_by=session.params["store_by"],
+            vote_by=session.params["vote_by"],
+            d=session.params["deletions"],
+            role=cast("QuorumRole", row.role),
+            deals=may_deal,
+            highest_k=session.params["highest_k"],
+            receipts=tuple(bytes.fromhex(each) for each in session.params["receipts"]),
+            expected_pubkey=bytes.fromhex(expected) if expected else None,
+            old_threshold=session.params.get("old_threshold"),
+            old_quorum=known,
+            rules=session.params["rules"].encode(),
+            kits=kits.named_by(session),
+        )
+        return reshare(identity_open(identity), config, share_open(old) if old is not None and may_deal else None, rng)
+
+    def begin(self, session: ProtocolSession) -> bool:
+        """Store the contents of the hello message before it is sent. After a crash, the same message is sent again."""
+        row = _read_row(session)
+        if row.old_share is not None and row.old_share.suspended:
+            raise ApiError("reshare_conflict", "this share is suspended until an operator decides about its use")
+        _check_bans(row)
+        session.params |= {
+            "highest_k": highest_k(row),
+            "receipts": [each.hex() for each in completion_receipts(row)],
+            "store_by": settings.VERTEX_STORE_BY,
+            "vote_by": settings.VERTEX_VOTE_BY,
+            "rules": encode_rules(row.old_share).decode() if row.old_share is not None else "",
+            **kits.kit_params(row),
+        }
+        return True
+
+    def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
+        if isinstance(checkpoint, HelloComplete):
+            return self._promise_to_deal(session, lease, checkpoint)
+        if isinstance(checkpoint, Promises):
+            return self._keep_promises(session, checkpoint)
+        return super().checkpoint(session, lease, checkpoint)
+
+    def _promise_to_deal(self, session: ProtocolSession, lease: Lease, hello: HelloComplete) -> bytes:
+        """Store the attempt, and promise to deal this party's old share in it.
+
+        Return this party's PROMISED receipt, or b"" if this party does not deal.
+        """
+        row = session.reshare
+        try:
+            _check_may_deal(session)
+        except ApiError:
+            # The other parties have all hellos too, and need the votes of old parties to abort the attempt.
+            if row.old_share is not None:
+                self._store_attempt(session, lease, hello, run=Run.FAILED)
+            raise
+        self._store_attempt(session, lease, hello, run=Run.HELLO)
+        row = _read_row(session)
+        me = bytes(row.identity.public)
+        _check_bans(row)
+        advance(me, hello.gid)
+        if me not in hello.dealers:
+            return b""
+        for encoded, receipt in receipts.find(hello.rid):
+            if receipt.kind == receipts.PROMISED and receipt.party == me and receipt.body.get("mode") == "dealing":
+                return encoded
+        raise Abort(
+            "this party may not deal: it has promised a later attempt, or another reshare of these shares is open"
+        )
+
+    def _store_attempt(self, session: ProtocolSession, lease: Lease, hello: HelloComplete, *, run: Reshare.Run) -> None:
+        """Store the attempt that a complete set of hello messages describes, and the receipts in these messages."""
+        row = session.reshare
+        with transaction.atomic():
+            lease.update(later=True, sid=hello.rid)
+            limits = {"began_at": now_plus(), "store_by": hello.store_by, "vote_by": hello.vote_by}
+            begun = {"rid": hello.rid, "hellos": hello.hellos, "run": run, "state": State.RUNNING, **limits}
+            is_new = queries.begin_attempt(row.id, begun | preimages.attempt_columns(hello))
+            _keep_from_hellos({each for known in hello.receipts.values() for each in known})
+            if is_new:
+                row.rid = hello.rid
+                webhook_events.state_changed(row, State.RUNNING)
+                data = {"rid": hello.rid.hex(), "k": hello.k, "gid": hello.gid.hex(), "d": hello.d}
+                audit.record(action="reshare.began", actor="system", subject=str(row.id), data=data)
+
+    def _keep_promises(self, session: ProtocolSession, promises: Promises) -> None:
+        row = session.reshare
+        ballot = (bytes(row.rid or b""), bytes(row.gid or b""), row.k, "dealing")
+        verified = {}
+        for party, encoded in promises.receipts.items():
+            try:
+                verified[encoded] = receipt = receipts.parse(encoded)
+            except receipts.BadReceipt as error:
+                raise Blame({party}, "round 1: a dealer's PROMISED receipt is invalid") from error
+            promised = (receipt.subject, receipt.gid, receipt.k, receipt.body.get("mode"))
+            if receipt.party != party or receipt.kind != receipts.PROMISED or promised != ballot:
+                raise Blame({party}, "round 1: a dealer's PROMISED receipt is about another attempt")
+        together(commit_all, partial(_store_promises, row, verified))
+        kits.accept_kits(session, promises.kits)
+        _check_may_deal(session)
+
+    def finish(self, session: ProtocolSession, lease: Lease, result: ReshareResult) -> None:
+        row = session.reshare
+        with transaction.atomic():
+            lease.update(round=6, params=session.params)
+            if not queries.store_digest(row.id, result.digest, new_gid=result.gid_new, run=Run.THROUGH):
+                raise Abort("this vertex knows another digest of this attempt, so a party has signed two digests")
+            receipts.store_statement(subject=result.rid, digest=result.digest, preimage=result.preimage)
+        snapshot = advance(bytes(row.identity.public), bytes(row.gid or b""), results={result.rid: result})
+        row = snapshot.rows[result.rid]
+        answer = row.old_share_id if row.role == Role.DEPARTING else row.new_share_id
+        is_refresh = session.operation_id and answer and session.params.get("refresh")
+        erasure = erasures_of([str(answer)]).get(str(answer), {}) if is_refresh else {}
+        with transaction.atomic():
+            lease.update(later=session.operation_id is not None, state=ProtocolSession.State.SETTLING)
+            if session.operation_id:
+                operations.finish(operation_id=session.operation_id, result={"key_id": str(answer), **erasure})
+
+    def handle_failure(self, session: ProtocolSession) -> bool:
+        row = Reshare.objects.filter(session=session).first()
+        if row is None:
+            return False
+        if row.rid is None:
+            Reshare.objects.filter(id=row.id).update(state=State.FAILED, ended_at=timezone.now())
+            webhook_events.state_changed(row, State.FAILED)
+            return False
+        Reshare.objects.filter(id=row.id).update(run=Run.FAILED)
+        return True
+
+    def expected_receipts(self, session: ProtocolSession) -> dict[bytes, set[str]]:
+        """Return the parties whose receipts this session collects, by attempt (`rid`).
+
+        The session's own attempt comes first. All other attempts to replace the same shares follow, because receipts
+        about them may contradict the receipts about this attempt.
+        """
+        row = _known_row(session)
+        others = queries.other_attempts_of(row)
+        return {bytes(each.rid or b""): {*each.old_parties, *each.new_parties} for each in [row, *others]}
+
+    def keeps_other_receipt(self, session: ProtocolSession, receipt: receipts.Receipt) -> bool:
+        is_promise = other_attempts.is_promise_to_sharing(receipt, session.reshare)
+        return is_promise and other_attempts.below_receipt_limit(receipt)
+
+    def receive_early_receipt(self, session: ProtocolSession, lease: Lease, receipt: bytes) -> None:
+        """Abort if this receipt shows that the attempt can't succeed any more.
+
+        Either a new party has signed FAILED, or an old party has signed ABORTED while this party waits for hello
+        messages.
+        """
+        try:
+            early = receipts.parse(receipt)
+        except receipts.BadReceipt:
+            return
+        if early.kind not in (receipts.ABORTED, receipts.FAILED):
+            return
+        row = _read_row(session)
+        if early.kind == receipts.ABORTED and row.rid is None:
+            self._check_early_abort(session, lease, early)
+        if (
+            early.kind == receipts.FAILED
+            and early.subject == bytes(row.rid or b"")
+            and early.party.hex() in row.new_parties
+        ):
+            raise Abort(f"{encode_keygen_id(early.party)} has failed")
+
+    def _check_early_abort(self, session: ProtocolSession, lease: Lease, early: receipts.Receipt) -> None:
+        """Abort if an ABORTED receipt contains all hello messages, this party's own included.
+
+        The attempt is first stored as failed, so that this party never deals in it.
+        """
+        row, hellos = session.reshare, early.body.get("hellos")
+        me, old = bytes(row.identity.public), row.old_share
+        if old is None or not isinstance(hellos, bytes):
+            return
+        try:
+            attempt = verify_hellos(hellos)
+        except ProtocolError:
+            return
+        mine = attempt.rid == early.subject and me in attempt.participants and preimages.matches_share(attempt.old, old)
+        if not mine or early.party not in attempt.old_identities:
+            return
+        self._store_attempt(session, lease, attempt, run=Run.FAILED)
+        raise Abort(f"{encode_keygen_id(early.party)} has aborted: it received all hellos, but this party did not")
+
+    def call_needs_receipt_of(self, session: ProtocolSession, party: bytes) -> bool:
+        """Return False, because the call is answered before the receipts. The commit rule handles failed parties."""
+        return False
+
+    def receive_statement(self, session: ProtocolSession, statement: bytes) -> bool:
+        return preimages.store_preimage(session.reshare, statement)
+
+    def ledger_messages(self, session: ProtocolSession) -> list[bytes]:
+        row = _known_row(session)
+        return [*messages_for(row), *inheritance_of(row)]
+
+    def receive_ledger_message(self, message: bytes) -> None:
+        receive_message(message)
+
+    def advance(self, session: ProtocolSession) -> bool:
+        row = _known_row(session)
+        snapshot = advance(bytes(session.share.identity.public), bytes(row.gid or b""))
+        known = snapshot.rows.get(bytes(row.rid or b""))
+        if known is not None:
+            session.awaited = missing_receipts(attempt_of(known), snapshot.view)
+            session.awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
+        session.has_losses = snapshot.has_losses
+        return known is not None and known.ended_at is not None
+
+
+def _store_promises(row: Reshare, promises: dict[bytes, receipts.Receipt]) -> None:
+    """Store the dealers' promises, and list the new shares. The others need only round 2 of a dealer to get them."""
+    with transaction.atomic(savepoint=False):
+        receipts.store_all(promises)
+        if row.new_gid is None:
+            store_new_shares(row.identity_id, row, (), now=row.created_at, is_waiting=True)
+
+
+def _known_row(session: ProtocolSession) -> Reshare:
+    """Return the session's reshare. Read it from the database only if this worker has not done so."""
+    return session.reshare if ProtocolSession.reshare.is_cached(session) else _read_row(session)
+
+
+def _read_row(session: ProtocolSession) -> Reshare:
+    """Read the session's reshare from the database, with its identity, shares and user. Set `session.reshare` to it."""
+    row, user = queries.attempt_of_session(session.id)
+    attach(session, reshare=row)
+    for share in filter(None, (row.old_share, row.new_share, session.share)):
+        attach(share, identity=row.identity, user=user)
+    return row
+
+
+def _check_may_deal(session: ProtocolSession) -> None:
+    """Raise ApiError if the caller's rights or the policies no longer allow this reshare, or if the vertex is stopped.
+
+    If this party has finished the protocol, nothing is checked. It may have stored its new share before a crash, so it
+    must go on.
+    """
+    if session.reshare.run == Run.THROUGH:
+        return
+    check_caller(session.operation)
+    if session.reshare.moved_id is not None:
+        check_still_approved(session.reshare.moved_id)
+    else:  # a move of this key may have been requested meanwhile
+        row = session.reshare
+        approved_key(session.share, row.new_parties, row.new_threshold, refresh=bool(session.params.get("refresh")))
+    if (permit := session.params.get("permit")) is not None:  # policies are not asked if this party joins
+        check_dealing(Permit.from_data(session.share, permit), session.id)
+
+
+def _check_bans(row: Reshare) -> None:
+    """Raise ApiError if the new quorum contains a party that is banned for this share.
+
+    A departing party is not checked, because it will not be in the new quorum.
+    """
+    share = row.old_share or row.new_share
+    if share is not None and row.role != Role.DEPARTING:
+        bans.refuse_banned_by_keystore(share, [bytes.fromhex(party) for party in row.new_parties])
+
+
+def _keep_from_hellos(received: set[bytes]) -> None:
+    """Store the receipts from hello messages that are valid and about a known attempt.
+
+    Ignore all other receipts, because a sender can put anything into its hello message.
+    """
+    verified = {}
+    for encoded in received:
+        with suppress(receipts.BadReceipt):
+            verified[encoded] = receipts.parse(encoded)
+    known = queries.each_takes_part((each.subject, each.party) for each in verified.values())
+    receipts.store_all(dict(compress(verified.items(), known)))

@@ -1,0 +1,55 @@
+"""Tests that every kind of event has a class, which decides whether its loss in a restore stops the vertex."""
+
+import ast
+import re
+from collections.abc import Iterator
+
+from console.toolkit.wording.events import SENTENCES
+from keys.safeguards.lost_events import HARMLESS, STOPPING
+from keys.sessions.handler import _handlers
+from reshare.models import Reshare
+from reshare.rule.table import TABLE
+from reshare.rule.types import Kind
+from tests.reshare.test_events_fail import CHECKOUT
+
+APPS = ("audit", "keys", "reshare", "peers", "wallets", "node", "console", "server", "vertex")
+RECORDER = re.compile(r"\b(_?record|record_each|record_refusal|record_change|AliasEvent)\(")
+NAME = re.compile(r"(?!\w+\.(add|change|delete|view|propose|approve|export)_)[a-z_]+(\.[a-z_]+)+")  # no permission
+# The values of each expression from which the source composes a kind.
+VALUES = {
+    "session.kind": [kind for kind, _ in _handlers],
+    "state": [state for state in Reshare.State.values if state != Reshare.State.WAITING],
+    "what": [*(step.name.replace(" ", "_") for step in TABLE), *(kind.lower() for kind in Kind)],
+}
+
+
+def kinds_in(source: str) -> Iterator[str]:
+    """Yield the kinds that a module records. A variable stands for every text of the module that looks like a kind."""
+    nodes = list(ast.walk(ast.parse(source)))
+    for call in (node for node in nodes if isinstance(node, ast.Call)):
+        if not RECORDER.fullmatch(getattr(call.func, "attr", getattr(call.func, "id", "")) + "("):
+            continue
+        named = [each.value for each in call.keywords if each.arg == "action"]
+        match [*named, *call.args]:
+            case [ast.Constant(str(kind)), *_]:
+                yield kind
+            case [ast.JoinedStr([ast.FormattedValue(value), ast.Constant(end)]), *_]:
+                yield from (f"{each}{end}" for each in VALUES[ast.unparse(value)])
+            case [ast.JoinedStr([ast.Constant(start), ast.FormattedValue(value)]), *_]:
+                yield from (f"{start}{each}" for each in VALUES[ast.unparse(value)])
+            case [ast.Name() | ast.Attribute() | ast.Subscript() | ast.IfExp(), *_]:
+                texts = (str(node.value) for node in nodes if isinstance(node, ast.Constant))
+                yield from filter(NAME.fullmatch, texts)
+            case _:
+                yield from map(ast.unparse, named)  # no class has this name, so the test shows the expression
+
+
+def test_every_kind_of_event_has_one_class() -> None:
+    sources = (path.read_text() for app in APPS for path in (CHECKOUT / app).rglob("*.py"))
+    recorded = {kind for source in sources if RECORDER.search(source) for kind in kinds_in(source)}
+    classed = STOPPING.keys() | HARMLESS.keys()
+    assert (recorded | SENTENCES.keys()) - classed == set(), (
+        "give these kinds a class in keys/safeguards/lost_events.py"
+    )
+    assert classed - recorded == set(), "the source doesn't record these kinds"
+    assert STOPPING.keys() & HARMLESS.keys() == set()
