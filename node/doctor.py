@@ -22,11 +22,10 @@ from keys.models import Operator, Recipient, Stop
 from keys.safeguards import lost_periods
 from keystore import KeystoreError, keystore
 from keystore.vault import VaultKeystore
-from node import arithmetic_check, message_check, multiplication_check, queries, relay_check, server_checks
-from node.certificate_check import has_servers, refused_certificates
-from node.chain_check import nodes_without_finality, wrong_nodes
+from node import arithmetic_check, multiplication_check, queries, relay_check, server_checks
 from node.clock_check import has_unread_clocks, read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
+from node.server_checks import has_servers, nodes_without_finality, refused_certificates, wrong_nodes
 from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
 from reshare.services.reconcile import NotDurable, check_durability
@@ -190,7 +189,7 @@ def _siem() -> Iterator[Fault]:
 
 
 def _messages() -> Iterator[Fault]:
-    yield from starmap(Fault, message_check.message_faults())
+    yield from starmap(Fault, server_checks.message_faults())
 
 
 def _people() -> Iterator[Fault]:
@@ -280,7 +279,7 @@ UNCHECKED: dict[str, tuple[Callable[[], bool], str]] = {
 }
 # Further advice of checks that have found no fault.
 ADVICE: dict[str, Callable[[], str]] = {
-    "messages": message_check.advice,
+    "messages": server_checks.message_advice,
     "peers": _peers_advice,
     "multiplication": multiplication_check.advice,
     "keystore": _keystore_advice,

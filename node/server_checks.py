@@ -1,19 +1,31 @@
-"""The checks of `doctor` for poolers and Redis. Each yields its faults as pairs: what is wrong, and how to mend it."""
+"""The checks of `doctor` for other servers. Each yields its faults as pairs: what is wrong, and how to mend it.
+
+The checks of certificates, mail and chat read the records of earlier calls, and call no server. A chain's node is named
+by its chain, because its URL is a secret.
+"""
 
 from collections.abc import Iterator
 from contextlib import closing, suppress
+from datetime import timedelta
 from typing import Any
 
 import psycopg
 import redis
+from django.conf import settings
 from django.db import connection
 from psycopg.conninfo import make_conninfo
 
+from keys import clock
+from keys.messages.daily_limit import PACED
+from keys.messages.sending import waiting
+from keys.models import Operator, Rule, WebhookEndpoint
 from node import queries
-from vertex import liveness, postgres
+from vertex import certificate_faults, liveness, postgres
 from vertex.postgres.prepared import Connection
 from vertex.postgres.watch import connect_briefly
 from vertex.queries import check_writable_on
+from wallets.ethereum.node import Node, NodeRefused, NodeUnavailable
+from wallets.models import FinalizingChain
 
 FIND_PRIMARY = (
     "let DATABASE_URL lead to the primary or list all hosts, promote the replica,"
@@ -27,6 +39,12 @@ _KEEPALIVES = {
     "tcp_user_timeout": postgres.UNANSWERED,
 }
 _TOLERATED = 6  # factor by which PgBouncer's values may exceed those of `_KEEPALIVES`
+_TRUST = (
+    "in containers, put a private authority into secrets/private_ca, set VERTEX_PRIVATE_CA=/run/secrets/private_ca "
+    "in vertex.env, and recreate them"
+)
+BEHIND = timedelta(minutes=5)
+SECONDS = 5
 
 
 def pooler_faults() -> Iterator[tuple[str, str]]:
@@ -83,3 +101,84 @@ def _eviction_policy() -> str | None:
     with suppress(redis.ResponseError, KeyError):
         return str(client.config_get("maxmemory-policy")["maxmemory-policy"])
     return None
+
+
+def _in_use() -> list[tuple[str, list[str], str]]:
+    """Return each kind of server, the URLs in use, and the call that tries a certificate again."""
+    endpoints = WebhookEndpoint.objects.filter(disabled_at=None).values_list("url", flat=True)
+    rules = Rule.objects.filter(kind=Rule.EXTERNAL).values_list("parameters__url", flat=True)
+    return [
+        ("webhook endpoint", list(endpoints), "a delivered message"),
+        ("rule server", list(rules), "its next answer"),
+        ("OpenID provider", [settings.VERTEX_OIDC_URL], "the next sign-in"),
+    ]
+
+
+def has_servers() -> bool:
+    """Return whether this vertex calls any server whose certificate `refused_certificates` checks."""
+    return any(url for _, urls, _ in _in_use() for url in urls)
+
+
+def refused_certificates() -> Iterator[tuple[str, str]]:
+    """Yield the fault and its remedy for each server in use whose certificate was refused at the last call."""
+    for kind, urls, trial in _in_use():
+        for server, url in sorted({certificate_faults.server_of(url): url for url in urls if url}.items()):
+            if problem := certificate_faults.recorded(url):
+                yield (
+                    f"the {kind} {server} can't be called, because its {problem}",
+                    f"{_TRUST}; {trial} ends this fault",
+                )
+
+
+def message_faults() -> Iterator[tuple[str, str]]:
+    """Yield the fault and its remedy for each recipient whose messages fail, or are not attempted."""
+    for each in waiting().order_by("name"):
+        what = f"{each.format} messages to {each.name} wait ({each.messages.filter(sent_at=None).count():,})"
+        if each.error not in ("", PACED):
+            remedy = "see docs/mail-and-chat.md" if each.operator_id else "check the server and the channel's URL"
+            yield f"{what}: {each.error}", f"workers retry; if it lasts, {remedy}, then send a test in the console"
+        elif each.attempts > 1 or each.next_at < clock.now() - BEHIND:
+            yield f"{what}: no worker sends them", "check that `listen` and workers of this release run, and their logs"
+
+
+def message_advice() -> str:
+    """Return a sentence about paced mail, or about approvers without an address if this process has a mail server."""
+    if waiting().filter(error=PACED).exists():
+        return PACED
+    if not settings.VERTEX_MAIL_URL:
+        return ""
+    missing = Operator.objects.filter(is_active=True, groups__name="approver", email="").order_by("username")
+    names = ", ".join(missing.values_list("username", flat=True))
+    return f"these approvers have no mail address: {names}" if names else ""
+
+
+def wrong_nodes() -> Iterator[tuple[str, str]]:
+    """Yield the fault and its remedy for each node that doesn't answer with the id of its chain."""
+    nodes = sorted(settings.VERTEX_ETHEREUM_NODES.items())
+    questions = {chain: Node(chain, url).ask("eth_chainId", seconds=SECONDS) for chain, url in nodes}
+    for chain, question in questions.items():
+        entry = f"the entry {chain}= in VERTEX_ETHEREUM_NODES"
+        try:
+            reported = question.number()
+        except NodeUnavailable as error:
+            yield str(error), f"check that the node runs, and {entry}"
+        except NodeRefused as error:
+            yield f"the node of chain {chain} refused eth_chainId: {error.message!r}", f"check the key in {entry}"
+        else:
+            if reported != chain:
+                yield f"the node of chain {chain} serves chain {reported}", f"correct {entry}"
+
+
+def nodes_without_finality() -> Iterator[tuple[str, str]]:
+    """Yield the fault and its remedy for each node that lacks the finalized blocks for which payments wait."""
+    nodes = settings.VERTEX_ETHEREUM_NODES
+    for chain in FinalizingChain.objects.filter(chain__in=nodes).values_list("chain", flat=True):
+        try:
+            block = Node(chain, nodes[chain]).ask("eth_getBlockByNumber", "finalized", False, seconds=SECONDS).answer()
+        except NodeRefused:
+            block = None
+        except NodeUnavailable:  # `wrong_nodes` names that
+            continue
+        if block is None:
+            fault = f"the node of chain {chain} no longer reports a finalized block, so no payment becomes final"
+            yield fault, "wait until it has synchronized, or use a node that knows the tag `finalized`"

@@ -6,13 +6,15 @@ Instead of 0, it is 4 if shares are recorded as lost and are too few to sign, an
 """
 
 import json
+import re
 import sys
 from argparse import ArgumentParser
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
-from reshare.proofs.card_files import read_cards
+from keys.cards import pasting
+from keys.cards.signed import MAX_CARD, PREFIX, BadCard, Card, card_at_start, parse_card
 from reshare.proofs.evidence import Evidence
 from reshare.proofs.lines import BadProof, Mismatch, NewerProof
 from reshare.proofs.reading import read_numbered
@@ -20,10 +22,12 @@ from reshare.proofs.rendering import as_lines, as_page, visible
 from reshare.proofs.report import Report, report_of
 from vertex.standalone import Failed, run
 from vertex_input.errors import InputError
-from vertex_input.inputs import MAX_PIPED, Lines, is_json, not_json
+from vertex_input.inputs import MAX_PIPED, Lines, is_json, name_of, not_json, read_input
 from vertex_input.values import unquoted
 
 HELP = "Check a proof for auditors. Print who left, joined, approved and erased, and which shares may still exist."
+MAX_BYTES = 1 << 20
+_START = re.compile(r"[\s>]*".join(PREFIX))
 
 
 def add_arguments(parser: ArgumentParser) -> None:
@@ -157,3 +161,37 @@ def main(arguments: list[str] | None = None, prog: str = "python -m reshare.veri
 
 if __name__ == "__main__":
     sys.exit(main())
+
+
+def read_cards(paths: Iterable[Path]) -> dict[str, str]:
+    """Return the names on the cards in these files, by their digits. Raise InputError.
+
+    The cards may be wrapped, quoted, and among any other text.
+    """
+    cards = (card for path in paths for card in _cards_in(read_input(path, MAX_BYTES), name_of(path)))
+    return {card.digits: card.name for card in cards}
+
+
+def _cards_in(text: str, name: str) -> list[Card]:
+    if '"vertex-moves/' in text:
+        raise InputError(f"{name} is a proof: get each card from its company")
+    try:
+        return [parse_card(text)]
+    except BadCard:
+        cards = [card for start in _START.finditer(text) if (card := _card_at(start, name))]
+    if not cards:
+        raise InputError(f"{name} has no card: save the output of `vertex card`, with the line that has {PREFIX}")
+    beside = pasting.card_and_digits(pasting.without_mail_marks(text))[1]
+    if set(beside) - {pasting.bare_digits(card.digits) for card in cards}:
+        raise InputError(f"{name} has digits that belong to none of its cards. Ask for the cards again")
+    return cards
+
+
+def _card_at(found: re.Match[str], name: str) -> Card | None:
+    try:
+        return card_at_start(found.string[found.start() : found.start() + 2 * MAX_CARD])
+    except BadCard as error:
+        if found.string[found.end() : found.end() + 1].isspace():  # a sentence that announces a card
+            return None
+        line = found.string.count("\n", 0, found.start()) + 1
+        raise InputError(f"{name}, the card in line {line}: {error}") from error

@@ -11,7 +11,7 @@ from audit.names import names_of
 from console.pages import moves, plans
 from console.pages.policy_pages import page_url
 from console.toolkit.lists.change_rows import Change
-from console.toolkit.status.reshare_progress import missing_in_reshare
+from console.toolkit.status.progress import missing_in_reshare
 from console.toolkit.wording import plans as plan_words
 from console.toolkit.wording.labels import Text, quoted
 from console.toolkit.wording.parties import change_of, keygen_ids, quorum_text

@@ -32,13 +32,18 @@ from audit.services.decisions import (
 from audit.services.people import APPROVE, PROPOSE
 from console.toolkit.forms.decision import DecisionForm, actor_of
 from console.toolkit.lists.admins import KnownValuesFilter, names_on
+from console.toolkit.lists.csv_export import ExportingAdmin, plain
 from console.toolkit.lists.decision_search import decisions_for
-from console.toolkit.lists.exporting import ExportingAdmin, plain
 from console.toolkit.lists.period import CreationFilter
-from console.toolkit.wording.decision_notes import KINDS_OF_REQUESTS, notes_when_closed, notes_while_open
+from console.toolkit.wording.decision_notes import (
+    KINDS_OF_REQUESTS,
+    missing,
+    next_step,
+    notes_when_closed,
+    notes_while_open,
+)
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge
-from console.toolkit.wording.missing import missing, next_step
 from console.toolkit.wording.summaries import Case, readings_of
 from vertex.errors import ApiError
 

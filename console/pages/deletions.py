@@ -29,8 +29,8 @@ from console.pages.receipts import urls as receipt_urls
 from console.summaries.reshares import deletion_change, party_names, with_signed
 from console.summaries.words import key_text
 from console.toolkit.lists.admins import names_on
+from console.toolkit.lists.csv_export import ExportingAdmin, plain
 from console.toolkit.lists.deletion_filters import REMAINING, CompanyFilter, RemainingFilter, held_by, reasons_of
-from console.toolkit.lists.exporting import ExportingAdmin, plain
 from console.toolkit.lists.period import CreationFilter
 from console.toolkit.status.progress import PartyRow, missing_parties
 from console.toolkit.wording.events import actor_name

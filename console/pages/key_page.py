@@ -14,7 +14,8 @@ from audit.names import TypedName, names_of
 from audit.peer_names import keygen_ids_in
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
-from console.pages import attaching, callers, key_addresses, signatures, spending
+from console.chains.bitcoin import watching_facts
+from console.pages import attaching, callers, signatures, spending
 from console.pages.decisions import decision_url, links
 from console.pages.ledger import card_of
 from console.pages.plans import lines_of
@@ -25,6 +26,7 @@ from console.toolkit.wording.events import names_for, sentence, vocabularies_for
 from console.toolkit.wording.labels import plain_name
 from console.toolkit.wording.parties import quorum_text
 from keys import selectors
+from keys.chains.table import FAMILIES
 from keys.exports import reactivation
 from keys.exports.backup_decision import ShareBackup, may_download
 from keys.models import KeyShare, ShareExport
@@ -32,6 +34,7 @@ from keys.names import verified_names
 from keys.selectors import public_key_hex
 from keys.shares import bans
 from keys.shares.generations import generations_of, share_standing_for
+from keys.shares.wallet_facts import wallet_facts
 from mpc.identity import decode_keygen_id, encode_keygen_id
 from peers.models import PeerParty, Plan
 from peers.schedule.status import status_of
@@ -129,7 +132,7 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "losable": [(each, decision_url(LOST.name, HOLDER + each.keygen_id)) for each in others],
         "absent": _absent(share, [each.keygen_id for each in others]),
         "daily_limits": spending.daily_limits(share),
-        **key_addresses.address_context(share),
+        **address_context(share),
         "signed": signatures.last_calls(share, events),
         "history": [(event.time, sentence(event, names, known)) for event in history],
         "may_propose": request.user.has_perm(PROPOSE),
@@ -188,3 +191,10 @@ def _generations(shares: Sequence[KeyShare]) -> list[Generation]:
         for share in shares
         if share.threshold
     ]
+
+
+def address_context(share: KeyShare) -> dict[str, Any]:
+    """Return the variables of a key's page: its `accounts` by chain, and the facts of its `bitcoin` wallet."""
+    facts = wallet_facts(share)
+    accounts = {chain: address for chain, address in facts["addresses"].items() if FAMILIES[chain].has_sender}
+    return {"accounts": accounts, "bitcoin": list(watching_facts(facts)) if facts["xpub"] else []}

@@ -1,7 +1,7 @@
 """The answer to "what could still sign?", for the pages Old shares and Overview, and for a key's page."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from datetime import UTC, datetime, time, timedelta
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -10,6 +10,7 @@ from django.core.paginator import Paginator
 from django.db.models import Count, Min, Q, Value
 from django.http import HttpRequest
 from django.template.defaultfilters import pluralize
+from django.urls import reverse
 from django.utils.html import format_html_join
 
 from audit import holdings
@@ -20,11 +21,11 @@ from audit.models import Holding, Kit
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.reshares import party_names
-from console.toolkit.kit_links import download_urls
 from console.toolkit.wording.parties import UNVERIFIED, vertex_label
 from console.toolkit.wording.survival import outlook_of, state_of, survival_note, tone_of
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
+from peers.kits.files import stored_kits
 from peers.models import KitFile
 from reshare.ledger.decisions import DESTROYED, HOLDER
 from reshare.ledger.kits import NOTICE, lapsing_kits, shares_with_kits
@@ -235,3 +236,9 @@ def remain_of(key_ids: Any) -> bool:
     """Return whether anything old, a whole key or a kit remains of these `Key`s. A query can give the ids."""
     held = holdings.standing().filter(key_id__in=key_ids).filter(Q(is_old=True) | Q(kind__in=WHOLE_KEY))
     return held.values("key_id").union(shares_with_kits().filter(identity__in=key_ids).values("identity")).exists()
+
+
+def download_urls(kit_ids: Iterable[str]) -> dict[str, str]:
+    """Return the address of each of these kits whose file this vertex has. It needs the permission `PROPOSE`."""
+    stored = stored_kits().filter(id__in=list(kit_ids)).values_list("id", flat=True)
+    return {each: reverse("admin:kit_download", args=[each]) for each in stored}

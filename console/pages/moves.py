@@ -25,7 +25,7 @@ from console.pages.ledger import remain_of
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin
 from console.toolkit.status import skipped
-from console.toolkit.status.reshare_progress import MovedKeys
+from console.toolkit.status.progress import MovedKeys
 from console.toolkit.wording import plans as plan_words
 from console.toolkit.wording.labels import Text, badge, counted, quoted
 from console.toolkit.wording.parties import change_text

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from django.db.models import Count, Q, QuerySet
+from django.db.models import Count, Min, Q, QuerySet
 from django.db.models.functions import TruncHour
 from django.http import HttpRequest
 from django.urls import reverse
@@ -14,7 +14,7 @@ from django.utils import timezone
 from django.utils.html import format_html
 from django.utils.text import capfirst
 
-from audit.models import Decision, Deletion
+from audit.models import Decision, Deletion, Event
 from audit.names import names_of
 from audit.services import DeleteShare, revived
 from audit.services.decisions import DECISION_KINDS
@@ -26,14 +26,14 @@ from console.toolkit.drawings import Chart, bar_chart
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.status import skipped
 from console.toolkit.status.first_steps import first_steps
-from console.toolkit.status.lost_keys import lost_keys
 from console.toolkit.status.trouble import Health, Trouble, siem_health
+from console.toolkit.wording.decision_notes import missing, next_step
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text
-from console.toolkit.wording.missing import missing, next_step
 from console.toolkit.wording.summaries import Case, readings_of
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from keys.safeguards import lost_periods
+from keys.selectors import public_key_hex
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
 from peers.models import Plan
@@ -65,6 +65,7 @@ ALARMS = {
     "restored": "this vertex's keystore was restored from an older copy, or a backup's reader signs in its name",
     "unsigned_receipt": "a receipt lacks the signature of its party's vertex",
 }
+SHOWN_FOR = timedelta(days=30)  # the other holders need not ever let this vertex join again
 
 
 @dataclass(frozen=True, slots=True)
@@ -231,3 +232,13 @@ def _signed() -> dict[str, Any]:
     times = [start + timedelta(hours=hour) for hour in range(_HOURS)]
     chart: Chart = bar_chart([(f"{time:%H}:00", counted.get(time, 0)) for time in times])
     return {"chart": chart, "total": sum(counted.values()), "start": start}
+
+
+def lost_keys() -> list[str]:
+    """Return the public keys that this vertex has lately lost, and has not got a share of since."""
+    reports = Event.objects.filter(action="share.not_restored", data__has_key="public_key")
+    shares = reports.values("subject", "data__public_key").annotate(first=Min("time"))  # each start reports it again
+    lost = {each["data__public_key"] for each in shares.filter(first__gt=timezone.now() - SHOWN_FOR)}
+    stored = [bytes.fromhex(parity + key) for key in lost for parity in ("", "02", "03")]  # BIP340 shows no parity
+    held = KeyShare.objects.filter(public_key__in=stored, state__in=KeyShare.SIGNING)
+    return sorted(lost - {public_key_hex(*each) for each in held.values_list("scheme", "public_key")})

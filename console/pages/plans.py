@@ -22,7 +22,7 @@ from console.pages.decisions import decision_url
 from console.pages.policy_pages import page_url, render
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, names_on
-from console.toolkit.status.reshare_progress import missing_in_reshare
+from console.toolkit.status.progress import missing_in_reshare
 from console.toolkit.wording import plans as plan_words
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text, badge

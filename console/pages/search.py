@@ -17,7 +17,7 @@ from django.views.decorators.http import require_safe
 
 from audit.searching import MAX_SEARCH
 from console.pages.payment_list import MAY_VIEW, Line, lines_of
-from console.toolkit.lists.exporting import plain
+from console.toolkit.lists.csv_export import plain
 from console.toolkit.lists.search_terms import TOO_MANY_KEYS, terms_of
 from console.toolkit.menu import TITLES
 from wallets.history import selectors

@@ -5,14 +5,15 @@ from datetime import datetime
 from itertools import chain
 from typing import Any
 
+from django.conf import settings
 from django.urls import reverse
 from django.utils.html import format_html
 
 from audit.names import uuids_in
 from console.summaries.moves import EXPORTED, changed_ids, changed_warnings, key_list, left_out_advice
-from console.summaries.outlook import outlook_facts, outlook_warnings
 from console.summaries.words import merged_policies_text, policies_text
 from console.toolkit.forms.terms import in_console_words
+from console.toolkit.wording.day_totals import totals_of_move
 from console.toolkit.wording.labels import Fact, Text, bold, counted, whole
 from console.toolkit.wording.parties import vertex_label
 from console.toolkit.wording.plans import (
@@ -42,6 +43,12 @@ _WAIVER = "With the waiver, {} can have anything signed that no rule refuses."
 _NO_RULES = "keys_without_rules"
 _SHOWN = ("plan", "terms", "vertices", "policies")
 _OF_MOVES = ("keys", "quorums", "user", "keys_whose_quorum_changes_its_size", _NO_RULES, *_UNUSUAL)
+_WARNINGS = {
+    "new_without_this_vertex": "Afterwards {} can get signatures without this vertex. That is new.",
+    "new_callers": "Afterwards {} can get signatures together with this vertex. That is new.",
+    "sign_for_all": "No statement about callers has come from {}. An older release signs for all parties by default.",
+    "sign_for_none": "With default terms, no peer gets a signature from {}. The operators there must choose callers.",
+}
 
 
 def load_plans(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
@@ -248,3 +255,36 @@ def _ids(case: Case) -> Iterator[Fact]:
     yield "hash of the request", whole(case.statement["plan"]["digest"])
     for name, digits in case.statement["vertices"].items():
         yield format_html("Digits of {}", vertex_label(name)), digits
+
+
+def outlook_warnings(statement: Statement) -> Iterator[Text]:
+    """Yield the warnings about vertices that gain signatures with a key, and about those that give or get none."""
+    plan = statement["plan"]
+    outlook = plan.get("outlook", {})
+    gaining = outlook.get("new_callers") or statement.get("terms", {}).get("new_callers", ())
+    named = outlook | {"new_callers": [x for x in gaining if x not in outlook.get("new_without_this_vertex", ())]}
+    for entry, text in _WARNINGS.items():
+        if names := [name for name in named.get(entry, ()) if name != settings.VERTEX_NAME]:
+            yield format_html(text, listed(names))
+    if plan["initiator"] in outlook.get("without_quorum", ()):
+        yield format_html("With default terms, too few vertices will sign for {}.", listed([plan["initiator"]]))
+
+
+def outlook_facts(statement: Statement) -> Iterator[Fact]:
+    """Yield the proposed callers, the expected ones, and the total for the day of a move."""
+    plan, terms = statement["plan"], statement.get("terms", {})
+    if "proposed_callers" in plan:
+        yield "callers that the request proposes", listed(plan["proposed_callers"]) or "none"
+    if "day" not in (outlook := plan.get("outlook", {})):
+        return
+    gaining = listed(outlook["new_without_this_vertex"]) or "nobody"
+    basis = "by the vertices' statements and with default terms"
+    yield "newly gets signatures without this vertex", format_html("{}, {}", gaining, basis)
+    new = {*plan["staying"], *plan["joining"]}
+    if "without_quorum" in outlook:
+        able = listed(sorted(new - {*outlook["without_quorum"]})) or "nobody"
+        yield "gets signatures afterwards" + ", with every key" * (len(plan["keys"]) > 1), able
+    applying = statement["policies"] if terms.get("take_rules", True) else []
+    policies = [*applying, terms.get("policy"), terms.get("default_policy")]
+    day, afterwards = outlook["day"], (len(new), plan["new_threshold"])
+    yield from totals_of_move(policies, that_day=(day["holders"], day["threshold"]), afterwards=afterwards)

@@ -10,9 +10,8 @@ from django.template.defaultfilters import stringfilter
 
 from audit.passkeys import is_at_ip_address
 from console.toolkit.menu import CHANGES, TITLES, Menu, menu
-from console.toolkit.wording.capitals import with_capital
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import badge, name_and_id, short, whole
+from console.toolkit.wording.labels import badge, name_and_id, short, whole, with_capital
 from console.toolkit.wording.parties import party_label
 
 register = template.Library()

@@ -4,9 +4,10 @@ After a crash, it first replays the messages that were stored before.
 """
 
 import time
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterable
 from contextlib import suppress
+from threading import Lock
 from typing import Any
 
 from django.conf import settings
@@ -16,7 +17,6 @@ from keys import clock
 from keys.models import ProtocolSession
 from keys.sessions import failover
 from keys.sessions.attendance import describe, first_round_attendance, refusal_error
-from keys.sessions.computing import computing
 from keys.sessions.evidence import EVIDENCE, equivocation_blame, judge_evidence, second_hello_abort
 from keys.sessions.failure_notices import Notice, read_notices
 from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, PartyFault
@@ -45,6 +45,10 @@ ROUND_WAIT = 10.0  # seconds that a signing or export session waits for the mess
 # Limits of unread messages, so that a relay can't fill the memory: the total size (bytes), and the number per sender.
 # The size of a message is that of its body plus `FRAME_OVERHEAD`. An honest party sends fewer than 16 messages.
 MAX_UNREAD, MAX_FRAMES, FRAME_OVERHEAD = 64 << 20, 64, 256
+# The threads of a queue compute one after the other. numpy releases Python's global lock during each operation, so they
+# would interrupt each other hundreds of times in a signature, be no faster, and take 40 % more CPU time. Signatures
+# have a lock of their own, so that they don't wait for a key generation.
+computing: defaultdict[str, Lock] = defaultdict(Lock)
 
 
 class Parked(Exception):

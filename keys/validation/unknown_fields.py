@@ -12,8 +12,7 @@ from typing import Any, ClassVar
 
 from rest_framework import serializers
 
-from keys.validation.hints import is_own_data, may_refer, wrapped
-from keys.validation.spellings import Names
+from keys.validation.hints import Names, is_own_data, may_refer, wrapped
 from keys.validation.synonyms import SYNONYMS
 
 MAX_UNKNOWN = 100  # unknown fields in one object

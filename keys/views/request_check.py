@@ -13,7 +13,7 @@ from rest_framework.exceptions import ParseError, UnsupportedMediaType, Validati
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from keys.validation.spellings import Names
+from keys.validation.hints import Names
 from keys.validation.unknown_fields import MAX_UNKNOWN, RequestSerializer
 from keys.validation.verdicts import check_verdict
 from vertex.errors import ApiError

@@ -8,7 +8,7 @@ from prometheus_client.registry import Collector
 
 from keys.sessions import relays
 from node import health
-from node.gauges import ages, ledger, payments, services, work
+from node.gauges import ages, ledger, services, work
 from node.gauges.families import gauge, gauges
 from peers.selectors import all_peers
 from vertex import metrics
@@ -44,7 +44,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("database", work.refreshes),
     ("database", ledger.holdings),
     ("database", work.decisions),
-    ("database", payments.unmined),
+    ("database", work.unmined),
     ("database", ages.backup),
     ("database", _add_peers),
     ("", _add_relays),

@@ -1,12 +1,15 @@
-"""The gauges of work that waits: for workers, for other parties, or for operators."""
+"""The gauges of work that waits: for workers, other parties, operators or a chain. No label has an address."""
 
+from collections import Counter
 from collections.abc import Iterable, Iterator
+from itertools import product
 from typing import Any
 
 from django.conf import settings
 from django.db.models import Count, Min, Q, QuerySet
 from django.db.models.functions import Coalesce
 from prometheus_client import Metric
+from prometheus_client.core import GaugeMetricFamily
 
 from audit.models import Decision, Deletion
 from keys.models import Operation, ProtocolSession, Stop
@@ -16,6 +19,7 @@ from peers.schedule.queries import overdue_by_cause
 from peers.schedule.status import GRACE, Cause
 from reshare.models import Reshare
 from vertex import redis_commands
+from wallets.ethereum.payments import states
 
 KINDS = ("keygen", "import", "sign", "export", "reshare", "kit")
 CELERY_QUEUES = ("life", "protocol", "sign", "webhooks")
@@ -70,3 +74,18 @@ def queues() -> Iterator[Metric]:
 def _count(rows: QuerySet[Any], field: str, known: Iterable[str]) -> dict[str, int]:
     counted = rows.order_by().values_list(field).annotate(count=Count("pk"))
     return dict.fromkeys(map(str, known), 0) | dict(counted)
+
+
+def unmined() -> Iterator[Metric]:
+    """Yield the gauges of each chain that has a node or an unmined payment."""
+    oldest = dict.fromkeys(map(str, settings.VERTEX_ETHEREUM_NODES), 0.0)
+    counted = Counter[tuple[str, str]]()
+    for status in states.unmined():
+        chain = str(status.versions.first.chain)
+        counted[chain, status.state] += 1
+        oldest[chain] = max(oldest.get(chain, 0.0), age(status.since))
+    family = GaugeMetricFamily("vertex_unmined_payments", "Payments whose nonce is not used", labels=["chain", "state"])
+    for labels in product(oldest, states.UNMINED_STATES):
+        family.add_metric(labels, counted[labels])
+    yield family
+    yield gauges("vertex_oldest_payment_seconds", "Longest wait of such a payment, or 0", "chain", oldest)

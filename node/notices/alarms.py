@@ -7,9 +7,9 @@ from datetime import datetime, timedelta
 from audit.holdings import disputed, old_quorums
 from keys.models import KeyShare, Message, Stop
 from node.health import readiness
-from node.notices.drills import lapsing_drills
-from node.notices.notice import Notice
+from node.notices.notice import Notice, quoted
 from peers.alarms import downgraded_signers
+from reshare.ledger.kits import lapsing_kits
 from reshare.models import Reshare
 from vertex import metrics
 from wallets.ethereum.payments.states import unmined
@@ -94,3 +94,16 @@ def _standing() -> Iterator[tuple[str, str, str]]:
         yield "suspended", "", ""
     yield from (("downgraded", signer, "") for signer in downgraded_signers())
     yield from (("stuck", str(each.id), f"payments/{each.id}/") for each in unmined() if each.state == "stuck")
+
+
+def lapsing_drills() -> Iterator[Notice]:
+    """Yield a notice for each key whose kit lapses. It stands until new drills come, so it causes one message."""
+    for share, standing in lapsing_kits():
+        verb = "stops" if standing.protects else "stopped"
+        yield Notice(
+            topic=f"drills:{standing.kit.id}:{standing.lapses_on}",
+            kind=Message.Kind.EXPIRES,
+            sentence=f"The recovery kit of {quoted(share.title)} {verb} counting on {standing.lapses_on}. "
+            "Ask its custodians for new drills",
+            page=f"keys/keyshare/{share.id}/change/",
+        )

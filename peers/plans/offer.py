@@ -18,7 +18,6 @@ from keys.policies.received_rules import policy_with_rules, shared_rules, why_un
 from keys.policies.schedules import shortest
 from keys.users import api_keys_issued, user_without_key
 from keys.validation.name_forms import shortened
-from peers.plans.earlier_terms import earlier_decision, still_holds
 from peers.plans.facts import passed_on, title_of
 from peers.plans.grants import Policies, access_of, any_judges
 from peers.plans.memberships import rules_of_new_key
@@ -249,3 +248,31 @@ class Offer:
         return policy_with_rules(
             policy, about=about, held=held, known=known, received=group.received, made=made, actor=actor
         )
+
+
+def earlier_decision(state: PlanState) -> Decision | None:
+    """Return the newest decision about a plan that 0.2.0 has stored, or None for other plans.
+
+    Such a plan has no statements about callers. That release had other default callers, and showed fewer facts.
+    """
+    if state.callers:
+        return None
+    about = Decision.objects.filter(kind__in=("new_key", "move"), subject=str(state.plan.id))
+    return about.filter(statement__has_key="terms").order_by("created_at").last()
+
+
+def still_holds(decision: Decision, terms: dict[str, Any], owner: ApiUser | None) -> bool:
+    """Return whether a decision has shown these terms, and no further person has got access to their owner since."""
+    if _normalised(decision.statement["terms"]) != _normalised(terms):
+        return False
+    if owner is None:
+        return True
+    if owner.owner_name and owner.created_at >= decision.created_at:
+        return False
+    issued = owner.api_keys.filter(public_id__in=list(api_keys_issued(owner)))
+    return not issued.filter(created_at__gte=decision.created_at).exists()
+
+
+def _normalised(terms: dict[str, Any]) -> dict[str, Any]:
+    """Return terms without the differences between releases that have no effect."""
+    return terms | ({"callers": sorted(terms["callers"])} if terms["callers"] else {"keys_without_callers": None})

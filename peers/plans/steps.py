@@ -1,6 +1,6 @@
 """One step of a plan, in a worker: read its state, change it in one transaction, then send letters and join rooms."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from typing import cast
@@ -10,6 +10,10 @@ import msgspec
 from celery import shared_task
 from django.conf import settings
 
+from audit.models import Decision
+from keys.models import KeyShare
+from keys.policies.attaching import discard_received_rules
+from keys.policies.changes import Authority
 from keys.sessions import relays
 from mpc.hashing import TH
 from peers.letters.fields import Letter
@@ -17,9 +21,10 @@ from peers.letters.kinds import Content
 from peers.letters.plan_kinds import Ask, Position, Start
 from peers.letters.sending import send
 from peers.models import Plan
-from peers.plans import completion, driving, ending, grants, own_part, relay_choice, waking
-from peers.plans.state import IN_FLIGHT, PlanState, changing
+from peers.plans import driving, ending, facts, grants, own_part, relay_choice, succession, waking
+from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
 from relay.client import RelayRefused, RelayUnavailable
+from reshare.orders.move_decision import MoveKeys
 from vertex.liveness import reconciled
 from vertex.requests import bound_request_id
 
@@ -60,7 +65,7 @@ def _changing_after_completions(plan_id: UUID) -> Iterator[PlanState | None]:
             if state is None or state.plan.kind != "move" or state.plan.ended_at or not state.in_stage("complete"):
                 yield state
                 return
-            completion.complete(state, state.in_stage("complete"))
+            complete(state, state.in_stage("complete"))
 
 
 def _change(state: PlanState, news: Callable[[PlanState], None]) -> None:
@@ -169,3 +174,35 @@ def _mark_unreachable(plan_id: UUID, vertices: set[str]) -> None:
         if state is not None and state.plan.ended_at is None:
             for vertex in vertices:
                 state.heard[vertex].unreachable = True
+
+
+def complete(state: PlanState, keys: Sequence[KeyState]) -> None:
+    """Finish keys whose reshares are complete. This locks shares and policies, so its transaction must do no more."""
+    changes = {}
+    for key in keys:
+        state.update(key, done=True)
+        if (share_id := key.seen.new_share_id) is None:
+            continue
+        if state.joins:
+            _drop_declined_rules(state, key, share_id)
+        elif any((change := key.moved.values_list("facts__callers", flat=True).get()).values()):
+            changes[share_id] = change
+    if changes:
+        succession.hand_over(state, changes, by=_approval(state))
+
+
+def _approval(state: PlanState) -> Authority:
+    """Return the decision about the plan's move. Without one, the vertex itself may make only changes that protect."""
+    taken = Decision.objects.filter(kind=MoveKeys.name, subject=str(state.plan.move_id), state=Decision.State.TAKEN)
+    return taken.order_by("decided_at").last() or "system"
+
+
+def _drop_declined_rules(state: PlanState, key: KeyState, share_id: UUID) -> None:
+    """Let a new share sign without the old quorum's rules that operators have read and declined. Others still wait."""
+    shares = KeyShare.objects.filter(id=share_id).exclude(received_policies=[])
+    for waiting in shares.values_list("received_policies", flat=True):
+        read = facts.passed_on(state)[key.index]
+        effects = [(rule["kind"], rule["parameters"]) for policy in read for rule in policy["rules"]]
+        rules = [(rule["kind"], rule["parameters"]) for policy in waiting for rule in policy["rules"]]
+        if all(policy["rules"] for policy in waiting) and all(each in effects for each in rules):
+            discard_received_rules(shares, _approval(state))

@@ -16,15 +16,16 @@ from keys.models import KeyShare
 from keys.sessions import lateness, relays
 from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
+from keys.shares.generations import present_share
 from keys.signing.batch import MAX_SHARED
 from peers.signing import queries
 from peers.signing.bodies import MAX_BODIES, body_of, size_of
 from peers.signing.history import ROOM_RETRIES, Conduct, Roster, Step
 from peers.signing.holders import Holders
-from peers.signing.next_share import follow_key
-from peers.signing.outcomes import cancelled, no_signature
-from peers.signing.requests import Changes, Request, after_commit, changing
+from peers.signing.outcomes import cancelled, left_error, no_signature
+from peers.signing.requests import Changes, Request, after_commit, changing, withdraw_decisions
 from vertex.celery import app
+from vertex.errors import ApiError
 from vertex.requests import common_request_id
 
 log = structlog.get_logger()
@@ -245,3 +246,41 @@ class _Plan:
         ]
         session_store(new_session("sign", key, params, room), actor=f"user:{key.user_id}", data=data)
         self._rooms, self._young_rooms = self._rooms + 1, self._young_rooms + 1
+
+
+def follow_key(share: KeyShare, new: Sequence[Request], changes: Changes, now: datetime) -> KeyShare | None:
+    """Give a share's idle requests to the key's present share and return it, if that one signs.
+
+    Otherwise they wait for an incoming share until their deadlines, or end now. The caller holds the key's lock.
+    """
+    present = present_share(share.identity_id)
+    stored = map(Request.of, queries.idle_requests(share.id, ending_by=now if present.is_incoming else None))
+    requests = [*stored, *(() if present.is_incoming else new)]
+    if not requests:
+        return None
+    holders = Holders.of(present)
+    for request in requests:
+        if request.history.cancelled_by:
+            changes.end(request, cancelled(request))
+        elif present.is_incoming:
+            changes.end(request, no_signature(request, holders, late=True))
+        elif holders.signs:
+            _hand_over(request, present, holders, changes, now)
+        else:
+            changes.end(request, request.own_error(left_error(present)))
+    return present if holders.signs else None
+
+
+def _hand_over(request: Request, share: KeyShare, holders: Holders, changes: Changes, now: datetime) -> None:
+    row, history = request.row, request.history
+    roster = holders.roster(row.signers)
+    if row.signers is not None and len(roster.holders) + len(roster.unknown) < roster.needed:
+        quorum = f"{holders.needed} of {', '.join(sorted(holders.parties))} must now sign with this vertex"
+        error = ApiError("bad_request_params", f"signers: the key's quorum has changed, and {quorum}. Name these")
+        changes.end(request, request.own_error(error))
+        return
+    left = {peer: [str(history.decisions.pop(peer))] for peer in history.decisions.keys() - holders.parties.keys()}
+    withdraw_decisions(left, asked_by=row.item["caller"])
+    history.begin_generation()
+    row.share_id, row.attempt, row.due_at = share.id, None, now
+    changes.keep(request)

@@ -4,6 +4,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from cryptography.hazmat.primitives.asymmetric import ec
 from django.db import transaction
 from django.utils import timezone
 
@@ -21,12 +22,13 @@ from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
 from reshare import webhook_events
-from reshare.engine import deletion_ledger, own_outcome, queries
+from reshare.engine import deletion_ledger, queries
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates
 from reshare.evidence.certificates import CertificateKind
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
+from reshare.proofs import outcomes
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Verify
 from reshare.rule.table import Move
 from reshare.rule.types import Kind, Ledger, New, Old, Receipt
@@ -249,7 +251,7 @@ class StepRunner:
             gid=self._snapshot.view.gid,
             k=receipt.k,
             digest=receipt.digest or b"",
-            body=self._body_of(receipt, row) | own_outcome.field_for(receipt, row, vertex) | head,
+            body=self._body_of(receipt, row) | outcome_field(receipt, row, vertex) | head,
         )
         with transaction.atomic(savepoint=False):
             if receipts.store(encoded, receipts.parse(encoded), own=True):
@@ -288,3 +290,15 @@ def _new_share(row: Reshare) -> KeyShare:
         generation=old.generation + 1 if old else 1,
         scheme=row.scheme,
     )
+
+
+def outcome_field(
+    receipt: Receipt, row: Reshare | None, vertex: ec.EllipticCurvePrivateKey | None
+) -> dict[str, list[bytes]]:
+    """Return the field with the outcome for the body of this receipt, or no field if it has none."""
+    if row is None or vertex is None:
+        return {}
+    if not outcomes.belongs_in(str(receipt.kind), joins=row.role == Reshare.Role.JOINING):
+        return {}
+    [records] = queries.decisions_about_each([row.id])
+    return {outcomes.FIELD: outcomes.issue(vertex, party=receipt.party, rid=receipt.rid, records=records)}

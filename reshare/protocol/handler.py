@@ -39,8 +39,7 @@ from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.protocol import kits, queries
-from reshare.protocol.hello import completion_receipts, highest_k
-from reshare.protocol.old_quorum import old_quorum_of
+from reshare.protocol.hello import completion_receipts, highest_k, old_quorum_of
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, now_plus
 

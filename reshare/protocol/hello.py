@@ -1,9 +1,13 @@
-"""Data about earlier reshares in a hello message: the highest ballot number that its sender knows, and receipts."""
+"""Data about earlier reshares in a hello message: the highest known ballot number, receipts, and the old quorum."""
 
+from keys.keygen.receipts import sid_of
+from keys.models import KeyShare
 from keys.receipts import receipts
-from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, MAX_RECEIPTS
+from keys.receipts.storage_proofs import keygen_statement
+from mpc.keygen import verify_preimage
+from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, MAX_RECEIPTS, Description
 from reshare.engine.snapshot import attempt_of, held_rule_receipts
-from reshare.evidence import acceptor_record
+from reshare.evidence import acceptor_record, preimages
 from reshare.models import Reshare
 from reshare.protocol import queries
 from reshare.rule.facts import tolerated_liars
@@ -44,3 +48,32 @@ def completion_receipts(row: Reshare) -> list[bytes]:
         if receipt.kind == receipts.DELETED and len(encoded) <= MAX_RECEIPT_BYTES
     ]
     return deleted[:MAX_RECEIPTS]
+
+
+def old_quorum_of(share: KeyShare) -> Description | None:
+    """Return the description of the quorum that a share belonged to, or None if no record of it is left.
+
+    It comes from the signed description of the key generation or reshare that made the share.
+    """
+    made = Reshare.objects.filter(new_gid=share.gid, digest__isnull=False).first()
+    if made is not None:
+        return _from_reshare(made)
+    sid = sid_of(share)
+    statement = keygen_statement(party=bytes(share.identity.public), sid=sid) if sid is not None else None
+    known = verify_preimage(bytes(statement.preimage)).description if statement is not None else None
+    return known if known is not None and preimages.matches_share(known, share) else None
+
+
+def _from_reshare(made: Reshare) -> Description | None:
+    statement = preimages.statement_of(made)
+    if statement is None:
+        return None
+    return Description(
+        scheme=made.scheme,
+        gid=statement.gid_new,
+        t=statement.new_t,
+        identities=statement.new_identities,
+        public_key=statement.public_key,
+        public_shares=tuple(point.to_bytes() for point in statement.public_shares),
+        chain_code_hash=statement.old.chain_code_hash,
+    )

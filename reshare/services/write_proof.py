@@ -1,7 +1,7 @@
 """The proof for auditors about a move, a key or a period, and this vertex's report about it."""
 
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
 from typing import cast
@@ -22,6 +22,7 @@ from keys.shares.kits import certificates_of
 from mpc.identity import encode_keygen_id
 from reshare.engine.queries import decisions_about_each
 from reshare.evidence.preimages import verified_statement
+from reshare.ledger.entries import Account
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.kits import header_in
 from reshare.proofs import lines
@@ -30,9 +31,10 @@ from reshare.proofs.lines import MAX_RESHARES, EndedCard, Held, KeyLine, MovedLi
 from reshare.proofs.outcomes import Record
 from reshare.proofs.reading import read
 from reshare.proofs.report import Report, report_of
-from reshare.services.proof_history import connecting_attempts
 from reshare.services.proof_scopes import Scope
 from vertex.errors import ApiError
+
+_COMPLETE = (Reshare.State.COMPLETE, Reshare.State.CLEAN)
 
 
 def proof_of(scope: Scope) -> str:
@@ -204,3 +206,48 @@ def _moves(moved: Sequence[MovedKey], rows: Sequence[Reshare]) -> Iterator[MoveL
             decided = row.state == Decision.State.TAKEN, row.proposed_by, row.decided_by, row.decided_at
             records[UUID(row.subject)].append(Record(str(row.id), "move", *decided, bytes(row.statement_hash).hex()))
     return (MoveLine(str(move.id), move.created_at, records[move.id], found) for move, found in keys.items())
+
+
+def connecting_attempts(
+    key_ids: Collection[UUID], asked: Sequence[Reshare], holdings: Sequence[Holding], kit_gids: Collection[bytes]
+) -> tuple[list[UUID], list[Reshare]]:
+    """Return the other attempts of these keys that a verifier needs: the ids of rows, and unsaved inherited rows.
+
+    They are those of the generations that `asked` or a standing holding is about, and of the generations that connect
+    them with each other and with the kits.
+    """
+    rows = Reshare.objects.filter(identity__in=key_ids).exclude(rid=None).only("rid", "gid", "new_gid", "state")
+    own = {row.attempt: row for row in rows}
+    known = {row.attempt: row for row in _inherited(holdings, own.values())} | own
+    successors = {_gid(row): bytes(row.new_gid or b"") for row in known.values() if row.state in _COMPLETE}
+    needed = {*map(_gid, asked), *(bytes(each.origin) for each in holdings if not each.ended_at)}
+    named = needed.union(kit_gids)
+    for gid in named:
+        path = [gid]
+        while (following := successors.get(path[-1])) and following not in named:
+            path.append(following)
+        if following:
+            needed.update(path)
+    included = {row.attempt for row in asked}
+    more = [row for rid, row in known.items() if _gid(row) in needed and rid not in included]
+    return [row.id for row in more if row.attempt in own], [row for row in more if row.attempt not in own]
+
+
+def _inherited(holdings: Sequence[Holding], own: Collection[Reshare]) -> Iterator[Reshare]:
+    """Yield the attempts of which this vertex knows only from other vertices' receipts."""
+    replaced, dealt = {_gid(row) for row in own if row.state in _COMPLETE}, {bytes(row.new_gid or b"") for row in own}
+    unexplained = {
+        Account(each.key_id, bytes(each.origin)): each.since
+        for each in holdings
+        if each.is_old and bytes(each.gid) not in (dealt if each.kind == Holding.Kind.PARKED else replaced)
+    }
+    for account, since in unexplained.items():
+        for row in account.decided:
+            given_up = Reshare.State.ABORTED if row.rid in account.facts.aborted else Reshare.State.SUPERSEDED
+            row.state = Reshare.State.COMPLETE if row.rid in account.facts.completed else given_up
+            row.created_at = since
+            yield row
+
+
+def _gid(row: Reshare) -> bytes:
+    return bytes(row.gid or b"")

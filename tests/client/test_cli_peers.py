@@ -14,7 +14,7 @@ from vertex_client.cli.app import app
 from vertex_client.config import load, token_files
 
 from keys.cards.signed import parse_card
-from reshare.proofs.card_files import read_cards
+from reshare.verify_moves import read_cards
 from tests.client.vertices import (
     ADMIN_TOKEN,
     API_KEY,

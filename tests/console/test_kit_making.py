@@ -3,7 +3,7 @@
 import pytest
 from django.urls import reverse
 
-from console.toolkit.kit_links import download_urls
+from console.pages.ledger import download_urls
 from keys.kits.custodians import fingerprint, public_text
 from keys.kits.files import KIT, blocks_in
 from peers.models import Custodian, Plan

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from console.toolkit.status import lost_keys
+from console.pages import overview
 from keys.models import KeyShare, PairState, PartyIdentity
 from reshare.services import reconcile
 from tests.audit.console import client_of
@@ -18,7 +18,7 @@ def test_overview_names_a_lost_key_unless_the_vertex_has_another_share_of_it(
     old_quorum()
     public_key = bytes(old_share("a").public_key).hex()
     for name in "abc":
-        assert lost_keys.lost_keys() == []
+        assert overview.lost_keys() == []
         share = old_share(name)
         PairState.objects.filter(share=share).delete()
         KeyShare.objects.filter(id=share.id).delete()
@@ -27,5 +27,5 @@ def test_overview_names_a_lost_key_unless_the_vertex_has_another_share_of_it(
     page = client_of("operator").get("/console/").content.decode()
     assert "has lost its share of 1 key " in page
     assert public_key in page
-    monkeypatch.setattr(lost_keys, "SHOWN_FOR", timedelta(0))
-    assert lost_keys.lost_keys() == []
+    monkeypatch.setattr(overview, "SHOWN_FOR", timedelta(0))
+    assert overview.lost_keys() == []

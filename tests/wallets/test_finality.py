@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.chain_check import nodes_without_finality
+from node.server_checks import nodes_without_finality
 from tests.wallets.cases import HOUR, ONCE, SEND, UNSURE
 from tests.wallets.scene import BUSY, OTHER, SILENCE, refusing, scene, signed_elsewhere
 from wallets.ethereum.payments.states import STUCK_AFTER

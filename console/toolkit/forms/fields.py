@@ -9,7 +9,7 @@ from django.core.exceptions import ValidationError
 
 from console.chains.table import hints_of
 from console.toolkit.wording.assets import Asset
-from console.toolkit.wording.capitals import with_capital
+from console.toolkit.wording.labels import with_capital
 from console.toolkit.wording.number_words import in_words
 from keys.validation.fields import MAX_NAME
 from transactions.chains import ETHEREUM

@@ -11,7 +11,7 @@ from django.db.models import Q
 
 from audit.names import uuids_in
 from console.toolkit.forms.fields import Number, ServiceForm, Several, Text, Tick, whole_number
-from console.toolkit.wording.capitals import with_capital
+from console.toolkit.wording.labels import with_capital
 from keys.models import ApiUser, Policy
 from keys.validation.name_forms import has_name
 from peers.plans.members import Members

@@ -1,12 +1,120 @@
-"""The progress of a reshare for each party, and the sentence about whose share, approval or deletion is missing."""
+"""The progress of a reshare for each party, and of a move for each key: whose share or answer is missing."""
 
-from collections.abc import Collection, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from typing import Any
 
-from django.utils.html import format_html
+from django.urls import reverse
+from django.utils.html import format_html, format_html_join
 
-from console.toolkit.wording.labels import Text, counted
-from console.toolkit.wording.parties import parties_text
+from audit.models import Deletion
+from audit.names import names_of
+from console.toolkit.wording.labels import Text, badge, counted, joined
+from console.toolkit.wording.parties import is_verified, parties_text, vertex_labels
+from console.toolkit.wording.vertices import Vertices
+from reshare import selectors
+from reshare.models import Move, Reshare
+from reshare.services.move_keys import UNSIGNED
+
+_TONES = {"moved": "good", "refused": "bad", "moving": "busy", "stored": "busy", "committed": "busy"}
+_LOST = "lost"
+_LEDGER = (Deletion.State.ERASED, Deletion.State.CONFIRMED, Deletion.State.PENDING, Deletion.State.ABORTED, _LOST)
+_LOOKED_INTO = 10  # open reshares whose receipts a page reads
+
+
+def _unstored(row: Reshare) -> list[str]:
+    """Return the parties that have not proved their new share. One that confirms has seen that all are stored."""
+    parties = selectors.reshare_detail(row)["parties"] if row.state in (Reshare.State.RUNNING, "voting") else []
+    if any(party["vote"] == "confirmed" for party in parties):
+        return []
+    return [party["keygen_id"] for party in parties if party["stored"] is False]
+
+
+def missing_in_reshare(row: Reshare) -> Text:
+    """Return a sentence about whose new share or deletion one reshare waits for, or empty text."""
+    if row.state not in (*Reshare.OPEN, Reshare.State.COMPLETE) or row.lost_at is not None:
+        return ""
+    left = Deletion.objects.filter(attempt=row.attempt).exclude(state=Deletion.State.ERASED)
+    what, parties = "the new share of", _unstored(row)
+    if not parties:
+        what, parties = "the deletion of the old share at", list(left.values_list("keygen_id", flat=True))
+    return format_html("Missing: {} {}.", what, parties_text(parties, names_of(parties))) if parties else ""
+
+
+class MovedKeys:
+    """Some keys of `move_detail`, with their reshares and the deletion ledger."""
+
+    def __init__(self, move: Move, keys: Sequence[Mapping[str, Any]], vertices: Vertices) -> None:
+        self._keys, self._vertices = keys, vertices
+        rids = [key["rid"] for key in keys if key["rid"]]
+        attempts = Reshare.objects.filter(moved__move=move, rid__in=list(map(bytes.fromhex, rids)))
+        self._reshares = {row.attempt: row for row in attempts.select_related("identity").defer("hellos")}
+        self._ledger: defaultdict[str, dict[str, str]] = defaultdict(dict)
+        for rid, party, state in Deletion.objects.filter(attempt__in=rids).values_list("attempt", "keygen_id", "state"):
+            self._ledger[rid][party] = state
+        self._signed = {
+            party: name
+            for key in keys
+            for each in ("old", "new")
+            for party, name in key["facts"][each]["parties"].items()
+        }
+        self._names = names_of({*self._signed, *(party for key in keys for party in key["keygen_ids"])})
+
+    def name(self, party: str) -> str | None:
+        """Return the name of a party's vertex, as `console.toolkit.wording.parties` takes it."""
+        name = self._names.get(party)
+        if is_verified(name) or party not in self._signed:
+            return name
+        return self._vertices.name_of(self._signed[party]) or name
+
+    def lines(self) -> list[dict[str, Any]]:
+        """Return each key with its stage and the state of its old shares."""
+        return list(map(self._line, self._keys))
+
+    def _line(self, key: Mapping[str, Any]) -> dict[str, Any]:
+        row = self._reshares.get(key["rid"])
+        share = row.new_share_id if row is not None and key["stage"] == "moved" else None
+        share = share or (key["key_id"] if key["facts"]["gid"] else None)  # a joining vertex has no share before
+        states = dict.fromkeys(key["waits_for_parties"], Deletion.State.PENDING.value) | self._ledger[key["rid"]]
+        states |= dict.fromkeys(key["waits_for_parties"] if key["lost"] else (), _LOST)
+        groups = [(state, [party for party in states if states[party] == state]) for state in _LEDGER]
+        ledger = ((badge(str(state)), self._text(parties)) for state, parties in groups if parties)
+        return {
+            "name": key["facts"]["name"],
+            "url": reverse("admin:keys_keyshare_change", args=[share]) if share else "",
+            "public_key": key["public_key"],
+            "stage": badge("left out" if key["stage"] == "refused" else key["stage"], _TONES.get(key["stage"], "")),
+            "ledger": format_html_join("; ", "{} at {}", ledger),
+            "reshare_url": reverse("admin:reshare_reshare_change", args=[row.pk]) if row is not None else "",
+            "reason": key["reason"],
+        }
+
+    def missing(self, absent: Iterable[str | None] = ()) -> list[Text]:
+        """Return whose new shares and deletions are missing. Nobody waits for the `absent` vertices."""
+        moving = [row for key in self._keys if key["stage"] in ("moving", "stored") if (row := self._of(key))]
+        unstored = {row.attempt: _unstored(row) for row in moving[:_LOOKED_INTO]}
+        away = set(absent)
+        undeleted = {
+            party
+            for key in self._keys
+            if key["stage"] in ("stored", "committed", "moved") and not unstored.get(key["rid"]) and not key["lost"]
+            for party in key["waits_for_parties"]
+            if self.name(party) not in away and not (away and self._signed.get(party) == UNSIGNED)
+        }
+        parts = {
+            "new shares at {}": {party for parties in unstored.values() for party in parties},
+            "the deletion of old shares at {}": undeleted,
+        }
+        return [format_html(words, self._text(parties)) for words, parties in parts.items() if parties]
+
+    def _of(self, key: Mapping[str, Any]) -> Reshare | None:
+        return self._reshares.get(key["rid"])
+
+    def _text(self, parties: Iterable[str]) -> Text:
+        # A name that a vertex gives itself equals a peer's name with the same letters, so compare the types too.
+        names = {(type(name), name) for name in map(self.name, parties)}
+        return joined(vertex_labels(name for _, name in names))
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,16 +1,20 @@
-"""The notes at the top of the decision about a move, a new key or kits, whose request can end without this vertex."""
+"""The notes on a decision's page: how its request stands, and which operators are missing."""
 
 from typing import Any
 from uuid import UUID
 
+from django.conf import settings
 from django.urls import reverse
 
 from audit.models import Decision
+from audit.services.agreement import Agreement, Step
+from audit.services.people import APPROVE, OPERATOR, PROPOSE, permission_error
 from peers.kits.decision import MakeKit
 from peers.models import Plan
 from peers.plans.decisions import NewKey, PlannedMove
 from peers.plans.progress import plan_detail
 from reshare.models import Move, MovedKey
+from vertex.errors import ApiError
 
 KINDS_OF_REQUESTS = (NewKey.name, PlannedMove.name, MakeKit.name)
 _AT_A_JOINER = (
@@ -23,6 +27,7 @@ _ENDS: dict[str, str] = {
     Decision.State.VOID: "the request has ended",
     Decision.State.EXPIRED: "nobody has approved it in time",
 }
+_NAMED = 5  # maximum number of operators that a sentence names
 
 
 def notes_while_open(subject: str) -> dict[str, Any]:
@@ -42,3 +47,30 @@ def notes_when_closed(subject: str, last: Decision | None) -> dict[str, Any]:
         "why_over": reason or (_ENDS.get(last.state) if last is not None else None),
         "progress_url": reverse(f"admin:{page}_change", args=[subject]) if page else "",
     }
+
+
+def missing(agreement: Agreement, reader: str = "") -> str:
+    """Return a sentence that names the people whose answer is still needed. Empty if any one operator can decide.
+
+    The sentence calls the actor `reader` "you".
+    """
+    if agreement.people == 2 and not settings.VERTEX_TWO_PERSON:
+        return ""
+    if agreement.people == 2 and agreement.first is None:
+        return "Missing: an approver and a second operator, in either order."
+    who, able = "a second operator" if agreement.is_approved else "an approver", agreement.candidates()
+    others = [name for name in able if OPERATOR + name != reader]
+    names = (others if others == able else ["you", *others])[:_NAMED]
+    if not names:
+        return f"Missing: {who}, but no account here can give this approval. Add one with “vertex ensure_operators”."
+    return f"Missing: {who}, such as {' or '.join(filter(None, (', '.join(names[:-1]), names[-1])))}."
+
+
+def next_step(agreement: Agreement, actor: str) -> tuple[Step | None, str]:
+    """Return the effect of this operator's confirmation at the console, or None and the reason why it has none."""
+    if (error := permission_error(actor, APPROVE if agreement.people == 1 else PROPOSE)) is not None:
+        return None, error.message
+    try:
+        return agreement.step_of(actor), ""
+    except ApiError as refusal:
+        return None, refusal.message

@@ -17,9 +17,8 @@ from audit.models import Event
 from audit.names import TypedName, names_of
 from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
 from audit.services.decisions import DECISION_KINDS
-from console.toolkit.wording.capitals import begins_with_own_word
 from console.toolkit.wording.effects import html
-from console.toolkit.wording.labels import named, short, whole
+from console.toolkit.wording.labels import begins_with_own_word, named, short, whole
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_in

@@ -1,5 +1,6 @@
 """HTML for the console's pages: coloured badges for states, identifiers, and lists of facts."""
 
+import re
 from collections.abc import Iterable, Iterator, Mapping
 from types import MappingProxyType
 from typing import Any
@@ -50,6 +51,14 @@ TONES = {
 }
 _HEAD, _TAIL = 10, 6
 _TYPED = "unverified"  # the remark after a name that an operator typed
+# A name can look like any word, so only the words with which the vertex's own messages begin get a capital.
+_OPENINGS = """
+    add all an another any ask at both change check choose confirm each every first for give if in it its leave more
+    neither no nobody none not nothing one only remove several some such that the their there these they this too
+    two type use with without write you your
+""".split()  # noqa: SIM905
+_AFTER_A_NAME = "and|can|cannot|did|does|doesn't|gave|has|holds|is|may|must|refused|sent|was|would"
+_OWN_WORD = re.compile(rf"(?:{'|'.join(_OPENINGS)}) |a (?!(?:{_AFTER_A_NAME})\b)\w")  # a vertex may have the name `a`
 
 
 def badge(text: str, tone: str = "") -> SafeString:
@@ -155,3 +164,13 @@ def _fact(value: Any, names: Mapping[str, str]) -> SafeString | str:
     if isinstance(value, bool):
         return "yes" if value else "no"
     return name_and_id(value, names) if isinstance(value, str) and len(value) > 24 and " " not in value else str(value)
+
+
+def begins_with_own_word(message: str) -> bool:
+    """Return whether a message begins with a word of the vertex in lower case, and not with a value."""
+    return _OWN_WORD.match(message) is not None
+
+
+def with_capital(message: str) -> str:
+    """Return a message with a capital first letter, unless it may begin with a value."""
+    return message[0].upper() + message[1:] if begins_with_own_word(message) else message

@@ -21,7 +21,7 @@ from mpc.schemes import group_of
 from mpc.sharing import evaluate, ranks
 from mpc.wire import encode
 from relay.client import Exchanged, Message
-from reshare.protocol.old_quorum import old_quorum_of
+from reshare.protocol.hello import old_quorum_of
 from reshare.services import reconcile
 from tests.life import Killed, Party, Vertex
 from tests.mpc.simulator import flipped

@@ -11,7 +11,7 @@ from django.core.management import CommandError, call_command
 from audit.models import Event
 from console.pages import account
 from keys.models import Operator, Recipient
-from node.message_check import advice
+from node.server_checks import message_advice
 from tests.keys.messages.outbox import browser_of, deliver, person, queued
 from vertex import environment
 from vertex.mail_settings import mail_server
@@ -86,7 +86,7 @@ def test_ensure_operators_sets_keeps_and_removes_an_address(db, tmp_path, settin
     def ensure(**fields):
         (file := tmp_path / "people").write_text(json.dumps([{"username": "ann", "groups": ["approver"], **fields}]))
         call_command("ensure_operators", file)
-        return Operator.objects.get().email, Recipient.objects.count(), advice()
+        return Operator.objects.get().email, Recipient.objects.count(), message_advice()
 
     settings.VERTEX_MAIL_URL = f"smtp://mail.test{FROM}"
     assert ensure(email=" ann@a.test ") == ensure() == ensure(email="ann@a.test") == ("ann@a.test", 1, "")

@@ -10,7 +10,7 @@ from keys.models import ApiUser, KeyShare, Policy
 from keys.policies import editing
 from keys.policies.callers import effective_callers
 from peers.models import Peer, Plan
-from peers.plans import completion
+from peers.plans import steps as completion
 from peers.plans.decisions import PlannedMove
 from peers.plans.state import changing
 from tests.keys.policed import rule

@@ -12,7 +12,7 @@ from audit.models import Holding
 from keys import vertex_identity
 from keys.models import KeyShare, Operator, Receipt
 from keys.shares.copies import declare_copy
-from reshare.engine import own_outcome
+from reshare.engine import step_runner
 from reshare.models import Move, Reshare
 from reshare.proofs.reading import read
 from reshare.services import write_proof
@@ -104,7 +104,7 @@ def test_loss_of_a_present_share_leaves_the_key_settled(vertex, old, admin):
 
 
 def test_report_says_that_older_releases_sign_no_outcome(vertex, old, admin, monkeypatch):
-    monkeypatch.setattr(own_outcome, "field_for", lambda *_: {})
+    monkeypatch.setattr(step_runner, "outcome_field", lambda *_: {})
     refresh(vertex, old)
     answer = report(admin)
     proven, claims = answer["text"].split("What the file only claims")

@@ -14,7 +14,7 @@ from mpc.identity import verify
 from reshare.engine.executor import advance
 from reshare.evidence import acceptor_record
 from reshare.models import SharingOrder
-from reshare.protocol.old_quorum import old_quorum_of
+from reshare.protocol.hello import old_quorum_of
 from reshare.services import delete_share
 from tests.decided import confirm, decide, with_approval
 from tests.life import Party, Vertex
