@@ -14,17 +14,17 @@ _UNLIMITED = (2**256 - 1, 2**160 - 1)  # the largest allowances of ERC-20 and of
 _UNSTORABLE = re.compile(r"[\0\ud800-\udfff]")
 
 
-def reading_of(request: Mapping[str, Any], key: KeyShare | None = None) -> Reading | None:
+def reading_of(request: Mapping[str, Any], share: KeyShare | None = None) -> Reading | None:
     """Return what a signing request would cause, or None if it is for no chain that has a reader.
 
-    `msg` is bytes or hex. Only Ethereum's messages can be read without the `key`. Raise Unreadable if a PSBT or an
+    `msg` is bytes or hex. Only Ethereum's messages can be read without the `share`. Raise Unreadable if a PSBT or an
     Ethereum message can't be read. Ed25519 signs for many chains, so anything but a Solana transaction gives None.
     """
     if "msg" not in request and "psbt" not in request:
         return None
-    if key is None:
+    if share is None:
         return read_ethereum(request) if "msg" in request and request.get("hash_algo") == "keccak256" else None
-    return family_for(key.scheme, request).recorded(key, request) if is_recognised(key.scheme, request) else None
+    return family_for(share.scheme, request).recorded(share, request) if is_recognised(share.scheme, request) else None
 
 
 def is_unlimited(effect: Effect) -> bool:
@@ -52,10 +52,10 @@ def effects_in(data: Mapping[str, Any]) -> list[Effect]:
     return list(map(Effect.from_json, stored)) if isinstance(stored, list) else []
 
 
-def effect_params(request: Mapping[str, Any], key: KeyShare | None = None) -> dict[str, Any]:
+def effect_params(request: Mapping[str, Any], share: KeyShare | None = None) -> dict[str, Any]:
     """Return `effects` and `recipient_path` for the parameters of a signing session. Empty if nothing can be read."""
     try:
-        reading = reading_of(request, key)
+        reading = reading_of(request, share)
     except Unreadable:
         return {}
     if reading is None:
@@ -64,17 +64,17 @@ def effect_params(request: Mapping[str, Any], key: KeyShare | None = None) -> di
     return {"effects": stored_effects(reading.effects)} | ({} if path is None else {"recipient_path": list(path)})
 
 
-def effects_for_log(key: KeyShare, params: Mapping[str, Any], path: Iterable[int]) -> dict[str, Any]:
+def effects_for_log(share: KeyShare, params: Mapping[str, Any], path: Iterable[int]) -> dict[str, Any]:
     """Return `effects`, `sender` and `recipient_path` for an event. `params` contain a result of `effect_params`."""
     data = {name: params[name] for name in ("effects", "recipient_path") if name in params}
-    if (effects := effects_in(data)) and (sender := family_of(effects[-1].chain).account(key, tuple(path))):
+    if (effects := effects_in(data)) and (sender := family_of(effects[-1].chain).account(share, tuple(path))):
         data["sender"] = sender
     return data
 
 
-def refused_effects(key: KeyShare, request: Mapping[str, Any]) -> dict[str, Any]:
+def refused_effects(share: KeyShare, request: Mapping[str, Any]) -> dict[str, Any]:
     """Return the result of `effects_for_log` for a request that has no session."""
-    return effects_for_log(key, effect_params(request, key), request.get("derivation_path") or ())
+    return effects_for_log(share, effect_params(request, share), request.get("derivation_path") or ())
 
 
 def _label(text: str) -> str:

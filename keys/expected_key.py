@@ -35,17 +35,17 @@ def after_comparison(start: Callable[..., object]) -> Callable[..., object]:
     return compared
 
 
-def _compare(key: KeyShare, public_key: bytes | None, threshold: int | None) -> None:
-    scheme, own = scheme_of(key.scheme), bytes(key.public_key or b"")
+def _compare(share: KeyShare, public_key: bytes | None, threshold: int | None) -> None:
+    scheme, own = scheme_of(share.scheme), bytes(share.public_key or b"")
     if public_key is not None and not scheme.matches_key(own, public_key):
         text = f"expected_pubkey is not the public key of this key_id, which is {scheme.external_key(own).hex()}"
         raise ApiError("bad_request_params", text)
-    if threshold is not None and threshold != key.threshold:
-        raise ApiError("bad_n_and_t_params", f"old_threshold is not this key's threshold, which is {key.threshold}")
+    if threshold is not None and threshold != share.threshold:
+        raise ApiError("bad_n_and_t_params", f"old_threshold is not this key's threshold, which is {share.threshold}")
 
 
-def _compare_quorum(key: KeyShare, thresholds: Sequence[int], lists: Sequence[list[str]]) -> None:
-    quorums = [{party.hex() for party in party_list(ids, own=bytes(key.identity.public))} for ids in lists]
-    if any(each != key.threshold for each in thresholds) or any(each != set(key.parties) for each in quorums):
+def _compare_quorum(share: KeyShare, thresholds: Sequence[int], lists: Sequence[list[str]]) -> None:
+    quorums = [{party.hex() for party in party_list(ids, own=bytes(share.identity.public))} for ids in lists]
+    if any(each != share.threshold for each in thresholds) or any(each != set(share.parties) for each in quorums):
         text = "a refresh keeps the parties and the threshold: change them with reshare/existing-party"
         raise ApiError("bad_request_params", text)

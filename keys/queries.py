@@ -29,10 +29,10 @@ def key_of_user(*, key_id: UUID, user_id: UUID, scheme: str | None) -> KeyShare 
           JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
          WHERE share.id = %s AND share.user_id = %s AND share.scheme = COALESCE(%s, share.scheme)
     """
-    key: KeyShare
-    for key, identity in fetch(query, [key_id, user_id, scheme], share=KeyShare, identity=PartyIdentity):
-        attach(key, identity=identity)
-        return key
+    share: KeyShare
+    for share, identity in fetch(query, [key_id, user_id, scheme], share=KeyShare, identity=PartyIdentity):
+        attach(share, identity=identity)
+        return share
     return None
 
 

@@ -35,15 +35,15 @@ def key_of(*, user: ApiUser, key_id: KeyId, scheme: str | None = None) -> KeySha
 
     An unknown key and another user's key raise the same error, so that ids can't be probed.
     """
-    key: KeyShare | None
+    share: KeyShare | None
     if isinstance(key_id, PublicKey):
-        key = _share_meant(queries.shares_with([key_id], user_id=user.id, scheme=scheme)[0])
+        share = _share_meant(queries.shares_with([key_id], user_id=user.id, scheme=scheme)[0])
     else:
-        key = queries.key_of_user(key_id=key_id, user_id=user.id, scheme=scheme)
-    if key is None:
+        share = queries.key_of_user(key_id=key_id, user_id=user.id, scheme=scheme)
+    if share is None:
         raise ApiError("key_id_not_exists", UNKNOWN_KEY)
-    attach(key, user=user)
-    return key
+    attach(share, user=user)
+    return share
 
 
 def key_seen_by(principal: TokenPrincipal, *, key_id: KeyId, sole: bool = False) -> KeyShare:
@@ -134,11 +134,11 @@ def seen_by(principal: TokenPrincipal, rows: QuerySet[R]) -> QuerySet[R]:
     return rows if principal.in_groups(READERS) else rows.none()
 
 
-def with_metadata(keys: QuerySet[KeyShare]) -> QuerySet[KeyShare, dict[str, Any]]:
+def with_metadata(shares: QuerySet[KeyShare]) -> QuerySet[KeyShare, dict[str, Any]]:
     """Return the public data of these keys as dicts, in one query."""
     newer = KeyShare.objects.filter(predecessor=OuterRef("pk")).order_by("created_at", "pk")
     rest = ("id", "name", "gid", "public_key", "parties", "predecessor_id")
-    return keys.values(*_UNCHANGED, *rest, public=F("identity__public"), newer=ArraySubquery(newer.values("pk")))
+    return shares.values(*_UNCHANGED, *rest, public=F("identity__public"), newer=ArraySubquery(newer.values("pk")))
 
 
 def page_after(rows: QuerySet[Any, M], *, after: Any, limit: int) -> tuple[list[M], Any]:
@@ -173,9 +173,9 @@ def fields_of(row: object, *names: str) -> dict[str, Any]:
     return {name: getattr(row, name) for name in names}
 
 
-def keygen_id(key: KeyShare) -> str:
+def keygen_id(share: KeyShare) -> str:
     """Return this party's keygen id for a key: the public half of its identity, as text."""
-    return encode_keygen_id(bytes(key.identity.public))
+    return encode_keygen_id(bytes(share.identity.public))
 
 
 def key_metadata(key: dict[str, Any]) -> dict[str, Any]:

@@ -1,6 +1,6 @@
 """Signals of `keys`. Each is sent in the transaction of its change, which an error of a receiver undoes.
 
-* `restored_share_agreed`: operators have decided that a restored share may sign again. Its arguments are `key` (a
+* `restored_share_agreed`: operators have decided that a restored share may sign again. Its arguments are `share` (a
   locked row) and `decision`.
 * `generation_changed`: a share of the `Key` with the id `key_id` was superseded, or its successor has become active.
 * `callers_changed`: other peers may now be allowed to ask for signatures with `shares`, a QuerySet.

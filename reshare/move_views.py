@@ -151,7 +151,7 @@ class ReportView(ApiView):
         move = find_move(request, str(fields["move_id"])) if "move_id" in fields else None
         key = key_seen_by(principal, key_id=fields["key_id"]) if "key_id" in fields else None
         period = {"start": fields.get("from", ""), "end": fields.get("until", "")}
-        proof = proof_of(scope_of(user=principal.user, move=move, key=key, **period))
+        proof = proof_of(scope_of(user=principal.user, move=move, share=key, **period))
         report = report_about(proof)
         forms = {"text": "".join(f"{line}\n" for line in as_lines(report)), "page": as_page(report), "proof": proof}
         return Response(

@@ -67,10 +67,10 @@ class Asker:
         call = Call(action=action, time=self.time, preference=preference, request_id=request_id(), **caller)
         return operations.new_operation(call)
 
-    def call(self, key: KeyShare, body: dict[str, Any], *, only_asks: bool = False) -> SigningCall:
+    def call(self, share: KeyShare, body: dict[str, Any], *, only_asks: bool = False) -> SigningCall:
         """Return the call for a body of the route `sign`. Raise ApiError if the body is invalid."""
-        fields = fields_of(key, body)
-        return SigningCall(self.user, key.scheme, [fields], False, False, self.time, only_asks, means_keys=True)
+        fields = fields_of(share, body)
+        return SigningCall(self.user, share.scheme, [fields], False, False, self.time, only_asks, means_keys=True)
 
     def wait_for(self, operation: Operation) -> None:
         """Read a call's state into its row once it has ended, or the time is over, even if Redis is silent."""
@@ -85,9 +85,9 @@ class Asker:
         return dict(answer.body)
 
 
-def sign(asker: Asker, key: KeyShare, body: dict[str, Any]) -> Steps[dict[str, Any]]:
+def sign(asker: Asker, share: KeyShare, body: dict[str, Any]) -> Steps[dict[str, Any]]:
     """Return the signature for a body of the route `sign`, as that route does. Raise ApiError."""
-    call, operation = asker.call(key, body), asker.new_operation(f"{key.scheme}.sign")
+    call, operation = asker.call(share, body), asker.new_operation(f"{share.scheme}.sign")
     call.start(operation, asker.deadline)
     yield
     return asker.result_of(operation)

@@ -65,9 +65,9 @@ class _WaiverForm(forms.Form):
 def of_key(policies: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) -> HttpResponse:
     """Show the page that changes a key's policy."""
     check_may_write(request)
-    key = share_standing_for(get_object_or_404(KeyShare.objects.defer("sealed_share"), pk=key_id))
-    heading, service = f"Policy of the key {key.title}", partial(key_policy_set, key_id=key.pk)
-    holder = _Holder(key, heading, key.policy, "this key", PolicyOfKey.name, service, bool(key.received_policies))
+    share = share_standing_for(get_object_or_404(KeyShare.objects.defer("sealed_share"), pk=key_id))
+    heading, service = f"Policy of the key {share.title}", partial(key_policy_set, key_id=share.pk)
+    holder = _Holder(share, heading, share.policy, "this key", PolicyOfKey.name, service, bool(share.received_policies))
     return _page(policies, request, holder)
 
 

@@ -58,7 +58,7 @@ class BackupPage(DecisionPage):
         call = Call(caller=actor_of(self.request), action="share.backup", time=clock.now(), preference=wait)
 
         def start(operation: Operation, deadline: datetime) -> None:
-            download_request(operation=operation, key=self.share, answer_to=answer_key.public)
+            download_request(operation=operation, share=self.share, answer_to=answer_key.public)
 
         answer = cast("Answer", perform(call, start=start, answer_key=answer_key))
         if answer.status != HTTPStatus.OK:

@@ -73,11 +73,11 @@ def _why_unreadable(request: Mapping[str, Any]) -> Iterator[Text]:
 
 def _ed25519_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
     """Yield an Ed25519 message as text, or the reason why it has no effects. It may be for another chain."""
-    key = KeyShare.objects.filter(id=statement["key_id"], scheme=Scheme.ED25519).defer("sealed_share").first()
-    if key is None:
+    share = KeyShare.objects.filter(id=statement["key_id"], scheme=Scheme.ED25519).defer("sealed_share").first()
+    if share is None:
         return
     try:
-        reading = read_request(key, statement["request"])
+        reading = read_request(share, statement["request"])
     except Unreadable as error:
         yield "not read", f"If the message is a Solana transaction, this vertex can't read what it does: {error}."
         return

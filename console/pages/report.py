@@ -30,7 +30,7 @@ def report_page(request: HttpRequest) -> HttpResponse:
     try:
         if asked:
             move, key = _found(Move, asked.get("move_id")), _found(KeyShare, asked.get("key_id"))
-            proof = proof_of(scope_of(move=move, key=key, start=asked.get("from", ""), end=asked.get("until", "")))
+            proof = proof_of(scope_of(move=move, share=key, start=asked.get("from", ""), end=asked.get("until", "")))
             if "download" in request.GET:
                 saved = {"Content-Disposition": f'attachment; filename="proof-{timezone.now():%Y-%m-%d-%H%M%S}.jsonl"'}
                 return HttpResponse(proof, content_type="application/jsonl", headers=saved)

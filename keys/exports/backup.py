@@ -55,29 +55,31 @@ def backup_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme:
     _start(operation, key, answer_to, api_key=operation.token)
 
 
-def propose_backup(*, key: KeyShare, answer: audit.OperatorAnswer) -> None:
+def propose_backup(*, share: KeyShare, answer: audit.OperatorAnswer) -> None:
     """Propose a backup, unless this operator has an approval. Raise ApiError if another operator must approve it."""
-    if may_download(key, answer.actor):
+    if may_download(share, answer.actor):
         return
-    decision = audit.decide(kind=ShareBackup.name, subject=str(key.id), answer=answer)
+    decision = audit.decide(kind=ShareBackup.name, subject=str(share.id), answer=answer)
     if decision.decided_by is None:
         text = f"another operator must approve decision {decision.id} in the console: then repeat this call"
         raise ApiError("policy_validation_failed", text, decision_id=decision.id)
 
 
-def download_request(*, operation: Operation, key: KeyShare, answer_to: bytes) -> None:
+def download_request(*, operation: Operation, share: KeyShare, answer_to: bytes) -> None:
     """Do what `backup_request` does, for an operator who has agreed to the decision `ShareBackup`."""
-    if not may_download(key, operation.caller):
+    if not may_download(share, operation.caller):
         text = "you have no approval, or it is used, has expired, or is about other facts: propose the backup again"
         raise ApiError("policy_validation_failed", text)
-    _start(operation, key, answer_to, asker=operation.caller)
+    _start(operation, share, answer_to, asker=operation.caller)
 
 
-def _start(operation: Operation, key: KeyShare, answer_to: bytes, *, api_key: str = "", asker: str = "") -> None:
+def _start(operation: Operation, share: KeyShare, answer_to: bytes, *, api_key: str = "", asker: str = "") -> None:
     permit = ask_rule_servers(
-        policy_check(key=key, action="backup", fields={"key_id": key.id}, operators=True, api_key=api_key, asker=asker)
+        policy_check(
+            share=share, action="backup", fields={"key_id": share.id}, operators=True, api_key=api_key, asker=asker
+        )
     )
-    arguments = {"key_id": str(key.id), "answer_to": answer_to.hex(), "permit": permit.to_data()}
+    arguments = {"key_id": str(share.id), "answer_to": answer_to.hex(), "permit": permit.to_data()}
     worker_calls.send_to_worker(operation, task="keys.backup_export", arguments=arguments)
 
 
@@ -119,14 +121,14 @@ def backup_export(operation_id: str) -> None:
             operations.finish(operation_id=operation.id, error=api_error(error))
 
 
-def _container(key: KeyShare, mode: str) -> Container:
+def _container(share: KeyShare, mode: str) -> Container:
     content = encode(
         Content(
-            identity=identity_open(key.identity).reveal(),
-            generation=key.generation,
+            identity=identity_open(share.identity).reveal(),
+            generation=share.generation,
             made_at=int(timezone.now().timestamp()),
-            banned=bans.banned_parties(key),
-            share=decode(UncheckedShare, share_open(key).encode()),
+            banned=bans.banned_parties(share),
+            share=decode(UncheckedShare, share_open(share).encode()),
         )
     )
     if mode == "plaintext":

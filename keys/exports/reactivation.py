@@ -16,27 +16,27 @@ from vertex.errors import ApiError
 KIND = "let_act"
 
 
-def statement_of(key: KeyShare) -> dict[str, Any]:
+def statement_of(share: KeyShare) -> dict[str, Any]:
     """Return the facts about a restored share that operators see when they decide whether it may sign again."""
     return {
         "decision": KIND,
-        "key_id": str(key.id),
-        "gid": bytes(key.gid or b"").hex(),
-        "public_key": bytes(key.public_key or b"").hex(),
-        "policy": content_of(key.policy) if key.policy is not None else None,
-        "bans_known_until": key.backed_up_at.isoformat() if key.backed_up_at else None,
-        "banned": [encode_keygen_id(bytes(pair.peer)) for pair in bans.open_bans(key)],
+        "key_id": str(share.id),
+        "gid": bytes(share.gid or b"").hex(),
+        "public_key": bytes(share.public_key or b"").hex(),
+        "policy": content_of(share.policy) if share.policy is not None else None,
+        "bans_known_until": share.backed_up_at.isoformat() if share.backed_up_at else None,
+        "banned": [encode_keygen_id(bytes(pair.peer)) for pair in bans.open_bans(share)],
     }
 
 
-def pending_reactivation(key: KeyShare) -> dict[str, Any] | None:
+def pending_reactivation(share: KeyShare) -> dict[str, Any] | None:
     """Return what API and console show about a restored share that is suspended, or None for any other share."""
-    if key.suspended != KeyShare.RESTORED:
+    if share.suspended != KeyShare.RESTORED:
         return None
-    proposal = audit.open_proposal(kind=KIND, subject=str(key.id))
+    proposal = audit.open_proposal(kind=KIND, subject=str(share.id))
     return {
-        "bans_known_until": key.backed_up_at,
-        "statement_hash": audit.statement_hash(statement_of(key)).hex(),
+        "bans_known_until": share.backed_up_at,
+        "statement_hash": audit.statement_hash(statement_of(share)).hex(),
         "proposed_by": proposal.proposed_by if proposal is not None else None,
     }
 
@@ -54,11 +54,11 @@ class LetAct(DecisionKind):
     done = "Agreed: the suspension is being lifted."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        key = bans.lock_share(subject)
-        if key.suspended != KeyShare.RESTORED:
+        share = bans.lock_share(subject)
+        if share.suspended != KeyShare.RESTORED:
             raise ApiError("bad_request_params", "this share was not restored, or is no longer suspended")
-        return Question(statement_of(key), user_id=key.user_id, involved=audit.owner_actors(key.user.owner_name))
+        return Question(statement_of(share), user_id=share.user_id, involved=audit.owner_actors(share.user.owner_name))
 
     def carry_out(self, decision: Decision) -> None:
-        key = bans.lock_share(decision.subject)
-        restored_share_agreed.send(sender=KeyShare, key=key, decision=decision)
+        share = bans.lock_share(decision.subject)
+        restored_share_agreed.send(sender=KeyShare, share=share, decision=decision)

@@ -67,7 +67,7 @@ def export_request(
     if recipient not in key.parties:
         raise ApiError("bad_request_params", "export_to must be the export id of a party of this key")
     fields = {"key_id": key.id, "export_to": export_to, **room.fields}
-    permit = policy_check(key=key, action="export", fields=fields, operators=True, api_key=operation.token)
+    permit = policy_check(share=key, action="export", fields=fields, operators=True, api_key=operation.token)
     session_open(
         kind="export",
         share=key,
@@ -102,11 +102,11 @@ class ExportHandler(SessionHandler):
         return True
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Secret | None]:
-        key = session.share
-        require(key, "export")
+        share = session.share
+        require(share, "export")
         recipient = bytes.fromhex(session.params["recipient"])
         request = ExportRequest(room=session.room, size=session.room_size or 0, recipient=recipient)
-        return export(identity_open(key.identity), share_open(key), request, rng)
+        return export(identity_open(share.identity), share_open(share), request, rng)
 
     def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
         if isinstance(checkpoint, Release):
@@ -156,8 +156,8 @@ def mark_exported(session: ProtocolSession, lease: Lease) -> None:
         check_running()
 
 
-def _name(key: KeyShare) -> str:
-    return f"{_JOURNAL}{bytes(key.identity.public).hex()}/{bytes(key.gid or b'').hex()}"
+def _name(share: KeyShare) -> str:
+    return f"{_JOURNAL}{bytes(share.identity.public).hex()}/{bytes(share.gid or b'').hex()}"
 
 
 def restore_export_marks() -> None:

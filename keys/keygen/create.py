@@ -45,42 +45,42 @@ def key_create(*, operation_id: UUID) -> KeyShare | None:
         operations.finish(operation_id=operation.id, error=ApiError("too_many_unused_keys", text))
         return None
     arguments = operation.arguments or {"scheme": operation.action.partition(".")[0]}  # a stored call may have none
-    key = KeyShare(
+    share = KeyShare(
         user=user, scheme=arguments["scheme"], name=arguments.get("name", ""), policy_id=user.default_policy_id
     )
-    with bound_request_id(operation.request_id), _with_identity(key):
-        queries.insert_key_later(key)
-        operations.finish(operation_id=operation.id, result={"key_id": str(key.id), "keygen_id": keygen_id(key)})
-        _record_creation(key, operation.caller)
-    return key
+    with bound_request_id(operation.request_id), _with_identity(share):
+        queries.insert_key_later(share)
+        operations.finish(operation_id=operation.id, result={"key_id": str(share.id), "keygen_id": keygen_id(share)})
+        _record_creation(share, operation.caller)
+    return share
 
 
-def key_store(key: KeyShare, *, actor: str) -> None:
+def key_store(share: KeyShare, *, actor: str) -> None:
     """Give an unsaved key a party identity, and store it in the caller's transaction. Called by workers."""
-    with _with_identity(key):
-        key.save(force_insert=True)
-        _record_creation(key, actor)
+    with _with_identity(share):
+        share.save(force_insert=True)
+        _record_creation(share, actor)
 
 
 @contextmanager
-def _with_identity(key: KeyShare) -> Iterator[None]:
-    key.identity = identity_create()
+def _with_identity(share: KeyShare) -> Iterator[None]:
+    share.identity = identity_create()
     try:
         yield
     except BaseException:  # the identity's row is rolled back, so destroy the data key that encrypted the identity
-        keystore().keys.destroy(key.identity.data_key or "")
+        keystore().keys.destroy(share.identity.data_key or "")
         raise
 
 
-def _record_creation(key: KeyShare, actor: str) -> None:
-    data = {"scheme": key.scheme, "name": key.name, "keygen_id": keygen_id(key)}
-    audit.record(action="key.created", actor=actor, subject=str(key.id), data=data)
+def _record_creation(share: KeyShare, actor: str) -> None:
+    data = {"scheme": share.scheme, "name": share.name, "keygen_id": keygen_id(share)}
+    audit.record(action="key.created", actor=actor, subject=str(share.id), data=data)
 
 
 @transaction.atomic
-def key_rename(*, key: KeyShare, name: str, actor: str) -> None:
+def key_rename(*, share: KeyShare, name: str, actor: str) -> None:
     """Rename a key. Each reshare makes a new share of the same public key, and all these shares get the name."""
-    same = KeyShare.objects.filter(user_id=key.user_id, scheme=key.scheme, public_key=key.public_key)
-    rows = KeyShare.objects.filter(id=key.id) if key.public_key is None else same
+    same = KeyShare.objects.filter(user_id=share.user_id, scheme=share.scheme, public_key=share.public_key)
+    rows = KeyShare.objects.filter(id=share.id) if share.public_key is None else same
     rows.update(name=name)
-    audit.record(action="key.renamed", actor=actor, subject=str(key.id), data={"name": name, "before": key.title})
+    audit.record(action="key.renamed", actor=actor, subject=str(share.id), data={"name": name, "before": share.title})

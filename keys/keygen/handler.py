@@ -136,35 +136,35 @@ class KeygenHandler(SessionHandler):
             receipts.store(stored, receipts.parse(stored))
             lease.update(state=ProtocolSession.State.SETTLING, sid=result.sid, params=session.params)
 
-    def _stored(self, key: KeyShare, lease: Lease, result: KeygenResult) -> bytes:
+    def _stored(self, share: KeyShare, lease: Lease, result: KeygenResult) -> bytes:
         """Store the sealed share, then return this party's `STORED` receipt.
 
         Raise LeaseLost if another worker has taken over the session, or ShareUnusable if the share can't be opened.
         """
         lease.extend()
         extra = {"sid": result.sid.hex(), "preimage": result.preimage.hex()}
-        record = share_store(key=key, share=result.share, pairs=result.pairs, digest=result.digest, extra=extra)
+        record = share_store(share=share, opened=result.share, pairs=result.pairs, digest=result.digest, extra=extra)
         with transaction.atomic():
-            key, changed = share_row_from_journal(record)
+            share, changed = share_row_from_journal(record)
             if changed:
                 data = {"gid": result.gid.hex(), "digest": result.digest.hex()}
-                audit.record(action="share.quarantined", actor="system", subject=str(key.id), data=data)
+                audit.record(action="share.quarantined", actor="system", subject=str(share.id), data=data)
         if result.importer is not None:
-            declare_copy(key, "import", at=result.importer)
+            declare_copy(share, "import", at=result.importer)
         return issue_keygen_receipt(
-            identity=identity_open(key.identity), share=share_open(key), sid=result.sid, digest=result.digest
+            identity=identity_open(share.identity), share=share_open(share), sid=result.sid, digest=result.digest
         )
 
     def accepts_receipt(self, receipt: receipts.Receipt) -> bool:
         return is_keygen_receipt(receipt)
 
     def advance(self, session: ProtocolSession) -> bool:
-        return keygen_advance(key=session.share, sid=bytes(session.sid or b""), operation_id=session.operation_id)
+        return keygen_advance(share=session.share, sid=bytes(session.sid or b""), operation_id=session.operation_id)
 
 
-def keygen_advance(*, key: KeyShare, sid: bytes, operation_id: UUID | None) -> bool:
+def keygen_advance(*, share: KeyShare, sid: bytes, operation_id: UUID | None) -> bool:
     """Activate a key if all parties have stored their shares. Return whether the key is active."""
-    statement = keygen_statement(party=bytes(key.identity.public), sid=sid)
+    statement = keygen_statement(party=bytes(share.identity.public), sid=sid)
     if statement is None:
         return False
     facts = verify_preimage(bytes(statement.preimage))
@@ -172,9 +172,9 @@ def keygen_advance(*, key: KeyShare, sid: bytes, operation_id: UUID | None) -> b
     stored = stored_parties(subject=sid, scheme=facts.scheme, digest=facts.digest, public_shares=public_shares)
     if stored != set(facts.identities):
         return False
-    _journal_complete(key, sid)
+    _journal_complete(share, sid)
     with transaction.atomic():
-        rows = KeyShare.objects.filter(id=key.id, state=State.QUARANTINED).update(
+        rows = KeyShare.objects.filter(id=share.id, state=State.QUARANTINED).update(
             state=State.ACTIVE, activated_at=timezone.now()
         )
         if rows:
@@ -182,20 +182,20 @@ def keygen_advance(*, key: KeyShare, sid: bytes, operation_id: UUID | None) -> b
             if operation_id:
                 operations.finish(operation_id=operation_id, result=result)
             data = {"gid": facts.gid.hex(), "public_key": facts.public_key.hex()}
-            audit.record(action="share.active", actor="system", subject=str(key.id), data=data)
+            audit.record(action="share.active", actor="system", subject=str(share.id), data=data)
     return True
 
 
-def journal_complete_name(key: KeyShare, sid: bytes) -> str:
+def journal_complete_name(share: KeyShare, sid: bytes) -> str:
     """Return the name of the journal entry with all parties' `STORED` receipts for a key generation."""
-    return f"keygen/{bytes(key.identity.public).hex()}/{sid.hex()}"
+    return f"keygen/{bytes(share.identity.public).hex()}/{sid.hex()}"
 
 
-def _journal_complete(key: KeyShare, sid: bytes) -> None:
+def _journal_complete(share: KeyShare, sid: bytes) -> None:
     """Write the `STORED` receipts of all parties to the keystore's journal, before the key becomes active.
 
     After a database restore the receipts are read from the journal, so that no peer has to send them again.
     """
-    name, journal = journal_complete_name(key, sid), keystore().journal
+    name, journal = journal_complete_name(share, sid), keystore().journal
     if journal.read(name) is None:
         journal.replace(name, msgspec.msgpack.encode([encoded for encoded, _ in receipts.find(sid)]))

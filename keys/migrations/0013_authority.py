@@ -21,11 +21,11 @@ def approvals_to_decisions(apps, schema_editor):
     rows = Approval.objects.select_related("rule", "share__user").order_by("created_at")
     # Several spellings of a signature are one call now. A recent denial of one holds for all, and only one can wait.
     recent = timezone.now() - timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
-    denied = {subject_of(call_of(row), row.rule, call_of(row).key.id) for row in rows.filter(state="denied", decided_at__gte=recent)}
+    denied = {subject_of(call_of(row), row.rule, call_of(row).share.id) for row in rows.filter(state="denied", decided_at__gte=recent)}
     waiting = set()
     for row in rows.iterator():
         call, state = call_of(row), DECISION_STATE[row.state]
-        subject, arguments = subject_of(call, row.rule, call.key.id), arguments_of(call, row.rule)
+        subject, arguments = subject_of(call, row.rule, call.share.id), arguments_of(call, row.rule)
         if (state in ("proposed", "taken") and subject in denied) or (state == "proposed" and subject in waiting):
             state = "void"
         if state == "proposed":

@@ -43,11 +43,11 @@ def check_added_rule(policy: Policy, rule: Rule) -> None:
         _check_signs([before, *others], [after, *others], scheme, holder)
 
 
-def check_policy_of_key(key: KeyShare, policy: Policy | None) -> None:
+def check_policy_of_key(share: KeyShare, policy: Policy | None) -> None:
     """Raise ApiError if a key can't have this policy beside its user's default policy."""
     if policy is not None:
         check_attachable(policy)
-        _check_beside(content_of(policy), key.user.default_policy_id, key)
+        _check_beside(content_of(policy), share.user.default_policy_id, share)
 
 
 def check_rules_of_new_key(user: ApiUser, scheme: str, policy: Policy | None) -> None:
@@ -79,11 +79,11 @@ def check_new_key(user: ApiUser, scheme: str) -> None:
         raise ApiError("bad_request_params", f"{text}. Use another user, or change that policy")
 
 
-def _check_beside(policy: Content, other_id: UUID | None, key: KeyShare) -> None:
+def _check_beside(policy: Content, other_id: UUID | None, share: KeyShare) -> None:
     others = _contents([other_id])
     if all(rules_size([each]) <= MAX_RULES_BYTES for each in (policy, *others)):
-        _check_size([policy, *others], f"key {key.id}")
-    _check_signs(others, [policy, *others], key.scheme, f"key {key.id}")
+        _check_size([policy, *others], f"key {share.id}")
+    _check_signs(others, [policy, *others], share.scheme, f"key {share.id}")
 
 
 def _check_size(policies: Sequence[Content], holder: str) -> None:
@@ -100,10 +100,10 @@ def _check_signs(before: Sequence[Content], after: Sequence[Content], scheme: st
         raise ApiError("bad_request_params", text)
 
 
-def _one_of_each_kind(keys: QuerySet[KeyShare]) -> QuerySet[KeyShare]:
+def _one_of_each_kind(shares: QuerySet[KeyShare]) -> QuerySet[KeyShare]:
     """Return one key in use for each combination of scheme, policy and default policy."""
     kind = ("scheme", "policy_id", "user__default_policy_id")
-    return keys.exclude(state__in=KeyShare.ENDED).select_related("user").order_by(*kind).distinct(*kind)
+    return shares.exclude(state__in=KeyShare.ENDED).select_related("user").order_by(*kind).distinct(*kind)
 
 
 def _contents(ids: Iterable[UUID | None]) -> list[Content]:

@@ -104,7 +104,7 @@ def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of:
 @transaction.atomic
 def _ask_operators(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule]) -> None:
     """Open a decision about a call, unless an equal call has just done so with any share of the key."""
-    Key.objects.select_for_update(no_key=True).only("id").get(id=call.key.identity_id)
+    Key.objects.select_for_update(no_key=True).only("id").get(id=call.share.identity_id)
     arguments = arguments_of(call, rule, instead_of) | shown_arguments(call)
     replaces = REPLACES in arguments.get("shown", {})
     kind, subject = _kind(call, rule), _subject_with_nonce(call, rule) if replaces else subject_of(call, rule)
@@ -140,7 +140,7 @@ def use_approval(call: GuardedCall, rule: Rule | None = None) -> Decision:
 def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule] = ()) -> dict[str, Any]:
     """Return the arguments of the decision about a call. `rule_id` and `room` are only for `/approvals`."""
     arguments: dict[str, Any] = {
-        "key_id": str(call.key.id),
+        "key_id": str(call.share.id),
         "action": call.action,
         "request": call.without_room,
         "rule": rule.name if rule is not None else None,
@@ -175,8 +175,8 @@ def _kind(call: GuardedCall, rule: Rule | None) -> str:
 
 def _last(call: GuardedCall, rule: Rule | None) -> Decision | None:
     if call.is_operators_backup:
-        return audit.last_decision(kind=SHARE_BACKUP, subject=str(call.key.id))
+        return audit.last_decision(kind=SHARE_BACKUP, subject=str(call.share.id))
     in_force = 2 * audit.PROPOSAL_LIFE + timedelta(seconds=settings.VERTEX_APPROVAL_LIFE)
-    shares = recent_share_ids(call.key, in_force) if call.action == "sign" else []
+    shares = recent_share_ids(call.share, in_force) if call.action == "sign" else []
     aliases = [_subject_with_nonce(call, rule), *(subject_of(call, rule, share_id) for share_id in shares)]
     return audit.last_decision(kind=_kind(call, rule), subject=subject_of(call, rule), aliases=aliases)

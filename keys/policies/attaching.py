@@ -45,16 +45,16 @@ def key_policy_set(
     the second person, else None. With `callers_sign_anything` the actor confirms the policy's waiver.
     """
     with transaction.atomic():
-        key = _key_to_change(key_id, detaches=policy_id is None)
+        share = _key_to_change(key_id, detaches=policy_id is None)
         policy = lock_policy(policy_id) if policy_id is not None else None
         _check_has_waiver(policy, confirmed=callers_sign_anything)
-        if policy is None and key.policy_id is None and not key.received_policies:
+        if policy is None and share.policy_id is None and not share.received_policies:
             raise ApiError("policy_not_found", "this key has no policy")
-        if key.policy_id == policy_id and not key.received_policies:
+        if share.policy_id == policy_id and not share.received_policies:
             return None
-        keys = with_other_attempts(key)
-        if key.policy_id is None and not key.received_policies and not _loosens(keys, policy):
-            check_policy_of_key(key, policy)
+        keys = with_other_attempts(share)
+        if share.policy_id is None and not share.received_policies and not _loosens(keys, policy):
+            check_policy_of_key(share, policy)
             attach_to_keys(keys, policy, actor)
             return None
     _check_waiver_confirmed(policy, _ONE_KEY, confirmed=callers_sign_anything)
@@ -88,22 +88,22 @@ class PolicyOfKey(DecisionKind):
     done = "The key has the new policy."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        key, policy = self._locked(subject, arguments)
-        if policy != key.policy:
-            check_policy_of_key(key, policy)
+        share, policy = self._locked(subject, arguments)
+        if policy != share.policy:
+            check_policy_of_key(share, policy)
         statement = {
             "key_id": subject,
-            "public_key": public_key_hex(key.scheme, key.public_key),
-            "user": key.user.name,
-            "policy_now": content_of(key.policy) if key.policy is not None else None,
+            "public_key": public_key_hex(share.scheme, share.public_key),
+            "user": share.user.name,
+            "policy_now": content_of(share.policy) if share.policy is not None else None,
             "policy_then": content_of(policy) if policy is not None else None,
-            "policies_of_the_old_quorum": key.received_policies,
+            "policies_of_the_old_quorum": share.received_policies,
         }
-        return _question(statement, key.user, waiver_sentence(policy, _ONE_KEY))
+        return _question(statement, share.user, waiver_sentence(policy, _ONE_KEY))
 
     def carry_out(self, decision: Decision) -> None:
-        key, policy = self._locked(decision.subject, decision.arguments)
-        attach_to_keys(with_other_attempts(key), policy, decision)
+        share, policy = self._locked(decision.subject, decision.arguments)
+        attach_to_keys(with_other_attempts(share), policy, decision)
 
     @staticmethod
     def _locked(subject: str, arguments: Mapping[str, Any]) -> tuple[KeyShare, Policy | None]:
@@ -136,12 +136,12 @@ def _key_to_change(share_id: UUID, *, detaches: bool) -> KeyShare:
 
     The erased shares of an earlier membership keep their policy in use. So they are next once the key has none.
     """
-    key = lock_key(share_id)
+    share = lock_key(share_id)
     if detaches:
-        return key if key.policy_id is not None or key.received_policies else lock_keys([share_id])[0]
-    if key.state in KeyShare.ENDED:
+        return share if share.policy_id is not None or share.received_policies else lock_keys([share_id])[0]
+    if share.state in KeyShare.ENDED:
         raise ApiError("share_erased", "this vertex has no share of this key any more: attach the policy at a holder")
-    return key
+    return share
 
 
 def _question(statement: dict[str, Any], user: ApiUser, waiver: str) -> Question:
@@ -167,12 +167,14 @@ def _check_waiver_confirmed(policy: Policy | None, keys: str, *, confirmed: bool
         raise ApiError("bad_request_params", text)
 
 
-def _loosens(keys: Sequence[KeyShare], policy: Policy | None) -> bool:
+def _loosens(shares: Sequence[KeyShare], policy: Policy | None) -> bool:
     """Return whether a policy has grants, or lacks a rule or the schedule of one that these keys' shares have."""
     if policy is None or policy.has_grants:
         return True
-    shares = KeyShare.objects.filter(identity__in=[key.identity_id for key in keys]).exclude(state__in=KeyShare.ENDED)
-    before = Policy.objects.filter(id__in=shares.values("policy"))
+    generations = KeyShare.objects.filter(identity__in=[share.identity_id for share in shares]).exclude(
+        state__in=KeyShare.ENDED
+    )
+    before = Policy.objects.filter(id__in=generations.values("policy"))
     days = shortest(policy.refresh_every_days, *before.values_list("refresh_every_days", flat=True))
     lost = Rule.objects.filter(policies__in=before).exclude(policies=policy)
     return days != policy.refresh_every_days or lost.exists()
@@ -182,27 +184,27 @@ def _loosens_default(user: ApiUser, policy: Policy | None) -> bool:
     return policy != user.default_policy and (user.default_policy is not None or policy is None or policy.has_grants)
 
 
-def with_other_attempts(key: KeyShare) -> list[KeyShare]:
+def with_other_attempts(share: KeyShare) -> list[KeyShare]:
     """Return a locked key, and the shares of this vertex's other attempts to join it, which may still become active.
 
     A share with a policy of its own keeps it. One with received rules doesn't sign before a policy is attached to it.
     """
     waiting = Q(state__in=(KeyShare.State.QUARANTINED, KeyShare.State.PARKED), predecessor=None, generation__gt=1)
-    return [key, *KeyShare.objects.filter(other_lines(key), waiting, policy=key.policy_id, received_policies=[])]
+    return [share, *KeyShare.objects.filter(other_lines(share), waiting, policy=share.policy_id, received_policies=[])]
 
 
-def attach_to_keys(keys: Sequence[KeyShare], policy: Policy | None, by: Authority) -> None:
+def attach_to_keys(shares: Sequence[KeyShare], policy: Policy | None, by: Authority) -> None:
     """Give locked keys a policy, or detach their policies. Raise ApiError if that needs a decision, and has none."""
-    actor = actor_of(by, loosens=_loosens(keys, policy))
+    actor = actor_of(by, loosens=_loosens(shares, policy))
     # Update all shares of each party, because a reshare may just have made a new one with the old policy.
-    shares = KeyShare.objects.filter(identity_id__in=[key.identity_id for key in keys])
-    shares.update(policy=policy, received_policies=[])
-    _apply(policy, shares)
-    for key in keys:
+    generations = KeyShare.objects.filter(identity_id__in=[share.identity_id for share in shares])
+    generations.update(policy=policy, received_policies=[])
+    _apply(policy, generations)
+    for share in shares:
         if policy is not None:
-            record_change("policy.attached", actor, str(key.id), policy=policy.id, before=key.policy_id)
+            record_change("policy.attached", actor, str(share.id), policy=policy.id, before=share.policy_id)
         else:
-            record_change("policy.detached", actor, str(key.id), before=key.policy_id)
+            record_change("policy.detached", actor, str(share.id), before=share.policy_id)
 
 
 def discard_received_rules(shares: QuerySet[KeyShare], by: Authority) -> None:

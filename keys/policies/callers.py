@@ -62,14 +62,14 @@ def callers_by_share(shares: Collection[KeyShare]) -> dict[UUID, set[str]]:
     return {share: {name for each in own for name in granted.get(each, ())} for share, own in ids.items()}
 
 
-def is_granted(peer: str, key: KeyShare, read: Iterable[tuple[Policy, Rule]]) -> bool:
+def is_granted(peer: str, share: KeyShare, read: Iterable[tuple[Policy, Rule]]) -> bool:
     """Return whether a key's policy or its user's default policy lets a peer ask for signatures.
 
     `read`: each rule of both policies, with its policy. A policy without rules is not among them, and needs a query.
     """
     if any(peer in effective_callers(policy, [rule]) for policy, rule in read):
         return True
-    return queries.has_waiver_for(peer, key.policy_id, key.user_id)
+    return queries.has_waiver_for(peer, share.policy_id, share.user_id)
 
 
 def check_attachable(policy: Policy) -> None:

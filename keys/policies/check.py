@@ -61,10 +61,10 @@ class Permit:
         return {"asked": call, "heard": self.approved_until, **checks, **asker}
 
     @classmethod
-    def from_data(cls, key: KeyShare, data: Mapping[str, Any]) -> "Permit":
+    def from_data(cls, share: KeyShare, data: Mapping[str, Any]) -> "Permit":
         # A session that an older release stored may lack `servers` and `decided`.
         decided, servers = data.get("decided", False), data.get("servers", True)
-        call = GuardedCall(key, **data["asked"], asker=data.get("asker", ""))
+        call = GuardedCall(share, **data["asked"], asker=data.get("asker", ""))
         return cls(call, data["operators"], decided, data["heard"], servers)
 
 
@@ -90,14 +90,14 @@ class Denied(ApiError):
         audit.record_refusal(
             action="policy.denied",
             actor=self._call.actor,
-            subject=str(self._call.key.id),
+            subject=str(self._call.share.id),
             data={
                 "rule": rule.name if rule is not None else None,
                 "rule_id": str(rule.id) if rule is not None else None,
                 "action": self._call.action,
                 "reason": self.reason,
                 **({"waits": True} if self.waits else {}),
-                **refused_effects(self._call.key, self._call.request),
+                **refused_effects(self._call.share, self._call.request),
             },
         )
 
@@ -117,7 +117,7 @@ def denials_recorded() -> Iterator[None]:
 
 def policy_check(
     *,
-    key: KeyShare,
+    share: KeyShare,
     action: Action,
     fields: Mapping[str, Any],
     operators: bool = False,
@@ -138,8 +138,8 @@ def policy_check(
     requests of the same batch will use up. This call's parts are added to it. ``peer``, ``not_after`` and
     ``asker``: see `GuardedCall`.
     """
-    call = GuardedCall.from_fields(key, action, fields, api_key, peer=peer, not_after=not_after, asker=asker)
-    bindings = _bindings(key)
+    call = GuardedCall.from_fields(share, action, fields, api_key, peer=peer, not_after=not_after, asker=asker)
+    bindings = _bindings(share)
     with denials_recorded():
         _check_peers([call], bindings)
         _check_rules(call, bindings)
@@ -166,7 +166,7 @@ def policy_check(
 
 def check_again(permit: Permit) -> list[Binding]:
     """Check a call against its present policies, and return their rules. Raise Denied if they refuse the call."""
-    bindings = _bindings(permit.call.key)
+    bindings = _bindings(permit.call.share)
     with denials_recorded():
         _check_peers([permit.call], bindings)
         _check_rules(permit.call, bindings)
@@ -196,7 +196,7 @@ def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]
     Call this in the transaction in which the calls take effect. If this raises Denied, roll the transaction back.
     `check_dealing` counts the reshares that have an `asker`. Return the used approvals with their calls.
     """
-    bindings = _bindings(permits[0].call.key, lock=True)
+    bindings = _bindings(permits[0].call.share, lock=True)
     _check_peers((permit.call for permit in permits), bindings)
     for permit in permits:
         _check_rules(permit.call, bindings)
@@ -242,28 +242,28 @@ def _counts_when_dealing(usage: Usage) -> bool:
     return usage.call.counts_apart and not isinstance(usage.claim, Approval)
 
 
-def explain(*, key: KeyShare, action: Action, fields: Mapping[str, Any]) -> list[tuple[Policy, Rule, str | None]]:
+def explain(*, share: KeyShare, action: Action, fields: Mapping[str, Any]) -> list[tuple[Policy, Rule, str | None]]:
     """Return the reason, if any, why each rule would refuse a call. Rule servers are asked, operators are not."""
-    call = GuardedCall.from_fields(key, action, fields)
-    return [(each.policy, each.rule, _reason_now(call, each)) for each in _bindings(key)]
+    call = GuardedCall.from_fields(share, action, fields)
+    return [(each.policy, each.rule, _reason_now(call, each)) for each in _bindings(share)]
 
 
-def refusal_now(key: KeyShare, action: Action, fields: Mapping[str, Any], *, asker: str = "") -> str:
+def refusal_now(share: KeyShare, action: Action, fields: Mapping[str, Any], *, asker: str = "") -> str:
     """Return the reason why a built-in rule would refuse this call because of its fields or the time, or empty text."""
-    call = GuardedCall.from_fields(key, action, fields, asker=asker)
-    refused = ((each, _refusal(call, each)) for each in _bindings(key))
+    call = GuardedCall.from_fields(share, action, fields, asker=asker)
+    refused = ((each, _refusal(call, each)) for each in _bindings(share))
     return next((f"rule {each.rule.name}: {reason}" for each, reason in refused if reason is not None), "")
 
 
-def _bindings(key: KeyShare, *, lock: bool = False) -> list[Binding]:
+def _bindings(share: KeyShare, *, lock: bool = False) -> list[Binding]:
     """Return the rules of a key's policy and of its user's, ordered by the names of policies and rules.
 
     With ``lock``, nobody can change the policies or give the user another one until the commit.
     """
-    if not lock and key.policy_id is None and key.user.default_policy_id is None:
+    if not lock and share.policy_id is None and share.user.default_policy_id is None:
         return []
-    default = queries.default_policy_id(key.user_id, lock=lock)
-    ids = [policy for policy in (key.policy_id, default) if policy is not None]
+    default = queries.default_policy_id(share.user_id, lock=lock)
+    ids = [policy for policy in (share.policy_id, default) if policy is not None]
     if not ids:
         return []
     return [Binding(*row) for row in queries.rules_of_policies(ids[0], ids[-1], lock=lock)]
@@ -283,7 +283,7 @@ def _check_peers(calls: Iterable[GuardedCall], bindings: Sequence[Binding]) -> N
             continue
         if call.action != "sign":
             raise Denied(call, None, f"the peer {call.peer} asks for {call.action}, but peers may only ask for sign")
-        if call.peer not in granted and not callers.is_granted(call.peer, call.key, (each[:2] for each in bindings)):
+        if call.peer not in granted and not callers.is_granted(call.peer, call.share, (each[:2] for each in bindings)):
             raise Denied(call, None, f"no policy of this key lets the peer {call.peer} ask for signatures")
         granted.add(call.peer)
 

@@ -45,10 +45,10 @@ def content_of_rule(rule: Rule) -> dict[str, Any]:
     return {"name": rule.name, "kind": rule.kind, "parameters": rule.parameters}
 
 
-def policies_with_rules(key: KeyShare) -> list[dict[str, Any]]:
+def policies_with_rules(share: KeyShare) -> list[dict[str, Any]]:
     """Return the content of those of a share's policies that have a rule, without callers and schedules."""
     contents = (
-        {name: value for name, value in content_of(each).items() if name not in _LOCAL} for each in _policies(key)
+        {name: value for name, value in content_of(each).items() if name not in _LOCAL} for each in _policies(share)
     )
     return [content for content in contents if content["rules"]]
 
@@ -80,12 +80,12 @@ def _travelling(policies: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
     return found
 
 
-def encode_rules(key: KeyShare) -> bytes:
+def encode_rules(share: KeyShare) -> bytes:
     """Return a share's policies as JSON, for parties that join its quorum.
 
     Return empty bytes if no policy has a rule. If the rules are too large, return the policies without their rules.
     """
-    policies = _travelling(policies_with_rules(key))
+    policies = _travelling(policies_with_rules(share))
     if not policies:
         return b""
     encoded = msgspec.json.encode(policies, order="deterministic")
@@ -107,17 +107,17 @@ class _Received(msgspec.Struct):
     rules: list[_Rule]
 
 
-def _policies(key: KeyShare) -> list[Policy]:
-    return [policy for policy in (key.policy, key.user.default_policy) if policy is not None]
+def _policies(share: KeyShare) -> list[Policy]:
+    return [policy for policy in (share.policy, share.user.default_policy) if policy is not None]
 
 
-def decode_rules(sent: Iterable[tuple[str, bytes]], key: KeyShare) -> list[dict[str, Any]]:
+def decode_rules(sent: Iterable[tuple[str, bytes]], share: KeyShare) -> list[dict[str, Any]]:
     """Return the policies that other parties sent. Leave out those whose rules this key already has.
 
     ``sent``: pairs of keygen id and JSON. A policy whose rules did not arrive has the reason in the field `missing`.
     """
     # Rules that differ only in their name refuse the same calls.
-    own = [(rule.kind, rule.parameters) for policy in _policies(key) for rule in policy.rules.all()]
+    own = [(rule.kind, rule.parameters) for policy in _policies(share) for rule in policy.rules.all()]
     found = []
     for party, encoded in sent:
         for policy in _decode(encoded) if encoded else ():

@@ -50,7 +50,7 @@ class Usage:
         """Return the mark that this claim of a signature has under a rule, or would have in another slot."""
         call, claim, rule = self.call, self.claim, rule_id.bytes
         if isinstance(claim, Approval):
-            return TH("counted", rule, call.key.user_id.bytes + call.peer.encode(), call.approval_id)
+            return TH("counted", rule, call.share.user_id.bytes + call.peer.encode(), call.approval_id)
         if claim.subject:
             return TH("counted part", rule, claim.subject.encode(), slot or claim.slot or call.signature_id)
         return TH("counted", rule, b"", call.signature_id)

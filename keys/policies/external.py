@@ -130,8 +130,8 @@ def _claims(question: RuleRequest, call: GuardedCall, *, dry_run: bool, ahead: i
         "action": call.action,
         "request": call.request,
         "extra_data": call.extra_data,
-        "key_id": str(call.key.id),
-        "user_id": str(call.key.user_id),
+        "key_id": str(call.share.id),
+        "user_id": str(call.share.user_id),
         "dry_run": dry_run,
         **call.origin,
     }

@@ -26,15 +26,15 @@ def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
 
     One person may do this, because the new policy allows nothing that the present policy refuses.
     """
-    key = lock_key(key_id)
-    if not key.received_policies:
+    share = lock_key(key_id)
+    if not share.received_policies:
         raise ApiError("policy_not_found", "this key has no received rules that still wait to be attached")
-    for each in key.received_policies:
+    for each in share.received_policies:
         if not each["rules"]:  # without them, the new policy would allow what the old quorum refused
             text = f'the policy "{each["name"][:200]}" of the old quorum has not arrived: {why_missing(each)}'
             raise ApiError("policy_not_found", f"{text}. Create it here, and use attach-policy-to-key")
-    policy = _received_policy(str(key_id), key.received_policies, key, {}, actor)
-    attach_to_keys(with_other_attempts(key), policy, actor)
+    policy = _received_policy(str(key_id), share.received_policies, share, {}, actor)
+    attach_to_keys(with_other_attempts(share), policy, actor)
     return policy
 
 
@@ -54,12 +54,12 @@ def rules_attach_before_joining(
 
 
 def _received_policy(
-    about: str, received: Sequence[Mapping[str, Any]], key: KeyShare, made: dict[bytes, Rule], actor: str
+    about: str, received: Sequence[Mapping[str, Any]], share: KeyShare, made: dict[bytes, Rule], actor: str
 ) -> Policy:
     """Create a policy with the rules of a key's policy and those that other parties sent."""
-    held, default = (list(each.rules.all()) if each else [] for each in (key.policy, key.user.default_policy))
-    policy, known = Policy(name=f"received with {about}"), [*shared_rules(key.user), *default]
-    policy.refresh_every_days = key.policy.refresh_every_days if key.policy else None
+    held, default = (list(each.rules.all()) if each else [] for each in (share.policy, share.user.default_policy))
+    policy, known = Policy(name=f"received with {about}"), [*shared_rules(share.user), *default]
+    policy.refresh_every_days = share.policy.refresh_every_days if share.policy else None
     return policy_with_rules(policy, about=about, held=held, known=known, received=received, made=made, actor=actor)
 
 

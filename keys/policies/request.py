@@ -47,7 +47,7 @@ class GuardedCall:
     For a backup, it is the operator who downloads it.
     """
 
-    key: KeyShare
+    share: KeyShare
     action: Action
     request: dict[str, Any]
     extra_data: str | None = None
@@ -59,7 +59,7 @@ class GuardedCall:
     @classmethod
     def from_fields(
         cls,
-        key: KeyShare,
+        share: KeyShare,
         action: Action,
         fields: Mapping[str, Any],
         api_key: str = "",
@@ -70,13 +70,13 @@ class GuardedCall:
     ) -> "GuardedCall":
         """Return the call that has these validated fields."""
         request = plain({name: value for name, value in fields.items() if name != "room_size"})
-        asker = "" if asker == f"user:{key.user_id}" else asker
-        return cls(key, action, request, request.pop("extra_data", None), api_key, peer, not_after, asker)
+        asker = "" if asker == f"user:{share.user_id}" else asker
+        return cls(share, action, request, request.pop("extra_data", None), api_key, peer, not_after, asker)
 
     @property
     def actor(self) -> str:
         """The caller's name in the event log, such as `peer:<name>` or `user:<id>`."""
-        return self.asker or (f"peer:{self.peer}" if self.peer else f"user:{self.key.user_id}")
+        return self.asker or (f"peer:{self.peer}" if self.peer else f"user:{self.share.user_id}")
 
     @property
     def is_operators_backup(self) -> bool:
@@ -100,7 +100,7 @@ class GuardedCall:
 
         It is the public key in hex, which a reshare doesn't change, or the key's id if there is no public key yet.
         """
-        return bytes(self.key.public_key).hex() if self.key.public_key is not None else str(self.key.id)
+        return bytes(self.share.public_key).hex() if self.share.public_key is not None else str(self.share.id)
 
     @property
     def without_room(self) -> dict[str, Any]:
@@ -118,7 +118,7 @@ class GuardedCall:
 
         A signature is about the key, whichever share makes it. Any other call is about one share.
         """
-        return self.digest_about(self.key.identity_id if self.action == "sign" else self.key.id)
+        return self.digest_about(self.share.identity_id if self.action == "sign" else self.share.id)
 
     def digest_about(self, key_or_share: UUID) -> bytes:
         """Return the hash (32 bytes) of this call about a `Key` or a share."""
@@ -149,9 +149,9 @@ class GuardedCall:
         It covers the chain code if there is a path, because two imports of one private key can have different children.
         """
         if self.is_psbt:
-            return TH("inputs", self._signer[0], bytes(self.key.chain_code or b""), self._signed_inputs)
+            return TH("inputs", self._signer[0], bytes(self.share.chain_code or b""), self._signed_inputs)
         signed = self.message or b""
-        if scheme_of(self.key.scheme).pairwise:
+        if scheme_of(self.share.scheme).pairwise:
             signed = HASH_ALGOS[self.request.get("hash_algo", "none")](signed)
         return TH("signature", *self._signer, signed)
 
@@ -159,7 +159,9 @@ class GuardedCall:
     def _signed_inputs(self) -> bytes:
         """The paths and signature hashes of a PSBT's inputs. A wallet may change the PSBT's other fields."""
         try:
-            return msgspec.json.encode([(each.path, each.sighash) for each in spend_of(self.key, self.request).inputs])
+            return msgspec.json.encode(
+                [(each.path, each.sighash) for each in spend_of(self.share, self.request).inputs]
+            )
         except Unreadable:  # in a dry run
             return str(self.request["psbt"]).encode()
 
@@ -173,8 +175,8 @@ class GuardedCall:
     @property
     def _signer(self) -> tuple[bytes, bytes]:
         path = self.request.get("derivation_path") or []
-        derived = msgspec.json.encode([self.key.scheme, self.subject, path, self.request.get("tweak")])
-        return derived, bytes(self.key.chain_code or b"") if path else b""
+        derived = msgspec.json.encode([self.share.scheme, self.subject, path, self.request.get("tweak")])
+        return derived, bytes(self.share.chain_code or b"") if path else b""
 
     @cached_property
     def _payment_terms(self) -> list[str | None] | None:
@@ -203,18 +205,18 @@ class GuardedCall:
     @property
     def hash_algo(self) -> str | None:
         """The hash algorithm of an ECDSA signature. None for other calls."""
-        return "sha256d" if self.is_psbt and self.key.scheme == "ecdsa" else self.request.get("hash_algo")
+        return "sha256d" if self.is_psbt and self.share.scheme == "ecdsa" else self.request.get("hash_algo")
 
     @cached_property
     def family(self) -> Family:
         """The only family of chains as whose message the call can be read. It raises Unreadable if there is none."""
-        return family_for(self.key.scheme, self.request)
+        return family_for(self.share.scheme, self.request)
 
     def read(self) -> Reading:
         """Return what the call's signatures can cause. Raise Unreadable with the reason if that is unknown."""
         if self.action != "sign":
             raise Unreadable("the call signs nothing")
-        return self.family.read(self.key, self.request)
+        return self.family.read(self.share, self.request)
 
     @cached_property
     def reading(self) -> Reading | None:
@@ -232,6 +234,6 @@ class GuardedCall:
     def address_at(self, path: Sequence[int]) -> str:
         """Return the family's account at a derivation path below the key, or empty text if it has none."""
         try:
-            return self.family.account(self.key, path)
+            return self.family.account(self.share, path)
         except Unreadable:
             return ""

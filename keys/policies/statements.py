@@ -42,7 +42,7 @@ def coverage_of(shown: Mapping[str, Any]) -> str:
 def shown_arguments(call: GuardedCall) -> dict[str, Any]:
     """Return the argument `shown` of a new decision: the effects of its message. Empty if there are none."""
     try:
-        reading = reading_of(call.request, call.key) if call.action == "sign" else None
+        reading = reading_of(call.request, call.share) if call.action == "sign" else None
     except Unreadable:
         return {}
     if reading is None:
@@ -55,24 +55,24 @@ def shown_arguments(call: GuardedCall) -> dict[str, Any]:
         more["data"] = f"0x{Unsigned.decode(call.message or b'').data.hex()}"
         more["approval_covers"] = f"{coverage_of(more)}. {_REPEAT}"
     if call.is_psbt:
-        more = {"txid": spend_of(call.key, call.request).txid}
+        more = {"txid": spend_of(call.share, call.request).txid}
     if call.request.get("derivation_path") and call.sender:
         more["derived_account"] = call.sender
-    stated = {"decimals": found} if (found := decimals_to_state(str(call.key.id), effects)) else {}
+    stated = {"decimals": found} if (found := decimals_to_state(str(call.share.id), effects)) else {}
     return {"shown": {"effects": stored_effects(effects), **stated, **more}}
 
 
-def statement_of(key: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:
+def statement_of(share: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any]:
     """Return the facts that operators see about a call. `arguments` are those of its decision."""
-    call = GuardedCall(key, arguments["action"], arguments["request"])
+    call = GuardedCall(share, arguments["action"], arguments["request"])
     origin = {name: arguments[name] for name in ("peer", "asked_by") if arguments.get(name)}
     not_after = arguments.get("not_after")
     return {
         **origin,
         "action": call.action,
-        "user": key.user.name,
-        "key_id": str(key.id),
-        "public_key": public_key_hex(key.scheme, key.public_key),
+        "user": share.user.name,
+        "key_id": str(share.id),
+        "public_key": public_key_hex(share.scheme, share.public_key),
         "rule": arguments["rule"],
         **({} if origin else {"api_key": arguments["api_key"] or "any of this user"}),
         **({} if not_after is None else {"open_until": f"{datetime.fromtimestamp(not_after, UTC):%F %T} UTC"}),

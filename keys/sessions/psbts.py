@@ -20,22 +20,22 @@ from vertex.errors import ApiError
 SignedPsbt = dict[str, str]  # the API's answer
 
 
-def psbt_params(key: KeyShare, fields: Mapping[str, Any]) -> dict[str, Any]:
+def psbt_params(share: KeyShare, fields: Mapping[str, Any]) -> dict[str, Any]:
     """Return the parameters of a session that sign a request's `psbt`. Raise ApiError if it can't be read."""
     try:
-        spend = spend_of(key, fields)
+        spend = spend_of(share, fields)
     except Unreadable as error:
         raise ApiError("bad_request_params", f"psbt: {error}") from error
     # The empty tweak is that of an output without a script tree (BIP86).
-    name, more = ("digest", {}) if scheme_of(key.scheme).pairwise else ("message", {"tweak": ""})
+    name, more = ("digest", {}) if scheme_of(share.scheme).pairwise else ("message", {"tweak": ""})
     inputs = [{name: each.sighash.hex(), "path": list(each.path), **more} for each in spend.inputs]
     return {"digest": spend.txid, "path": [], "inputs": inputs}
 
 
-def signed_psbt(key: KeyShare, item: Mapping[str, Any], results: Sequence[Result]) -> SignedPsbt | Abort:
+def signed_psbt(share: KeyShare, item: Mapping[str, Any], results: Sequence[Result]) -> SignedPsbt | Abort:
     """Return a request's PSBT with the signatures of all its inputs, or the reason why one is missing."""
     signatures = [each.der if isinstance(each, Signature) else each for each in results if not isinstance(each, Abort)]
     if missing := [each for each in results if isinstance(each, Abort)]:
         return next((each for each in missing if each.reason != NOT_AGREED), missing[0])
-    psbt = with_signatures(b64decode(item["permit"]["asked"]["request"]["psbt"]), bitcoin_wallet(key), signatures)
+    psbt = with_signatures(b64decode(item["permit"]["asked"]["request"]["psbt"]), bitcoin_wallet(share), signatures)
     return {"psbt": b64encode(psbt).decode(), "txid": item["digest"]}

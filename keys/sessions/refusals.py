@@ -20,15 +20,15 @@ def send_refusal(room: Room, err_type: str, *, user: ApiUser | None, signs: bool
     The hint names the party if the call's key belongs to ``user``. ``signs``: whether the call is for a signature whose
     group is not known yet. ``repeat``: whether to wait for a relay that restarts.
     """
-    key = _key_of(room, user)
-    if key is not None and ProtocolSession.objects.filter(share=key, room=room.uuid, finished_at=None).exists():
+    share = _key_of(room, user)
+    if share is not None and ProtocolSession.objects.filter(share=share, room=room.uuid, finished_at=None).exists():
         return True  # an earlier call of this party takes part
     try:
         relays.relay(relays.resolve(room.relay_address)).refuse(
             room.uuid,
-            party=bytes(key.identity.public).hex() if key else NOBODY,
+            party=bytes(share.identity.public).hex() if share else NOBODY,
             err_type=err_type,
-            group=group_of(key, room.uuid) if key and signs else room.group,
+            group=group_of(share, room.uuid) if share and signs else room.group,
             room_size=room.size or 0,
             repeat=repeat,
         )

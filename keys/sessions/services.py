@@ -239,12 +239,12 @@ def running_fields(session: ProtocolSession) -> dict[str, Any]:
     return {"state": State.RUNNING, "room_size": session.room_size, "filled": session.filled, "poll_at": None}
 
 
-def in_flight(key: KeyShare, *, besides: ProtocolSession | None = None) -> bool:
+def in_flight(share: KeyShare, *, besides: ProtocolSession | None = None) -> bool:
     """Return whether this share has a key generation, import or reshare with an unfinished protocol.
 
     ``besides`` is a session to ignore.
     """
-    return queries.has_unfinished_protocol(key.id, besides=besides.id if besides else None)
+    return queries.has_unfinished_protocol(share.id, besides=besides.id if besides else None)
 
 
 def worker_lost_error() -> ApiError:

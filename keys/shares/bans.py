@@ -37,12 +37,12 @@ def is_banned(row: PairState) -> bool:
     return row.banned_at is not None or row.data_key is None or not keystore().keys.exists(row.data_key)
 
 
-def ban_parties(key: KeyShare, parties: Collection[bytes], *, reason: str) -> None:
+def ban_parties(share: KeyShare, parties: Collection[bytes], *, reason: str) -> None:
     """Ban parties, so that this share is no longer used together with them."""
     for party in sorted(parties):
         with transaction.atomic():
-            PairState.objects.get_or_create(share=key, peer=party)
-            row = PairState.objects.select_for_update().get(share=key, peer=party)
+            PairState.objects.get_or_create(share=share, peer=party)
+            row = PairState.objects.select_for_update().get(share=share, peer=party)
             if row.banned_at is None:
                 ban(row, reason=reason)
 
@@ -75,33 +75,33 @@ def destroy_banned_pairs() -> None:
         PairState.objects.filter(id=row.id).update(data_key=None)
 
 
-def open_bans(key: KeyShare) -> list[PairState]:
+def open_bans(share: KeyShare) -> list[PairState]:
     """Return the rows of the parties that the database lists as banned for this share, without lifted bans."""
-    return [pair for pair in queries.unlifted_pairs(key.id) if pair.banned_at is not None]
+    return [pair for pair in queries.unlifted_pairs(share.id) if pair.banned_at is not None]
 
 
-def refuse_banned(key: KeyShare, parties: Collection[bytes]) -> None:
+def refuse_banned(share: KeyShare, parties: Collection[bytes]) -> None:
     """Raise ApiError `reshare_conflict` if the database lists one of these parties as banned."""
-    _refuse(pair for pair in open_bans(key) if bytes(pair.peer) in parties)
+    _refuse(pair for pair in open_bans(share) if bytes(pair.peer) in parties)
 
 
-def refuse_banned_by_keystore(key: KeyShare, parties: Collection[bytes]) -> None:
+def refuse_banned_by_keystore(share: KeyShare, parties: Collection[bytes]) -> None:
     """Raise ApiError `reshare_conflict` if the database or the keystore shows that a party is banned.
 
     Only workers can call this. If the share was erased, check only the database, because the share's keys in the
     keystore are destroyed.
     """
-    pairs = [pair for pair in queries.unlifted_pairs(key.id) if pair.peer in parties]
-    stored = key.sealed_share is not None
+    pairs = [pair for pair in queries.unlifted_pairs(share.id) if pair.peer in parties]
+    stored = share.sealed_share is not None
     _refuse(pair for pair in pairs if pair.banned_at is not None or (stored and is_banned(pair)))
 
 
-def banned_parties(key: KeyShare) -> tuple[bytes, ...]:
+def banned_parties(share: KeyShare) -> tuple[bytes, ...]:
     """Return the parties that are banned according to the database or the keystore, without lifted bans.
 
     Only workers can call this.
     """
-    return tuple(bytes(pair.peer) for pair in queries.unlifted_pairs(key.id) if is_banned(pair))
+    return tuple(bytes(pair.peer) for pair in queries.unlifted_pairs(share.id) if is_banned(pair))
 
 
 def _refuse(pairs: Iterable[PairState]) -> None:
@@ -113,27 +113,27 @@ def _refuse(pairs: Iterable[PairState]) -> None:
         )
 
 
-def statement_of(key: KeyShare) -> dict[str, Any]:
+def statement_of(share: KeyShare) -> dict[str, Any]:
     """Return the statement that operators confirm when they lift a share's bans. It doesn't cover later bans."""
     return {
         "decision": KIND,
-        "key_id": str(key.id),
-        "gid": bytes(key.gid or b"").hex(),
+        "key_id": str(share.id),
+        "gid": bytes(share.gid or b"").hex(),
         "banned": [
             {"keygen_id": encode_keygen_id(bytes(pair.peer)), "at": pair.banned_at.isoformat()}
-            for pair in open_bans(key)
+            for pair in open_bans(share)
             if pair.banned_at is not None
         ],
     }
 
 
-def describe_bans(key: KeyShare) -> dict[str, Any]:
+def describe_bans(share: KeyShare) -> dict[str, Any]:
     """Return the bans of a share for the API and the console, including lifted ones.
 
     `statement_hash` is the hash that a decision to lift the bans must name.
     """
-    pairs = key.pairs.filter(banned_at__isnull=False).order_by("peer").defer("sealed")
-    proposal = audit.open_proposal(kind=KIND, subject=str(key.id))
+    pairs = share.pairs.filter(banned_at__isnull=False).order_by("peer").defer("sealed")
+    proposal = audit.open_proposal(kind=KIND, subject=str(share.id))
     return {
         "parties": [
             {
@@ -143,7 +143,7 @@ def describe_bans(key: KeyShare) -> dict[str, Any]:
             }
             for pair in pairs
         ],
-        "statement_hash": audit.statement_hash(statement_of(key)).hex(),
+        "statement_hash": audit.statement_hash(statement_of(share)).hex(),
         "proposed_by": proposal.proposed_by if proposal is not None else None,
     }
 
@@ -160,11 +160,11 @@ class LiftBans(DecisionKind):
     done = "The ban is lifted."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        key = lock_share(subject)
-        list(key.pairs.select_for_update().exclude(banned_at=None).values("id"))
-        if not open_bans(key):
+        share = lock_share(subject)
+        list(share.pairs.select_for_update().exclude(banned_at=None).values("id"))
+        if not open_bans(share):
             raise ApiError("bad_request_params", "no counterparty of this share is banned")
-        return Question(statement_of(key), user_id=key.user_id, involved=audit.owner_actors(key.user.owner_name))
+        return Question(statement_of(share), user_id=share.user_id, involved=audit.owner_actors(share.user.owner_name))
 
     def carry_out(self, decision: Decision) -> None:
         pairs = [pair.pk for pair in open_bans(lock_share(decision.subject))]

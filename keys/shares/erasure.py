@@ -13,69 +13,69 @@ from keys.shares.storage import journal_entry, journal_name, share_aad
 from keystore import KeyGone, Tampered, keystore
 
 
-def material_refs(key: KeyShare) -> set[str]:
+def material_refs(share: KeyShare) -> set[str]:
     """Return the references of all data keys that encrypt a share and its states for oblivious transfers.
 
     Read the database and the keystore's journal, because a restored database may lack some references.
     """
-    refs = {key.data_key, *queries.data_keys_of_pairs(key.id)}
-    entry = journal_entry(key)
+    refs = {share.data_key, *queries.data_keys_of_pairs(share.id)}
+    entry = journal_entry(share)
     if entry is not None:
         refs |= {entry["data_key"], *(pair["data_key"] for pair in entry["pairs"])}
     return {ref for ref in refs if ref}
 
 
-def share_key_exists(key: KeyShare) -> bool:
+def share_key_exists(share: KeyShare) -> bool:
     """Return whether the keystore still has the key that opens this share."""
-    if key.data_key is not None and keystore().keys.exists(key.data_key):
+    if share.data_key is not None and keystore().keys.exists(share.data_key):
         return True
-    entry = journal_entry(key)
+    entry = journal_entry(share)
     return entry is not None and keystore().keys.exists(entry["data_key"])
 
 
-def material_destroy(key: KeyShare) -> None:
+def material_destroy(share: KeyShare) -> None:
     """Destroy all data keys of a share, then its entry in the keystore's journal. Idempotent.
 
     The database is not changed.
     """
     store = keystore()
-    for ref in material_refs(key):
+    for ref in material_refs(share):
         store.keys.destroy(ref)
-    if key.gid is not None:
-        store.journal.destroy(journal_name(bytes(key.identity.public), bytes(key.gid)))
+    if share.gid is not None:
+        store.journal.destroy(journal_name(bytes(share.identity.public), bytes(share.gid)))
 
 
-def share_erase(key: KeyShare) -> dict[str, bool]:
+def share_erase(share: KeyShare) -> dict[str, bool]:
     """Erase a share: destroy its keys and delete its ciphertexts. Then check that nobody can decrypt it any more.
 
     Return the result of each check by its name. Idempotent. The caller must then set the new state, `sealed_share=None`
     and `data_key=None` in the share's row. A database constraint requires a single UPDATE for this.
     """
     store = keystore()
-    refs, ref, sealed = material_refs(key), key.data_key, key.sealed_share
-    material_destroy(key)
+    refs, ref, sealed = material_refs(share), share.data_key, share.sealed_share
+    material_destroy(share)
     opens = False
-    if sealed is not None and ref is not None and key.gid is not None:
+    if sealed is not None and ref is not None and share.gid is not None:
         try:
-            store.keys.unwrap(ref, bytes(sealed), share_aad(key_id=key.id, gid=bytes(key.gid), scheme=key.scheme))
+            store.keys.unwrap(ref, bytes(sealed), share_aad(key_id=share.id, gid=bytes(share.gid), scheme=share.scheme))
             opens = True
         except (KeyGone, Tampered):
             pass
     with transaction.atomic():
-        queries.clear_superseded_share(key.id)
-        queries.clear_pairs(key.id)
+        queries.clear_superseded_share(share.id)
+        queries.clear_pairs(share.id)
     return {
         "keys_destroyed": not any(store.keys.exists(each) for each in refs),
         "ciphertext_does_not_open": not opens,
-        "journal_copy_gone": journal_entry(key) is None,
-        "no_session_key_left": not session_keys_left(key),
+        "journal_copy_gone": journal_entry(share) is None,
+        "no_session_key_left": not session_keys_left(share),
     }
 
 
-def session_keys_left(key: KeyShare) -> bool:
+def session_keys_left(share: KeyShare) -> bool:
     """Return whether the key of a session that made or dealt this share still exists.
 
     Such a key could decrypt the session's messages, and so reveal the share.
     """
-    rows = queries.sessions_that_carried(key.id, key.predecessor_id)
+    rows = queries.sessions_that_carried(share.id, share.predecessor_id)
     return any(ref is not None for _, ref in rows) or any(session_key_exists(session_id) for session_id, _ in rows)

@@ -53,11 +53,11 @@ TABLE: dict[str, dict[Action, str]] = {
 _ENDED_BY_EXPORT: tuple[Action, ...] = ("sign", "reshare", "backup")
 
 
-def table_row(key: KeyShare) -> str:
+def table_row(share: KeyShare) -> str:
     """Return a share's row in `TABLE`: its state, or `keygen` for a new key that not all parties have stored yet."""
-    if key.state == State.QUARANTINED and key.generation == 1:
+    if share.state == State.QUARANTINED and share.generation == 1:
         return "keygen"
-    return key.state
+    return share.state
 
 
 def possible_errors(action: Action) -> tuple[str, ...]:
@@ -72,24 +72,24 @@ def possible_errors(action: Action) -> tuple[str, ...]:
     return tuple(sorted(errors))
 
 
-def require(key: KeyShare, action: Action, *, or_soon: bool = False) -> str:
+def require(share: KeyShare, action: Action, *, or_soon: bool = False) -> str:
     """Check that a share allows an action now. Return the action's entry in the table.
 
     Raises ApiError if the share doesn't allow the action. With `or_soon`, a share that `is_incoming` passes too. That
     is only for accepting a call that will wait.
     """
-    if key.suspended and action in _SUSPENDED:
-        raise ApiError(_CONFLICT, f"this share is suspended until an operator decides: {key.suspended}")
-    if key.received_policies and action in _SUSPENDED:
+    if share.suspended and action in _SUSPENDED:
+        raise ApiError(_CONFLICT, f"this share is suspended until an operator decides: {share.suspended}")
+    if share.received_policies and action in _SUSPENDED:
         text = "this share came with policies of its old quorum; an operator must first attach them, or another policy"
         raise ApiError(_CONFLICT, text)
-    entry = TABLE[State.ACTIVE if or_soon and key.is_incoming else table_row(key)][action]
-    if entry == OK and key.exported_at and action in _ENDED_BY_EXPORT:
+    entry = TABLE[State.ACTIVE if or_soon and share.is_incoming else table_row(share)][action]
+    if entry == OK and share.exported_at and action in _ENDED_BY_EXPORT:
         raise ApiError(_SUPERSEDED, "this key was exported whole, so its shares must not be used any more")
-    if entry == _KEYGEN and key.state == State.DISCARDED:
+    if entry == _KEYGEN and share.state == State.DISCARDED:
         raise ApiError(entry, "this key id was discarded by a failed attempt or a deletion: create a new one")
     if entry in ERROR_STATUS:
         raise ApiError(entry, _MESSAGES[entry])
-    if action == "derive" and key.public_key is None:
+    if action == "derive" and share.public_key is None:
         raise ApiError(_BEFORE, "this share never had a public key")
     return entry

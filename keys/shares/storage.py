@@ -44,11 +44,11 @@ def journal_name(identity: bytes, gid: bytes) -> str:
     return f"share/{identity.hex()}/{gid.hex()}"
 
 
-def journal_entry(key: KeyShare) -> dict[str, Any] | None:
+def journal_entry(share: KeyShare) -> dict[str, Any] | None:
     """Return the record of a share in the keystore's journal, or None if there is none."""
-    if key.gid is None:
+    if share.gid is None:
         return None
-    entry = keystore().journal.read(journal_name(bytes(key.identity.public), bytes(key.gid)))
+    entry = keystore().journal.read(journal_name(bytes(share.identity.public), bytes(share.gid)))
     return json.loads(entry) if entry is not None else None
 
 
@@ -79,8 +79,8 @@ def pairs_seal(*, gid: bytes, pairs: Mapping[bytes, PairState]) -> list[dict[str
 
 def share_store(
     *,
-    key: KeyShare,
-    share: Share,
+    share: KeyShare,
+    opened: Share,
     pairs: Mapping[bytes, PairState],
     digest: bytes,
     extra: Mapping[str, Any],
@@ -94,30 +94,30 @@ def share_store(
     ``extra`` (JSON) describes where the share comes from. ``banned`` names the parties that were banned when the share
     was backed up.
     """
-    name = journal_name(bytes(key.identity.public), share.gid)
+    name = journal_name(bytes(share.identity.public), opened.gid)
     journal = keystore().journal
     entry = journal.read(name)
     if entry is None:
-        ref, sealed = share_seal(key_id=key.id, share=share)
+        ref, sealed = share_seal(key_id=share.id, share=opened)
         record: dict[str, Any] = {
-            "key_id": str(key.id),
-            "user": str(key.user_id),
-            "policy": str(key.policy_id) if key.policy_id else None,
-            "predecessor": str(key.predecessor_id) if key.predecessor_id else None,
-            "generation": key.generation,
-            "scheme": share.scheme,
-            "identity": bytes(key.identity.public).hex(),
-            "gid": share.gid.hex(),
-            "threshold": share.t,
-            "parties": [party.hex() for party in share.identities],
-            "public_key": share.public_key.hex(),
-            "chain_code": share.chain_code.hex(),
+            "key_id": str(share.id),
+            "user": str(share.user_id),
+            "policy": str(share.policy_id) if share.policy_id else None,
+            "predecessor": str(share.predecessor_id) if share.predecessor_id else None,
+            "generation": share.generation,
+            "scheme": opened.scheme,
+            "identity": bytes(share.identity.public).hex(),
+            "gid": opened.gid.hex(),
+            "threshold": opened.t,
+            "parties": [party.hex() for party in opened.identities],
+            "public_key": opened.public_key.hex(),
+            "chain_code": opened.chain_code.hex(),
             "data_key": ref,
             "sealed": base64.b64encode(sealed).decode(),
-            "pairs": pairs_seal(gid=share.gid, pairs=pairs),
+            "pairs": pairs_seal(gid=opened.gid, pairs=pairs),
             "banned": [party.hex() for party in banned],
-            "backed_up_at": key.backed_up_at.isoformat() if key.backed_up_at else None,
-            "received_policies": key.received_policies,
+            "backed_up_at": share.backed_up_at.isoformat() if share.backed_up_at else None,
+            "received_policies": share.received_policies,
             "digest": digest.hex(),
             "extra": dict(extra),
         }
@@ -127,13 +127,13 @@ def share_store(
             entry = journal.read(name)
             if entry is None or json.loads(entry)["data_key"] != ref:  # another worker was first; use its record
                 _keys_destroy(record)
-                return share_store(key=key, share=share, pairs=pairs, digest=digest, extra=extra, banned=banned)
+                return share_store(share=share, opened=opened, pairs=pairs, digest=digest, extra=extra, banned=banned)
         # If another worker has erased the share meanwhile, undo the write, so that the share stays erased.
-        state = queries.share_state(key.id)
+        state = queries.share_state(share.id)
         if state in (State.SUPERSEDED, State.ERASED, State.DISCARDED):
             _keys_destroy(record)
             journal.destroy(name)
-            raise ShareUnusable(f"the share of key {key.id} was stored before, and is {state}")
+            raise ShareUnusable(f"the share of key {share.id} was stored before, and is {state}")
         return record
     kept: dict[str, Any] = json.loads(entry)
     return kept
@@ -215,22 +215,22 @@ def share_read(key_id: uuid.UUID) -> KeyShare:
 # --- opening ------------------------------------------------------------------------------------------------------
 
 
-def share_open(key: KeyShare) -> Share:
+def share_open(share: KeyShare) -> Share:
     """Decrypt a share and check that it matches its database row.
 
     Raises ShareUnusable if the share can't be decrypted or doesn't match.
     """
-    if key.sealed_share is None or key.data_key is None or key.gid is None:
-        raise ShareUnusable(f"no share is stored for key {key.id}")
-    aad = share_aad(key_id=key.id, gid=bytes(key.gid), scheme=key.scheme)
+    if share.sealed_share is None or share.data_key is None or share.gid is None:
+        raise ShareUnusable(f"no share is stored for key {share.id}")
+    aad = share_aad(key_id=share.id, gid=bytes(share.gid), scheme=share.scheme)
     try:
-        plain = keystore().keys.unwrap(key.data_key, bytes(key.sealed_share), aad)
-        share = Share.decode(plain)
+        plain = keystore().keys.unwrap(share.data_key, bytes(share.sealed_share), aad)
+        opened = Share.decode(plain)
     except (KeyGone, Tampered, ValueError) as error:
-        raise ShareUnusable(f"the share of key {key.id} can't be decrypted: {error}") from error
-    if share.gid != bytes(key.gid) or share.public_key != bytes(key.public_key or b""):
-        raise ShareUnusable(f"the sealed share of key {key.id} does not match its database row")
-    return share
+        raise ShareUnusable(f"the share of key {share.id} can't be decrypted: {error}") from error
+    if opened.gid != bytes(share.gid) or opened.public_key != bytes(share.public_key or b""):
+        raise ShareUnusable(f"the sealed share of key {share.id} does not match its database row")
+    return opened
 
 
 def pair_open(row: PairRow, *, gid: bytes) -> PairState | None:
@@ -271,6 +271,6 @@ class PairStates(Mapping[bytes, PairState]):
         return sum(1 for _ in self)
 
 
-def pairs_open(key: KeyShare) -> PairStates:
+def pairs_open(share: KeyShare) -> PairStates:
     """Return the states for oblivious transfers with the other parties, to be decrypted when they are used."""
-    return PairStates(queries.pairs_of(key.id), bytes(key.gid or b""))
+    return PairStates(queries.pairs_of(share.id), bytes(share.gid or b""))

@@ -65,8 +65,8 @@ def _sign_in_one_room(
     """
     room = Room.take(dict(requests[0]), deadline)
     with counting_errors("room", len(requests)), report_refusal(room, user):
-        key, items, event_data = _check_requests(user, scheme, requests, room)
-    if key is None or not event_data:
+        share, items, event_data = _check_requests(user, scheme, requests, room)
+    if share is None or not event_data:
         with suppress(ApiError), report_refusal(room, user):
             raise ApiError(items[0]["error"]["err_type"], "every request was refused")
         with transaction.atomic():
@@ -75,12 +75,12 @@ def _sign_in_one_room(
     with counting_errors("room", len(event_data)):
         session_open(
             kind="sign",
-            share=key,
+            share=share,
             operation=operation,
             params={"items": items},
             room=room,
-            min_size=key.threshold or 0,
-            max_size=min(len(key.parties), 1 + MAX_SHARED // len(requests)),
+            min_size=share.threshold or 0,
+            max_size=min(len(share.parties), 1 + MAX_SHARED // len(requests)),
             actor=f"user:{user.id}",
             data=event_data,
         )
@@ -106,7 +106,7 @@ def _check_requests(
     planned, refused = Planned(), []
     for fields in requests:
         try:
-            checked = check_request(key=key, fields=fields | {"key_id": key.id}, planned=planned)
+            checked = check_request(share=key, fields=fields | {"key_id": key.id}, planned=planned)
         except ApiError as error:
             items.append({"error": error.body})
             refused.append(Ending("room", outcome_of(error), error, key.id))

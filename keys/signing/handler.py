@@ -84,16 +84,16 @@ class SignHandler(SessionHandler):
         return bool(asked)  # otherwise nothing must be stored now, because the new state is stored with the sid
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Any]:
-        key = session.share
-        require(key, "sign")
-        me, share = identity_open(key.identity), share_open(key)
-        pairs = pairs_open(key) if scheme_of(key.scheme).pairwise else {}
+        share = session.share
+        require(share, "sign")
+        me, opened = identity_open(share.identity), share_open(share)
+        pairs = pairs_open(share) if scheme_of(share.scheme).pairwise else {}
         if is_batch(session):
-            return batch_sign(me, share, pairs, batch_of(session), rng)
+            return batch_sign(me, opened, pairs, batch_of(session), rng)
         request = request_of(session, session.params)
         if isinstance(request, SignRequest):
-            return sign(me, share, pairs, request, rng)
-        return frost_sign(me, share, request, rng)
+            return sign(me, opened, pairs, request, rng)
+        return frost_sign(me, opened, request, rng)
 
     def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
         if isinstance(checkpoint, Offered):
@@ -207,15 +207,15 @@ def begin(session: ProtocolSession, lease: Lease, sid: bytes) -> None:
     session.sid = sid
 
 
-def pair_check(key: KeyShare, check: PairCheck) -> Any:
+def pair_check(share: KeyShare, check: PairCheck) -> Any:
     """Check a counterparty's messages in the oblivious-transfer extension (cryptography.md, section 5).
 
     A failed check bans the counterparty. The ban is committed before this party sends anything else. The row's lock
     allows only one check at a time. With parallel checks, the counterparty could guess at this party's secret several
     times before the ban.
     """
-    with queued("pair", key.id, check.peer), transaction.atomic():
-        row = next(iter(queries.find_pairs(key.id, [check.peer], lock=True)), None)
+    with queued("pair", share.id, check.peer), transaction.atomic():
+        row = next(iter(queries.find_pairs(share.id, [check.peer], lock=True)), None)
         if row is None or is_banned(row):
             raise Abort("this counterparty is banned: an operator must lift the ban, then the key needs a refresh")
         try:
@@ -236,24 +236,24 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
     """
     event_data = releases_for_log(session, checkpoint.items)
     with denials_recorded(), queued("share", session.share_id), transaction.atomic():
-        key = queries.lock_share(session.share_id)
-        require(key, "sign")
+        share = queries.lock_share(session.share_id)
+        require(share, "sign")
         cast("SignHandler", handler_of(session)).guard_callers(session, checkpoint)
         asked = items_of(session)
         with audit.recorded_last():  # a used approval is an event, and the session is locked before the log
-            permits = [Permit.from_data(key, asked[index]["permit"]) for index in checkpoint.items]
+            permits = [Permit.from_data(share, asked[index]["permit"]) for index in checkpoint.items]
             used = use_permits(permits)
             for index, permit in zip(checkpoint.items, permits, strict=True):
                 approvals = [decision for call, decision in used if call is permit.call]
                 if "effects" in asked[index] or approvals:
                     signers = (bytes(session.share.identity.public), *checkpoint.peers)
-                    SigningStep(key, asked[index], "released", signers=signers, approvals=approvals).report()
-            if checkpoint.peers and any(map(is_banned, queries.find_pairs(key.id, list(checkpoint.peers)))):
+                    SigningStep(share, asked[index], "released", signers=signers, approvals=approvals).report()
+            if checkpoint.peers and any(map(is_banned, queries.find_pairs(share.id, list(checkpoint.peers)))):
                 raise Abort("a signer was banned by another session meanwhile")
             if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
                 begin(session, lease, checkpoint.sid)
             lease.enter_round_later(RELEASED)
-        audit.record_each(action="sign.released", actor="system", subject=str(key.id), data=event_data)
+        audit.record_each(action="sign.released", actor="system", subject=str(share.id), data=event_data)
         check_running()
 
 

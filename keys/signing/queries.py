@@ -17,17 +17,17 @@ def lock_pending_call_and_user(operation_id: UUID) -> tuple[Operation, ApiUser] 
     return found[0] if found else None
 
 
-def insert_key_later(key: KeyShare) -> None:
+def insert_key_later(share: KeyShare) -> None:
     """Insert a new key together with the transaction's next statement."""
-    insert(key)
+    insert(share)
 
 
 def lock_share(share_id: UUID) -> KeyShare:
     """Return a share's row without its long columns, locked until the commit."""
     query = "SELECT {share:-sealed_share-parties-erasure} FROM keys_keyshare share WHERE id = %s FOR NO KEY UPDATE"
-    key: KeyShare
-    [(key,)] = fetch(query, [share_id], share=KeyShare)
-    return key
+    share: KeyShare
+    [(share,)] = fetch(query, [share_id], share=KeyShare)
+    return share
 
 
 def is_sid_used(share_id: UUID, sid: bytes) -> bool:

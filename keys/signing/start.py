@@ -37,7 +37,7 @@ class Checked:
 
 def check_request(
     *,
-    key: KeyShare,
+    share: KeyShare,
     fields: dict[str, Any],
     planned: Planned | None = None,
     peer: str = "",
@@ -48,21 +48,23 @@ def check_request(
 
     `require` describes `or_soon`, and `policy_check` the three arguments before it.
     """
-    signed = signed_data(key, fields)
+    signed = signed_data(share, fields)
     try:
-        require(key, "sign", or_soon=or_soon)
-        permit = policy_check(key=key, action="sign", fields=fields, planned=planned, peer=peer, not_after=not_after)
+        require(share, "sign", or_soon=or_soon)
+        permit = policy_check(
+            share=share, action="sign", fields=fields, planned=planned, peer=peer, not_after=not_after
+        )
     except ApiError as error:
-        unchecked = Permit(GuardedCall.from_fields(key, "sign", fields, peer=peer))
-        SigningStep(key, signed | {"permit": unchecked.to_data()}, outcome_of(error), error).report()
+        unchecked = Permit(GuardedCall.from_fields(share, "sign", fields, peer=peer))
+        SigningStep(share, signed | {"permit": unchecked.to_data()}, outcome_of(error), error).report()
         raise
     return Checked(signed | {"permit": permit.to_data()})
 
 
-def signed_data(key: KeyShare, fields: dict[str, Any]) -> dict[str, Any]:
+def signed_data(share: KeyShare, fields: dict[str, Any]) -> dict[str, Any]:
     """Return the parameters of a session that state what a request signs. Raise ApiError if its fields don't fit."""
-    signed = psbt_params(key, fields) if "psbt" in fields else message_params(key.scheme, fields)
-    return signed | effect_params(fields, key)
+    signed = psbt_params(share, fields) if "psbt" in fields else message_params(share.scheme, fields)
+    return signed | effect_params(fields, share)
 
 
 def message_params(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
@@ -84,7 +86,7 @@ def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room
     key = key_of(user=user, key_id=fields["key_id"], scheme=scheme)
     fields["key_id"] = key.id
     room.group = group_of(key, room.uuid)
-    checked = check_request(key=key, fields=fields | room.fields)
+    checked = check_request(share=key, fields=fields | room.fields)
     session_open(
         kind="sign",
         share=key,

@@ -17,7 +17,7 @@ step_taken = Signal()  # argument: `step`. A receiver runs in the signature's tr
 class SigningStep:
     """A step of the request with the parameters `item`. `outcome` is `released`, or as in `signature_counts`."""
 
-    key: KeyShare
+    share: KeyShare
     item: Mapping[str, Any]
     outcome: str | None
     error: ApiError | None = None

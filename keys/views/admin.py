@@ -165,12 +165,12 @@ class DeleteUser(AdminView):
 _LISTED = ("scheme", "state", "public_key")  # the columns that `_line` needs; the sealed shares are not read
 
 
-def _line(key: KeyShare) -> dict[str, Any]:
+def _line(share: KeyShare) -> dict[str, Any]:
     return {
-        "key_id": str(key.id),
-        "key_type": "NotInititalizedYet" if key.state == KeyShare.State.CREATED else _TYPES[key.scheme],
-        "state": key.state,
-        "public_key": public_key_hex(key.scheme, key.public_key),
+        "key_id": str(share.id),
+        "key_type": "NotInititalizedYet" if share.state == KeyShare.State.CREATED else _TYPES[share.scheme],
+        "state": share.state,
+        "public_key": public_key_hex(share.scheme, share.public_key),
     }
 
 
@@ -184,8 +184,8 @@ class ListSystemKeys(ReaderView):
         This list has no pages.
         """
         by_user: dict[str, list[dict[str, Any]]] = defaultdict(list)
-        for key in KeyShare.objects.only("user_id", *_LISTED).order_by("created_at", "id").iterator():
-            by_user[str(key.user_id)].append(_line(key))
+        for share in KeyShare.objects.only("user_id", *_LISTED).order_by("created_at", "id").iterator():
+            by_user[str(share.user_id)].append(_line(share))
         return Response({"keys_by_user": by_user})
 
 

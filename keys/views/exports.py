@@ -134,8 +134,8 @@ class OperatorBackup(OperatorDecision):
         fields, answer_key = valid(DecisionSerializer, request.data), AnswerKey()
 
         def start(operation: Operation, deadline: datetime) -> None:
-            key = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
-            propose_backup(key=key, answer=operator_answer(request, fields))
-            download_request(operation=operation, key=key, answer_to=answer_key.public)
+            share = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+            propose_backup(share=share, answer=operator_answer(request, fields))
+            download_request(operation=operation, share=share, answer_to=answer_key.public)
 
         return perform_call(request, action="share.backup", start=start, answer_key=answer_key)

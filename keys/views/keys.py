@@ -52,14 +52,14 @@ class Keys(ApiView):
         return page
 
 
-def _detail(key: KeyShare) -> dict[str, Any]:
+def _detail(share: KeyShare) -> dict[str, Any]:
     """Return all public data of one key."""
-    row = selectors.with_metadata(KeyShare.objects.filter(id=key.id)).get()
+    row = selectors.with_metadata(KeyShare.objects.filter(id=share.id)).get()
     answer = selectors.key_metadata(row) | {
-        "bans": bans.describe_bans(key),
-        "restored": reactivation.pending_reactivation(key),
-        "received_policies": key.received_policies,
-        **wallet_facts(key),
+        "bans": bans.describe_bans(share),
+        "restored": reactivation.pending_reactivation(share),
+        "received_policies": share.received_policies,
+        **wallet_facts(share),
     }
     add_party_names([answer], keygen_ids_in)
     return answer
@@ -86,7 +86,7 @@ class KeyName(ApiView):
         """Rename a key. The console shows the name. Shares that a reshare made of this key get the same name."""
         key = selectors.key_of(user=user_in(request), key_id=parse_key_id(key_id))
         name = valid(RenameSerializer, request.data)["name"]
-        key_rename(key=key, name=name, actor=principal_in(request).actor)
+        key_rename(share=key, name=name, actor=principal_in(request).actor)
         return Response(_detail(key))
 
 
@@ -98,10 +98,10 @@ class LiftBans(OperatorDecision):
     def post(self, request: Request, key_id: str) -> Response:
         """Lift the bans of a key's counterparties. The next reshare or refresh then sets up signing with them again. If
         two operators must decide, this call only proposes it."""
-        key = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id), sole=True)
+        share = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id), sole=True)
         fields = valid(DecisionSerializer, request.data)
-        decide(kind=bans.KIND, subject=str(key.id), answer=operator_answer(request, fields))
-        return Response(_detail(key))
+        decide(kind=bans.KIND, subject=str(share.id), answer=operator_answer(request, fields))
+        return Response(_detail(share))
 
 
 class KeygenReceipts(ApiView):
@@ -111,17 +111,17 @@ class KeygenReceipts(ApiView):
     @extend_schema(responses=ReceiptsAnswer)
     def get(self, request: Request, key_id: str) -> Response:
         """Get the receipts of a key generation. If another vertex lacks some, POST them there."""
-        key = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
-        return Response(keygen_receipts.bundle_of(key).to_data())
+        share = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        return Response(keygen_receipts.bundle_of(share).to_data())
 
     @refuses("key_id_not_exists", "key_operation_before_keygen", "bad_receipt")
     @extend_schema(request=ReceiptsSerializer, responses={200: ReceivedAnswer})
     def post(self, request: Request, key_id: str) -> Response:
         """Add receipts of a key generation. The key becomes active with the `STORED` receipts of all parties."""
-        key = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        share = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
         fields = valid(ReceiptsSerializer, request.data)
         bundle = Bundle(fields["receipts"], fields.get("preimage"))
-        return Response({"new": keygen_receipts.receive(key=key, bundle=bundle, actor=principal_in(request).actor)})
+        return Response({"new": keygen_receipts.receive(share=share, bundle=bundle, actor=principal_in(request).actor)})
 
 
 class ExportId(UserView):

@@ -261,16 +261,16 @@ class Evaluate(ApiView):
         """Evaluate the rules for a call as a dry run. Rule servers are asked, but operators are not. The call doesn't
         count for any limit."""
         fields = valid(EvaluateSerializer, request.data)
-        key = selectors.key_seen_by(principal_in(request), key_id=fields["key_id"])
+        share = selectors.key_seen_by(principal_in(request), key_id=fields["key_id"])
         asked = fields["request"]
         if public_key := parse_public_key(str(asked.get("key_id")).strip()):  # rules see the UUID, as in a real call
             asked["key_id"] = selectors.share_id_of(principal_in(request), public_key)
         if fields["action"] == "sign":
-            asked |= valid(_serializer_of(key, asked), asked)
+            asked |= valid(_serializer_of(share, asked), asked)
             for name in ("payment", "recipient_path", "document") if "psbt" in asked else ():
                 asked.pop(name, None)  # the route for PSBTs ignores these, so nothing has validated them
         with waiting_places.take(principal_in(request).actor):  # rule servers may answer slowly
-            found = explain(key=key, action=fields["action"], fields=asked)
+            found = explain(share=share, action=fields["action"], fields=asked)
         results = [
             {
                 "policy_id": str(policy.id),
@@ -281,24 +281,24 @@ class Evaluate(ApiView):
             }
             for policy, rule, reason in found
         ]
-        described = _described(key, asked, principal_in(request).kind == "user") if fields["action"] == "sign" else {}
+        described = _described(share, asked, principal_in(request).kind == "user") if fields["action"] == "sign" else {}
         return Response({"passes": all(each["passes"] for each in results), "verdicts": results} | described)
 
 
-def _serializer_of(key: KeyShare, asked: dict[str, Any]) -> type[Serializer[Any]]:
+def _serializer_of(share: KeyShare, asked: dict[str, Any]) -> type[Serializer[Any]]:
     if "psbt" in asked:
         return EvaluatedPsbtSerializer
-    return EvaluatedEd25519Serializer if key.scheme == Scheme.ED25519 else EvaluatedSignSerializer
+    return EvaluatedEd25519Serializer if share.scheme == Scheme.ED25519 else EvaluatedSignSerializer
 
 
-def _described(key: KeyShare, asked: dict[str, Any], for_user: bool) -> dict[str, Any]:
+def _described(share: KeyShare, asked: dict[str, Any], for_user: bool) -> dict[str, Any]:
     """Return the effects of a known chain's message, also in words, or why it is unreadable."""
-    if not is_recognised(key.scheme, asked):
+    if not is_recognised(share.scheme, asked):
         return {}
     try:
-        reading = read_request(key, asked)
+        reading = read_request(share, asked)
     except Unreadable as error:
         return {"unreadable": str(error)}
-    vocabulary = vocabulary_of(str(key.id), reading.effects)
+    vocabulary = vocabulary_of(str(share.id), reading.effects)
     wording = Wording(reading.effects, vocabulary.for_users() if for_user else vocabulary, reading.text)
     return {"effects": stored_effects(reading.effects), **wording.to_json()}

@@ -77,7 +77,7 @@ def _name_of(subject: str) -> str | None:
     if settings.VERTEX_MESSAGE_DETAILS or not (payment := Payment.objects.filter(id__in=uuids_in([subject])).first()):
         return names_of([subject]).get(subject)
     try:
-        return signer_of(payment.user, payment.sender).key.title
+        return signer_of(payment.user, payment.sender).share.title
     except ApiError:
         return None
 

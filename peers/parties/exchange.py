@@ -68,10 +68,10 @@ def _asked(topic: UUID) -> str:
     return f"{settings.VERTEX_NAME}:parties:{topic.hex}"
 
 
-def question_about(key: KeyShare, topic: UUID) -> WhichParties:
+def question_about(share: KeyShare, topic: UUID) -> WhichParties:
     """Return the question about all other parties of a key."""
-    others = set(map(bytes.fromhex, key.parties)) - {bytes(key.identity.public)}
-    return question_for(topic, dict.fromkeys(sorted(others), bytes(key.chain_code or b"")))
+    others = set(map(bytes.fromhex, share.parties)) - {bytes(share.identity.public)}
+    return question_for(topic, dict.fromkeys(sorted(others), bytes(share.chain_code or b"")))
 
 
 def answer_question(received: Received, asked: WhichParties) -> None:

@@ -219,7 +219,7 @@ def ask_policies(plan_id: UUID, asked_by: str) -> bool:
         return False
     denied = None
     try:
-        policy_check(key=share, action="refresh", fields={"key_id": share.id}, asker=asked_by)
+        policy_check(share=share, action="refresh", fields={"key_id": share.id}, asker=asked_by)
     except Denied as error:
         denied = error
     with changing(plan_id) as state:

@@ -29,11 +29,11 @@ def size_of(body: dict[str, Any]) -> int:
     return len(msgspec.json.encode(body)) + _BESIDE_BODY
 
 
-def fields_of(key: KeyShare, body: dict[str, Any]) -> dict[str, Any]:
+def fields_of(share: KeyShare, body: dict[str, Any]) -> dict[str, Any]:
     """Validate a body as the API's route for this key does. Raise ApiError."""
     if not body.keys() <= FIELDS:  # a field of a later release may change what is signed
         raise ApiError("bad_request_params", "the request has a field that this vertex doesn't know")
     try:
-        return valid(PsbtSerializer if "psbt" in body else SIGNED[key.scheme], body | {"key_id": str(key.id)})
+        return valid(PsbtSerializer if "psbt" in body else SIGNED[share.scheme], body | {"key_id": str(share.id)})
     except Exception as error:
         raise as_api_error(error) from error

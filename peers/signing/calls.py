@@ -41,7 +41,7 @@ Fields = dict[str, Any]
 class _Key:
     """A key of a call, with the call's requests about it by their positions."""
 
-    key: KeyShare
+    share: KeyShare
     holders: Holders
     planned: Planned = field(default_factory=Planned)
     rows: dict[int, SigningRequest] = field(default_factory=dict)
@@ -98,52 +98,52 @@ class SigningCall:
                 if not self.batch:
                     raise
                 refused[index] = error
-        return CheckedCall(list({each.key.id: each for each in keys.values()}.values()), refused)
+        return CheckedCall(list({each.share.id: each for each in keys.values()}.values()), refused)
 
     def _key(self, named: Any, keys: dict[Any, _Key]) -> _Key:
         if named not in keys:
-            key = key_of(user=self.user, key_id=named, scheme=self.scheme)
-            if self.means_keys and key.state not in KeyShare.SIGNING:
-                key = present_share(key.identity_id)
-            keys[named] = keys[key.id] = keys.get(key.id) or _Key(key, Holders.of(key))
+            share = key_of(user=self.user, key_id=named, scheme=self.scheme)
+            if self.means_keys and share.state not in KeyShare.SIGNING:
+                share = present_share(share.identity_id)
+            keys[named] = keys[share.id] = keys.get(share.id) or _Key(share, Holders.of(share))
         return keys[named]
 
     def _checked(self, about: _Key, fields: Fields, deadline: datetime) -> SigningRequest:
         """Return the row for a request that passes, or that waits for an operator. Raise ApiError otherwise."""
-        key, named, decision = about.key, fields.pop("signers", None), None
+        share, named, decision = about.share, fields.pop("signers", None), None
         means_key = self.means_keys or isinstance(fields["key_id"], PublicKey)
-        if means_key and key.state in KeyShare.ENDED and about.holders.names:
-            raise left_error(key)
-        fields["key_id"] = key.id
+        if means_key and share.state in KeyShare.ENDED and about.holders.names:
+            raise left_error(share)
+        fields["key_id"] = share.id
         if "psbt" in fields:
-            check_psbt(key, fields, has_peers=bool(about.holders.names))
+            check_psbt(share, fields, has_peers=bool(about.holders.names))
         if not about.holders.names:
             text = "room_uuid: it is required, because this vertex has no peers. Name a room, or exchange cards first"
             raise ApiError("bad_request_params", text)
         if size_of(plain(fields)) > MAX_BODIES:
             text = f"without a room, msg and extra_data may together have {MAX_BODIES // 2 - 2_000:,} bytes"
             raise ApiError("bad_request_params", text)
-        signers = about.holders.named(named, settings.VERTEX_NAME) if named is not None and key.threshold else None
+        signers = about.holders.named(named, settings.VERTEX_NAME) if named is not None and share.threshold else None
         not_after = int(deadline.timestamp()) if self.may_wait else None
         try:
             checked = check_request(
-                key=key, fields=fields, planned=about.planned, not_after=not_after, or_soon=means_key
+                share=share, fields=fields, planned=about.planned, not_after=not_after, or_soon=means_key
             )
             item = checked.params
         except Denied as denied:
             if not denied.waits:
                 raise
-            unchecked = Permit(GuardedCall.from_fields(key, "sign", fields), servers=True)
-            item, decision = signed_data(key, fields) | {"permit": unchecked.to_data()}, denied.decision_id
+            unchecked = Permit(GuardedCall.from_fields(share, "sign", fields), servers=True)
+            item, decision = signed_data(share, fields) | {"permit": unchecked.to_data()}, denied.decision_id
         item |= {"not_after": int(deadline.timestamp()), "may_wait": self.may_wait}
         item |= {"only_asks": True} if self.only_asks else {}
         row = {"item": item, "signers": signers, "may_wait": self.may_wait, "deadline": deadline, "decision": decision}
-        return new(SigningRequest, share_id=key.id, **row)
+        return new(SigningRequest, share_id=share.id, **row)
 
     def store(self, operation: Operation, checked: CheckedCall) -> None:
         """Store the call with its checked requests, and begin their first attempts."""
         keys, refused = checked.keys, checked.refused
-        in_turn = queued("requests", *(about.key.id for about in keys))
+        in_turn = queued("requests", *(about.share.id for about in keys))
         with counting_errors("peers", len(self.asked)), in_turn, transaction.atomic(), audit.recorded_last():
             was_stored, operation.with_peers = not operation._state.adding, True
             abandoned.require_pending(operation)
@@ -159,6 +159,6 @@ class SigningCall:
                     row.item |= caller | {"operation": str(row.operation_id)}
                 opened = [Request(row, History()) for row in about.rows.values()]
                 if len(keys) == 1:
-                    plan(about.key, opened, about.holders)
+                    plan(about.share, opened, about.holders)
                 else:  # a transaction that plans for several shares could deadlock
-                    store_due(about.key, opened, self.time)
+                    store_due(about.share, opened, self.time)

@@ -26,15 +26,15 @@ class Holders:
     signs: bool = True
 
     @classmethod
-    def of(cls, key: KeyShare) -> Self:
+    def of(cls, share: KeyShare) -> Self:
         """Read the peers for a key."""
-        others = set(key.parties) - {bytes(key.identity.public).hex()}
+        others = set(share.parties) - {bytes(share.identity.public).hex()}
         rows = queries.peers_with_parties([bytes.fromhex(party) for party in others])
         held = [(name, party.hex()) for name, _, party in rows if party is not None]
         names = list(dict.fromkeys(name for name, _, _ in rows))
         suspended = {name for name, is_suspended, _ in rows if is_suspended}
-        unnamed, signs = len(others) - len(held), key.state in KeyShare.SIGNING
-        return cls((key.threshold or 0) - 1, names, suspended, dict(held), unnamed, signs)
+        unnamed, signs = len(others) - len(held), share.state in KeyShare.SIGNING
+        return cls((share.threshold or 0) - 1, names, suspended, dict(held), unnamed, signs)
 
     def roster(self, allowed: Collection[str] | None) -> Roster:
         """Return the peers that may sign. `allowed` are those that the caller has named, or None for all."""

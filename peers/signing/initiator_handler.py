@@ -145,8 +145,10 @@ def _check(session: ProtocolSession, lease: Lease) -> dict[UUID, ApiError]:
 
 
 def _check_again(session: ProtocolSession, item: Item, planned: Planned) -> None:
-    key, not_after = session.share, item["not_after"] if item["may_wait"] else None
-    item |= check_request(key=key, fields=fields_of(key, body_of(item)), planned=planned, not_after=not_after).params
+    share, not_after = session.share, item["not_after"] if item["may_wait"] else None
+    item |= check_request(
+        share=share, fields=fields_of(share, body_of(item)), planned=planned, not_after=not_after
+    ).params
 
 
 def _refuse(session: ProtocolSession, refused: Mapping[UUID, ApiError]) -> None:

@@ -44,45 +44,45 @@ def plan_share(share_id: UUID) -> None:
     plan(queries.key_with_id(share_id))
 
 
-def store_due(key: KeyShare, new: Sequence[Request], now: datetime) -> None:
+def store_due(share: KeyShare, new: Sequence[Request], now: datetime) -> None:
     """Store new requests in the caller's transaction, and plan them after its commit. This takes no lock."""
     changes = Changes()
     for request in new:
         request.row.due_at = now
         changes.keep(request)
     changes.store()
-    after_commit(partial(plan, key))
+    after_commit(partial(plan, share))
 
 
-def plan(key: KeyShare, new: Sequence[Request] = (), holders: Holders | None = None) -> None:
+def plan(share: KeyShare, new: Sequence[Request] = (), holders: Holders | None = None) -> None:
     """Store new requests, and begin the next step of all requests that are due, as far as rooms are free.
 
     This runs in the caller's transaction, or in a new one. `holders` saves a query if the caller has read them.
     """
-    with changing(key.id) as changes:
-        load = queries.load_of(key.id, young=YOUNG)
+    with changing(share.id) as changes:
+        load = queries.load_of(share.id, young=YOUNG)
         for request in new:
             request.row.due_at = load.now
             changes.keep(request)
         if load.state not in KeyShare.SIGNING:
-            if (successor := follow_key(key, new, changes, load.now)) is not None:
+            if (successor := follow_key(share, new, changes, load.now)) is not None:
                 after_commit(partial(plan, successor))
             return
-        if key.state != load.state:
-            key.state, holders = load.state, None
+        if share.state != load.state:
+            share.state, holders = load.state, None
         if load.rooms >= MAX_ROOMS or load.young_rooms >= MAX_YOUNG or not (new or load.has_due):
             return
-        due = list(map(Request.of, queries.due_requests(key.id, limit=AT_ONCE))) if load.has_due else []
+        due = list(map(Request.of, queries.due_requests(share.id, limit=AT_ONCE))) if load.has_due else []
         if due or holders is None:  # a due request may have learned of a party since the caller read the holders
-            holders = Holders.of(key)
-        _Plan(key, holders, load, changes).make([*due, *new])
+            holders = Holders.of(share)
+        _Plan(share, holders, load, changes).make([*due, *new])
 
 
 class _Plan:
     """One round of planning, under the lock of the share's requests."""
 
-    def __init__(self, key: KeyShare, holders: Holders, load: queries.Load, changes: Changes) -> None:
-        self._key, self._holders, self._changes, self._now = key, holders, changes, load.now
+    def __init__(self, share: KeyShare, holders: Holders, load: queries.Load, changes: Changes) -> None:
+        self._share, self._holders, self._changes, self._now = share, holders, changes, load.now
         self._rooms, self._young_rooms = load.rooms, load.young_rooms
         self._patience = timedelta(seconds=settings.VERTEX_PEER_TIMEOUT)
         self._recheck_in = timedelta(seconds=settings.VERTEX_SWEEP + 1)  # each sweep registers letterboxes
@@ -223,7 +223,7 @@ class _Plan:
         after_commit(partial(app.send_task, ASK_TASK, args=[str(attempt)], queue="life"))
 
     def _sign(self, peers: Sequence[str], relay: str, requests: list[Request]) -> None:
-        key, size = self._key, len(peers) + 1
+        share, size = self._share, len(peers) + 1
         # A request that has just passed the check of its call needs no second one, if it is alone.
         is_checked = len(requests) == 1 and requests[0].row._state.adding
         left = max(request.row.deadline for request in requests) - self._now - LAST_START / 2
@@ -244,7 +244,7 @@ class _Plan:
             | {"peers": list(peers)}
             for request in requests
         ]
-        session_store(new_session("sign", key, params, room), actor=f"user:{key.user_id}", data=data)
+        session_store(new_session("sign", share, params, room), actor=f"user:{share.user_id}", data=data)
         self._rooms, self._young_rooms = self._rooms + 1, self._young_rooms + 1
 
 

@@ -11,19 +11,19 @@ from peers.signing.bodies import MAX_BODIES, size_of
 from vertex.errors import ApiError
 
 
-def check_psbt(key: KeyShare, fields: dict[str, Any], *, has_peers: bool) -> None:
+def check_psbt(share: KeyShare, fields: dict[str, Any], *, has_peers: bool) -> None:
     """Raise ApiError if a user's request to sign a PSBT can't be sent to a quorum."""
     if not has_peers:
         raise ApiError("bad_request_params", "this vertex has no peers to sign with: exchange cards first")
     if size_of(plain(fields)) > MAX_BODIES:
         raise ApiError("bad_request_params", "psbt and extra_data are too long together: send less extra_data")
-    check_inputs(key, fields, signers=key.threshold or 0)
+    check_inputs(share, fields, signers=share.threshold or 0)
 
 
-def check_inputs(key: KeyShare, fields: dict[str, Any], *, signers: int) -> None:
+def check_inputs(share: KeyShare, fields: dict[str, Any], *, signers: int) -> None:
     """Raise ApiError if a PSBT can't be read, or has too many inputs for a room with this number of signers."""
-    require(key, "sign", or_soon=True)  # first, because a key that is not made yet can't read a PSBT
-    inputs, most = len(psbt_params(key, fields)["inputs"]), max(1, MAX_SHARED // (signers - 1))
+    require(share, "sign", or_soon=True)  # first, because a key that is not made yet can't read a PSBT
+    inputs, most = len(psbt_params(share, fields)["inputs"]), max(1, MAX_SHARED // (signers - 1))
     if inputs > most:
         text = f"the PSBT has {inputs} inputs, and {signers} parties can sign at most {most}: spend fewer at a time"
         raise ApiError("batch_too_large", text)

@@ -20,16 +20,16 @@ _MODELS: dict[str, Any] = {"share": KeyShare, "identity": PartyIdentity, "owner"
 
 def key_with_id(share_id: UUID) -> KeyShare:
     """Return a share with its identity and its user."""
-    key: KeyShare
-    [(key, identity, user)] = fetch(_KEY % ("", "share.id = %s"), [share_id], **_MODELS)
-    attach(key, identity=identity, user=user)
-    return key
+    share: KeyShare
+    [(share, identity, user)] = fetch(_KEY % ("", "share.id = %s"), [share_id], **_MODELS)
+    attach(share, identity=identity, user=user)
+    return share
 
 
 class InvitedKey(NamedTuple):
     """The share that an invitation names, and the facts that its check needs."""
 
-    key: KeyShare
+    share: KeyShare
     knows_party: bool  # whether the initiator's party is known to be this peer's
     open_sessions: int  # of this peer
     is_stopped: bool

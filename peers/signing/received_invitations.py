@@ -68,7 +68,7 @@ def _handle(received: Received, invitation: Invitation) -> None:
         queries.count_asked_later(received.peer.name, refused=refused)
     if checked.replies or not invitation.room:
         received.answer(Answer(invitation.topic, checked.replies, None if invitation.room else Reply("ready")))
-    _count(received, invitation, checked.errors, checked.key.id)
+    _count(received, invitation, checked.errors, checked.share.id)
 
 
 def _count(received: Received, invitation: Invitation, errors: dict[UUID, ApiError], key_id: UUID | None) -> None:
@@ -85,15 +85,15 @@ def _key_of(received: Received, invitation: Invitation) -> KeyShare:
     found = queries.invited_key(party, gid, peer_id=peer.id, peer=peer.name, initiator=initiator)
     # An unknown key and one of which the peer holds no party get the same error, so that keys can't be probed.
     unknown = ApiError("key_id_not_exists", "there is no such key")
-    if found is None or initiator == party or signers[0] not in found.key.parties:
+    if found is None or initiator == party or signers[0] not in found.share.parties:
         raise unknown
     if not (found.knows_party or parties.learn(peer, initiator, bytes.fromhex(invitation.membership))):
         raise unknown
-    key, ids = found.key, {asked.id for asked in invitation.requests}
+    share, ids = found.share, {asked.id for asked in invitation.requests}
     if len(set(signers)) < len(signers) or len(ids) < len(invitation.requests):
         raise ApiError("bad_request_params", "a signer or a request is listed twice")
     is_quorum = (
-        len(signers) >= (key.threshold or 0) and invitation.party in signers and set(signers) <= set(key.parties)
+        len(signers) >= (share.threshold or 0) and invitation.party in signers and set(signers) <= set(share.parties)
     )
     if invitation.room and not is_quorum:
         raise ApiError("bad_request_params", "the signers are no quorum of this key")
@@ -106,14 +106,14 @@ def _key_of(received: Received, invitation: Invitation) -> KeyShare:
     if found.open_sessions >= MAX_SESSIONS:
         raise ApiError("too_many_requests", "too many sessions of this peer are open")
     check_unsigned(peer.name)
-    if activation.is_behind(key):
-        activation.promise_news(key, peer.name, received.relay)
-        if activation.is_behind(key := queries.key_with_id(key.id)):  # otherwise the news were sent a moment ago
+    if activation.is_behind(share):
+        activation.promise_news(share, peer.name, received.relay)
+        if activation.is_behind(share := queries.key_with_id(share.id)):  # otherwise the news were sent a moment ago
             raise OtherGeneration(BEHIND)
-    if key.state in KeyShare.ENDED and key.reshares_from.exists():
-        raise OtherGeneration(left_error(key).err_type)
-    require(key, "sign")
-    return key
+    if share.state in KeyShare.ENDED and share.reshares_from.exists():
+        raise OtherGeneration(left_error(share).err_type)
+    require(share, "sign")
+    return share
 
 
 @dataclass
@@ -122,7 +122,7 @@ class _Checked:
 
     received: Received
     invitation: Invitation
-    key: KeyShare
+    share: KeyShare
     items: dict[UUID, Item] = field(default_factory=dict)
     replies: dict[UUID, Reply] = field(default_factory=dict)
     errors: dict[UUID, ApiError] = field(default_factory=dict)
@@ -146,10 +146,10 @@ class _Checked:
         if asked.not_after < self.received.sent:
             raise ApiError("executor_result", "the request has expired")
         not_after = int((self.received.now + self._left(asked)).timestamp()) if asked.may_wait else None
-        fields, peer = fields_of(self.key, asked.body), self.received.peer.name
+        fields, peer = fields_of(self.share, asked.body), self.received.peer.name
         if "psbt" in fields:
-            check_inputs(self.key, fields, signers=len(self.invitation.signers))
-        return check_request(key=self.key, fields=fields, planned=planned, peer=peer, not_after=not_after).params
+            check_inputs(self.share, fields, signers=len(self.invitation.signers))
+        return check_request(share=self.share, fields=fields, planned=planned, peer=peer, not_after=not_after).params
 
     def _reply(self, asked: Asked, error: ApiError) -> Reply:
         if not (isinstance(error, Denied) and error.waits and error.decision_id):
@@ -185,11 +185,11 @@ class _Checked:
             | ({"request_id": item["request_id"]} if item["request_id"] else {})
             for item in self.items.values()
         ]
-        session_store(new_session("sign", self.key, params, room, peer=peer.name), actor=peer.actor, data=data)
+        session_store(new_session("sign", self.share, params, room, peer=peer.name), actor=peer.actor, data=data)
 
     def _operation(self, request_id: UUID) -> UUID:
         """Return the id of the peer's call with this request's id. Raise ApiError if that call had other content."""
-        action, body = f"{self.key.scheme}.sign", body_of(self.items[request_id])
+        action, body = f"{self.share.scheme}.sign", body_of(self.items[request_id])
 
         def digest_with(share_id: UUID) -> bytes:
             return call_digest(action, body | {"key_id": str(share_id)})
@@ -199,9 +199,9 @@ class _Checked:
             action=action,
             time=self.received.now,
             preference=Preference(respond_async=True, seconds=FILLS_WITHIN.total_seconds()),
-            user=self.key.user,
+            user=self.share.user,
             idempotency_key=str(request_id),
-            digest=digest_with(self.key.id),
+            digest=digest_with(self.share.id),
             request_id=self.items[request_id]["request_id"],
         )
         operation = operations.new_operation(call)
@@ -209,7 +209,7 @@ class _Checked:
         try:
             return (operations.store_or_find(operation) or operation).id
         except ApiError:  # an earlier attempt may have named an earlier share of the key
-            digests = list(map(digest_with, recent_share_ids(self.key, LONGEST_OPEN)))
+            digests = list(map(digest_with, recent_share_ids(self.share, LONGEST_OPEN)))
             same = Operation.objects.filter(caller=call.caller, idempotency_key=request_id, request_digest__in=digests)
             if (earlier := same.first()) is None:
                 raise

@@ -70,20 +70,20 @@ def record_conduct(
     if (share_id := queries.share_of_attempt(attempt)) is None:
         return
     with requests.changing(share_id) as changes:
-        key = queries.key_with_id(share_id)
+        share = queries.key_with_id(share_id)
         asked = [request for request in requests.in_attempt(attempt).values() if peer in request.history.asked]
         for request in asked:
             if (conduct := each.get(request.id, others)) is not None:
-                if conduct.outcome == "refused" and is_change(conduct.err_type, key.state):
+                if conduct.outcome == "refused" and is_change(conduct.err_type, share.state):
                     conduct = Conduct.changing(conduct.err_type, out=True)
                 _record(request, peer, conduct, decisions.get(request.id), changes)
     if not asked:
         return
     if not asked[0].is_in_session:
-        plan(key)
+        plan(share)
     elif all(request.history.is_refused for request in asked):
         history = asked[0].history
-        end_room(key, str(attempt), history.relay, size=len(history.asked) + 1, reason=_reason_to_end(asked))
+        end_room(share, str(attempt), history.relay, size=len(history.asked) + 1, reason=_reason_to_end(asked))
 
 
 def record_mishap(attempt: UUID, message: str) -> None:
@@ -97,11 +97,11 @@ def record_mishap(attempt: UUID, message: str) -> None:
     _change_each([(request.row.share_id, request.id) for request in requests.in_attempt(attempt).values()], fail)
 
 
-def end_room(key: KeyShare, room: str, url: str, *, size: int, reason: str) -> None:
+def end_room(share: KeyShare, room: str, url: str, *, size: int, reason: str) -> None:
     """End an attempt's room for all its signers. If the relay fails, their sessions end by their time limits."""
     with suppress(RelayRefused, RelayUnavailable):
         relay = relays.relay(url or relays.resolve(None))
-        relay.refuse(room, party=NOBODY, err_type=reason, group=group_of(key, room), room_size=size)
+        relay.refuse(room, party=NOBODY, err_type=reason, group=group_of(share, room), room_size=size)
 
 
 def _reason_to_end(asked: list[Request]) -> str:

@@ -22,15 +22,15 @@ from relay.client import RelayRefused, RelayUnavailable
 
 
 def invitations(
-    key: KeyShare, topic: UUID, peers: Mapping[str, str], items: Sequence[dict[str, Any]], *, room: bool
+    share: KeyShare, topic: UUID, peers: Mapping[str, str], items: Sequence[dict[str, Any]], *, room: bool
 ) -> dict[str, Content]:
     """Return an invitation for each peer. `peers` has their parties (hex), and `items` the requests' parameters."""
     asked = [
         Asked(UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"], item["request_id"])
         for item in items
     ]
-    signers = [bytes(key.identity.public).hex(), *peers.values()]
-    gid, membership = bytes(key.gid or b"").hex(), parties.membership(key.identity).hex()
+    signers = [bytes(share.identity.public).hex(), *peers.values()]
+    gid, membership = bytes(share.gid or b"").hex(), parties.membership(share.identity).hex()
     return {name: Invitation(topic, room, gid, party, signers, membership, asked) for name, party in peers.items()}
 
 
@@ -51,13 +51,13 @@ def ask_task(attempt: str) -> None:
     asked = list(requests.in_attempt(topic).values())
     if not asked:
         return
-    key, history = queries.key_with_id(asked[0].row.share_id), asked[0].history
+    share, history = queries.key_with_id(asked[0].row.share_id), asked[0].history
     contents: Mapping[str, Content]
     if history.step == Step.PARTIES:
-        contents = dict.fromkeys(history.asked, parties.question_about(key, topic))
+        contents = dict.fromkeys(history.asked, parties.question_about(share, topic))
     else:
-        peers = {name: party for name, party in Holders.of(key).parties.items() if name in history.asked}
-        contents = invitations(key, topic, peers, [request.row.item for request in asked], room=False)
+        peers = {name: party for name, party in Holders.of(share).parties.items() if name in history.asked}
+        contents = invitations(share, topic, peers, [request.row.item for request in asked], room=False)
     try:
         unsent = post(topic, contents, history.relay)
     except (RelayRefused, RelayUnavailable) as error:

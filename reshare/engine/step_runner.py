@@ -200,8 +200,8 @@ class StepRunner:
             handed = ((encode_keygen_id(party), rules) for party, rules in sorted(result.rules.items()))
             key.received_policies = decode_rules(handed, key)
         share_store(
-            key=key,
-            share=result.share,
+            share=key,
+            opened=result.share,
             pairs=result.pairs,
             digest=result.digest,
             extra={"reshare": str(row.id), "rid": step.rid.hex(), "preimage": result.preimage.hex()},
@@ -211,8 +211,8 @@ class StepRunner:
         row = self._row(step.rid)
         if row.new_share is None or row.digest is None:
             raise RuntimeError("the new share is not stored yet, so its possession can't be proved")
-        key = share_read(row.new_share.id)
-        self._body = {"proof": prove_possession(share_open(key), bytes(row.digest))}
+        share = share_read(row.new_share.id)
+        self._body = {"proof": prove_possession(share_open(share), bytes(row.digest))}
 
     def _erase(self, step: Erase) -> None:
         if self._snapshot.old_share is not None:

@@ -108,14 +108,14 @@ def confirm_by_policy(row_id: UUID) -> bool:
     return True
 
 
-def policy_confirms(key: KeyShare, *, refresh: bool) -> bool:
+def policy_confirms(share: KeyShare, *, refresh: bool) -> bool:
     """Return whether the deletion of this share can be confirmed without an operator.
 
     The share's policy decides this. If the share has no policy, an operator must confirm, except in a refresh.
     """
-    if key.policy is None:
+    if share.policy is None:
         return refresh
-    return key.policy.confirms_deletion or (refresh and key.policy.confirms_refresh)
+    return share.policy.confirms_deletion or (refresh and share.policy.confirms_refresh)
 
 
 def confirms_itself(row: Reshare) -> bool:
@@ -128,19 +128,19 @@ def confirms_itself(row: Reshare) -> bool:
     return policy_confirms(row.old_share, refresh=bool(row.session.params.get("refresh")))
 
 
-def has_open_attempt(key: KeyShare) -> bool:
+def has_open_attempt(share: KeyShare) -> bool:
     """Return whether the outcome of an attempt to replace this share is still open."""
-    return _open_attempts(key).exists()
+    return _open_attempts(share).exists()
 
 
-def may_supersede(key: KeyShare) -> bool:
+def may_supersede(share: KeyShare) -> bool:
     """Return whether another reshare of this share may begin although earlier attempts have not ended.
 
     This vertex's operators must have ordered that for every open attempt.
     """
-    orders = list(_open_attempts(key).values_list("orders", flat=True))
+    orders = list(_open_attempts(share).values_list("orders", flat=True))
     return bool(orders) and all(str(OrderKind.SUPERSEDE) in each for each in orders)
 
 
-def _open_attempts(key: KeyShare) -> QuerySet[Reshare]:
-    return Reshare.objects.filter(identity=key.identity_id, gid=key.gid, rid__isnull=False, state__in=Reshare.OPEN)
+def _open_attempts(share: KeyShare) -> QuerySet[Reshare]:
+    return Reshare.objects.filter(identity=share.identity_id, gid=share.gid, rid__isnull=False, state__in=Reshare.OPEN)

@@ -41,7 +41,7 @@ def delete_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme:
         active = found.state == State.ACTIVE
         fields = {"key_id": found.id}
         permit = ask_rule_servers(
-            policy_check(key=found, action="delete", fields=fields, operators=active, api_key=operation.token)
+            policy_check(share=found, action="delete", fields=fields, operators=active, api_key=operation.token)
         )
     with denials_recorded(), transaction.atomic():
         require_pending(operation)
@@ -50,13 +50,13 @@ def delete_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme:
 
 @audit.recorded_last()
 def _begin(user: ApiUser, operation: Operation, found: KeyShare, permit: Permit | None) -> None:
-    key = KeyShare.objects.select_for_update(of=("self",)).select_related("identity").get(id=found.id)
-    effect = require(key, "delete")
+    share = KeyShare.objects.select_for_update(of=("self",)).select_related("identity").get(id=found.id)
+    effect = require(share, "delete")
     actor = f"user:{user.id}"
     if permit is not None and effect not in (ALREADY_ERASED, ERASURE_PENDING):
         # A reshare was open when the policies were checked, but it has been aborted since. Now other rules apply to the
         # deletion, so the policies must be checked again.
-        if key.state == State.ACTIVE and not permit.operators:
+        if share.state == State.ACTIVE and not permit.operators:
             raise ApiError("reshare_conflict", "a reshare of this share has just ended: repeat the call")
         check_caller(operation)
         use_permits([permit])
@@ -64,25 +64,25 @@ def _begin(user: ApiUser, operation: Operation, found: KeyShare, permit: Permit 
         operations.finish(operation_id=operation.id, result={})
         return
     if effect == VOTE:
-        _confirm(key, actor)
-    elif effect != ERASURE_PENDING and in_flight(key):
+        _confirm(share, actor)
+    elif effect != ERASURE_PENDING and in_flight(share):
         raise ApiError("reshare_conflict", "a protocol makes or deals this share now: repeat the call later")
-    elif key.state == State.CREATED:
-        KeyShare.objects.filter(id=key.id, state=State.CREATED).update(state=State.DISCARDED, erased_at=Now())
+    elif share.state == State.CREATED:
+        KeyShare.objects.filter(id=share.id, state=State.CREATED).update(state=State.DISCARDED, erased_at=Now())
         operations.finish(operation_id=operation.id, result={})
     elif effect != ERASURE_PENDING:
         sharing_orders.order_deletion(
-            identity=key.identity, gid=bytes(key.gid or b""), actor=actor, operation=operation
+            identity=share.identity, gid=bytes(share.gid or b""), actor=actor, operation=operation
         )
-    audit.record(action="share.deletion_asked", actor=actor, subject=str(key.id), data={"state": key.state})
-    if key.state != State.CREATED:
-        worker_calls.send_to_worker(operation, task="reshare.delete", arguments={"key_id": str(key.id)})
+    audit.record(action="share.deletion_asked", actor=actor, subject=str(share.id), data={"state": share.state})
+    if share.state != State.CREATED:
+        worker_calls.send_to_worker(operation, task="reshare.delete", arguments={"key_id": str(share.id)})
 
 
-def _confirm(key: KeyShare, actor: str) -> None:
+def _confirm(share: KeyShare, actor: str) -> None:
     """Confirm the deletion of a share that a reshare replaces, if the share's policy lets the user do so."""
     rows = Reshare.objects.select_related("identity", "old_share__policy", "session").filter(
-        old_share=key, rid__isnull=False, state__in=Reshare.OPEN
+        old_share=share, rid__isnull=False, state__in=Reshare.OPEN
     )
     row = rows.order_by("-k", "-rid").first()
     if row is None or not attempt_orders.confirms_itself(row):
@@ -102,25 +102,25 @@ def delete_task(operation_id: str) -> None:
     operation = worker_calls.find_pending(operation_id)
     if operation is None:
         return
-    key = KeyShare.objects.select_related("identity").get(id=UUID(operation.arguments["key_id"]))
-    identity, gid = bytes(key.identity.public), bytes(key.gid or b"")
+    share = KeyShare.objects.select_related("identity").get(id=UUID(operation.arguments["key_id"]))
+    identity, gid = bytes(share.identity.public), bytes(share.gid or b"")
     with bound_request_id(operation.request_id):
         snapshot = advance(identity, gid)
-    key.refresh_from_db()
+    share.refresh_from_db()
     hanging = [rid for rid, row in snapshot.rows.items() if row.state in Reshare.OPEN]
     confirmed = any(
         vote is not None and vote.kind == Kind.CONFIRMED for vote in map(snapshot.view.acceptor.vote, hanging)
     )
     with transaction.atomic():
-        if key.state == State.ERASED or (key.state != State.ACTIVE and confirmed):
+        if share.state == State.ERASED or (share.state != State.ACTIVE and confirmed):
             operations.finish(operation_id=operation.id, result={})
             return
-        if key.state == State.SUPERSEDED:
+        if share.state == State.SUPERSEDED:
             error = ApiError("share_superseded", "this share was superseded and is about to be erased: repeat the call")
             operations.finish(operation_id=operation.id, error=error)
             return
         # A reshare attempt has begun meanwhile. Remove the order to delete the share, or else it would take effect
         # after the end of that attempt.
-        SharingOrder.objects.filter(identity=key.identity, gid=gid, kind=SharingOrder.Kind.DELETE).delete()
+        SharingOrder.objects.filter(identity=share.identity, gid=gid, kind=SharingOrder.Kind.DELETE).delete()
         error = ApiError("reshare_conflict", "a reshare of this share is in flight: repeat the call after its end")
         operations.finish(operation_id=operation.id, error=error)

@@ -28,13 +28,13 @@ def scope_of(
     *,
     user: ApiUser | None = None,
     move: Move | None = None,
-    key: KeyShare | None = None,
+    share: KeyShare | None = None,
     start: str = "",
     end: str = "",
 ) -> Scope:
     """Return the rows that meet all these conditions. Raise ApiError `bad_request_params` for an invalid period.
 
-    The caller must check that the reader may see `move` and `key`. A period includes both its ends.
+    The caller must check that the reader may see `move` and `share`. A period includes both its ends.
     """
     attempts, moved, words = Reshare.objects.all(), MovedKey.objects.all(), []
     if move is not None:
@@ -43,10 +43,10 @@ def scope_of(
         absent = Q(old_share__in=moved.exclude(facts__gid="").values("share"), role=Reshare.Role.DEPARTING, run="")
         attempts = attempts.filter(Q(moved__in=moved) | absent)
         words.append(f"the move {move.id}")
-    if key is not None:
-        key_ids = _with_earlier_stays(key)
+    if share is not None:
+        key_ids = _with_earlier_stays(share)
         attempts, moved = attempts.filter(identity__in=key_ids), moved.filter(share__identity__in=key_ids)
-        words.append(f"the key {key.title}")
+        words.append(f"the key {share.title}")
     words = words or ["all keys" if user is None else f"the keys of the API user {user.name}"]
     if user is not None:
         attempts, moved = attempts.filter(user=user), moved.filter(Q(share__user=user) | Q(share=None, move__user=user))
@@ -62,15 +62,15 @@ def scope_of(
         moved = moved.filter(move__created_at__lt=after)
         attempts = attempts.filter(Q(created_at__lt=after) | Q(moved__in=moved))
         words.append(f"until {cleaned(end)}")
-    return Scope(", ".join(words), attempts, moved, (key.identity_id,) if key and len(words) == 1 else (), user)
+    return Scope(", ".join(words), attempts, moved, (share.identity_id,) if share and len(words) == 1 else (), user)
 
 
-def _with_earlier_stays(key: KeyShare) -> list[UUID]:
+def _with_earlier_stays(share: KeyShare) -> list[UUID]:
     """Return the id of a share's key. If this vertex had left it and joined again, add the ids that it had before."""
-    rows = Reshare.objects.filter(public_key=key.public_key)
-    joined = rows.filter(identity=key.identity_id, role=Reshare.Role.JOINING).values("created_at")[:1]
+    rows = Reshare.objects.filter(public_key=share.public_key)
+    joined = rows.filter(identity=share.identity_id, role=Reshare.Role.JOINING).values("created_at")[:1]
     left = rows.filter(role=Reshare.Role.DEPARTING, completed_at__lt=Subquery(joined))
-    return [key.identity_id, *left.values_list("identity", flat=True)]
+    return [share.identity_id, *left.values_list("identity", flat=True)]
 
 
 def _span(name: str, typed: str) -> tuple[datetime | None, datetime | None]:

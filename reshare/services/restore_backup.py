@@ -148,8 +148,8 @@ def _keep(user: ApiUser, operation: Operation, content: Content, share: Share, r
         backed_up_at=content.time,
     )
     record = share_store(
-        key=made,
-        share=share,
+        share=made,
+        opened=share,
         pairs={},
         digest=TH("restored", share.gid),
         extra={RESTORED_BY: str(operation.id)},
@@ -159,23 +159,23 @@ def _keep(user: ApiUser, operation: Operation, content: Content, share: Share, r
     return _recorded(operation, content, share_row_from_journal(record)[0])
 
 
-def _recorded(operation: Operation, content: Content, key: KeyShare) -> KeyShare:
-    ShareExport.objects.create(share=key, caller=operation.caller, kind=ShareExport.RESTORED)
+def _recorded(operation: Operation, content: Content, share: KeyShare) -> KeyShare:
+    ShareExport.objects.create(share=share, caller=operation.caller, kind=ShareExport.RESTORED)
     with audit.recorded_last():
-        declare_copy(key, "backup", made=content.time)
-        declare_copy(key, "restored")
+        declare_copy(share, "backup", made=content.time)
+        declare_copy(share, "restored")
     audit.record(
         action="share.restored",
         actor=operation.caller,
-        subject=str(key.id),
+        subject=str(share.id),
         data={
-            "gid": bytes(key.gid or b"").hex(),
-            "public_key": bytes(key.public_key or b"").hex(),
+            "gid": bytes(share.gid or b"").hex(),
+            "public_key": bytes(share.public_key or b"").hex(),
             "backed_up_at": content.time.isoformat(),
             "banned": [party.hex() for party in content.banned],
         },
     )
-    return key
+    return share
 
 
 def _check_may_return(identity: bytes, share: Share, generation: int) -> None:
@@ -221,9 +221,9 @@ def agree(*, operation: Operation, key_id: UUID, answer: OperatorAnswer) -> None
 
 
 @receiver(restored_share_agreed)
-def _order_agreement(*, key: KeyShare, decision: Decision, **_: Any) -> None:
-    sharing_orders.agree(decision, identity=key.identity, gid=bytes(key.gid or b""), parties=[], restored=True)
-    transaction.on_commit(lambda: _queue_agreed_task(key.id))
+def _order_agreement(*, share: KeyShare, decision: Decision, **_: Any) -> None:
+    sharing_orders.agree(decision, identity=share.identity, gid=bytes(share.gid or b""), parties=[], restored=True)
+    transaction.on_commit(lambda: _queue_agreed_task(share.id))
 
 
 def _queue_agreed_task(key_id: UUID) -> None:
@@ -233,15 +233,15 @@ def _queue_agreed_task(key_id: UUID) -> None:
 @shared_task(name="reshare.agreed")
 def agreed_task(key_id: str) -> None:
     """Lift the suspension of a restored share in a worker, and answer the API calls that wait for this."""
-    key = KeyShare.objects.select_related("identity").get(id=UUID(key_id))
-    advance(bytes(key.identity.public), bytes(key.gid or b""))
-    key.refresh_from_db()
+    share = KeyShare.objects.select_related("identity").get(id=UUID(key_id))
+    advance(bytes(share.identity.public), bytes(share.gid or b""))
+    share.refresh_from_db()
     refused = None
     with transaction.atomic():
-        if key.suspended == KeyShare.RESTORED and _agreed_shares().filter(id=key.id).exists():
+        if share.suspended == KeyShare.RESTORED and _agreed_shares().filter(id=share.id).exists():
             # The operator did not know that a party has signed contradicting receipts. Delete the agreement, or it
             # would take effect later.
-            sharing_orders.withdraw_agreement(identity=key.identity, gid=bytes(key.gid or b""))
+            sharing_orders.withdraw_agreement(identity=share.identity, gid=bytes(share.gid or b""))
             text = "a party equivocates: agree on the reshare instead (its page, or POST /reshares/{id}/agree)"
             refused = ApiError("reshare_conflict", text)
         for call in Operation.objects.filter(state=Operation.State.PENDING, arguments={AGREED: key_id}):

@@ -132,17 +132,17 @@ def _check_old_quorum(threshold: int | None, deletions: int | None) -> None:
         raise ApiError("bad_n_and_t_params", f"deletions_required must be from 1 to {most}")
 
 
-def _check_may_reshare(key: KeyShare) -> None:
+def _check_may_reshare(share: KeyShare) -> None:
     """Raise ApiError if the share's state does not allow a reshare.
 
     If an attempt hangs, operators can allow another reshare, in which this party deals its retiring share again. If the
     party's old share is gone, the party may still take part to get a new one.
     """
-    if key.state == KeyShare.State.RETIRING and not key.suspended and may_supersede(key):
+    if share.state == KeyShare.State.RETIRING and not share.suspended and may_supersede(share):
         return
-    if key.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED) and has_open_attempt(key):
+    if share.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED) and has_open_attempt(share):
         return
-    require(key, "reshare")
+    require(share, "reshare")
 
 
 def _new_quorum(keygen_ids: list[str], threshold: int, *, own: bytes | None) -> list[bytes]:
@@ -157,7 +157,7 @@ def _new_quorum(keygen_ids: list[str], threshold: int, *, own: bytes | None) -> 
 
 
 def _ask_policies(
-    key: KeyShare,
+    share: KeyShare,
     role: Role,
     parties: list[bytes],
     threshold: int,
@@ -169,7 +169,7 @@ def _ask_policies(
     api_key: str,
     asker: str,
 ) -> Permit:
-    fields: dict[str, Any] = {"key_id": key.id, **room.fields}
+    fields: dict[str, Any] = {"key_id": share.id, **room.fields}
     if not refresh:
         fields |= {
             "role": str(role),
@@ -178,13 +178,13 @@ def _ask_policies(
             "deletions_required": deletions,
         }
     action: Action = "refresh" if refresh else "reshare"
-    permit = policy_check(key=key, action=action, fields=fields, decided=decided, api_key=api_key, asker=asker)
+    permit = policy_check(share=share, action=action, fields=fields, decided=decided, api_key=api_key, asker=asker)
     return ask_rule_servers(permit)
 
 
 def _open(
     operation: Operation | None,
-    key: KeyShare,
+    share: KeyShare,
     role: Role,
     parties: list[bytes],
     threshold: int,
@@ -198,35 +198,35 @@ def _open(
     resolve(room.relay_address)  # check the relay's address before any rule server is asked
     old = role != Role.JOINING
     if role != Role.DEPARTING:
-        bans.refuse_banned(key, parties)
-        refuse_old_partners(key, parties)
+        bans.refuse_banned(share, parties)
+        refuse_old_partners(share, parties)
     refresh = bool(extra.get("refresh"))
     new = [party.hex() for party in parties]
-    moved = approved_key(key, new, threshold, refresh=refresh)
+    moved = approved_key(share, new, threshold, refresh=refresh)
     if move_id is not None and (moved is None or moved.move_id != move_id):
         raise ApiError("reshare_conflict", "the operators' decision about this move does not cover this reshare")
     if old and moved is None and not refresh:
-        refuse_risks(key, certificates_of_share(key).values(), new, threshold)
+        refuse_risks(share, certificates_of_share(share).values(), new, threshold)
     permit = None
     if old:
         token = operation.token if operation is not None else ""
         asked: dict[str, Any] = {"refresh": refresh, "decided": moved is not None, "api_key": token, "asker": actor}
-        permit = _ask_policies(key, role, parties, threshold, deletions, room, **asked)
-    max_size = len({*new, *key.parties}) if old else 2 * settings.VERTEX_MAX_PARTIES
+        permit = _ask_policies(share, role, parties, threshold, deletions, room, **asked)
+    max_size = len({*new, *share.parties}) if old else 2 * settings.VERTEX_MAX_PARTIES
     row = Reshare(
-        user=key.user,
-        identity=key.identity,
+        user=share.user,
+        identity=share.identity,
         role=role,
         moved=moved,
-        old_share=key if old else None,
-        new_share=None if old else key,
-        scheme=key.scheme,
+        old_share=share if old else None,
+        new_share=None if old else share,
+        scheme=share.scheme,
         new_parties=new,
         new_threshold=threshold,
     )
 
     def begin(session: ProtocolSession) -> None:
-        locked = queries.lock_share(key.id)
+        locked = queries.lock_share(share.id)
         if permit is not None:
             _check_may_reshare(locked)
             use_permits([permit])
@@ -242,11 +242,11 @@ def _open(
 
     # Store now whether the old share may be deleted without an operator's confirmation. A policy that is attached later
     # must not allow that. In a move, only the move confirms deletions, so that operators can pause them.
-    confirms = old and moved is None and policy_confirms(key, refresh=refresh)
+    confirms = old and moved is None and policy_confirms(share, refresh=refresh)
     with denials_recorded():
         session_open(
             kind="reshare",
-            share=key,
+            share=share,
             operation=operation,
             params={
                 "role": role,
@@ -261,7 +261,7 @@ def _open(
             room=room,
             min_size=len(new),
             max_size=max_size,
-            actor=actor or f"user:{key.user_id}",
+            actor=actor or f"user:{share.user_id}",
             data={"reshare": str(row.id), "role": role, "new_threshold": threshold, "new_parties": len(new)},
             begin=begin,
         )

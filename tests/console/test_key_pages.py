@@ -307,7 +307,7 @@ def test_approver_reads_the_meaning_of_a_call_and_decides_on_it(decision: str, s
     KeyShare.objects.update(policy=policy)
     key.refresh_from_db()
     with pytest.raises(ApiError) as refused:
-        policy_check(key=key, action="sign", fields={"msg": dynamic(value=7 * 10**17), "hash_algo": "keccak256"})
+        policy_check(share=key, action="sign", fields={"msg": dynamic(value=7 * 10**17), "hash_algo": "keccak256"})
     waiting = Decision.objects.get(id=refused.value.decision_id)
     page = f"/console/audit/decision/{waiting.pk}/change/"
     client = client_of("approver")

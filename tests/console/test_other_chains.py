@@ -54,7 +54,7 @@ def keys(alice: Api) -> dict[str, KeyShare]:
 
 def held(key: KeyShare, fields: Fields) -> Decision:
     with pytest.raises(ApiError) as refused:
-        policy_check(key=key, action="sign", fields=fields)
+        policy_check(share=key, action="sign", fields=fields)
     return Decision.objects.get(id=refused.value.decision_id)
 
 
@@ -83,7 +83,7 @@ def test_payment_is_in_words_on_every_page(keys: dict[str, KeyShare]) -> None:
         assert f"The request: pay {words}" in visible(client.get("/console/audit/event/", {"q": str(key.id)}))
 
         with pytest.raises(ApiError):
-            check_request(key=key, fields=fields)
+            check_request(share=key, fields=fields)
         assert f"waiting Pay {words}" in signed_lately(key)
     found = visible(client.get("/console/audit/decision/", {"q": sol.BOB}))
     assert (SOL_PAID in found, BTC_PAID in found) == (True, False)

@@ -85,7 +85,7 @@ def key() -> KeyShare:
 
 def held(key: KeyShare, msg: bytes, hash_algo: str = "keccak256", **more: Any) -> Decision:
     with pytest.raises(ApiError) as refused:
-        policy_check(key=key, action="sign", fields={"msg": msg, "hash_algo": hash_algo, **more})
+        policy_check(share=key, action="sign", fields={"msg": msg, "hash_algo": hash_algo, **more})
     return Decision.objects.get(id=refused.value.decision_id)
 
 
@@ -229,7 +229,7 @@ def test_only_a_derived_account_is_named_as_the_sender(key: KeyShare) -> None:
 
 def test_failed_batch_shows_each_of_its_payments(key: KeyShare) -> None:
     key.policy = None
-    items = [check_request(key=key, fields=signing(dynamic(**PAY, nonce=nonce))).params for nonce in range(3)]
+    items = [check_request(share=key, fields=signing(dynamic(**PAY, nonce=nonce))).params for nonce in range(3)]
     session = ProtocolSession(kind="sign", share=key, params={"items": items})
     SignHandler().fail_calls(session, ApiError("executor_result", "nobody came"))
     assert signed_lately(key).count(f"failed Pay 0.3 ETH to {SHOWN} {FEE} asked by treasury · nobody came") == 3
@@ -327,6 +327,6 @@ def test_key_and_user_without_names_are_shown_once(key: KeyShare) -> None:
     key.user.name = str(key.user_id)
     key.user.save()
     with pytest.raises(ApiError):
-        policy_check(key=key, action="sign", fields={"key_id": str(key.id), "msg": b"hello", "hash_algo": "sha256"})
+        policy_check(share=key, action="sign", fields={"key_id": str(key.id), "msg": b"hello", "hash_algo": "sha256"})
     facts = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True)).partition(" Facts ")[2]
     assert [facts.count(str(each)[:8]) for each in (key.id, key.user_id)] == [1, 1], facts

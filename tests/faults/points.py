@@ -114,8 +114,8 @@ def _share(key: Any) -> SiteCall:
     return SiteCall(str(key.state), bytes(key.identity.public).hex())
 
 
-def _kept(*, key: Any, **_: Any) -> SiteCall:
-    return SiteCall("", bytes(key.identity.public).hex())
+def _kept(*, share: Any, **_: Any) -> SiteCall:
+    return SiteCall("", bytes(share.identity.public).hex())
 
 
 def _record(record: Any) -> SiteCall:

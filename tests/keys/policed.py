@@ -55,7 +55,7 @@ def passes(key: KeyShare, action: Action = "sign", **changed: Any) -> bool:
     before = refused_calls("policy.denied")
     refused = ""
     try:
-        permit = ask_rule_servers(policy_check(key=key, action=action, fields=SIGN | changed))
+        permit = ask_rule_servers(policy_check(share=key, action=action, fields=SIGN | changed))
         with denials_recorded(), transaction.atomic():
             use_permits([permit])
     except ApiError as error:

@@ -81,7 +81,7 @@ def share_with_rule(rule: Rule, *, call_waits: bool = False) -> KeyShare:
 
 
 def deletion_checked(share: KeyShare) -> Act:
-    return lambda: policy_check(key=share, action="delete", fields={})
+    return lambda: policy_check(share=share, action="delete", fields={})
 
 
 def rule_deleted() -> Act:

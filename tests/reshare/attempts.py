@@ -210,7 +210,7 @@ def old_quorum() -> None:
         result = key(OLD, 2)[public(name)]
         user, _ = ApiUser.objects.get_or_create(name=name)
         row = KeyShare.objects.create(user=user, identity=seal_identity(identity(name)), scheme="ecdsa")
-        record = share_store(key=row, share=result.share, pairs=result.pairs, digest=result.digest, extra={})
+        record = share_store(share=row, opened=result.share, pairs=result.pairs, digest=result.digest, extra={})
         share_row_from_journal(record)
         KeyShare.objects.filter(id=row.id).update(state="active")
 

@@ -165,7 +165,7 @@ def key_created() -> Act:
 def key_renamed() -> Act:
     old_quorum()
     share = old_share("a")
-    return lambda: create.key_rename(key=share, name="x", actor="admin")
+    return lambda: create.key_rename(share=share, name="x", actor="admin")
 
 
 def party_named() -> Act:
@@ -224,7 +224,7 @@ def share_active() -> Act:
         receipts.store(receipt, receipts.parse(receipt))
     KeyShare.objects.filter(id=old_share("a").id).update(state="quarantined")
     share, call = old_share("a"), operation()
-    return lambda: keygen.keygen_advance(key=share, sid=first.sid, operation_id=call.id)
+    return lambda: keygen.keygen_advance(share=share, sid=first.sid, operation_id=call.id)
 
 
 def sign_released() -> Act:

@@ -159,9 +159,9 @@ def test_new_share_gets_a_policy_that_changes_before_its_row_exists(
     if change != "attached":
         bind(parties[0], "allowed_actions", actions=["refresh"])
 
-    def store_and_change(*, key: KeyShare, **stored: Any) -> None:
-        share_store(key=key, **stored)
-        if key.predecessor_id != parties[0].key_id:
+    def store_and_change(*, share: KeyShare, **stored: Any) -> None:
+        share_store(share=share, **stored)
+        if share.predecessor_id != parties[0].key_id:
             return
         if change == "attached":
             bind(parties[0], "allowed_actions", actions=["refresh"])

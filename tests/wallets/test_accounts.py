@@ -83,7 +83,7 @@ def test_signer_of_a_key_that_was_never_listed_is_found_and_then_takes_two_queri
     key = key_with(alice)
     assert signer_of(alice.user, address(SECRET)) == Signer(key, [], address(SECRET))
     with django_assert_max_num_queries(2):
-        assert signer_of(alice.user, address(SECRET)).key.identity == key.identity
+        assert signer_of(alice.user, address(SECRET)).share.identity == key.identity
 
 
 def test_keys_beyond_the_bounds_are_not_listed_but_sign(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -91,9 +91,9 @@ def test_keys_beyond_the_bounds_are_not_listed_but_sign(alice: Api, monkeypatch:
         monkeypatch.setattr(accounts, name, bound)
     keys = [key_with(alice, secret) for secret in range(1, 9)]
     assert addresses_of(alice.user) == [address(1), address(2)]
-    assert signer_of(alice.user, address(8)).key == keys[7]
+    assert signer_of(alice.user, address(8)).share == keys[7]
     assert_unknown(alice, address(9), "repeat the call")
-    assert signer_of(alice.user, address(3)).key == keys[2]
+    assert signer_of(alice.user, address(3)).share == keys[2]
     assert_unknown(alice, address(9))
     assert Account.objects.count() == 8
 
@@ -104,7 +104,7 @@ def test_concurrent_first_calls_add_each_row_once(alice: Api) -> None:
 
     def first_call(secret: int) -> KeyShare:
         try:
-            return signer_of(alice.user, address(secret)).key
+            return signer_of(alice.user, address(secret)).share
         finally:
             connection.close()
 

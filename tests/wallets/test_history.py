@@ -181,7 +181,7 @@ def test_console_shows_a_refused_call_once_and_exports_all_digits(key, operators
     bind(key, rule("hash_algorithms", algorithms=["sha256d"]))
     for asked in [fields(value=2**256 - 1), {"msg": b"no payment", "hash_algo": "sha256"}] * 2:
         with pytest.raises(ApiError):
-            check_request(key=key, fields=asked)
+            check_request(share=key, fields=asked)
     viewer = client_of("viewer")
     lines = viewer.get(f"/console/keys/keyshare/{key.id}/change/").context["signed"]
     assert [each.state for each in lines] == ["refused", "refused"]
@@ -199,7 +199,7 @@ def test_wait_ends_with_its_decision_and_only_unsigned_rows_are_deleted(key, sta
     step(key, "released", nonce=1)
     bind(key, rule("operator_approval", actions=["sign"]))
     with pytest.raises(ApiError):
-        check_request(key=key, fields=fields())
+        check_request(share=key, fields=fields())
     maintain_history()
     assert outcomes() == ["may_be_signed", "waiting"]
     decided = {"decided_by": "admin", "decided_at": timezone.now()} if state == "rejected" else {}

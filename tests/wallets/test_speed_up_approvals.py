@@ -27,7 +27,7 @@ def held(key, settings):
 
 def passes(key, peer="", **changed):
     try:
-        use_permits([policy_check(key=key, action="sign", fields=fields(**DEAR | changed), peer=peer)])
+        use_permits([policy_check(share=key, action="sign", fields=fields(**DEAR | changed), peer=peer)])
     except Denied:
         return False
     return True

@@ -33,7 +33,7 @@ _CAN_SIGN = Q(state__in=KeyShare.SIGNING, exported_at=None) | Q(state=State.QUAR
 class Signer:
     """The share and the derivation path that sign for an address, which has its checksum."""
 
-    key: KeyShare
+    share: KeyShare
     path: list[int]
     address: str
 
@@ -58,7 +58,7 @@ def signer_of(user: ApiUser, address: str) -> Signer:
     user's keys have its public key. The share may be in a state in which it can't sign.
     """
     signer = _recorded_signer(user, address)
-    if signer is not None and (signer.key.state in KeyShare.SIGNING or signer.key.is_incoming):
+    if signer is not None and (signer.share.state in KeyShare.SIGNING or signer.share.is_incoming):
         return signer
     is_complete = _add_own_accounts(user, wanted=address)
     if (signer := _recorded_signer(user, address)) is not None:
@@ -82,27 +82,27 @@ def path_of(user: ApiUser, public_key: bytes, address: str) -> list[int] | None:
     return path
 
 
-def register(key: KeyShare, path: Sequence[int]) -> Account:
+def register(share: KeyShare, path: Sequence[int]) -> Account:
     """Make the address at a path below an ECDSA key an account of the key's user. Idempotent. Raise ApiError."""
-    require(key, "derive")
-    public_key = bytes(key.public_key or b"")
+    require(share, "derive")
+    public_key = bytes(share.public_key or b"")
     try:
-        address = ethereum_address(public_key, bytes(key.chain_code or b""), path)
+        address = ethereum_address(public_key, bytes(share.chain_code or b""), path)
     except ValueError as error:
         raise ApiError("bad_request_params", f"derivation_path: {error}") from error
-    _add(key.user, {address_of(public_key): public_key})
-    account = _claim(key.user, address, public_key, list(path))
+    _add(share.user, {address_of(public_key): public_key})
+    account = _claim(share.user, address, public_key, list(path))
     if bytes(account.public_key) != public_key:
         other = bytes(account.public_key).hex()
         raise ApiError("bad_request_params", f"derivation_path: {address} is already an account of the key {other}")
     return account
 
 
-def accounts_of(key: KeyShare) -> QuerySet[Account]:
+def accounts_of(share: KeyShare) -> QuerySet[Account]:
     """Return the accounts of an ECDSA key that has a public key. The row of its own address is the oldest."""
-    public_key = bytes(key.public_key or b"")
-    _claim(key.user, address_of(public_key), public_key, [])
-    return Account.objects.filter(user=key.user, public_key=public_key)
+    public_key = bytes(share.public_key or b"")
+    _claim(share.user, address_of(public_key), public_key, [])
+    return Account.objects.filter(user=share.user, public_key=public_key)
 
 
 def address_at(public_key: Stored, chain_code: Stored, path: Sequence[int]) -> str | None:
@@ -187,7 +187,7 @@ def _claim(user: ApiUser, address: str, public_key: bytes, path: list[int]) -> A
     account, _ = Account.objects.get_or_create(user=user, address=address, defaults=wanted)
     if bytes(account.public_key) != public_key:
         holder = _signer(user, account)
-        if holder is None or holder.key.state in _GONE:
+        if holder is None or holder.share.state in _GONE:
             Account.objects.filter(id=account.id, public_key=account.public_key).update(**wanted)
             account.refresh_from_db()
     return account

@@ -30,7 +30,7 @@ def _recipient_path(signer: Signer, message: bytes, document: bytes | None) -> l
         recipient = next((effect.to for effect in read(message, document).effects if effect.to), None)
     except Unreadable:  # the rules decide about such a message
         return None
-    path = path_of(signer.key.user, bytes(signer.key.public_key or b""), recipient) if recipient else None
+    path = path_of(signer.share.user, bytes(signer.share.public_key or b""), recipient) if recipient else None
     return path if path and len(path) <= MAX_RECIPIENT_STEPS and max(path) < RECIPIENT_INDICES else None
 
 

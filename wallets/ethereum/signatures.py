@@ -29,7 +29,7 @@ def sign_transaction(chain: Chain, request: TransactionRequest) -> Steps[tuple[U
     # Equal requests get the same id, so that an approval still holds if the repetition has other fees.
     payment_id = UUID(bytes=TH("signed payment", request.fingerprint, *request.blob_hashes)[:16], version=4)
     body = body_of(signer, transaction.encode(), payment=(payment_id, round_fee(transaction.max_fee)))
-    return transaction, (yield from signing.sign(chain.asker, signer.key, body))
+    return transaction, (yield from signing.sign(chain.asker, signer.share, body))
 
 
 def geth_answer(transaction: Unsigned, signature: dict[str, Any]) -> dict[str, Any]:
@@ -60,7 +60,7 @@ def geth_answer(transaction: Unsigned, signature: dict[str, Any]) -> dict[str, A
 def sign_text(chain: Chain, sender: str, text: bytes) -> Steps[str]:
     """Return the signature (65 bytes in hex) of a text with the prefix of EIP-191."""
     signer = signer_of(chain.asker.user, sender)
-    return _compact((yield from signing.sign(chain.asker, signer.key, body_of(signer, text_message(text)))))
+    return _compact((yield from signing.sign(chain.asker, signer.share, body_of(signer, text_message(text)))))
 
 
 def sign_typed_data(chain: Chain, sender: str, given: Any) -> Steps[str]:
@@ -76,7 +76,7 @@ def sign_typed_data(chain: Chain, sender: str, given: Any) -> Steps[str]:
     if (named := _chain_of(document)) not in (None, chain.id):
         raise BadParams(f"the domain's chainId is {named}, but this URL is for chain {chain.id}")
     signer = signer_of(chain.asker.user, sender)
-    return _compact((yield from signing.sign(chain.asker, signer.key, body_of(signer, message, document=document))))
+    return _compact((yield from signing.sign(chain.asker, signer.share, body_of(signer, message, document=document))))
 
 
 def _chain_of(document: bytes) -> int | None:

@@ -43,5 +43,7 @@ def described(records: Sequence[PaymentRecord]) -> list[Described]:
     ]
 
 
-def _names(key: KeyShare | None) -> tuple[str, str, str]:
-    return (key.title, public_key_hex(key.scheme, key.public_key) or "", key.user.name) if key else ("", "", "")
+def _names(share: KeyShare | None) -> tuple[str, str, str]:
+    return (
+        (share.title, public_key_hex(share.scheme, share.public_key) or "", share.user.name) if share else ("", "", "")
+    )

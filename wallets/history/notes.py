@@ -74,13 +74,13 @@ def is_payment(effects: Iterable[Effect]) -> bool:
     return any(each.kind in ("transfer", "approval", "fee") for each in effects)
 
 
-def new_note(key: KeyShare, data: Mapping[str, Any], outcome: str, *, caller: str, sender: str) -> Note:
+def new_note(share: KeyShare, data: Mapping[str, Any], outcome: str, *, caller: str, sender: str) -> Note:
     """Return a note about the `digest` and the `effects` in a session's item or an event's data."""
     return Note(
         outcome=outcome,
         digest=data["digest"],
-        message=_mark("message:", key.user_id, sender or key.identity_id, data["digest"]),
-        origin=Origin(key.user_id, key.identity_id, key.id, caller, sender),
+        message=_mark("message:", share.user_id, sender or share.identity_id, data["digest"]),
+        origin=Origin(share.user_id, share.identity_id, share.id, caller, sender),
         effects=data.get("effects", []),
     )
 
@@ -117,14 +117,16 @@ def _notes_of(step: SigningStep) -> Iterator[Note]:
                 approvers=approvers,
             )
         return
-    call = Permit.from_data(step.key, step.item["permit"]).call
+    call = Permit.from_data(step.share, step.item["permit"]).call
     if step.outcome == "refused" and not _may_list_refusal(call.actor):
         return
-    note = new_note(step.key, step.item, _OUTCOMES[step.outcome], caller=call.actor, sender=call.sender if pays else "")
+    note = new_note(
+        step.share, step.item, _OUTCOMES[step.outcome], caller=call.actor, sender=call.sender if pays else ""
+    )
     if step.signature is not None:  # its release has noted the rest
         note.transaction_hash = call.family.transaction_hash(call.request, call.sender, step.signature)
     elif pays and call.reading is not None:
-        note.slots = slots_of(step.key.user_id, call.sender, call.reading, call.request)
+        note.slots = slots_of(step.share.user_id, call.sender, call.reading, call.request)
         if named := call.request.get("payment"):
             note.intent = _mark(INTENT, call.actor, call.sender, named["id"], _deeds(call.reading))
     if step.error is not None:
@@ -167,9 +169,9 @@ def version_note(version: Payment) -> Note | None:
 
 def has_other_version(call: GuardedCall) -> bool:
     """Return whether this vertex has sent its signature share for an Ethereum transaction that a call speeds up."""
-    if call.reading is None or not (slots := slots_of(call.key.user_id, call.sender, call.reading, call.request)):
+    if call.reading is None or not (slots := slots_of(call.share.user_id, call.sender, call.reading, call.request)):
         return False
-    message = _mark("message:", call.key.user_id, call.sender, keccak256(call.message or b"").hex())
+    message = _mark("message:", call.share.user_id, call.sender, keccak256(call.message or b"").hex())
     notes = PaymentNote.objects.filter(data__slots=slots).exclude(data__outcome__in=UNSIGNED)
     if notes.exclude(data__message=message).exists():  # first, because a note can become a row meanwhile
         return True

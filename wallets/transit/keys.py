@@ -35,20 +35,20 @@ def key_named(user: ApiUser, text: str) -> KeyShare:
         raise
 
 
-def described(key: KeyShare, name: str) -> dict[str, Any]:
+def described(share: KeyShare, name: str) -> dict[str, Any]:
     """Return the member `data` of Vault's answer about a key. Raise ApiError if the key was not generated yet."""
-    require(key, "derive")
-    public_key = b64encode(bytes(key.public_key or b"")).decode()
+    require(share, "derive")
+    public_key = b64encode(bytes(share.public_key or b"")).decode()
     return {
         "name": name,
         "type": SCHEME,
-        "supports_signing": _can_sign(key),
+        "supports_signing": _can_sign(share),
         **dict.fromkeys(("supports_encryption", "supports_decryption", "supports_derivation"), False),
         **dict.fromkeys(("derived", "exportable", "deletion_allowed", "allow_plaintext_backup"), False),
         "min_decryption_version": VERSION,
         "min_encryption_version": 0,
         "latest_version": VERSION,
-        "keys": {str(VERSION): {"name": SCHEME, "public_key": public_key, "creation_time": key.created_at}},
+        "keys": {str(VERSION): {"name": SCHEME, "public_key": public_key, "creation_time": share.created_at}},
     }
 
 
@@ -83,9 +83,9 @@ def _unknown() -> ApiError:
     return ApiError("key_id_not_exists", "this API user has no Ed25519 key with this public key or name")
 
 
-def _can_sign(key: KeyShare) -> bool:
+def _can_sign(share: KeyShare) -> bool:
     try:
-        require(key, "sign", or_soon=key.predecessor_id is not None)
+        require(share, "sign", or_soon=share.predecessor_id is not None)
     except ApiError:
         return False
     return True

@@ -49,12 +49,12 @@ class Accounts(UserView):
         `eth_accounts` lists only a user's oldest 1,000 ECDSA keys and oldest 1,000 registered paths. The other accounts
         can still sign.
         """
-        key = _ecdsa_key(request, key_id)
-        page = paged(request, accounts.accounts_of(key), _shown, serializer=AccountPageSerializer)
+        share = _ecdsa_key(request, key_id)
+        page = paged(request, accounts.accounts_of(share), _shown, serializer=AccountPageSerializer)
         page.data["results"] = [
             each
             for each in page.data["results"]
-            if accounts.address_at(key.public_key, key.chain_code, each["derivation_path"]) == each["address"]
+            if accounts.address_at(share.public_key, share.chain_code, each["derivation_path"]) == each["address"]
         ]
         return page
 
@@ -63,8 +63,8 @@ class Accounts(UserView):
     def post(self, request: Request, key_id: str) -> Response:
         """Register a derivation path as an Ethereum account. Wallets can then sign with its address.
         A repeated call changes nothing."""
-        key = _ecdsa_key(request, key_id)
-        return Response(_shown(accounts.register(key, valid(NewAccountSerializer, request.data)["derivation_path"])))
+        share = _ecdsa_key(request, key_id)
+        return Response(_shown(accounts.register(share, valid(NewAccountSerializer, request.data)["derivation_path"])))
 
 
 def _ecdsa_key(request: Request, key_id: str) -> KeyShare:

@@ -155,7 +155,7 @@ def test_webhook_of_a_signature_has_its_effects(
 
 def test_release_records_effects_sender_and_the_path_of_the_recipient(share: KeyShare) -> None:
     fields = signing(token_call(), derivation_path=(0, 1), recipient_path=(7, 99_999))
-    session = signing_session(share, params=check_request(key=share, fields=fields).params)
+    session = signing_session(share, params=check_request(share=share, fields=fields).params)
     release(session, Lease(session.id, 0), Release(bytes(32), ()))
     data = Event.objects.get(action="sign.released").data
     sender = ethereum_address(share.public_key or b"", share.chain_code or b"", (0, 1))

@@ -120,7 +120,7 @@ def test_operators_read_the_rule_and_the_payment(sample: Sample, alice: Api) -> 
     bind(key, rule("transfers", **parameters))
     address_add(name="Payroll", address=sample.address(0), actor="operator:olga")
     with pytest.raises(ApiError):
-        policy_check(key=key, action="sign", fields=sample.pay(sample.address(0), 100))
+        policy_check(share=key, action="sign", fields=sample.pay(sample.address(0), 100))
     page = client_of("approver").get(f"/console/audit/decision/{Decision.objects.get().pk}/change/", follow=True)
     assert f"pay {sample.hundred} to Payroll ({sample.address(0)})" in visible(page, "h1")
     assert f"at most {sample.hundred} a payment" in rule_sentences("transfers", parameters)[0]

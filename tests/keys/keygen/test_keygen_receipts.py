@@ -85,7 +85,7 @@ def test_share_that_is_only_in_the_journal_gets_its_row_and_receipt(
     assert parties[0].state == ("active" if activates else "quarantined")
     [stored] = [each for each in bundle_of(parties[0].share).receipts if parse(each).party == parties[0].identity]
     assert parse(stored).kind == "STORED"
-    receive(key=parties[0].share, bundle=theirs, actor="admin")
+    receive(share=parties[0].share, bundle=theirs, actor="admin")
     keygen_advance_task(str(parties[0].key_id))
     assert parties[0].state == "active"
     assert Event.objects.filter(action="share.row_restored").count() == 1
@@ -112,11 +112,11 @@ def test_missing_receipts_can_be_copied_from_another_party(vertex: Vertex, parti
     own = bundle_of(parties[0].share)
     assert set(own.receipts) < set(theirs.receipts)
     assert len(own.receipts) == 1
-    assert receive(key=parties[0].share, bundle=theirs, actor="admin") == 2
+    assert receive(share=parties[0].share, bundle=theirs, actor="admin") == 2
     assert vertex.tasks[-1] == ("keys.keygen_advance", [str(parties[0].key_id)])
     keygen_advance_task(str(parties[0].key_id))
     assert parties[0].state == "active"
-    assert receive(key=parties[0].share, bundle=theirs, actor="admin") == 0
+    assert receive(share=parties[0].share, bundle=theirs, actor="admin") == 0
     keygen_advance_task(str(parties[0].key_id))
     assert Event.objects.filter(action="receipts.received").count() == 1, "known receipts change nothing"
 
@@ -127,7 +127,7 @@ def test_key_stays_quarantined_until_all_parties_have_stored(parties: list[Party
     Receipt.objects.all().delete()
     reconcile.reconcile()
     stranger = [e for e in theirs.receipts if receipts.parse(e).party == parties[2].identity]
-    receive(key=parties[0].share, bundle=Bundle(stranger, theirs.preimage), actor="admin")
+    receive(share=parties[0].share, bundle=Bundle(stranger, theirs.preimage), actor="admin")
     keygen_advance_task(str(parties[0].key_id))
     assert parties[0].state == "quarantined"
 
@@ -165,7 +165,7 @@ def test_one_invalid_receipt_refuses_the_whole_bundle(vertex: Vertex, parties: l
     made = INVALID_RECEIPTS[bad](parties, vertex.party("d"))
     before = Receipt.objects.count()
     with pytest.raises(ApiError) as error:
-        receive(key=parties[0].share, bundle=Bundle([receipt_of(parties[0]), made], None), actor="admin")
+        receive(share=parties[0].share, bundle=Bundle([receipt_of(parties[0]), made], None), actor="admin")
     assert error.value.err_type == "bad_receipt"
     assert Receipt.objects.count() == before
     event = Event.objects.latest("seq")
@@ -221,7 +221,7 @@ def test_a_preimage_of_another_keygen_is_refused(vertex: Vertex, parties: list[P
     other = bundle_of(vertex.keygen("abc", 2)[0].share)
     for preimage in (other.preimage, b"garbage"):
         with pytest.raises(ApiError) as error:
-            receive(key=parties[0].share, bundle=Bundle([], preimage), actor="admin")
+            receive(share=parties[0].share, bundle=Bundle([], preimage), actor="admin")
         assert error.value.err_type == "bad_receipt"
 
 
@@ -242,7 +242,7 @@ def test_preimage_that_this_party_did_not_sign_is_refused(parties: list[Party]) 
         "the forged statement verifies"
     )
     with pytest.raises(ApiError, match="own STORED receipt"):
-        receive(key=parties[0].share, bundle=Bundle([], encode(other)), actor="admin")
+        receive(share=parties[0].share, bundle=Bundle([], encode(other)), actor="admin")
     assert Statement.objects.filter(subject=other.sid).count() == 1
 
 
@@ -272,7 +272,7 @@ def test_key_stays_quarantined_without_its_preimage(parties: list[Party]) -> Non
     KeyShare.objects.filter(id=parties[0].key_id).update(state="quarantined")
     keygen_advance_task(str(parties[0].key_id))
     assert parties[0].state == "quarantined"
-    receive(key=parties[0].share, bundle=bundle, actor="admin")
+    receive(share=parties[0].share, bundle=bundle, actor="admin")
     keygen_advance_task(str(parties[0].key_id))
     assert parties[0].state == "active"
 
@@ -281,5 +281,5 @@ def test_key_without_a_keygen_has_no_receipts(vertex: Vertex) -> None:
     created = vertex.party("a")
     assert bundle_of(created.share) == Bundle([], None)
     with pytest.raises(ApiError) as error:
-        receive(key=created.share, bundle=Bundle([], None), actor="admin")
+        receive(share=created.share, bundle=Bundle([], None), actor="admin")
     assert error.value.err_type == "key_operation_before_keygen"

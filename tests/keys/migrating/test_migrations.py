@@ -48,7 +48,7 @@ def repeat(name: str) -> bool:
 
 
 def call(action: Any, *, operators: bool) -> None:
-    policy_check(key=KeyShare.objects.get(), action=action, fields={"key_id": KEY}, operators=operators)
+    policy_check(share=KeyShare.objects.get(), action=action, fields={"key_id": KEY}, operators=operators)
 
 
 def go_back() -> None:

@@ -38,7 +38,7 @@ def attach(key: KeyShare, policy: Policy, *, default: bool = False) -> None:
 def denial(key: KeyShare, peer: str = "", not_after: int | None = None, **changed: Any) -> Denied | None:
     """Ask for a signature, store the permit as a session does, and use it. Return the refusal, or None."""
     try:
-        permit = policy_check(key=key, action="sign", fields=SIGN | changed, peer=peer, not_after=not_after)
+        permit = policy_check(share=key, action="sign", fields=SIGN | changed, peer=peer, not_after=not_after)
         with denials_recorded(), transaction.atomic():
             use_permits([Permit.from_data(key, permit.to_data())])
     except Denied as denied:

@@ -34,7 +34,7 @@ def test_refusal_names_the_approval_that_only_its_user_and_admins_see(
     key: KeyShare, holding: Rule, alice: Api, bob: Api, admin: Api
 ) -> None:
     with pytest.raises(Denied) as refused:
-        policy_check(key=key, action="sign", fields=SIGN | {"room_uuid": UUID})
+        policy_check(share=key, action="sign", fields=SIGN | {"room_uuid": UUID})
     [approval_id] = re.findall(r"it waits for an operator's approval (\S+); repeat the call", refused.value.message)
     [shown] = listed(alice)
     assert shown == {
@@ -113,7 +113,7 @@ def test_held_export_still_needs_two_operators(key: KeyShare, holding: Rule, new
     settings.VERTEX_TWO_PERSON = True
     (_, first), (_, second) = new_operator("first", "approver"), new_operator("second", "approver")
     with pytest.raises(Denied):
-        policy_check(key=key, action="export", fields={}, operators=True)
+        policy_check(share=key, action="export", fields={}, operators=True)
     proposed = json.loads(answer(first, "approve").content)
     assert (proposed["action"], proposed["rule_id"], proposed["state"]) == ("export", str(holding.id), "pending")
     assert error_of(answer(second, "approve")) == (400, "policy_validation_failed")
@@ -123,7 +123,7 @@ def test_held_export_still_needs_two_operators(key: KeyShare, holding: Rule, new
 
 def test_decision_that_no_rule_holds_is_no_approval(key: KeyShare, admin: Api) -> None:
     with pytest.raises(Denied) as refused:
-        policy_check(key=key, action="export", fields={}, operators=True)
+        policy_check(share=key, action="export", fields={}, operators=True)
     assert listed(admin) == []
     assert error_of(admin.call(f"POST /approvals/{refused.value.decision_id}/approve", {})) == (404, "not_found")
     assert not Event.objects.filter(action__startswith="approval.").exists()

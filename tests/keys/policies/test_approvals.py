@@ -122,7 +122,7 @@ def test_users_see_only_their_own_waiting_calls(key: KeyShare, alice: Api, bob: 
 
 def test_approved_backup_is_only_for_the_api_key_that_requested_it(key: KeyShare) -> None:
     def backup(api_key: str) -> None:
-        policy_check(key=key, action="backup", fields={"key_id": key.id}, operators=True, api_key=api_key)
+        policy_check(share=key, action="backup", fields={"key_id": key.id}, operators=True, api_key=api_key)
 
     with pytest.raises(Denied, match="waits for operators"):
         backup("owner")

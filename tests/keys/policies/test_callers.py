@@ -179,7 +179,7 @@ def test_peer_may_only_ask_for_signatures(key: KeyShare) -> None:
     attach(key, policy_for("b", waiver=True))
     for action in set(ACTIONS) - {"sign"}:
         with pytest.raises(Denied, match="may only ask for sign"):
-            policy_check(key=key, action=action, fields={}, peer="b")
+            policy_check(share=key, action=action, fields={}, peer="b")
 
 
 def test_grant_in_rows_that_were_read_needs_no_query(key: KeyShare, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -192,7 +192,7 @@ def test_grant_in_rows_that_were_read_needs_no_query(key: KeyShare, monkeypatch:
 @pytest.mark.parametrize("waiver", [False, True], ids=["rule", "waiver"])
 def test_removed_grant_refuses_a_call_that_has_passed_its_first_check(key: KeyShare, waiver: bool) -> None:
     attach(key, policy := policy_for("b", rules=() if waiver else (prefix(),), waiver=waiver))
-    permits = [policy_check(key=key, action="sign", fields=SIGN, peer=peer) for peer in ("", "b")]
+    permits = [policy_check(share=key, action="sign", fields=SIGN, peer=peer) for peer in ("", "b")]
     editing.grants_remove(policy_id=policy.id, actor="admin")
     assert list(Policy.objects.values_list("callers", "callers_sign_anything")) == [([], False)]
     assert Event.objects.get(action="policy.grants_removed").data["callers"] == ["b"]

@@ -127,7 +127,7 @@ def test_parallel_calls_do_not_exceed_a_limit(vertex: Vertex) -> None:
     all_checked = threading.Barrier(6, timeout=30)
 
     def call(number: int, share: KeyShare) -> None:
-        permit = policy_check(key=share, action="sign", fields=SIGN | {"msg": bytes([number])})
+        permit = policy_check(share=share, action="sign", fields=SIGN | {"msg": bytes([number])})
         all_checked.wait()
         try:
             with transaction.atomic():
@@ -185,7 +185,7 @@ def test_a_call_is_checked_again_when_it_takes_effect(key: KeyShare) -> None:
 
     window = rule("time_window")
     bind(key, window)
-    permit = policy_check(key=key, action="sign", fields=SIGN)
+    permit = policy_check(share=key, action="sign", fields=SIGN)
     Rule.objects.filter(id=window.id).update(parameters=window.parameters | {"weekdays": []})
     assert "outside the allowed time" in refused(permit)
     window.save()
@@ -200,7 +200,7 @@ def test_policy_that_changes_while_a_call_takes_effect_is_checked(vertex: Vertex
     default = policy_of(prefix, name="default")
     if change == "a further rule of the key":
         bind(share, rule("rate", calls=3, seconds=60))
-    permit = policy_check(key=share, action="sign", fields=SIGN)
+    permit = policy_check(share=share, action="sign", fields=SIGN)
     with transaction.atomic():
         if share.policy_id:
             editing.policy_rule_add(policy_id=share.policy_id, rule_id=prefix.id, actor="admin")

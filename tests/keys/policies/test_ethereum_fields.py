@@ -47,7 +47,7 @@ def evaluate(caller: Api, key: KeyShare, fields: Fields) -> Fields:
 def test_faulty_fields_are_refused_without_any_policy(alice: Api, wallet: KeyShare) -> None:
     for name, (fields, fault) in FAULTS.items():
         with pytest.raises(ApiError) as refused:
-            check_request(key=wallet, fields=fields_of(wallet, plain(fields)))
+            check_request(share=wallet, fields=fields_of(wallet, plain(fields)))
         assert (refused.value.err_type, fault in refused.value.message) == ("bad_request_params", True), name
         assert fault in evaluate(alice, wallet, fields)["err_msg"], name
 
@@ -71,7 +71,7 @@ def test_callers_own_id_and_fee_are_ignored_beside_the_fields(wallet: KeyShare, 
 def test_fields_reach_a_peer_unchanged_in_one_letter(wallet: KeyShare) -> None:
     largest = typed({"name": "Pool"}, {"note": "\\" * (MAX_DOCUMENT // 2 - 200)}, Note="string note")
     for fields in (largest, sent(data=bytes(131_000)) | {"payment": TERMS, "recipient_path": [0, 1]}):
-        checked = policy_check(key=wallet, action="sign", fields=fields_of(wallet, plain(fields)))
+        checked = policy_check(share=wallet, action="sign", fields=fields_of(wallet, plain(fields)))
         body = body_of({"permit": checked.to_data()})
         assert body == plain(fields)
         assert size_of(body) <= MAX_BODIES

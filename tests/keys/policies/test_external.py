@@ -168,7 +168,7 @@ def test_signed_approval_of_the_server_is_accepted(call: GuardedCall, server: Se
     (claims,) = server.received
     assert claims["request"] == {"msg": "00ff", "derivation_path": [0, 1]}
     sent = {name: claims[name] for name in ("action", "extra_data", "dry_run", "key_id", "user_id")}
-    ids = {"key_id": str(call.key.id), "user_id": str(call.key.user_id)}
+    ids = {"key_id": str(call.share.id), "user_id": str(call.share.user_id)}
     assert sent == {"action": "sign", "extra_data": "01", "dry_run": False, **ids}
     assert claims["exp"] - claims["iat"] == external.LIFE
     assert not RuleRequest.objects.exists(), "the question is deleted after its first answer"

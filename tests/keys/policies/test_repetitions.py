@@ -72,7 +72,7 @@ def test_repetition_passes_and_uses_up_nothing(key: KeyShare, kind: str) -> None
         assert passes(key, **PAYMENT | changed), changed
     assert passes(sibling(key), **PAYMENT), "under the id that a reshare gave the key"
     assert passes(sibling(key, chain_code=b"\1" * 32), **PAYMENT), "without a path, the chain code changes nothing"
-    assert [reason for *_, reason in explain(key=key, action="sign", fields=PAYMENT)] == [None]
+    assert [reason for *_, reason in explain(share=key, action="sign", fields=PAYMENT)] == [None]
     assert (counted(), Decision.objects.count()) == before
     assert not passes(key, **OTHER_PAYMENT)
 
@@ -153,7 +153,7 @@ def test_request_whose_share_was_never_released_is_not_remembered(key: KeyShare,
     if kind == "operator_approval":
         passes(key, **PAYMENT)
         decide_waiting_call(approve=True)
-    permit = policy_check(key=key, action="sign", fields=PAYMENT)
+    permit = policy_check(share=key, action="sign", fields=PAYMENT)
     with transaction.atomic():
         use_permits([permit])
         transaction.set_rollback(True)
@@ -167,7 +167,7 @@ def test_request_whose_share_was_never_released_is_not_remembered(key: KeyShare,
 def test_rules_that_refuse_judge_every_repetition(key: KeyShare) -> None:
     bind(key, rule("rate", **RULES["rate"]))
     pay(key)
-    permit = policy_check(key=key, action="sign", fields=PAYMENT)
+    permit = policy_check(share=key, action="sign", fields=PAYMENT)
     refusing = {
         "outside the allowed time": Rule(kind="time_window", parameters=rule("time_window").parameters),
         "allowed recipients": rule("ethereum", chain_ids=[1], recipients=["11" * 20]),
@@ -190,7 +190,7 @@ def test_rejection_refuses_a_repetition(key: KeyShare) -> None:
     decide_waiting_call(approve=True)
     assert not passes(other, **PAYMENT)
     assert passes(key, **PAYMENT)
-    permit = policy_check(key=other, action="sign", fields=PAYMENT)
+    permit = policy_check(share=other, action="sign", fields=PAYMENT)
     decide_waiting_call(approve=False)
     assert not passes(other, **PAYMENT)
     with pytest.raises(Denied, match="rejected"), transaction.atomic():
@@ -216,7 +216,7 @@ def test_equal_requests_at_the_same_moment_count_once(vertex: Vertex) -> None:
     all_checked, passed = threading.Barrier(4, timeout=60), []
 
     def call(share: KeyShare, order: int) -> None:
-        permits = [policy_check(key=share, action="sign", fields=each) for each in (SIGN, PAYMENT)[::order]]
+        permits = [policy_check(share=share, action="sign", fields=each) for each in (SIGN, PAYMENT)[::order]]
         all_checked.wait()
         with transaction.atomic():
             use_permits(permits)

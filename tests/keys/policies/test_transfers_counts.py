@@ -100,7 +100,7 @@ def test_replacement_on_the_next_day_counts_its_excess(wallet: KeyShare) -> None
     bind(wallet, rule("transfers", assets=LIMITED))
     use(wallet, coins(90))
     RuleCount.objects.all().delete()
-    assert explain(key=wallet, action="sign", fields=coins(101))[0][2] is not None
+    assert explain(share=wallet, action="sign", fields=coins(101))[0][2] is not None
     assert (one_by_one(wallet, [coins(101), coins(95)]), totals()) == ([False, True], [5])
 
 

@@ -41,7 +41,9 @@ def result() -> KeygenResult:
 
 def keep(party: Party) -> dict[str, object]:
     made = result()
-    return share_store(key=party.share, share=made.share, pairs=made.pairs, digest=made.digest, extra={"why": "test"})
+    return share_store(
+        share=party.share, opened=made.share, pairs=made.pairs, digest=made.digest, extra={"why": "test"}
+    )
 
 
 def stored(party: Party) -> KeyShare:
@@ -121,12 +123,12 @@ def test_suspended_worker_does_not_store_an_erased_share_again(party: Party, sta
     before = set(keystore().keys.list())
     KeyShare.objects.filter(id=party.key_id).update(state=state)
     made = result()
-    arguments = {"share": made.share, "pairs": made.pairs, "digest": made.digest, "extra": {}}
+    arguments = {"opened": made.share, "pairs": made.pairs, "digest": made.digest, "extra": {}}
     if kept:
-        assert share_store(key=late, **arguments)["gid"] == made.gid.hex()
+        assert share_store(share=late, **arguments)["gid"] == made.gid.hex()
         return
     with pytest.raises(ShareUnusable, match=state):
-        share_store(key=late, **arguments)
+        share_store(share=late, **arguments)
     assert set(keystore().keys.list()) == before
     assert keystore().journal.list("share/") == []
 

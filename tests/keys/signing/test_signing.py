@@ -240,7 +240,7 @@ def _until_full(vertex: Vertex, room: str) -> None:
 
 def test_journal_does_not_change_the_row_of_an_active_share(vertex: Vertex, share: KeyShare) -> None:
     made = key("abc", 2)[identity("b").public]
-    record = share_store(key=old_share("b"), share=made.share, pairs=made.pairs, digest=made.digest, extra={})
+    record = share_store(share=old_share("b"), opened=made.share, pairs=made.pairs, digest=made.digest, extra={})
     assert share_row_from_journal(record)[1] is False
 
 

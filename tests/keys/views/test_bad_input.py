@@ -175,10 +175,10 @@ def arguments_of_service(
 def signing_parameters(monkeypatch: pytest.MonkeyPatch, arguments: dict[str, Any]) -> dict[str, Any]:
     """Return the parameters that a worker receives for this signing request."""
     monkeypatch.setattr(
-        signing, "policy_check", lambda key, action, fields, **more: Permit(GuardedCall(key, action, {}))
+        signing, "policy_check", lambda share, action, fields, **more: Permit(GuardedCall(share, action, {}))
     )
     key = KeyShare(scheme=arguments["scheme"], state="active")
-    parameters = signing.check_request(key=key, fields=arguments).params
+    parameters = signing.check_request(share=key, fields=arguments).params
     return {name: value for name, value in parameters.items() if name != "permit"}
 
 

@@ -323,7 +323,7 @@ def test_operators_are_notified_of_a_call_that_needs_approval(key: KeyShare, adm
     new_endpoint(admin, receiver.url, events=["decision.proposed"])
     bind(key, rule("operator_approval"))
     with pytest.raises(ApiError) as refused:
-        policy_check(key=key, action="sign", fields=SIGN)
+        policy_check(share=key, action="sign", fields=SIGN)
     assert sending.send_due() == 1
     [request] = receiver.requests
     sent = json.loads(request.body)["data"]

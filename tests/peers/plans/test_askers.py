@@ -53,7 +53,7 @@ def test_approver_cannot_approve_its_own_refresh(scene, held, new_operator, sett
 
 def test_rule_server_learns_the_peer_also_from_a_stored_permit(scene):
     share = scene.key().share
-    stored = policy_check(key=share, action="refresh", fields={}, asker="peer:b").to_data()
+    stored = policy_check(share=share, action="refresh", fields={}, asker="peer:b").to_data()
     claims = external._claims(RuleRequest(), Permit.from_data(share, stored).call, dry_run=False)
     assert (claims["peer"], claims["asked_by"]) == ("b", "peer:b")
 

@@ -74,7 +74,7 @@ def test_joiner_that_names_the_kit_joins_and_its_proof_cannot_leave_the_kit_out(
     kit = new_kit(sites, known_at="abc", owners="ac")
     rows = sites.deal("abd", kits=[kit.header.id])
     sites.vote(rows, "abc")
-    proof, own = proof_of(scope_of(user=None, move=None, key=sites.at("d").share, start="", end="")), certificate(kit)
+    proof, own = proof_of(scope_of(user=None, move=None, share=sites.at("d").share, start="", end="")), certificate(kit)
     cases = [
         ([own], 3, "are erased, but a recovery kit stands"),
         ([], 3, "which has left"),

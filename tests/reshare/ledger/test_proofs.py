@@ -23,7 +23,7 @@ pytestmark = pytest.mark.check
 
 
 def proof_at(sites, name, **filters):
-    return proof_of(scope_of(key=sites.at(name).share, **filters))
+    return proof_of(scope_of(share=sites.at(name).share, **filters))
 
 
 def only_reshare(sites, name, number):

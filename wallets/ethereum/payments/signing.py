@@ -136,7 +136,7 @@ def _check(asker: Asker, signer: Signer, payment: Payment, proposal: Proposal) -
     asked = proposal.transaction
     if not (payment.names_nonce or payment.fills_gap):
         asked = replace(asked, nonce=NO_NONCE)
-    call = asker.call(signer.key, _body(signer, payment, asked.encode()), only_asks=True)
+    call = asker.call(signer.share, _body(signer, payment, asked.encode()), only_asks=True)
     checked = call.check(asker.deadline)
     if checked.waits or payment.decisions:
         operation = asker.new_operation("ecdsa.ask")
@@ -149,7 +149,7 @@ def _sign(asker: Asker, signer: Signer, payment: Payment, operation: Operation) 
     if payment.operation == operation.id:  # otherwise another request was faster
         try:
             body = _body(signer, payment, bytes(payment.message or b""))
-            asker.call(signer.key, body).start(operation, asker.deadline)
+            asker.call(signer.share, body).start(operation, asker.deadline)
         except ApiError as error:
             operations.finish(operation_id=operation.id, error=error)
     return (yield from _wait(asker, payment))
