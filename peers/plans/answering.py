@@ -14,7 +14,7 @@ from audit.services import revived
 from peers.letters.opening import MAX_SKEW, Received
 from peers.letters.plan_kinds import Ask, Cause, End, Position, Start
 from peers.models import Peer, Plan
-from peers.plans import attempts, driving, ending, grants, memberships, own_part, relay_choice, signatures
+from peers.plans import attempts, driving, ending, grants, own_part, party_proofs, relay_choice, signatures
 from peers.plans.causes import Refused, worded
 from peers.plans.content import LIFE, Content, digest_of, is_sound, parse, works_without
 from peers.plans.members import Members, fingerprint
@@ -203,12 +203,12 @@ def _open(state: PlanState, letter: Ask) -> None:
     old = [vertex for vertex in state.others if vertex in state.content.old]
     for key in state.in_stage("idle"):
         seats = {vertex: seat for vertex in old if (seat := letter.seats.get(vertex, {}).get(key.index))}
-        memberships.take_seats(state, key, seats)
+        party_proofs.take_seats(state, key, seats)
     for vertex in state.others if state.joins else ():
         if state.content.passes_rules(vertex):
             if vertex not in letter.rules:
                 raise Refused("invalid")
-            memberships.take_rules(state, vertex, letter.rules[vertex])
+            party_proofs.take_rules(state, vertex, letter.rules[vertex])
     for vertex, callers in letter.callers.items():
         grants.take(state, vertex, callers)
     own_part.open_plan(state)

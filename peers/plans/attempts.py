@@ -17,7 +17,7 @@ from keys.sessions.services import process_join_answer, report_refusal, session_
 from peers.kits.handler import kit_session_open
 from peers.letters.plan_kinds import Attempt
 from peers.models import PlannedKey
-from peers.plans import memberships, relay_choice
+from peers.plans import party_proofs, relay_choice
 from peers.plans.causes import Refused
 from peers.plans.facts import keygen_id
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState
@@ -53,9 +53,9 @@ def accept(state: PlanState, attempt: Attempt) -> None:
         raise Refused("conflict")
     if attempt.seats.keys() != set(plan.joining):
         raise Refused("invalid")
-    memberships.take_seats(state, key, attempt.seats)
+    party_proofs.take_seats(state, key, attempt.seats)
     parties = _new_parties(state, key)
-    memberships.remember_holders(state, key)
+    party_proofs.remember_holders(state, key)
     key.moved.update(new_parties=sorted(parties))
     state.update(key, room=room, error="", attempts=key.row.attempts + 1, tried_at=state.now)
     key.seen = key.seen._replace(session=None, session_id=None, reshare=None, run=None, error=None, filled=False)

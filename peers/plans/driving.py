@@ -10,7 +10,7 @@ from mpc.hashing import TH
 from mpc.hello import HELLO_ROUND
 from peers.letters.plan_kinds import Ask, Attempt, Cause, Position, Seat, Stage, Start
 from peers.models import Activity
-from peers.plans import attempts, grants, memberships, own_part, relay_choice
+from peers.plans import attempts, grants, own_part, party_proofs, relay_choice
 from peers.plans.causes import Refused, worded
 from peers.plans.state import IN_FLIGHT, Heard, KeyState, PlanState
 
@@ -58,9 +58,9 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
     try:
         for index, seat in position.seats.items():
             if index < count and state.keys[index].stage == "idle":
-                memberships.take_seats(state, state.keys[index], {vertex: seat})
+                party_proofs.take_seats(state, state.keys[index], {vertex: seat})
         if position.rules is not None:
-            memberships.take_rules(state, vertex, position.rules)
+            party_proofs.take_rules(state, vertex, position.rules)
         grants.take(state, vertex, position.callers)
     except Refused:
         text = f"{state.members.name(vertex)} has sent a party or rules that it has not signed"

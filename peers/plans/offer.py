@@ -20,7 +20,7 @@ from keys.users import api_keys_issued, user_without_key
 from keys.validation.name_forms import shortened
 from peers.plans.facts import passed_on, title_of
 from peers.plans.grants import Policies, access_of, any_judges
-from peers.plans.memberships import rules_of_new_key
+from peers.plans.party_proofs import rules_of_new_key
 from peers.plans.state import KeyState, PlanState
 from peers.plans.terms import Terms, lock_terms, policy_hash, waiver_condition
 from vertex.errors import ApiError, get_or_refuse

@@ -15,7 +15,7 @@ from peers.kits.checks import check_keys, custodian_refusal
 from peers.kits.handler import MAX_RELEASES, releases_of
 from peers.letters.plan_kinds import Position, Stage
 from peers.models import Plan
-from peers.plans import attempts, facts, memberships, old_form, signatures
+from peers.plans import attempts, facts, old_form, party_proofs, signatures
 from peers.plans.decisions import kind_of
 from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
@@ -33,7 +33,7 @@ def advance(state: PlanState) -> None:
     if not plan.steps:
         plan.steps = 1
         plan.signature = plan.signature or signatures.sign_plan(state.digest)
-        memberships.sign_own_part(state)
+        party_proofs.sign_own_part(state)
     for key in state.in_stage("complete"):
         state.update(key, done=True)
     for key in state.in_stage("failed"):
@@ -52,7 +52,7 @@ def advance(state: PlanState) -> None:
         for key in state.in_stage("idle"):
             state.leave_out(key, stop)
     elif state.joins and is_approved(state):
-        memberships.make_parties(state)
+        party_proofs.make_parties(state)
 
 
 def is_approved(state: PlanState) -> bool:
