@@ -4,7 +4,7 @@ Only the role that runs migrations can change them, because it owns the tables.
 """
 
 from audit import queries
-from audit.queries import Access
+from audit.queries import TableAccess
 
 APPEND_ONLY = ("audit_event", "audit_audithead")
 _READ_ONLY = ("audit_segment", "django_migrations")
@@ -20,7 +20,7 @@ def grant(role: str) -> bool:
     return True
 
 
-def _access(table: str) -> Access:
+def _access(table: str) -> TableAccess:
     if table in _READ_ONLY:
-        return Access.READ
-    return Access.APPEND if table in APPEND_ONLY else Access.CHANGE
+        return TableAccess.READ
+    return TableAccess.APPEND if table in APPEND_ONLY else TableAccess.CHANGE

@@ -32,7 +32,7 @@ class EndedCard(Protocol):
     ended_at: datetime
 
 
-class Directory(Protocol):
+class PartyDirectory(Protocol):
     """The verified knowledge of which vertex holds which party."""
 
     def holders(self, parties: Collection[bytes]) -> Mapping[bytes, str | None]:
@@ -48,10 +48,10 @@ class Directory(Protocol):
         """Return the cards that operators have replaced or removed."""
 
 
-_DIRECTORY: list[Directory] = []  # the one that `register` has got
+_DIRECTORY: list[PartyDirectory] = []  # the one that `register` has got
 
 
-def register(directory: Directory) -> None:
+def register(directory: PartyDirectory) -> None:
     """Set the directory that all functions of this module use."""
     _DIRECTORY[:] = [directory]
 

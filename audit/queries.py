@@ -1,4 +1,4 @@
-"""The SQL for the event log, the deletion ledger, and the rights of the application's database role."""
+"""The SQL for the event log, the deletion table, and the rights of the application's database role."""
 
 import json
 from collections.abc import Mapping, Sequence
@@ -65,7 +65,7 @@ def has_event(seq: int, digest: bytes) -> bool:
     return bool(execute("SELECT FROM audit_event WHERE seq = %s AND hash = %s", [seq, digest]))
 
 
-# --- the deletion ledger --------------------------------------------------------------------------------------------
+# --- the deletion table --------------------------------------------------------------------------------------------
 
 
 def insert_deletion_if_new(deletion: Deletion) -> bool:
@@ -153,7 +153,7 @@ def take_due_holdings(*, limit: int, shortest: float, longest: float) -> list[tu
 # --- rights ---------------------------------------------------------------------------------------------------------
 
 
-class Access(Enum):
+class TableAccess(Enum):
     """The things that a role may do with the rows of a table."""
 
     READ = auto()
@@ -161,7 +161,11 @@ class Access(Enum):
     CHANGE = auto()
 
 
-_RIGHTS = {Access.READ: "SELECT", Access.APPEND: "SELECT, INSERT", Access.CHANGE: "SELECT, INSERT, UPDATE, DELETE"}
+_RIGHTS = {
+    TableAccess.READ: "SELECT",
+    TableAccess.APPEND: "SELECT, INSERT",
+    TableAccess.CHANGE: "SELECT, INSERT, UPDATE, DELETE",
+}
 
 
 def may_delete_events() -> bool:
@@ -191,7 +195,7 @@ def table_names() -> list[str]:
     return connection.introspection.table_names()
 
 
-def grant_table(role: str, table: str, access: Access) -> None:
+def grant_table(role: str, table: str, access: TableAccess) -> None:
     """Give a role exactly this access to a table, and revoke all rights that every role has on it."""
     name, place = sql.Identifier(role), sql.Identifier(table)
     with connection.cursor() as cursor:

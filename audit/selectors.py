@@ -1,4 +1,4 @@
-"""Queries of the event log, its signed heads and the deletion ledger."""
+"""Queries of the event log, its signed heads and the deletion table."""
 
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -70,7 +70,7 @@ def deletions(*, attempt: str) -> QuerySet[Deletion]:
 
 
 @dataclass(frozen=True, slots=True)
-class Progress:
+class DeletionCounts:
     """Counts of the deletions in one reshare attempt. The reshare is complete once `required` old shares are erased."""
 
     required: int
@@ -80,11 +80,11 @@ class Progress:
     aborted: int
 
 
-def deletion_progress(*, deletion: Deletion) -> Progress:
+def deletion_progress(*, deletion: Deletion) -> DeletionCounts:
     counts = Deletion.objects.filter(attempt=deletion.attempt).aggregate(
         parties=Count("pk"),
         confirmed=Count("pk", filter=Q(confirmed_at__isnull=False)),
         erased=Count("pk", filter=Q(erased_at__isnull=False)),
         aborted=Count("pk", filter=Q(state=Deletion.State.ABORTED)),
     )
-    return Progress(required=deletion.statement["deletions_required"], **counts)
+    return DeletionCounts(required=deletion.statement["deletions_required"], **counts)

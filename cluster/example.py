@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.cluster import CHECKOUT, Cluster
-from cluster.peers import Share, allow, call, make_key, new_user, wait_for_names
+from cluster.peers import VertexShare, allow, call, make_key, new_user, wait_for_names
 from cluster.transfers import ETHER, transfer
 from cluster.vertex import Vertex
 from transactions.ethereum import address_of
@@ -36,7 +36,7 @@ def make_example(cluster: Cluster) -> dict[str, str]:
     holders, callers = cluster.vertices[:HOLDERS], [vertex.name for vertex in cluster.vertices]
     api_keys = [new_user(vertex, "example") for vertex in holders]
     example = {"api_key": api_keys[0]}
-    made: list[Share] = []
+    made: list[VertexShare] = []
     for scheme, rules in RULES.items():
         shares = make_key(holders, scheme, api_keys=api_keys)
         for share in shares:
@@ -55,7 +55,7 @@ def wallet_url_of(vertex: Vertex, api_key: str) -> str:
     return f"http://any:{api_key}@127.0.0.1:{vertex.port}/wallets/ethereum/{CHAIN_ID}"
 
 
-def _sign(share: Share, scheme: str) -> None:
+def _sign(share: VertexShare, scheme: str) -> None:
     hashed = {"hash_algo": "keccak256"} if scheme == "ecdsa" else {}
     body = {"key_id": share.public_key, "msg": _NO_PAYMENT.encode().hex(), **hashed}
     call(share.vertex, f"POST /{scheme}/sign", body, token=share.api_key)

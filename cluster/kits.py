@@ -8,7 +8,7 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from cluster.caller import Caller
-from cluster.peers import PATIENCE, Share, approve_plan, call, wait_for_names, wait_until
+from cluster.peers import PATIENCE, VertexShare, approve_plan, call, wait_for_names, wait_until
 from cluster.vertex import Vertex
 from keys.kits import custodians
 from keys.kits.files import CHALLENGE, blocks_in
@@ -33,7 +33,7 @@ def enrol_one_each(vertices: Sequence[Vertex]) -> dict[str, X25519PrivateKey]:
     return {vertex.name: enrol(vertices, f"safe-{vertex.name}", vertex.name) for vertex in vertices}
 
 
-def make_kits(shares: Sequence[Share], deciding: Sequence[Vertex], **fields: Any) -> str:
+def make_kits(shares: Sequence[VertexShare], deciding: Sequence[Vertex], **fields: Any) -> str:
     """Ask for kits of one user's shares, approve them at these vertices, and return the downloaded file's text.
 
     `fields` are those of `POST /kits`. Raise RuntimeError unless each key gets its kit.

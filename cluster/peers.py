@@ -28,7 +28,7 @@ AT_ONCE = 8  # vertices that accept cards at the same time
 
 
 @dataclass(frozen=True)
-class Share:
+class VertexShare:
     """A vertex's share of a key. `api_key` is that of the user who owns it there."""
 
     vertex: Vertex
@@ -88,23 +88,23 @@ def new_user(vertex: Vertex, name: str = "") -> str:
 
 def make_key(
     vertices: Sequence[Vertex], scheme: str = "ecdsa", threshold: int = 2, *, api_keys: Sequence[str] = ()
-) -> list[Share]:
+) -> list[VertexShare]:
     """Generate a key with a room, and return each vertex's share. `api_keys` are its owners' (default: new users)."""
     tokens = api_keys or [new_user(vertex) for vertex in vertices]
     made = [call(vertex, f"GET /{scheme}/create", token=token) for vertex, token in zip(vertices, tokens, strict=True)]
     body = {"num_parties": len(made), "threshold": threshold, "others_keygen_ids": [each["keygen_id"] for each in made]}
     body |= new_room(len(made))
 
-    def generate(vertex: Vertex, token: str, party: Mapping[str, str]) -> Share:
+    def generate(vertex: Vertex, token: str, party: Mapping[str, str]) -> VertexShare:
         call(vertex, f"POST /{scheme}/keygen", body | {"key_id": party["key_id"]}, token=token)
         public_key = call(vertex, f"GET /keys/{party['key_id']}", token=token)["public_key"]
-        return Share(vertex, party["key_id"], public_key, token)
+        return VertexShare(vertex, party["key_id"], public_key, token)
 
     with ThreadPoolExecutor(len(made)) as pool:
         return list(pool.map(generate, vertices, tokens, made))
 
 
-def wait_for_names(share: Share) -> None:
+def wait_for_names(share: VertexShare) -> None:
     """Wait until a vertex knows which peer holds each party of a key from a room. Only then can it move the key."""
 
     def all_named() -> bool:
@@ -115,7 +115,7 @@ def wait_for_names(share: Share) -> None:
 
 
 def allow(
-    share: Share,
+    share: VertexShare,
     callers: Sequence[str],
     rules: Mapping[str, Any],
     *,
@@ -140,7 +140,7 @@ def allow(
 
 
 def move_key(
-    share: Share, scheme: str, deciding: Sequence[Vertex], *, accept_kit_risk: bool = False, **quorum: Any
+    share: VertexShare, scheme: str, deciding: Sequence[Vertex], *, accept_kit_risk: bool = False, **quorum: Any
 ) -> None:
     """Ask a share's vertex for a quorum, approve it with default terms at these vertices, and wait for its end.
 

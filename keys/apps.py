@@ -25,7 +25,7 @@ class KeysConfig(AppConfig):
         from keys.policies.schedules import ChangeSchedule
         from keys.safeguards import keystore_errors  # noqa: F401 - registers its counter
         from keys.safeguards.migrating import check_way_back, update_groups
-        from keys.safeguards.stopping import Start
+        from keys.safeguards.stopping import StartDecision
         from keys.sessions.handler import register
         from keys.shares.bans import LiftBans
         from keys.signing.handler import SignHandler
@@ -40,7 +40,7 @@ class KeysConfig(AppConfig):
             LiftBans(),
             LetAct(),
             ShareBackup(),
-            Start(),
+            StartDecision(),
             NewApiKey(),
             OperatorGroups(),
             RemovePasskeys(),

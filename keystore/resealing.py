@@ -8,7 +8,7 @@ from keystore.base import KeystoreUnavailable
 _PASSES = 8
 
 
-class Part(Protocol):
+class ResealedPart(Protocol):
     """The data keys or the journal records of a keystore. They are encrypted under a master key."""
 
     def stale(self) -> Iterable[str]:
@@ -21,11 +21,11 @@ class Part(Protocol):
         """
 
 
-class Header(Protocol):
+class ResealedHeader(Protocol):
     def reseal(self) -> Iterator[str]: ...
 
 
-def reseal(parts: Sequence[Part], header: Header) -> Iterator[str]:
+def reseal(parts: Sequence[ResealedPart], header: ResealedHeader) -> Iterator[str]:
     """Encrypt all records again under the current master key, and the header last. Yield each name once it is stored.
 
     An interrupted run can be repeated. Workers may still write records under the old key, so search for such records up

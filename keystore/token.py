@@ -18,7 +18,7 @@ from keystore.pin_guard import PinGuard
 from keystore.token_ciphers import Cipher, cipher_of, proven_cipher, reported_ciphers
 from keystore.token_login import TokenAccess as TokenAccess
 from keystore.token_login import TokenLogin
-from keystore.token_objects import Name, Place, SharedLabelPlace, find_keys, generate_key
+from keystore.token_objects import ObjectName, Place, SharedLabelPlace, find_keys, generate_key
 
 Result = TypeVar("Result")
 
@@ -78,7 +78,7 @@ class Token:
 
         return self._call(find)
 
-    def make(self, name: Name) -> None:
+    def make(self, name: ObjectName) -> None:
         """Create an AES-256 key that is stored in the token and can't be extracted."""
         try:
             with self._locked_session() as session:  # not repeated, because a failed call may have made the key
@@ -166,7 +166,7 @@ class Token:
             raise KeystoreUnavailable("this keystore's keys are no longer in the token; check VERTEX_PKCS11_TOKEN")
         self._cipher.probe(marker)
 
-    def _usable_key(self, session: Any, name: Name) -> Any:
+    def _usable_key(self, session: Any, name: ObjectName) -> Any:
         """Return the key with this name, or None."""
         found = self._find_keys(session, name)
         if found and not (hasattr(found[0], "encrypt") and hasattr(found[0], "decrypt")):
@@ -174,7 +174,7 @@ class Token:
             raise self._pkcs11.FunctionFailed("it doesn't report that a key encrypts and decrypts")
         return found[0] if found else None
 
-    def _find_keys(self, session: Any, name: Name) -> list[Any]:
+    def _find_keys(self, session: Any, name: ObjectName) -> list[Any]:
         return find_keys(self._pkcs11, session, name)
 
     def _call(self, work: Callable[[Any], Result], *, afresh: bool = False) -> Result:

@@ -10,7 +10,7 @@ _OFF = ("EXTRACTABLE", "MODIFIABLE", "WRAP", "UNWRAP", "SIGN", "VERIFY", "DERIVE
 _VERIFIED = ("TOKEN", "PRIVATE", "SENSITIVE", "EXTRACTABLE", "MODIFIABLE")
 
 
-class Name(NamedTuple):
+class ObjectName(NamedTuple):
     """The CKA_LABEL and CKA_ID of a key. None leaves the attribute out, so a search matches any value."""
 
     label: str | None
@@ -25,12 +25,12 @@ class Place:
     """
 
     def __init__(self, keystore_id: str) -> None:
-        self.marker = Name(f"vertex{keystore_id}")
-        self.all_keys = Name(None)
+        self.marker = ObjectName(f"vertex{keystore_id}")
+        self.all_keys = ObjectName(None)
         self._prefix = keystore_id[:8]
 
-    def name(self, ref: str) -> Name:
-        return Name(self._prefix + ref)
+    def name(self, ref: str) -> ObjectName:
+        return ObjectName(self._prefix + ref)
 
     def ref(self, pkcs11: Any, key: Any) -> str | None:
         """Return the reference of a key that `all_keys` has found, or None if it is not this keystore's."""
@@ -46,23 +46,23 @@ class SharedLabelPlace(Place):
     """The names in a keystore whose keys share one label, and have their reference as id. Its marker identifies it."""
 
     def __init__(self, keystore_id: str) -> None:
-        self.marker = Name(f"vertex keystore {keystore_id}")
-        self.all_keys = Name(f"vertex {keystore_id}")
+        self.marker = ObjectName(f"vertex keystore {keystore_id}")
+        self.all_keys = ObjectName(f"vertex {keystore_id}")
 
-    def name(self, ref: str) -> Name:
-        return Name(self.all_keys.label, bytes.fromhex(ref))
+    def name(self, ref: str) -> ObjectName:
+        return ObjectName(self.all_keys.label, bytes.fromhex(ref))
 
     def ref(self, pkcs11: Any, key: Any) -> str | None:
         return bytes(key[pkcs11.Attribute.ID]).hex()
 
 
-def find_keys(pkcs11: Any, session: Any, name: Name) -> list[Any]:
+def find_keys(pkcs11: Any, session: Any, name: ObjectName) -> list[Any]:
     attribute = pkcs11.Attribute
     wanted = {attribute.CLASS: pkcs11.ObjectClass.SECRET_KEY, attribute.LABEL: name.label, attribute.ID: name.id}
     return list(session.get_objects({key: value for key, value in wanted.items() if value is not None}))
 
 
-def generate_key(pkcs11: Any, session: Any, name: Name, *, modifiable: bool) -> None:
+def generate_key(pkcs11: Any, session: Any, name: ObjectName, *, modifiable: bool) -> None:
     """Create an AES-256 key that is stored in the token and can't be extracted. Raises PKCS11Error.
 
     Raises KeystoreClosed, and leaves no key, if the token doesn't protect the key as asked. `modifiable` accepts a
@@ -86,7 +86,7 @@ def generate_key(pkcs11: Any, session: Any, name: Name, *, modifiable: bool) -> 
     raise KeystoreClosed(f"the token doesn't protect a new key with {lacking}: change its policy, or use another token")
 
 
-def _generate(pkcs11: Any, session: Any, name: Name, wanted: dict[str, bool]) -> Any:
+def _generate(pkcs11: Any, session: Any, name: ObjectName, wanted: dict[str, bool]) -> Any:
     attribute = pkcs11.Attribute
     template = {attribute[each]: value for each, value in wanted.items()} | {attribute.ID: name.id or pkcs11.DEFAULT}
     refusals = (pkcs11.AttributeTypeInvalid, pkcs11.AttributeValueInvalid, pkcs11.AttributeReadOnly)

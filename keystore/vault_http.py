@@ -53,7 +53,7 @@ class VaultAccess:
 
 
 @dataclass(frozen=True)
-class Answer:
+class VaultAnswer:
     """Vault's answer to a request that succeeded, was refused (status 400) or found no data (404)."""
 
     status: int
@@ -76,7 +76,7 @@ class Answer:
             raise KeystoreUnavailable(f"Vault's answer has no {'.'.join(path)}")
         return found
 
-    def raise_for_status(self) -> "Answer":
+    def raise_for_status(self) -> "VaultAnswer":
         """Return this answer if the request succeeded. Otherwise raise KeystoreUnavailable."""
         if self.status not in (httpx.codes.OK, httpx.codes.NO_CONTENT):
             raise KeystoreUnavailable(f"Vault refuses the request: {self.status} {self.errors[:_TEXT]}")
@@ -107,16 +107,16 @@ class VaultClient:
     def __repr__(self) -> str:
         return f"VaultClient({self._access.url})"
 
-    def get(self, path: str) -> Answer:
+    def get(self, path: str) -> VaultAnswer:
         return self._authorized("GET", path)
 
-    def list(self, path: str) -> Answer:
+    def list(self, path: str) -> VaultAnswer:
         return self._authorized("GET", path, query={"list": "true"})
 
-    def post(self, path: str, body: dict[str, Any]) -> Answer:
+    def post(self, path: str, body: dict[str, Any]) -> VaultAnswer:
         return self._authorized("POST", path, body)
 
-    def delete(self, path: str) -> Answer:
+    def delete(self, path: str) -> VaultAnswer:
         return self._authorized("DELETE", path)
 
     def is_standby(self) -> bool:
@@ -138,7 +138,7 @@ class VaultClient:
 
     def _authorized(
         self, method: str, path: str, body: dict[str, Any] | None = None, query: dict[str, str] | None = None
-    ) -> Answer:
+    ) -> VaultAnswer:
         token = self._token or self._new_token("")
         response = self._call(method, path, body, query, token)
         if response.status_code == httpx.codes.FORBIDDEN and (new := self._new_token(token)):
@@ -222,7 +222,7 @@ def _trust(ca: str) -> ssl.SSLContext | bool:
     raise KeystoreClosed(f"{ca} is empty; check VERTEX_VAULT_CA")
 
 
-def _parse_answer(response: httpx.Response) -> Answer:
+def _parse_answer(response: httpx.Response) -> VaultAnswer:
     """Return Vault's answer from an HTTP response.
 
     Raises KeystoreUnavailable if the response doesn't show whether Vault has the data, for example after a server
@@ -230,14 +230,14 @@ def _parse_answer(response: httpx.Response) -> Answer:
     """
     status = response.status_code
     if status == httpx.codes.NO_CONTENT:
-        return Answer(status, {})
+        return VaultAnswer(status, {})
     try:
         body = response.json()
     except ValueError:
         body = None
     if not isinstance(body, dict):
         raise KeystoreUnavailable(f"an answer with status {status} is not from Vault's API; check VERTEX_VAULT_URL")
-    answer = Answer(status, body)
+    answer = VaultAnswer(status, body)
     nothing_there = status == httpx.codes.NOT_FOUND and (body.get("errors") == [] or isinstance(body.get("data"), dict))
     if status in (httpx.codes.OK, httpx.codes.BAD_REQUEST) or nothing_there:
         return answer

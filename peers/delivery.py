@@ -7,13 +7,13 @@ from celery.signals import worker_ready, worker_shutting_down
 from keys.sessions import signature_queue
 from peers import ledger, revived
 from peers.letters.arrivals import Readers
-from peers.letters.kinds import Accounts, Answer, Decided, Invitation, Parties, Reply, Settled, WhichParties
-from peers.letters.opening import Received, open_letter
+from peers.letters.kinds import Answer, Decided, Invitation, LedgerEvidence, Parties, Reply, Settled, WhichParties
+from peers.letters.opening import ReceivedLetter, open_letter
 from peers.letters.plan_kinds import Ask, End, Position, Start
 from peers.parties import exchange as parties
 from peers.plans import answering
 from peers.signing import awaited, replies
-from peers.signing.history import Conduct
+from peers.signing.history import PeerStatus
 from peers.signing.received_invitations import handle_invitation
 
 
@@ -26,7 +26,7 @@ def deliver(relay: str, letterbox: str, letter: bytes) -> None:
         (_handle if received.is_timely else _report_clock)(received)
 
 
-def _handle(received: Received) -> None:
+def _handle(received: ReceivedLetter) -> None:
     peer, content = received.peer, received.content
     match content:
         case Invitation():
@@ -44,14 +44,14 @@ def _handle(received: Received) -> None:
         case WhichParties():
             parties.answer_question(received, content)
             ledger.compare(received, content.ledger, drill_days=content.drill_days)
-        case Accounts():
+        case LedgerEvidence():
             ledger.compare(received, content.digests, content.entries, turn=content.turn, drill_days=content.drill_days)
         case Parties():
             holds = parties.learn_answer(received, content)
             replies.record_parties(content.topic, peer.name, holds=bool(holds))
 
 
-def _report_clock(received: Received) -> None:
+def _report_clock(received: ReceivedLetter) -> None:
     """Let the call that a letter is about fail with an error that names the clock.
 
     The answer to a vertex with a wrong clock is not timely there either. Only its topic is used, which is fresh.
@@ -60,7 +60,7 @@ def _report_clock(received: Received) -> None:
     if isinstance(content, Invitation | WhichParties):
         received.answer(Answer(content.topic, others=Reply("clock")))
     elif isinstance(content, Answer | Parties):
-        replies.record_conduct(content.topic, received.peer.name, others=Conduct("clock", out=True))
+        replies.record_status(content.topic, received.peer.name, others=PeerStatus("clock", out=True))
 
 
 @worker_ready.connect

@@ -17,14 +17,14 @@ from audit.holdings import standing, take_due
 from audit.models import Holding
 from keys.models import KeyShare
 from keys.shares.generations import present_share
-from peers.letters.kinds import MAX_LISTED, Accounts
-from peers.letters.opening import Received
+from peers.letters.kinds import MAX_LISTED, LedgerEvidence
+from peers.letters.opening import ReceivedLetter
 from peers.letters.sending import send_if_possible
 from peers.models import Peer
 from peers.parties.exchange import question_for
 from peers.parties.statements import held_by
 from peers.queries import holders_of
-from reshare.ledger.entries import Account, Entry, accounts_of
+from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.intake import take_in_worker
 from reshare.ledger.queries import take_due_kits
 from vertex import redis_commands
@@ -50,7 +50,7 @@ def ledger_task(generations: list[tuple[str, str]]) -> None:
     digests, unnamed = defaultdict[str, dict[str, str]](dict), dict[bytes, bytes]()
     drill_days = {}
     for key_id, gid in generations:
-        account = Account(UUID(key_id), bytes.fromhex(gid))
+        account = GenerationEvidence(UUID(key_id), bytes.fromhex(gid))
         audience = account.audience()
         holders = {bytes(party): name for party, name in holders_of(audience)}
         _name_holders(account, holders)
@@ -65,16 +65,16 @@ def ledger_task(generations: list[tuple[str, str]]) -> None:
         send_if_possible(name, msgspec.structs.replace(question, ledger=digests[name], drill_days=days))
 
 
-def _name_holders(account: Account, holders: Mapping[bytes, str | None]) -> None:
+def _name_holders(account: GenerationEvidence, holders: Mapping[bytes, str | None]) -> None:
     """Store the names of the holders, so that they outlast the removal of a peer."""
     for row in standing().filter(key_id=account.key_id, origin=account.gid, holder="", party__in=list(holders)):
         Holding.objects.filter(id=row.id).update(holder=holders[bytes(row.party)] or settings.VERTEX_NAME)
 
 
 def compare(
-    received: Received,
+    received: ReceivedLetter,
     digests: Mapping[str, str],
-    entries: Sequence[Entry] = (),
+    entries: Sequence[LedgerEntry] = (),
     *,
     turn: int = 0,
     drill_days: Mapping[str, str] = {},
@@ -98,7 +98,7 @@ def _is_flood(peer: Peer, number: int) -> bool:
 
 def _differences(
     peer: Peer, digests: Mapping[str, str], drill_days: Mapping[str, str], turn: int
-) -> Iterator[tuple[str, Account | None]]:
+) -> Iterator[tuple[str, GenerationEvidence | None]]:
     """Yield each generation that differs, with this vertex's account of it.
 
     A peer outside the key gets the same answer as for an unknown generation.
@@ -112,20 +112,20 @@ def _differences(
                 yield gid, each
 
 
-def _may_read(peer: Peer, account: Account) -> bool:
+def _may_read(peer: Peer, account: GenerationEvidence) -> bool:
     """Return whether a peer may get an account. A leaver can't know later holders, so it answers all its peers."""
     return bool(held_by(peer.name, account.audience())) or present_share(account.key_id).state in KeyShare.ENDED
 
 
-def _letters(differences: Iterator[tuple[str, Account | None]], turn: int) -> Iterator[Accounts]:
+def _letters(differences: Iterator[tuple[str, GenerationEvidence | None]], turn: int) -> Iterator[LedgerEvidence]:
     """Yield letters that are small enough. A generation's digest travels with its last entry."""
-    letter, size = Accounts(turn), 0
+    letter, size = LedgerEvidence(turn), 0
     for gid, account in differences:
         for entry in account.entries() if account else ():
             length = len(msgspec.json.encode(entry))
             if letter.entries and (size + length > _LETTER_BYTES or len(letter.entries) == MAX_LISTED):
                 yield letter
-                letter, size = Accounts(turn), 0
+                letter, size = LedgerEvidence(turn), 0
             letter.entries.append(entry)
             size += length
         letter.digests[gid] = account.digest if account else ""

@@ -21,7 +21,7 @@ from audit.services import revived
 from keys import clock
 from keys.models import Operation
 from peers.letters.kinds import MAX_LISTED, Decided, Settled
-from peers.letters.opening import Received
+from peers.letters.opening import ReceivedLetter
 from peers.letters.sending import send_if_possible
 from peers.models import Peer, Plan, SigningRequest
 from peers.plans.driving import longest_pause
@@ -93,7 +93,7 @@ def ask_task(peer: str, decisions: list[str], requests: list[str]) -> None:
         send_if_possible(peer, Decided([], revived=asked, requests=own))
 
 
-def answer(received: Received, question: Decided) -> None:
+def answer(received: ReceivedLetter, question: Decided) -> None:
     """Answer a restored peer. A caller that is to repeat its call waits for nothing, because a repetition asks anew."""
     waiting = {each for find in _waiting if question.revived for each in find(received.peer.name, question.revived)}
     calls = Operation.objects.filter(caller=received.peer.actor, idempotency_key__in=map(str, question.requests))
@@ -102,7 +102,7 @@ def answer(received: Received, question: Decided) -> None:
     received.answer(Settled(ended, awaited=sorted(waiting), signed=sorted(map(UUID, signed))))
 
 
-def record_answer(received: Received, letter: Settled) -> None:
+def record_answer(received: ReceivedLetter, letter: Settled) -> None:
     """Record which revived decisions a peer still waits for, and end the requests that it has signed."""
     if letter.awaited:
         revived.confirm(letter.awaited, as_of=received.now, asked_by=received.peer.actor)

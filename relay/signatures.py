@@ -31,7 +31,7 @@ class _Posted:
         return self.message.sender != party and self.message.receiver in ("", party)
 
 
-class Room:
+class SignatureRoom:
     """The messages of one signature in the order of their arrival, and a copy of the room's state in Redis.
 
     A cursor is a position in this order. A party that sends a cursor acknowledges all messages before it. Once all
@@ -131,21 +131,23 @@ class Signatures:
     def __init__(self, settings: Settings, wakes: Wakes) -> None:
         self.process = secrets.token_hex(8)
         self._settings, self._wakes = settings, wakes
-        self._rooms: dict[str, Room] = {}
+        self._rooms: dict[str, SignatureRoom] = {}
         self._used: Counter[str] = Counter()
 
-    def find(self, uuid: str, api_key: str, party: str) -> Room | None:
+    def find(self, uuid: str, api_key: str, party: str) -> SignatureRoom | None:
         """Return the room if the API key acts for the party and this process knows the room's present state."""
         room = self._rooms.get(uuid)
         if room and room.changes == self._wakes.changes and room.api_keys.get(party) == api_key:
             return room
         return None
 
-    def update(self, uuid: str, changes: int, refused: bytes, size: bytes, life: int, *api_keys: bytes) -> Room:
+    def update(
+        self, uuid: str, changes: int, refused: bytes, size: bytes, life: int, *api_keys: bytes
+    ) -> SignatureRoom:
         """Return the room with the state that Redis has returned. Create the room if it is new to this process.
 
         `life` is in seconds. `api_keys` contains the id of each party, followed by the name of its API key."""
-        room = self._rooms.setdefault(uuid, Room(self._settings, self._used))
+        room = self._rooms.setdefault(uuid, SignatureRoom(self._settings, self._used))
         room.changes, room.size = changes, int(size)
         room.refused, room.refused_by = split_refusal(refused)
         room.expires = asyncio.get_running_loop().time() + life
@@ -154,7 +156,7 @@ class Signatures:
         return room
 
     def exchange(
-        self, uuid: str, room: Room, api_key: str, query: ExchangeQuery, want: int, messages: Sequence[Message]
+        self, uuid: str, room: SignatureRoom, api_key: str, query: ExchangeQuery, want: int, messages: Sequence[Message]
     ) -> Exchanged:
         """Store `messages`, and wake the requests that wait for them. Return the party's unread messages.
 

@@ -23,7 +23,7 @@ from keys.validation.fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.validation.unknown_fields import RequestSerializer, Unsupported
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 from mpc.wire import MAX_RECEIPT_BYTES, MAX_RECEIPTS
 from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare
@@ -77,7 +77,7 @@ class RefreshSerializer(ExpectedKeyMixin, RoomSerializer):
     """A reshare to the same quorum."""
 
     harmless = ("keygen_id", "old_threshold")
-    unsupported = {"deletions_required": Unsupported("A refresh takes no number of deletions. A reshare does.")}
+    unsupported = {"deletions_required": UnsupportedField("A refresh takes no number of deletions. A reshare does.")}
 
     # Programs repeat the fields of a keygen or a reshare. The call is refused if they describe another quorum.
     threshold = QuorumField(required=False, allow_null=True)
@@ -240,7 +240,7 @@ class MovedKeySerializer(RequestSerializer):
     """A key to move, and its new quorum. A vertex that joins the quorum describes the old one too."""
 
     harmless = ("name", "keygen_id")
-    unsupported = {"deletions_required": Unsupported("Send it with the reshare of each key, not with the move.")}
+    unsupported = {"deletions_required": UnsupportedField("Send it with the reshare of each key, not with the move.")}
 
     key_id = KeyIdField()
     keygen_ids = IdListField()

@@ -21,7 +21,7 @@ def _routes(scheme: str) -> list[object]:
 urlpatterns = [
     *(route for scheme in SCHEMES for route in _routes(scheme.value)),
     path("keys/<str:key_id>/agree", restoring_views.AgreeToShare.as_view()),
-    path("keys/<str:key_id>/ledger", ledger.KeyLedger.as_view()),
+    path("keys/<str:key_id>/ledger", ledger.KeyLedgerView.as_view()),
     path("keys/<str:key_id>/ledger/receipts", ledger.KeyReceiptsFile.as_view()),
     path("ledger", ledger.Ledger.as_view()),
     path("ledger/drills", ledger.Drills.as_view()),
@@ -38,7 +38,7 @@ urlpatterns = [
     path("reshares", views.Reshares.as_view()),
     path("reshares/<str:name>", views.ReshareView.as_view()),
     path("reshares/<str:name>/confirm-deletion", views.ConfirmDeletion.as_view()),
-    path("reshares/<str:name>/abort", views.Abort.as_view()),
+    path("reshares/<str:name>/abort", views.AbortView.as_view()),
     *(path(f"reshares/<str:name>/{name}", views.Decide.as_view(decision=name)) for name in CHOICES),
     path("reshares/<str:name>/receipts", views.Receipts.as_view()),
 ]

@@ -164,7 +164,7 @@ class ConfirmDeletion(OperatorDecision):
         return Response(selectors.reshare_detail(row))
 
 
-class Abort(OperatorDecision):
+class AbortView(OperatorDecision):
     """POST /reshares/{id}/abort"""
 
     @refuses(*_OF_A_VOTE)

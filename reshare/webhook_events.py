@@ -7,7 +7,7 @@ from audit.models import Deletion
 from keys.webhooks.events import announce
 from reshare.models import Reshare
 
-# The webhook event for each state of the deletion ledger. An abort has none here, because `state_changed` reports it.
+# The webhook event for each state of the deletion table. An abort has none here, because `state_changed` reports it.
 _EVENTS = {
     Deletion.State.PENDING: "deletion.pending",
     Deletion.State.CONFIRMED: "deletion.confirmed",

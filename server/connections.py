@@ -28,7 +28,7 @@ class Waits(dict["Connection", None]):
         self[connection] = None
 
 
-class Answer:
+class AnswerTransport:
     """The transport of one answer. It sends the head together with the first part of the body, in one system call."""
 
     def __init__(self, transport: asyncio.Transport, close: Callable[[], None], *, has_body: bool) -> None:
@@ -135,7 +135,7 @@ class Connection(HttpToolsProtocol):
         super().on_headers_complete()
         self._outside_body = 0
         self.headers = []  # uvicorn adds trailers to this list. They could forge the headers that a proxy has set.
-        answer = Answer(self.transport, self._close_after_answer, has_body=self.scope["method"] != "HEAD")
+        answer = AnswerTransport(self.transport, self._close_after_answer, has_body=self.scope["method"] != "HEAD")
         self.cycle.transport = answer  # type: ignore[assignment]
         self.cycle.keep_alive = self.cycle.keep_alive and not self._ending
 

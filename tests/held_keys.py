@@ -8,7 +8,7 @@ from typing import Any, Self
 
 from cluster.caller import Refused
 from cluster.cluster import Cluster
-from cluster.peers import Share, allow, call, listed, make_key, move_key, wait_for_names
+from cluster.peers import VertexShare, allow, call, listed, make_key, move_key, wait_for_names
 from tests.vertices.outside import until
 
 
@@ -17,7 +17,7 @@ class HeldKey:
     """A key that its user reaches through the vertex a. `shares` are by the names of their vertices."""
 
     cluster: Cluster
-    shares: dict[str, Share]
+    shares: dict[str, VertexShare]
     scheme: str = "ecdsa"
 
     @classmethod

@@ -72,7 +72,7 @@ _TAGS = {
 
 
 class PeerOutcomeSerializer(serializers.Serializer[Any]):
-    """The answer or conduct of one peer, in a call through this vertex."""
+    """The answer or state of one peer, in a call through this vertex."""
 
     name = serializers.CharField()
     outcome = serializers.CharField(

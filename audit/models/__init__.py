@@ -1,4 +1,4 @@
-"""The tables of the event log, of operators' decisions and of the deletion ledger."""
+"""The tables of the event log, of operators' decisions and of the deletion table."""
 
 from audit.models.decisions import Decision
 from audit.models.deletions import Deletion

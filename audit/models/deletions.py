@@ -1,4 +1,4 @@
-"""The deletion ledger: the old key shares that reshares replace, and the operators who decided about their deletion."""
+"""The deletion table: the old key shares that reshares replace, and the operators who decided about their deletion."""
 
 import uuid
 

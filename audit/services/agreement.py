@@ -23,7 +23,7 @@ from vertex.errors import ApiError
 _TOKEN_USE = timedelta(minutes=5)  # more than the time by which a token's `last_used_at` can lag
 
 
-class Step(Enum):
+class AnswerEffect(Enum):
     """The effect of an operator's confirmation."""
 
     PROPOSE = auto()
@@ -42,15 +42,15 @@ class Agreement:
     involved: Collection[str]
     proposal: Decision | None
 
-    def step_of(self, actor: str, *, in_person: bool = True) -> Step:
+    def step_of(self, actor: str, *, in_person: bool = True) -> AnswerEffect:
         """Return the effect of this actor's confirmation. Raise `policy_validation_failed` if it would have none.
 
         The caller checks that the actor may answer at all, and the signature of the actor's passkey.
         """
         if not settings.VERTEX_TWO_PERSON:
-            return Step.DECIDE
+            return AnswerEffect.DECIDE
         if self.people == 2 and self.first is None:
-            return Step.PROPOSE
+            return AnswerEffect.PROPOSE
         if self.proposal is not None and self.first == actor:
             text = "you proposed this: another operator must approve it"
             raise ApiError("policy_validation_failed", text, decision_id=self.proposal.id)
@@ -59,7 +59,7 @@ class Agreement:
             raise refusal
         check_in_person(in_person)
         # If the approver has only proposed, this operator becomes the proposer. The approver can then approve.
-        return Step.DECIDE if refusal is None or self.is_approved else Step.PROPOSE
+        return AnswerEffect.DECIDE if refusal is None or self.is_approved else AnswerEffect.PROPOSE
 
     def approval_error(self, actor: str) -> ApiError | None:
         """Return the reason why this actor can't be the decision's approver, or None if the actor can."""
@@ -73,7 +73,7 @@ class Agreement:
         found = []
         for operator in self._operators():
             try:
-                if self.step_of(OPERATOR + operator) is Step.DECIDE:
+                if self.step_of(OPERATOR + operator) is AnswerEffect.DECIDE:
                     found.append(operator)
             except ApiError:
                 continue

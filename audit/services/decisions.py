@@ -22,7 +22,7 @@ from django.utils import timezone
 from audit import chain, queries, signals
 from audit.models import Decision
 from audit.passkey_proofs import Proof
-from audit.services.agreement import Agreement, Step
+from audit.services.agreement import Agreement, AnswerEffect
 from audit.services.events import record
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, check_may, check_permission, check_signed
 from vertex.errors import ApiError
@@ -177,7 +177,7 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
     decision = _open_locked(kind, subject, current) or _new(kind, subject, named, question, asked_by=answer.actor)
     agreement = Agreement(decision_kind.people, question.involved, decision)
     keeps_exports = question.has_exports and not answer.exports_destroyed
-    if agreement.step_of(answer.actor, in_person=answer.in_person) is Step.PROPOSE:
+    if agreement.step_of(answer.actor, in_person=answer.in_person) is AnswerEffect.PROPOSE:
         decision.keeps_exports = keeps_exports
         return _propose(decision, answer, agreement)
     decision.keeps_exports |= keeps_exports

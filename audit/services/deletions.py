@@ -1,4 +1,4 @@
-"""The deletion ledger, and the decision to delete an old share. The ledger lists all shares that a reshare replaces.
+"""The deletion table, and the decision to delete an old share. The table lists all shares that a reshare replaces.
 
 `deletion_open`, `deletion_ready` and `deletion_mark` write no audit events. The `reshare` app calls them and writes the
 events.
@@ -51,7 +51,7 @@ def deletion_open(
     requested_by: str,
     owner: str | None,
 ) -> Deletion:
-    """Create the ledger's row for one party's old share in a reshare attempt, unless there is one. Return the row.
+    """Create the row for one party's old share in a reshare attempt, unless there is one. Return the row.
 
     `attempt`: the attempt's `rid` in hex. Raise ValueError if `statement` is not a `DeletionStatement`.
     """

@@ -49,7 +49,10 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
 def measure_at(vertices: Sequence[Vertex]) -> Iterator[Figure]:
     """Yield the growth for ECDSA, whose signatures need the most memory, and each scheme's ratio to a batch."""
     for scheme in ("ecdsa", "bip340"):
-        with closing(Key(vertices, scheme, ruled=False)) as plain, closing(Key(vertices, scheme, ruled=True)) as ruled:
+        with (
+            closing(BitcoinKey(vertices, scheme, ruled=False)) as plain,
+            closing(BitcoinKey(vertices, scheme, ruled=True)) as ruled,
+        ):
             ruled.sign_psbt(1)  # lets the processes load their code
             if scheme == "ecdsa":
                 yield from _growth(ruled, vertices)
@@ -62,7 +65,7 @@ def measure_at(vertices: Sequence[Vertex]) -> Iterator[Figure]:
         yield Figure(f"psbt ratio {scheme}, {INPUTS} inputs", statistics.median(ratios), "", BAR, more)
 
 
-def _growth(key: "Key", vertices: Sequence[Vertex]) -> Iterator[Figure]:
+def _growth(key: "BitcoinKey", vertices: Sequence[Vertex]) -> Iterator[Figure]:
     say(f"PSBTs with {', '.join(map(str, SIZES))} inputs")
 
     def peak() -> float:
@@ -94,7 +97,7 @@ def _in_turns(calls: Sequence[Callable[[], float]], rounds: int) -> list[list[fl
     return seconds
 
 
-class Key:
+class BitcoinKey:
     """A new key of these vertices, with the rule at each of them or with no rule. Each call returns its seconds."""
 
     def __init__(self, vertices: Sequence[Vertex], scheme: str, *, ruled: bool) -> None:

@@ -19,7 +19,7 @@ from cluster.bench.figures import Figure, say
 from cluster.bench.payments import RULES, check_signature, payment
 from cluster.bench.sustained import Busy, Connection
 from cluster.cluster import Cluster
-from cluster.peers import Share, allow, call, introduce, make_key, wait_for_names
+from cluster.peers import VertexShare, allow, call, introduce, make_key, wait_for_names
 from cluster.vertex import Vertex
 
 PARTIES = 3
@@ -31,7 +31,7 @@ _nonces = count()
 
 
 @dataclass
-class Turns:
+class BurstTimes:
     """The turns of one kind. The lists have the seconds of the other user's signatures, and of the refusals.
 
     `seconds` and `signed` are the callers' time and signatures, until the last of their accepted calls is answered.
@@ -52,8 +52,8 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     made = [call(busy.vertex, "POST /api-keys", {}, token=busy.api_key) for _ in range(API_KEYS - 1)]
     tokens = [busy.api_key, *(each["api_key"] for each in made)]
     say(f"a user signs alone, beside {USUAL} callers and beside {BURST}, in turns")
-    uvloop.run(_turn(Turns(), busy, list(islice(cycle(tokens), USUAL)), other, LONE_TURN))  # a warm-up
-    lone, usual, burst = Turns(), Turns(), Turns()
+    uvloop.run(_turn(BurstTimes(), busy, list(islice(cycle(tokens), USUAL)), other, LONE_TURN))  # a warm-up
+    lone, usual, burst = BurstTimes(), BurstTimes(), BurstTimes()
     for _ in range(ROUNDS):
         for turns, callers, seconds in ((lone, 0, LONE_TURN), (usual, USUAL, TURN), (burst, BURST, TURN)):
             uvloop.run(_turn(turns, busy, list(islice(cycle(tokens), callers)), other, seconds))
@@ -62,7 +62,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     yield from figures(lone, usual, burst)
 
 
-def figures(lone: Turns, usual: Turns, burst: Turns) -> Iterator[Figure]:
+def figures(lone: BurstTimes, usual: BurstTimes, burst: BurstTimes) -> Iterator[Figure]:
     """Yield the ratios of the medians and of the rates. Raise RuntimeError if the burst had no refusal."""
     if not burst.refusals:
         raise RuntimeError(f"no call of {BURST} callers was refused: lower VERTEX_MAX_WAITERS")
@@ -76,7 +76,7 @@ def figures(lone: Turns, usual: Turns, burst: Turns) -> Iterator[Figure]:
     yield Figure(f"burst rate ratio, {BURST} callers to {USUAL}", many / few, "", RATE_BAR, more, at_least=True)
 
 
-def _new_key(vertices: Sequence[Vertex]) -> Share:
+def _new_key(vertices: Sequence[Vertex]) -> VertexShare:
     shares = make_key(vertices)
     for share in shares:
         allow(share, [vertices[0].name], RULES)
@@ -84,10 +84,12 @@ def _new_key(vertices: Sequence[Vertex]) -> Share:
     return shares[0]
 
 
-async def _turn(turns: Turns, busy: Share, tokens: Sequence[str], other: Share, seconds: float) -> None:
+async def _turn(
+    turns: BurstTimes, busy: VertexShare, tokens: Sequence[str], other: VertexShare, seconds: float
+) -> None:
     """Let one caller for each token sign with the `busy` key, and the other user with its own."""
 
-    async def sign(connection: Connection, share: Share) -> None:
+    async def sign(connection: Connection, share: VertexShare) -> None:
         fields = payment(next(_nonces))
         signature = await connection.call("POST /ecdsa/sign", key_id=share.key_id, **fields)
         turns.unchecked.append((share.public_key, fields, signature))

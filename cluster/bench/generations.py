@@ -32,7 +32,7 @@ BAR = 1.2
 _POLL = 0.02  # seconds
 
 
-class Key(wallet.Key):
+class RefreshedKey(wallet.WalletKey):
     """A new 2-of-2 key under a rule `transfers`, whose refreshes need no operator."""
 
     def __init__(self, cluster: Cluster, vertices: Sequence[Vertex]) -> None:
@@ -104,24 +104,26 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         vertices = [cluster.add_vertex() for _ in range(4)]
         for vertex in vertices:
             stack.callback(cluster.destroy_vertex, vertex.name)
-        young, old = (stack.enter_context(closing(Key(cluster, pair))) for pair in (vertices[:2], vertices[2:]))
+        young, old = (
+            stack.enter_context(closing(RefreshedKey(cluster, pair))) for pair in (vertices[:2], vertices[2:])
+        )
         say(f"a key gets {GENERATIONS} generations, and takes turns with a new one")
         old.grow_old()
         for _ in range(DAILY * (REAL - 1)):  # as often as the old key has really signed
             young.sign()
         compare = partial(_compare, young, old)
-        yield compare("page after a refresh", Key.show_page)
-        yield compare("signature", Key.sign)
-        yield compare("eth_signTransaction", Key.sign_transaction)
-        yield compare("page", Key.show_page)
+        yield compare("page after a refresh", RefreshedKey.show_page)
+        yield compare("signature", RefreshedKey.sign)
+        yield compare("eth_signTransaction", RefreshedKey.sign_transaction)
+        yield compare("page", RefreshedKey.show_page)
         for key in (young, old):
             key.verify()
             key.require_approvals()
-        yield compare("approved signature", Key.sign_approved)
+        yield compare("approved signature", RefreshedKey.sign_approved)
 
 
-def _compare(young: Key, old: Key, name: str, work: Callable[[Key], None]) -> Figure:
-    times: dict[Key, list[float]] = {young: [], old: []}
+def _compare(young: RefreshedKey, old: RefreshedKey, name: str, work: Callable[[RefreshedKey], None]) -> Figure:
+    times: dict[RefreshedKey, list[float]] = {young: [], old: []}
     for key in times:
         key.analyze()
         key.reconnect()

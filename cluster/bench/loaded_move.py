@@ -13,7 +13,7 @@ from cluster.bench import queries
 from cluster.bench.figures import Figure, say
 from cluster.caller import Caller
 from cluster.cluster import Cluster
-from cluster.peers import Share, approve_plan, introduce, make_key, new_user, wait_for_names, wait_until
+from cluster.peers import VertexShare, approve_plan, introduce, make_key, new_user, wait_for_names, wait_until
 from cluster.process import base_env, python, spawn
 from cluster.vertex import Vertex
 
@@ -53,7 +53,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     yield Figure("log lines about a busy pool", sum(log.count("VERTEX_DB_POOL") for log in logs), "", 0)
 
 
-def _move(share: Share, vertices: Sequence[Vertex]) -> None:
+def _move(share: VertexShare, vertices: Sequence[Vertex]) -> None:
     """Move all keys of a share's user from the second vertex to the third, and wait until no vertex has work left."""
     since, wait = datetime.now(UTC), partial(wait_until, every=1.0, patience=PATIENCE)
     with closing(Caller(share.vertex.url, share.api_key)) as user:

@@ -29,7 +29,7 @@ from cluster.bench.service import cpu_of_children, idle_load
 from cluster.caller import User
 from cluster.cluster import Cluster
 from cluster.in_memory import Run, run
-from cluster.peers import Share, call, introduce, make_key, wait_for_names
+from cluster.peers import VertexShare, call, introduce, make_key, wait_for_names
 from cluster.process import base_env, python, spawn
 from mpc.hashing import TH
 from mpc.identity import Identity
@@ -165,7 +165,7 @@ def _move_one(bench: Bench, databases: list[psycopg.Connection], idle: Mapping[s
     return _cpu_of(move, 1, idle)
 
 
-def _generate(cluster: Cluster, databases: list[psycopg.Connection]) -> list[list[Share]]:
+def _generate(cluster: Cluster, databases: list[psycopg.Connection]) -> list[list[VertexShare]]:
     """Generate `AT_ONCE` keys at the first three vertices, for the user of `vertex-client`. Return their shares."""
     holders = cluster.vertices[:3]
     with Quorum(load(cluster=cluster.write_description().parent)) as quorum:
@@ -180,7 +180,7 @@ def _generate(cluster: Cluster, databases: list[psycopg.Connection]) -> list[lis
 def _move_many(
     cluster: Cluster,
     databases: list[psycopg.Connection],
-    shares: list[list[Share]],
+    shares: list[list[VertexShare]],
     idle: Mapping[str, float],
     *options: str,
 ) -> dict[str, float]:

@@ -21,7 +21,7 @@ from cluster.bench.payments import RULES, check_signature, payment
 from cluster.bench.sustained import Connection
 from cluster.caller import new_room
 from cluster.cluster import Cluster
-from cluster.peers import Share, allow, introduce, make_key
+from cluster.peers import VertexShare, allow, introduce, make_key
 from cluster.vertex import Vertex
 
 PARTIES = 3
@@ -35,7 +35,7 @@ ROUND_TRIP = 4.0 * DELAY  # a round trip between two vertices passes the relay t
 
 
 @dataclass
-class Turns:
+class CallTimes:
     """The turns of one kind of call: their total seconds, the seconds of each signature, and what was signed."""
 
     seconds: float = 0.0
@@ -60,7 +60,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     """
     vertices = cluster.vertices[:PARTIES]
     introduce(cluster, vertices)
-    key = Key(vertices)
+    key = PeersKey(vertices)
     say("a lone signature, with a room and through one vertex, in turns")
     room, through = key.compare(clients=1, rounds=ROUNDS, seconds=TURN)
     yield Figure("peers sign p50 ratio 2-of-3", through.median / room.median, "", LONE_BAR, _medians(room, through))
@@ -77,7 +77,7 @@ def _far_from_the_relay(cluster: Cluster) -> Figure:
     with Link(cluster.relay.port) as link:
         signers = [cluster.add_vertex({"VERTEX_RELAY_URL": link.url}) for _ in range(2)]
         introduce(cluster, signers)
-        key = Key([*signers, cluster.vertices[0]], signers=2)
+        key = PeersKey([*signers, cluster.vertices[0]], signers=2)
         say(f"a lone signature with {DELAY} ms to the relay, in turns")
         link.delay = DELAY / 1000
         room, through = key.compare(clients=1, rounds=ROUNDS, seconds=2 * TURN)
@@ -87,11 +87,11 @@ def _far_from_the_relay(cluster: Cluster) -> Figure:
     return Figure(name, (through.median - room.median) / ROUND_TRIP, "round trips", 1, _medians(room, through))
 
 
-def _medians(room: Turns, through: Turns) -> dict[str, float]:
+def _medians(room: CallTimes, through: CallTimes) -> dict[str, float]:
     return {"room p50": room.median, "through p50": through.median, "n": min(len(room.times), len(through.times))}
 
 
-class Key:
+class PeersKey:
     """A new key of three vertices. The first `signers` of them are peers, and let the first one ask for payments."""
 
     def __init__(self, vertices: Sequence[Vertex], signers: int = PARTIES) -> None:
@@ -99,17 +99,17 @@ class Key:
         for share in self._shares[:signers]:
             allow(share, [vertices[0].name], RULES)
 
-    def compare(self, *, clients: int, rounds: int, seconds: float) -> tuple[Turns, Turns]:
+    def compare(self, *, clients: int, rounds: int, seconds: float) -> tuple[CallTimes, CallTimes]:
         """Return the turns of calls with a room, and those of calls through one vertex. Verify all signatures."""
-        room, through = Turns(), Turns()
-        for kinds in [(Turns(), Turns())] + [(room, through)] * rounds:  # the first round only warms up
+        room, through = CallTimes(), CallTimes()
+        for kinds in [(CallTimes(), CallTimes())] + [(room, through)] * rounds:  # the first round only warms up
             for turns, called in zip(kinds, (self._shares[:2], self._shares[:1]), strict=True):
                 uvloop.run(self._turn(turns, called, clients, seconds))
         for fields, signature in room.signed + through.signed:
             check_signature(self._shares[0].public_key, fields, signature)
         return room, through
 
-    async def _turn(self, turns: Turns, called: Sequence[Share], clients: int, seconds: float) -> None:
+    async def _turn(self, turns: CallTimes, called: Sequence[VertexShare], clients: int, seconds: float) -> None:
         async with AsyncExitStack() as stack:
             connected = [
                 {
@@ -122,7 +122,7 @@ class Key:
             await asyncio.gather(*(self._sign_until(begun + seconds, each, turns) for each in connected))
             turns.seconds += time.monotonic() - begun
 
-    async def _sign_until(self, end: float, connections: dict[str, Connection], turns: Turns) -> None:
+    async def _sign_until(self, end: float, connections: dict[str, Connection], turns: CallTimes) -> None:
         """Sign one payment after the other. `connections` are by key id; with more than one, the calls name a room."""
         while (begun := time.monotonic()) < end:
             fields = payment(next(self._nonces))

@@ -65,7 +65,7 @@ class Connection:
 
 
 @dataclass
-class Turns:
+class LoadTimes:
     """The results of some turns: their total duration, the seconds of each signature, and the number of failed ones."""
 
     seconds: float = 0.0
@@ -96,13 +96,13 @@ class Signers:
             self._creates_rooms = True  # this vertex needs a call that creates the room
             return await self._together(connections, "POST /ecdsa/keygen", **quorum)
 
-    async def sign(self, turns: Turns, *, clients: int, seconds: float) -> None:
+    async def sign(self, turns: LoadTimes, *, clients: int, seconds: float) -> None:
         """Let clients sign one message after the other, with all three quorums. Add the results to `turns`."""
         begun, quorums = time.monotonic(), islice(cycle(combinations(self._parties, 2)), clients)
         await asyncio.gather(*(self._sign_until(begun + seconds, quorum, turns) for quorum in quorums))
         turns.seconds += time.monotonic() - begun
 
-    async def _sign_until(self, end: float, quorum: Sequence[Any], turns: Turns) -> None:
+    async def _sign_until(self, end: float, quorum: Sequence[Any], turns: LoadTimes) -> None:
         async with AsyncExitStack() as stack:
             connections = await self._connect(stack, quorum)
             while (begun := time.monotonic()) < end:
@@ -135,9 +135,9 @@ def measure(folders: Sequence[Path], *, clients: Sequence[int], rounds: int, sec
     clusters = [Signers(folder) for folder in folders]
     for number in clients:
         say(f"{number} clients sign")
-        results = [Turns() for _ in clusters]
+        results = [LoadTimes() for _ in clusters]
         for cluster in clusters:  # let it start its threads and open its connections
-            uvloop.run(cluster.sign(Turns(), clients=number, seconds=seconds / 4))
+            uvloop.run(cluster.sign(LoadTimes(), clients=number, seconds=seconds / 4))
         for cluster, turns in list(zip(clusters, results, strict=True)) * rounds:
             with _suspended({pid for other in clusters for pid in other.listeners} - cluster.listeners):
                 uvloop.run(cluster.sign(turns, clients=number, seconds=seconds))

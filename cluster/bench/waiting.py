@@ -15,7 +15,7 @@ from cluster.bench.payments import RULES, check_signature, payment
 from cluster.bench.rest import until
 from cluster.caller import Caller
 from cluster.cluster import Cluster
-from cluster.peers import Share, allow, call, introduce, make_key
+from cluster.peers import VertexShare, allow, call, introduce, make_key
 from cluster.vertex import Vertex
 
 USERS, EACH = 10, 100  # a user can have at most 100 calls that wait
@@ -27,7 +27,7 @@ THREADS_BAR = 100  # pools of threads may fill up, but no call may keep one
 class Call:
     """An asynchronous call that has been accepted. `operation` is the path of its outcome."""
 
-    share: Share
+    share: VertexShare
     fields: dict[str, str]
     operation: str
 
@@ -64,7 +64,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         yield Figure(f"peers {what} growth, {len(calls)} waiting calls", sum(grown.values()), unit, bar, more)
 
 
-def _new_key(initiator: Vertex, others: Sequence[Vertex]) -> Share:
+def _new_key(initiator: Vertex, others: Sequence[Vertex]) -> VertexShare:
     """Make a key of new users, whose signatures need an approval at the initiator. Return the initiator's share."""
     own, *shares = make_key([initiator, *others])
     allow(own, [], RULES | {"operator_approval": {"actions": ["sign"]}})
@@ -73,7 +73,7 @@ def _new_key(initiator: Vertex, others: Sequence[Vertex]) -> Share:
     return own
 
 
-def _waiting_calls(shares: Sequence[Share], nonces: range) -> list[Call]:
+def _waiting_calls(shares: Sequence[VertexShare], nonces: range) -> list[Call]:
     """Ask for each payment with each key. Return when the peers have answered, and only the approvals are missing."""
     calls = []
     for share in shares:

@@ -42,7 +42,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     """Yield the CPU time of each kind of call, and the ratio. Raise RuntimeError if a call fails or signs wrongly."""
     vertices = cluster.vertices[:PARTIES]
     introduce(cluster, vertices)
-    with closing(Key(vertices, {})) as plain, closing(Key(vertices, RULES)) as ruled:
+    with closing(WalletKey(vertices, {})) as plain, closing(WalletKey(vertices, RULES)) as ruled:
         kinds = {
             "plain signature": plain.sign,
             "signature under the rule": ruled.sign,
@@ -81,7 +81,7 @@ def _turn(sign: Callable[[], None], idle: Mapping[str, float]) -> Cost:
     return {kind: 1000 * (after[kind] - before.get(kind, 0.0) - idle.get(kind, 0.0) * seconds) / EACH for kind in after}
 
 
-class Key:
+class WalletKey:
     """A new 2-of-n key with these rules at all vertices. Each call signs a token's transfer with a new nonce."""
 
     def __init__(self, vertices: Sequence[Vertex], rules: Mapping[str, Any], **grants: bool) -> None:

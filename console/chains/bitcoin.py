@@ -7,7 +7,7 @@ from django.conf import settings
 from django.utils.html import format_html
 
 from console.chains.hints import Hints
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.labels import Fact, whole
 from console.toolkit.wording.rule_kinds import Parameters, counted_listing
 from keys.address_book.book import Book
@@ -25,7 +25,7 @@ class BitcoinHints(Hints):
     fee_hint = "The whole fee, not the rate for a byte. You can write satoshi, such as 5000 sat."
     most_coins = 21 * 10**6
 
-    def fee_warning(self, coin: Asset, fee: int) -> str:
+    def fee_warning(self, coin: NamedAsset, fee: int) -> str:
         if fee < _LEAST_BYTES:
             size = f"a transaction has about {_LEAST_BYTES} virtual bytes or more"
             return f"{size}, so {coin.exact(fee)} is less than 1 for each. Write the whole fee, not its rate."

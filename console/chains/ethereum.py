@@ -5,7 +5,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from console.chains.hints import Hints, called, named_at
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.effects import callers_box
 from console.toolkit.wording.labels import Fact, Text, whole
 from console.toolkit.wording.rule_kinds import Labelled, Parameters, counted_listing, joined
@@ -29,7 +29,7 @@ class EthereumHints(Hints):
     name, small_units, usual_fee = ETHEREUM_FAMILY, WEI_UNITS, "0.002"
     fee_hint = "The whole fee, not the price of gas."
 
-    def fee_warning(self, coin: Asset, fee: int) -> str:
+    def fee_warning(self, coin: NamedAsset, fee: int) -> str:
         if not 0 < fee < _LEAST_GAS * _LOW_PRICE:
             return ""
         typed_fee, price = (number(wei, WEI_UNITS["gwei"]) for wei in (fee, fee // _LEAST_GAS))

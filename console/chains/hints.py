@@ -4,7 +4,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.labels import Fact
 from console.toolkit.wording.rule_kinds import Labelled, Parameters
 from keys.address_book.book import Book
@@ -23,13 +23,13 @@ class Hints(ABC):
     fee_includes = ""  # a sentence that follows a rule's highest fee
     most_coins = 10**9  # a form refuses so many, because its user means the smallest unit
 
-    def units(self, asset: Asset) -> dict[str, int]:
+    def units(self, asset: NamedAsset) -> dict[str, int]:
         """Return the decimals of each unit that a person may type after an amount."""
         if asset.contract:
             return {asset.unit: asset.decimals}
         return {**dict.fromkeys((asset.unit, asset.unit.removeprefix("test ")), asset.decimals), **self.small_units}
 
-    def fee_warning(self, coin: Asset, fee: int) -> str:
+    def fee_warning(self, coin: NamedAsset, fee: int) -> str:
         """Return a warning if a highest fee (in smallest units) was probably meant in another unit, or empty text."""
         if fee >= 10**coin.decimals:
             meant = f"If you mean {coin.smallest_unit}, write that unit after the number."

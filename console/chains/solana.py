@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any
 
 from console.chains.hints import Hints, called
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.effects import callers_box
 from console.toolkit.wording.labels import Fact
 from console.toolkit.wording.rule_kinds import Parameters, counted_listing
@@ -23,7 +23,7 @@ class SolanaHints(Hints):
     fee_hint = "It includes the priority fee, and up to 0.0027 SOL of rent for each new token account."
     fee_includes = "It includes the priority fee, and the rent of new token accounts."
 
-    def fee_warning(self, coin: Asset, fee: int) -> str:
+    def fee_warning(self, coin: NamedAsset, fee: int) -> str:
         if 0 < fee < _LEAST_LAMPORTS:
             least = coin.exact(_LEAST_LAMPORTS)
             return f"a signature costs {least}, so a transaction passes only if another account pays."

@@ -13,7 +13,7 @@ from peers.parties.statements import last_statements
 from peers.plans.members import fingerprint
 
 
-class Signer(NamedTuple):
+class HolderRow(NamedTuple):
     """A holder of a key, and the other holders for which it signs. `callers` is None if it has made no statement."""
 
     name: str
@@ -21,30 +21,30 @@ class Signer(NamedTuple):
     stated_at: datetime | None = None
 
 
-class Signers(NamedTuple):
+class HolderRows(NamedTuple):
     """The known holders of a key, this vertex first, and the peers that get signatures without this vertex."""
 
-    rows: list[Signer]
+    rows: list[HolderRow]
     without_this_vertex: list[str]
     perhaps_without: list[str]  # it depends on holders without a statement
     refusing: list[str]  # the peers that don't sign for this vertex, if its share is therefore of no use
 
 
-def signers_of(share: KeyShare) -> Signers | None:
+def signers_of(share: KeyShare) -> HolderRows | None:
     """Return who signs for whom with a key, by the holders' last statements. Return None if no holder is a peer."""
     held = sorted(last_statements(share.parties).values(), key=lambda party: party.peer.name.lower())
     if not held:
         return None
     own, names = settings.VERTEX_NAME, {fingerprint(party.peer.identity_key): party.peer.name for party in held}
-    rows = [Signer(own, sorted(callers_by_share([share])[share.id] & {*names.values()}))]
+    rows = [HolderRow(own, sorted(callers_by_share([share])[share.id] & {*names.values()}))]
     if (pem := vertex_identity.public_pem()) is not None:
         names[fingerprint(pem)] = own
     for party in held:
         stated = None if party.callers is None else sorted({names[x] for x in party.callers if x in names})
-        rows.append(Signer(party.peer.name, stated, party.stated_at))
+        rows.append(HolderRow(party.peer.name, stated, party.stated_at))
     needed, peers, unnamed = (share.threshold or 0) - 1, rows[1:], len(share.parties) - len(rows)
 
-    def may_get(name: str, holders: Iterable[Signer]) -> bool:
+    def may_get(name: str, holders: Iterable[HolderRow]) -> bool:
         """Return whether enough of these holders sign for a vertex, if those without a statement do."""
         return unnamed + sum(x.callers is None or name in x.callers for x in holders if x.name != name) >= needed
 
@@ -53,7 +53,7 @@ def signers_of(share: KeyShare) -> Signers | None:
     # A vertex that only signs for its peers needs no signatures itself.
     is_idle = not any(may_get(name, rows) for name in (own, *(rows[0].callers or ())))
     refusing = [each.name for each in peers if is_idle and each.callers is not None and own not in each.callers]
-    return Signers(rows, alone, perhaps, refusing)
+    return HolderRows(rows, alone, perhaps, refusing)
 
 
 def callers_of_policy(policy: Policy) -> str:

@@ -31,7 +31,7 @@ _PHASES: dict[str, str] = {
 
 
 @dataclass(frozen=True, slots=True)
-class Line:
+class ChangeLine:
     """One change in words, and the address of its page."""
 
     heading: Text
@@ -41,7 +41,7 @@ class Line:
     url: str
 
 
-def lines_of(rows: Sequence[Change]) -> Iterator[Line]:
+def lines_of(rows: Sequence[Change]) -> Iterator[ChangeLine]:
     """Yield the line of each change."""
     planned = plans.with_outcomes(Plan.objects.filter(id__in=[row.id for row in rows]).select_related("move"))
     states = {state.plan.id: state for state in plans.states_of(planned)}
@@ -57,7 +57,7 @@ def lines_of(rows: Sequence[Change]) -> Iterator[Line]:
             heading, phase, missing = _plan(states[row.id])
         else:  # the plan has just been deleted
             continue
-        yield Line(heading, plan_words.phase_badge(phase), missing, row.created_at, page_url(row))
+        yield ChangeLine(heading, plan_words.phase_badge(phase), missing, row.created_at, page_url(row))
 
 
 def _parties(row: Change) -> list[str]:

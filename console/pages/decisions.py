@@ -18,7 +18,7 @@ from unfold.decorators import display
 
 from audit.models import Decision, Deletion
 from audit.searching import stored_id
-from audit.services.agreement import Agreement, Step
+from audit.services.agreement import Agreement, AnswerEffect
 from audit.services.decisions import (
     DECISION_KINDS,
     DecisionKind,
@@ -144,7 +144,7 @@ class DecisionPage:
             "agreement": self.agreement,
             "missing": missing(self.agreement, actor_of(self.request)) if self.question else "",
             "may_confirm": step is not None,
-            "takes_over": step is Step.PROPOSE and self.agreement.first is not None,
+            "takes_over": step is AnswerEffect.PROPOSE and self.agreement.first is not None,
             "refusal": refusal,
             "decision_kind": self.decision_kind,
             "proposal": self.proposal,

@@ -32,7 +32,7 @@ from console.toolkit.lists.admins import names_on
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
 from console.toolkit.lists.deletion_filters import REMAINING, CompanyFilter, RemainingFilter, held_by, reasons_of
 from console.toolkit.lists.period import CreationFilter
-from console.toolkit.status.progress import PartyRow, missing_parties
+from console.toolkit.status.progress import PartyProgress, missing_parties
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge
 from console.toolkit.wording.parties import UNVERIFIED, is_verified, quorum_text, vertex_label
@@ -51,7 +51,7 @@ _HEADINGS = {
 }
 
 
-def party_rows(deletion: Deletion, reshare: Reshare | None) -> list[PartyRow]:
+def party_rows(deletion: Deletion, reshare: Reshare | None) -> list[PartyProgress]:
     """Return a row for each party: first the old quorum, then the parties that join the new one."""
     statement = DeletionStatement.parse(deletion.statement)
     states = {row.keygen_id: row.state for row in selectors.deletions(attempt=deletion.attempt)}
@@ -63,7 +63,7 @@ def party_rows(deletion: Deletion, reshare: Reshare | None) -> list[PartyRow]:
     )
     old, new = statement.old.parties, statement.new.parties
     return [
-        PartyRow(
+        PartyProgress(
             keygen_id=party,
             here=deletion.own and party == deletion.keygen_id,
             new_share=new_shares.get(party, "waiting") if party in new else "",

@@ -77,7 +77,7 @@ class PartyRow:
         return "bad" if self.banned else "busy" if self.here else "gone"
 
 
-class Generation(NamedTuple):
+class GenerationRow(NamedTuple):
     """A share in a key's history, with its quorum in words and the reshare that has replaced it."""
 
     share: KeyShare
@@ -180,12 +180,12 @@ def _listed_generations(request: HttpRequest, share: KeyShare, newest: list[KeyS
     return {"generations": _generations(shares[:size]), "skip_to_older": skip + size if shares[size:] else None}
 
 
-def _generations(shares: Sequence[KeyShare]) -> list[Generation]:
+def _generations(shares: Sequence[KeyShare]) -> list[GenerationRow]:
     ids = {party: encode_keygen_id(bytes.fromhex(party)) for share in shares for party in share.parties}
     names = verified_names(ids.values())
     replaced = dict(Reshare.objects.filter(old_share__in=shares).order_by("created_at").values_list("old_share", "id"))
     return [
-        Generation(
+        GenerationRow(
             share, quorum_text(share.threshold, [names.get(ids[x]) for x in share.parties]), replaced.get(share.id)
         )
         for share in shares

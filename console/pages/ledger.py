@@ -22,7 +22,7 @@ from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.reshares import party_names
 from console.toolkit.wording.parties import UNVERIFIED, vertex_label
-from console.toolkit.wording.survival import outlook_of, state_of, survival_note, tone_of
+from console.toolkit.wording.survival import further_losses, state_of, survival_note, tone_of
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
 from peers.kits.files import stored_kits
@@ -57,7 +57,7 @@ class Loss(NamedTuple):
     shares: list[KeyShare]
     vertices: int
     state: str
-    outlook: str
+    further_losses: str
     tone: str
 
 
@@ -227,7 +227,7 @@ def losses() -> list[Loss]:
             groups[found].setdefault(bytes(ledger.share.gid or b""), ledger.share)
     worst_first = sorted(groups, key=lambda each: (-list(Condition).index(each.condition), each.lost_vertices))
     return [
-        Loss([*groups[each].values()], each.recorded_lost, state_of(each), outlook_of(each), tone_of(each))
+        Loss([*groups[each].values()], each.recorded_lost, state_of(each), further_losses(each), tone_of(each))
         for each in worst_first[:_SHOWN]
     ]
 

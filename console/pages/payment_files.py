@@ -13,7 +13,7 @@ from keys.safeguards import lost_periods
 from transactions.chains import CHAINS, chain_name, coin_decimals
 from transactions.effects import ChainId, Effect
 from wallets.history import selectors
-from wallets.history.described import Described, described
+from wallets.history.described import DescribedPayment, described
 from wallets.history.filters import Filters
 from wallets.models import PaymentRecord
 
@@ -48,7 +48,7 @@ def _lost_periods(filters: Filters) -> Iterator[Cells]:
         yield {"id": period.id, **times, "outcome": "lost_period", "reason": f"{period.sentence} {AFTER_RESTORE}"}
 
 
-def _payment(row: Described) -> Iterator[Cells]:
+def _payment(row: DescribedPayment) -> Iterator[Cells]:
     record, effects, chain_id = row.record, row.wording.effects, _chain(row.record)
     transfers = [each for each in effects if each.kind == "transfer"]
     fee = sum(each.amount for each in effects if each.kind == "fee" and not each.asset)
@@ -69,7 +69,7 @@ def _payment(row: Described) -> Iterator[Cells]:
     }
 
 
-def _transfers(row: Described) -> Iterator[Cells]:
+def _transfers(row: DescribedPayment) -> Iterator[Cells]:
     for effect in (each for each in row.wording.effects if each.kind == "transfer"):
         unit, decimals = _unit(effect, row.wording.vocabulary)
         yield _common(row) | {
@@ -82,7 +82,7 @@ def _transfers(row: Described) -> Iterator[Cells]:
         }
 
 
-def _common(row: Described) -> Cells:
+def _common(row: DescribedPayment) -> Cells:
     stored = ("id", "time", "caller", "sender", "outcome", "is_final", "reason", "transaction_hash")
     return {name: getattr(row.record, name) for name in stored} | {
         "time_utc": SheetTime.of(row.record.time),

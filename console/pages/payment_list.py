@@ -34,7 +34,7 @@ PAGE = 50
 MAY_VIEW = ("keys.view_keyshare", "audit.view_event")
 
 
-class Line(NamedTuple):
+class PaymentLine(NamedTuple):
     """A payment as `parts/payment_line.html` shows it. `sent` is its wallet's payment, while that is stored."""
 
     record: PaymentRecord
@@ -48,7 +48,7 @@ class Line(NamedTuple):
     sent: Payment | None
 
 
-def lines_of(records: Sequence[PaymentRecord]) -> list[Line]:
+def lines_of(records: Sequence[PaymentRecord]) -> list[PaymentLine]:
     """Return the line of each row. The number of queries is fixed."""
     sent = Payment.objects.only("nonce", "sender", "original", "used_at").in_bulk(
         [each.wallet_payment_id for each in records if each.wallet_payment_id]
@@ -60,7 +60,7 @@ def lines_of(records: Sequence[PaymentRecord]) -> list[Line]:
         record = row.record
         version, has_ended = sent.get(record.wallet_payment_id), record.outcome in ON_CHAIN
         state = unmined.get(version.payment_id) if version and not has_ended else None
-        line = Line(
+        line = PaymentLine(
             record,
             row.key_name,
             effects=html(row.phrase),

@@ -17,7 +17,7 @@ from audit.services.people import PROPOSE
 from console.toolkit.forms.decision import actor_of
 from keys.models import KeyShare
 from reshare.ledger import files
-from reshare.ledger.entries import Account, accounts_of
+from reshare.ledger.entries import GenerationEvidence, accounts_of
 from reshare.ledger.intake import take
 from reshare.ledger.kits import add_drills
 from reshare.models import Move, Reshare
@@ -115,7 +115,7 @@ def _of_move(request: HttpRequest, move_id: UUID) -> HttpResponse:
 
 
 def _download(
-    request: HttpRequest, accounts: Iterable[Account], name: str, limit: int = files.FILE_BYTES
+    request: HttpRequest, accounts: Iterable[GenerationEvidence], name: str, limit: int = files.FILE_BYTES
 ) -> HttpResponse:
     content = files.write(accounts, limit)
     if not content["entries"]:

@@ -27,7 +27,7 @@ from keys.selectors import public_key_hex
 from peers.kits.decision import COST
 from peers.models import Peer, Plan
 from peers.plans.members import Members
-from peers.plans.requests import IN_USE, Caller
+from peers.plans.requests import IN_USE, Requester
 from vertex.errors import ApiError
 
 WHO_ASKS = "Only operators and approvers can ask for a new key, a new quorum, a refresh or a recovery kit."
@@ -153,7 +153,7 @@ def _page(
     outcome = once.outcome_of(receipt) if form.is_bound else None
     if outcome is None and form.is_valid():
         try:
-            outcome = once.once(receipt, partial(_ask, form, Caller(actor_of(request)), shares))
+            outcome = once.once(receipt, partial(_ask, form, Requester(actor_of(request)), shares))
         except ApiError as error:
             form.refuse(error)
     if outcome is None:
@@ -161,7 +161,7 @@ def _page(
     return HttpResponseRedirect(outcome["url"] or f"{request.path}?sent={receipt}")
 
 
-def _ask(form: _Form, caller: Caller, shares: Sequence[KeyShare]) -> dict[str, Any]:
+def _ask(form: _Form, caller: Requester, shares: Sequence[KeyShare]) -> dict[str, Any]:
     """Make a form's request, and return its outcome. That has a `url` if one page of progress shows all of it."""
     plans, reasons = form.ask(caller)
     by_key = ((share, public_key_hex(share.scheme, share.public_key) or "") for share in shares)

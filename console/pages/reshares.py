@@ -28,7 +28,7 @@ from console.summaries.reshares import signed_names, with_signed
 from console.toolkit.drawings import Ring, ring
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, names_on
-from console.toolkit.status.progress import PartyRow, missing_parties
+from console.toolkit.status.progress import PartyProgress, missing_parties
 from console.toolkit.wording.labels import Fact, Text, badge, facts, plain_name, quoted
 from console.toolkit.wording.parties import change_of, keygen_ids, party_ids, quorum_text
 from console.toolkit.wording.plans import LOST, phase_badge
@@ -253,13 +253,13 @@ def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> di
     return {"heading": format_html("{}: {}.", title, change), "quorums": format_html("{} → {}", *texts)}
 
 
-def _party_row(party: dict[str, Any], own: Deletion | None, *, is_lost: bool) -> PartyRow:
+def _party_row(party: dict[str, Any], own: Deletion | None, *, is_lost: bool) -> PartyProgress:
     """Return the row for a party of `selectors.progress`. This vertex's ledger has its vote before a receipt has."""
     new = "" if party["stored"] is None else "failed" if party["failed"] else "stored" if party["stored"] else "waiting"
     undecided = own.state if own is not None and own.keygen_id == party["keygen_id"] else "pending"
     unerased = "lost" if is_lost else party["vote"] or undecided
     old = "" if party["deleted"] is None else "erased" if party["deleted"] else unerased
-    return PartyRow(party["keygen_id"], party["here"], new, old)
+    return PartyProgress(party["keygen_id"], party["here"], new, old)
 
 
 def _ids(detail: dict[str, Any], names: dict[str, str]) -> list[Fact]:

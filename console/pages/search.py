@@ -16,7 +16,7 @@ from django.utils.http import urlencode
 from django.views.decorators.http import require_safe
 
 from audit.searching import MAX_SEARCH
-from console.pages.payment_list import MAY_VIEW, Line, lines_of
+from console.pages.payment_list import MAY_VIEW, PaymentLine, lines_of
 from console.toolkit.lists.csv_export import plain
 from console.toolkit.lists.search_terms import TOO_MANY_KEYS, terms_of
 from console.toolkit.menu import TITLES
@@ -60,7 +60,7 @@ class Section(NamedTuple):
 
     title: str
     url: str
-    hits: Sequence[Hit | Line]
+    hits: Sequence[Hit | PaymentLine]
 
 
 class _Uncounted(Paginator):

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from audit.models import Event
 from audit.names import uuids_in
-from console.pages.payment_list import Line, lines_of
+from console.pages.payment_list import PaymentLine, lines_of
 from keys.effects import effects_in
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.signing_requests import items_of
@@ -15,7 +15,7 @@ from wallets.models import PaymentRecord
 _SHOWN = 8
 
 
-def last_calls(share: KeyShare, events: Sequence[Event]) -> list[Line]:
+def last_calls(share: KeyShare, events: Sequence[Event]) -> list[PaymentLine]:
     """Return the newest lines of a key. `events` are its latest ones, the newest first."""
     done = [event for event in events if event.action == "sign.done"]
     digests = {event.data.get("digest") for event in done}

@@ -39,6 +39,6 @@ class StopAdmin(ReadOnlyAdmin):
             "stopped": Stop.objects.first(),
             "lost_periods": lost_periods.recent(),
             "may_stop": request.user.has_perm(PROPOSE),
-            "start_url": decision_url(stopping.Start.name, stopping.SUBJECT),
+            "start_url": decision_url(stopping.StartDecision.name, stopping.SUBJECT),
         }
         return TemplateResponse(request, "console/stop.html", context)

@@ -75,8 +75,8 @@ def new_key_summary(case: Case) -> Summary:
     return Summary(
         wish,
         "Each of these vertices gets a share, and what the key signs can't be taken back.",
-        [*_warnings_about_terms(case), *outlook_warnings(statement)],
-        [("quorum", new_quorum(plan)), *outlook_facts(statement), *_terms(statement), *_progress(case, "peers_plan")],
+        [*_warnings_about_terms(case), *forecast_warnings(statement)],
+        [("quorum", new_quorum(plan)), *forecast_facts(statement), *_terms(statement), *_progress(case, "peers_plan")],
         _ids(case),
         replaces=_SHOWN,
         asked_by=plan["asked_by"],
@@ -92,7 +92,7 @@ def planned_move_summary(case: Case) -> Summary:
     return Summary(
         format_html("{} {}", "continue the paused move of" if paused else "move", change),
         _final(plan),
-        [*changed_warnings(case.statement), *_warnings(case), *outlook_warnings(case.statement)],
+        [*changed_warnings(case.statement), *_warnings(case), *forecast_warnings(case.statement)],
         _facts(case),
         _ids(case),
         replaces=(*_SHOWN, *_OF_MOVES, CHANGED_KEYS),
@@ -188,7 +188,7 @@ def _facts(case: Case) -> Iterator[Fact]:
     statement, plan = case.statement, case.statement["plan"]
     yield "quorum now", old_quorum(plan)
     yield "quorum afterwards", new_quorum(plan)
-    yield from outlook_facts(statement)
+    yield from forecast_facts(statement)
     yield "keys", key_list([(each["name"], each["public_key"], "") for each in plan["keys"]])
     if _NO_RULES in statement and statement["policies"]:
         yield "keys that come without rules" if plan["role"] == "joins" else "keys without rules", statement[_NO_RULES]
@@ -257,34 +257,34 @@ def _ids(case: Case) -> Iterator[Fact]:
         yield format_html("Digits of {}", vertex_label(name)), digits
 
 
-def outlook_warnings(statement: Statement) -> Iterator[Text]:
+def forecast_warnings(statement: Statement) -> Iterator[Text]:
     """Yield the warnings about vertices that gain signatures with a key, and about those that give or get none."""
     plan = statement["plan"]
-    outlook = plan.get("outlook", {})
-    gaining = outlook.get("new_callers") or statement.get("terms", {}).get("new_callers", ())
-    named = outlook | {"new_callers": [x for x in gaining if x not in outlook.get("new_without_this_vertex", ())]}
+    forecast = plan.get("outlook", {})
+    gaining = forecast.get("new_callers") or statement.get("terms", {}).get("new_callers", ())
+    named = forecast | {"new_callers": [x for x in gaining if x not in forecast.get("new_without_this_vertex", ())]}
     for entry, text in _WARNINGS.items():
         if names := [name for name in named.get(entry, ()) if name != settings.VERTEX_NAME]:
             yield format_html(text, listed(names))
-    if plan["initiator"] in outlook.get("without_quorum", ()):
+    if plan["initiator"] in forecast.get("without_quorum", ()):
         yield format_html("With default terms, too few vertices will sign for {}.", listed([plan["initiator"]]))
 
 
-def outlook_facts(statement: Statement) -> Iterator[Fact]:
+def forecast_facts(statement: Statement) -> Iterator[Fact]:
     """Yield the proposed callers, the expected ones, and the total for the day of a move."""
     plan, terms = statement["plan"], statement.get("terms", {})
     if "proposed_callers" in plan:
         yield "callers that the request proposes", listed(plan["proposed_callers"]) or "none"
-    if "day" not in (outlook := plan.get("outlook", {})):
+    if "day" not in (forecast := plan.get("outlook", {})):
         return
-    gaining = listed(outlook["new_without_this_vertex"]) or "nobody"
+    gaining = listed(forecast["new_without_this_vertex"]) or "nobody"
     basis = "by the vertices' statements and with default terms"
     yield "newly gets signatures without this vertex", format_html("{}, {}", gaining, basis)
     new = {*plan["staying"], *plan["joining"]}
-    if "without_quorum" in outlook:
-        able = listed(sorted(new - {*outlook["without_quorum"]})) or "nobody"
+    if "without_quorum" in forecast:
+        able = listed(sorted(new - {*forecast["without_quorum"]})) or "nobody"
         yield "gets signatures afterwards" + ", with every key" * (len(plan["keys"]) > 1), able
     applying = statement["policies"] if terms.get("take_rules", True) else []
     policies = [*applying, terms.get("policy"), terms.get("default_policy")]
-    day, afterwards = outlook["day"], (len(new), plan["new_threshold"])
+    day, afterwards = forecast["day"], (len(new), plan["new_threshold"])
     yield from totals_of_move(policies, that_day=(day["holders"], day["threshold"]), afterwards=afterwards)

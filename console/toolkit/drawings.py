@@ -9,7 +9,7 @@ _BARS_HEIGHT, _BAR_WIDTH, _GAP = 56, 10, 3
 
 
 @dataclass(frozen=True, slots=True)
-class Node:
+class RingNode:
     """A party in the ring: its number, its place, the CSS class of its colour, and the text that hovering shows."""
 
     number: int
@@ -24,7 +24,7 @@ class Ring:
     """The parties of a quorum as nodes on a circle, with the threshold in the middle."""
 
     threshold: int | None
-    nodes: list[Node]
+    nodes: list[RingNode]
 
     @property
     def radius(self) -> float:
@@ -48,7 +48,7 @@ def ring(threshold: int | None, parties: Sequence[tuple[int, str, str]]) -> Ring
     for place, (number, tone, title) in enumerate(parties):
         angle = 2 * pi * place / len(parties) - pi / 2
         x, y = round(_CENTRE + _RADIUS * cos(angle), 1), round(_CENTRE + _RADIUS * sin(angle), 1)
-        nodes.append(Node(number, x, y, tone, title))
+        nodes.append(RingNode(number, x, y, tone, title))
     return Ring(threshold, nodes)
 
 

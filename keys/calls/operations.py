@@ -150,11 +150,11 @@ def store_outcome(
     return queries.end_operations([_outcome(operation_id, error or result or {})])[0]
 
 
-def _outcome(operation_id: UUID, outcome: Any) -> queries.Outcome:
+def _outcome(operation_id: UUID, outcome: Any) -> queries.OperationEnd:
     if isinstance(outcome, ApiError):
         body = name_peers_in(outcome).body
-        return queries.Outcome(operation_id, State.FAILED, outcome.status, body, outcome.retry_after is not None)
-    return queries.Outcome(operation_id, State.DONE, 200, outcome, free_key=False)
+        return queries.OperationEnd(operation_id, State.FAILED, outcome.status, body, outcome.retry_after is not None)
+    return queries.OperationEnd(operation_id, State.DONE, 200, outcome, free_key=False)
 
 
 def _finish_batch(part_id: UUID) -> None:

@@ -9,7 +9,7 @@ from keys.models import Operation
 from vertex.postgres.rows import execute, fetch, fetch_each, insert, insert_if_new
 
 
-class Outcome(NamedTuple):
+class OperationEnd(NamedTuple):
     """The end of an operation. With `free_key`, its Idempotency-Key is deleted."""
 
     id: UUID
@@ -52,7 +52,7 @@ def read_outcome(operation_id: UUID) -> tuple[str, int | None, Any] | None:
     return found[0] if found else None
 
 
-def end_operations(outcomes: Sequence[Outcome]) -> list[Ended | None]:
+def end_operations(outcomes: Sequence[OperationEnd]) -> list[Ended | None]:
     """Store the outcomes of pending operations and delete their arguments. Return None for each that is not pending."""
     # Without `IS TRUE`, PostgreSQL would look for the row among all pending ones, and not by its id.
     statement = """

@@ -7,7 +7,7 @@ from typing import Any
 from django.conf import settings
 
 from keys.chains.allowed import Allowed
-from keys.chains.family import Family, Key, Request
+from keys.chains.family import ExtendedPublicKey, Family, Request
 from keys.chains.rule_sets import RuleSet, names
 from mpc.derive import child
 from transactions import bitcoin
@@ -29,17 +29,17 @@ class Bitcoin(Family):
     def recognises(self, scheme: str, request: Request) -> bool:
         return "psbt" in request
 
-    def read(self, key: Key, request: Request) -> Reading:
+    def read(self, key: ExtendedPublicKey, request: Request) -> Reading:
         if "psbt" not in request:
             raise Unreadable(
                 "a BIP340 message can't be read: send a Bitcoin payment as a PSBT to /wallets/bitcoin/psbt"
             )
         return spend_of(key, request).reading
 
-    def address(self, key: Key, path: Sequence[int]) -> str:
+    def address(self, key: ExtendedPublicKey, path: Sequence[int]) -> str:
         return bitcoin_wallet(key).address(tuple(path))
 
-    def wallet_facts(self, key: Key) -> tuple[str, dict[str, Any]]:
+    def wallet_facts(self, key: ExtendedPublicKey) -> tuple[str, dict[str, Any]]:
         wallet = bitcoin_wallet(key)
         facts = {"xpub": wallet.xpub, "zpub": wallet.zpub, "descriptors": list(wallet.descriptors)}
         return wallet.address(FIRST_RECEIVING), facts
@@ -73,7 +73,7 @@ def of_other_networks(addresses: Sequence[str]) -> list[str]:
     return [each for each in own if settings.VERTEX_BITCOIN_NETWORK not in bitcoin.networks_of(each)]
 
 
-def spend_of(key: Key, request: Request) -> bitcoin.Spend:
+def spend_of(key: ExtendedPublicKey, request: Request) -> bitcoin.Spend:
     """Return the payment in a request's `psbt`, with the hashes that the key must sign. Raise Unreadable."""
     try:
         wallet = bitcoin_wallet(key)
@@ -85,7 +85,7 @@ def spend_of(key: Key, request: Request) -> bitcoin.Spend:
     return spend
 
 
-def bitcoin_wallet(key: Key) -> bitcoin.Wallet:
+def bitcoin_wallet(key: ExtendedPublicKey) -> bitcoin.Wallet:
     """Return a key's Bitcoin wallet: P2WPKH for ECDSA, and P2TR for BIP340. Raise ValueError if it has none."""
     if key.scheme not in ("ecdsa", "bip340"):
         raise ValueError("only ecdsa and bip340 keys sign Bitcoin payments")

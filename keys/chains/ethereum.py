@@ -8,7 +8,7 @@ from coincurve import PublicKey
 
 from keys.chains.allowed import Allowed
 from keys.chains.ethereum_calls import call_faults, call_mistakes, transaction_chains, typed_data_chains
-from keys.chains.family import Family, Judged, Key, Party, Request, Tokens, message_of
+from keys.chains.family import ExtendedPublicKey, Family, Judged, Party, Request, Tokens, message_of
 from keys.chains.phrases import Address, Phrase, quoted
 from keys.chains.rule_sets import RuleSet, common_prefixes, names, under_both
 from mpc.derive import child
@@ -36,10 +36,10 @@ class Ethereum(Family):
     def recognises(self, scheme: str, request: Request) -> bool:
         return scheme in self.schemes and "psbt" not in request and request.get("hash_algo") == "keccak256"
 
-    def read(self, key: Key, request: Request) -> Reading:
+    def read(self, key: ExtendedPublicKey, request: Request) -> Reading:
         return read_ethereum(request)
 
-    def address(self, key: Key, path: Sequence[int]) -> str:
+    def address(self, key: ExtendedPublicKey, path: Sequence[int]) -> str:
         return ethereum_address(key.public_key or b"", key.chain_code or b"", path)
 
     def is_listed(self, allowed: Allowed) -> bool:

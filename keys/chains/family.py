@@ -15,7 +15,7 @@ Request = Mapping[str, Any]  # validated fields, with `msg` as bytes or hex
 Party = Callable[[str], Phrase]  # returns a whole address, after its name if it has one
 
 
-class Key(Protocol):
+class ExtendedPublicKey(Protocol):
     """The public part of a key."""
 
     @property
@@ -69,25 +69,25 @@ class Family(ABC):
         """Return whether a signing request has this family's form. No other family may recognise it too."""
 
     @abstractmethod
-    def read(self, key: Key, request: Request) -> Reading:
+    def read(self, key: ExtendedPublicKey, request: Request) -> Reading:
         """Return what the key's signature of a request can cause. Raise Unreadable with the reason."""
 
-    def recorded(self, key: Key, request: Request) -> Reading | None:
+    def recorded(self, key: ExtendedPublicKey, request: Request) -> Reading | None:
         """Return the reading of a recognised request for events and decisions, if they get one. Raise Unreadable."""
         return self.read(key, request)
 
     @abstractmethod
-    def address(self, key: Key, path: Sequence[int]) -> str:
+    def address(self, key: ExtendedPublicKey, path: Sequence[int]) -> str:
         """Return the address at a derivation path below a key of the `schemes`. Raise ValueError if there is none."""
 
-    def account(self, key: Key, path: Sequence[int]) -> str:
+    def account(self, key: ExtendedPublicKey, path: Sequence[int]) -> str:
         """Return the address that signs messages at a path, or empty text if there is none."""
         try:
             return self.address(key, path) if self.has_sender and key.scheme in self.schemes else ""
         except ValueError:
             return ""
 
-    def wallet_facts(self, key: Key) -> tuple[str, dict[str, Any]]:
+    def wallet_facts(self, key: ExtendedPublicKey) -> tuple[str, dict[str, Any]]:
         """Return the address at which a key is paid, and further facts for wallets. Raise ValueError if it has none."""
         return self.address(key, ()), {}
 

@@ -5,7 +5,7 @@ from functools import lru_cache
 from typing import Any
 
 from keys.chains.allowed import Allowed
-from keys.chains.family import Family, Judged, Key, Party, Request, Tokens, message_of
+from keys.chains.family import ExtendedPublicKey, Family, Judged, Party, Request, Tokens, message_of
 from keys.chains.phrases import Address, Phrase
 from keys.chains.rule_sets import RuleSet, common_prefixes, names, under_both
 from mpc.derive import child
@@ -40,14 +40,14 @@ class Solana(Family):
     def recognises(self, scheme: str, request: Request) -> bool:
         return scheme in self.schemes and "psbt" not in request
 
-    def read(self, key: Key, request: Request) -> Reading:
+    def read(self, key: ExtendedPublicKey, request: Request) -> Reading:
         try:
             signer = ed25519_child(key.public_key or b"", key.chain_code or b"", request.get("derivation_path") or ())
         except ValueError:
             raise Unreadable("the key has no Solana account at this derivation path") from None
         return solana.read(message_of(request), signer)
 
-    def recorded(self, key: Key, request: Request) -> Reading | None:
+    def recorded(self, key: ExtendedPublicKey, request: Request) -> Reading | None:
         """Return None for anything but a transaction, because Ed25519 keys sign for many chains."""
         try:
             reading = self.read(key, request)
@@ -55,7 +55,7 @@ class Solana(Family):
             return None
         return reading if reading.form == "transaction" else None
 
-    def address(self, key: Key, path: Sequence[int]) -> str:
+    def address(self, key: ExtendedPublicKey, path: Sequence[int]) -> str:
         return solana_address(key.public_key or b"", key.chain_code or b"", path)
 
     def text_faults(self, judged: Judged) -> Iterator[str]:

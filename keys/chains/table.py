@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from keys.chains.allowed import Allowed
 from keys.chains.bitcoin import Bitcoin
 from keys.chains.ethereum import Ethereum
-from keys.chains.family import Family, Key, Request
+from keys.chains.family import ExtendedPublicKey, Family, Request
 from keys.chains.solana import Solana
 from transactions.addresses import family_of_address
 from transactions.effects import ChainId, Reading, Unreadable
@@ -45,7 +45,7 @@ def is_recognised(scheme: str, request: Request) -> bool:
     return any(family.recognises(scheme, request) for family in FAMILIES.values())
 
 
-def read_request(key: Key, request: Request) -> Reading:
+def read_request(key: ExtendedPublicKey, request: Request) -> Reading:
     """Return what this key's signature of a request can cause. Raise Unreadable with the reason if that is unknown."""
     return family_for(key.scheme, request).read(key, request)
 
@@ -65,6 +65,6 @@ def named_chains() -> list[str]:
     return [name for name, family in FAMILIES.items() if family.has(name)]
 
 
-def account_address(key: Key, path: Sequence[int]) -> str:
+def account_address(key: ExtendedPublicKey, path: Sequence[int]) -> str:
     """Return the address that signs messages at a path, in the first family in which the key has one, or empty text."""
     return next(filter(None, (family.account(key, path) for family in FAMILIES.values())), "")

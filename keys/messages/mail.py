@@ -22,7 +22,7 @@ from vertex.mail_settings import MailServer, is_full_name, mail_server
 _CHECK_ROUTE = "check the scheme, host and port, and any firewall or network policy"
 
 
-class Step(Enum):
+class SmtpStep(Enum):
     """A part of the dialogue with a mail server."""
 
     CONNECTION = auto()
@@ -55,17 +55,17 @@ _CAUSES = {
     r"^535": "refused the user or the password: check both in VERTEX_MAIL_URL, where a % must be written as %25",
 }
 _OBJECTS = {
-    Step.CONNECTION: "the connection",
-    Step.GREETING: "this vertex's greeting",
-    Step.STARTTLS: "STARTTLS",
-    Step.LOGIN: "the login",
-    Step.SENDER: "the sender",
-    Step.RECIPIENT: "mail for this recipient",
-    Step.MESSAGE: "the message",
+    SmtpStep.CONNECTION: "the connection",
+    SmtpStep.GREETING: "this vertex's greeting",
+    SmtpStep.STARTTLS: "STARTTLS",
+    SmtpStep.LOGIN: "the login",
+    SmtpStep.SENDER: "the sender",
+    SmtpStep.RECIPIENT: "mail for this recipient",
+    SmtpStep.MESSAGE: "the message",
 }
 
 
-def refusal(step: Step, code: int, words: bytes | str) -> str:
+def refusal(step: SmtpStep, code: int, words: bytes | str) -> str:
     """Return the sentence for a reply that has ended the dialogue. It omits the words, which can repeat the login."""
     if not 400 <= code < 600:
         return "the mail server's answer is not valid SMTP: check its host and port"
@@ -84,10 +84,10 @@ class _Connection(smtplib.SMTP):
     def __init__(self, *args: Any, **options: Any) -> None:
         self._deadline = time.monotonic() + options["timeout"]
         self.refusals: list[tuple[int, bytes]] = []  # the negative replies in the present step
-        self.step = Step.CONNECTION
+        self.step = SmtpStep.CONNECTION
         super().__init__(*args, **options)
 
-    def begin(self, step: Step) -> None:
+    def begin(self, step: SmtpStep) -> None:
         self.step, self.refusals = step, []
 
     def getreply(self) -> tuple[int, bytes]:
@@ -144,21 +144,21 @@ def _connect(server: MailServer, timeout: float) -> _Connection:
 
 def _send(smtp: _Connection, server: MailServer, mail: EmailMessage) -> None:
     smtp.local_hostname = _own_name(smtp, server)
-    smtp.begin(Step.GREETING)
+    smtp.begin(SmtpStep.GREETING)
     smtp.ehlo_or_helo_if_needed()
     if server.tls == "starttls":
-        smtp.begin(Step.STARTTLS)
+        smtp.begin(SmtpStep.STARTTLS)
         smtp.starttls(context=outbound.trust())
-        smtp.begin(Step.GREETING)
+        smtp.begin(SmtpStep.GREETING)
         smtp.ehlo_or_helo_if_needed()
     if server.user:
-        smtp.begin(Step.LOGIN)
+        smtp.begin(SmtpStep.LOGIN)
         smtp.login(server.user, server.password)
-    smtp.begin(Step.SENDER)
+    smtp.begin(SmtpStep.SENDER)
     _expect_success(*smtp.mail(server.sender))
-    smtp.begin(Step.RECIPIENT)
+    smtp.begin(SmtpStep.RECIPIENT)
     _expect_success(*smtp.rcpt(mail.to[0]))
-    smtp.begin(Step.MESSAGE)
+    smtp.begin(SmtpStep.MESSAGE)
     _expect_success(*smtp.data(mail.message().as_bytes(linesep="\r\n")))  # type: ignore[call-arg]
 
 
@@ -183,7 +183,7 @@ def _reason(error: Exception) -> str:
         return f"the mail server's {problem}"
     match error:
         case smtplib.SMTPResponseException():
-            return refusal(Step.CONNECTION, error.smtp_code, error.smtp_error)
+            return refusal(SmtpStep.CONNECTION, error.smtp_code, error.smtp_error)
         case smtplib.SMTPNotSupportedError():
             return f"the mail server offers no {'STARTTLS' if 'STARTTLS' in str(error) else 'login'}"
         case smtplib.SMTPException() if "authentication method" in str(error):

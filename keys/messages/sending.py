@@ -22,7 +22,7 @@ from keys.models import Message, Recipient
 from keys.webhooks import sending as webhooks
 from keys.webhooks import signing
 from keys.webhooks.events import sending_queue
-from keys.webhooks.sending import Answer
+from keys.webhooks.sending import DeliveryResult
 from vertex import outbound
 from vertex.celery import app
 
@@ -94,25 +94,25 @@ def _attempt(recipient: Recipient) -> bool:
     connection.close()  # hold no database connection while waiting for the server
     if recipient.operator is not None:
         error = send_mail(recipient.operator.email, *formats.mail(lines), timeout=webhooks.TIMEOUT)
-        answer = Answer(status=None if error else 250, error=error)
+        answer = DeliveryResult(status=None if error else 250, error=error)
     else:
         answer = outbound.run(_post(recipient, lines))
     _store_answer(recipient, messages, answer)
     return answer.accepted
 
 
-async def _post(channel: Recipient, lines: Sequence[formats.Line]) -> Answer:
+async def _post(channel: Recipient, lines: Sequence[formats.Line]) -> DeliveryResult:
     try:
         url = signing.unseal(bytes(channel.sealed_url), endpoint=channel.id).decode()
     except signing.Unsealable:
-        return Answer(error="the URL was sealed under another VERTEX_SECRET_KEY: add the channel again")
+        return DeliveryResult(error="the URL was sealed under another VERTEX_SECRET_KEY: add the channel again")
     body = formats.slack(lines) if channel.format == Recipient.Format.SLACK else formats.mattermost(lines)
     async with outbound.client(timeout=webhooks.TIMEOUT) as client:
         return await webhooks.post(client, url, msgspec.json.encode(body), {})
 
 
 @transaction.atomic
-def _store_answer(recipient: Recipient, messages: Sequence[Message], answer: Answer) -> None:
+def _store_answer(recipient: Recipient, messages: Sequence[Message], answer: DeliveryResult) -> None:
     """Record the server's answer, unless another sender has taken over."""
     fields: dict[str, Any]
     if answer.accepted:

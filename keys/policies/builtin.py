@@ -7,7 +7,7 @@ from rest_framework import serializers
 
 from keys.chains.message_digest import HASH_ALGOS
 from keys.policies.claims import DAY, Approval, Claim, Count, Limit
-from keys.policies.ethereum import Ethereum
+from keys.policies.ethereum import EthereumRule
 from keys.policies.fields import ClockField, TimeZoneField, WeiField, choices_field
 from keys.policies.request import ACTIONS, GuardedCall
 from keys.policies.rule_kind import KINDS_WITH, BuiltIn, RuleParameters
@@ -177,7 +177,7 @@ KINDS: dict[str, BuiltIn] = {
         AllowedActions(),
         HashAlgorithms(),
         MessagePrefix(),
-        Ethereum(),
+        EthereumRule(),
         Transfers(),
         TimeWindow(),
         Rate(),

@@ -12,7 +12,7 @@ from transactions.chains import CHAINS, amount
 from transactions.ethereum import NotATransaction, Transaction, Unsupported, parse_transaction
 
 
-class Ethereum(BuiltIn):
+class EthereumRule(BuiltIn):
     """A rule that allows signatures only of Ethereum transactions (EIP-1559 or legacy) within the rule's limits."""
 
     name = "ethereum"

@@ -48,7 +48,7 @@ def stop(*, actor: str, reason: str) -> Stop:
     return row
 
 
-class Start(DecisionKind):
+class StartDecision(DecisionKind):
     """The decision to start a stopped vertex."""
 
     name = "start"

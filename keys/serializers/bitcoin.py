@@ -9,11 +9,11 @@ from rest_framework import serializers
 from keys.serializers.calls import SignersField
 from keys.serializers.rooms import NOT_COMPARED
 from keys.validation.fields import HexField, KeyIdField
-from keys.validation.unknown_fields import OFF, RequestSerializer, Unsupported
+from keys.validation.unknown_fields import OFF, RequestSerializer, UnsupportedField
 from transactions.bitcoin import MAX_PSBT
 
-_IN_PSBT = Unsupported("The PSBT decides what is signed, and with which child of the key. Leave this out.")
-_NO_ROOM = Unsupported("This route signs with the vertex's peers, and takes no room. Leave this out.")
+_IN_PSBT = UnsupportedField("The PSBT decides what is signed, and with which child of the key. Leave this out.")
+_NO_ROOM = UnsupportedField("This route signs with the vertex's peers, and takes no room. Leave this out.")
 
 
 @extend_schema_field({"type": "string", "contentEncoding": "base64"})
@@ -43,8 +43,8 @@ class PsbtSerializer(RequestSerializer):
     unsupported = {
         **dict.fromkeys(("msg", "hash_algo", "derivation_path", "tweak", "sighash", "inputs"), _IN_PSBT),
         **dict.fromkeys(("room_uuid", "room_size", "relay_address"), _NO_ROOM),
-        "network": Unsupported("A signature is valid on every Bitcoin network. Leave this out."),
-        "broadcast": Unsupported("The vertex only signs. Let your wallet finalise and broadcast the PSBT.", OFF),
+        "network": UnsupportedField("A signature is valid on every Bitcoin network. Leave this out."),
+        "broadcast": UnsupportedField("The vertex only signs. Let your wallet finalise and broadcast the PSBT.", OFF),
         "expected_pubkey": NOT_COMPARED,
     }
 

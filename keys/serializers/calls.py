@@ -21,13 +21,13 @@ from keys.validation.fields import (
     StrictUUIDField,
     TweakField,
 )
-from keys.validation.unknown_fields import OFF, RequestSerializer, Unsupported
+from keys.validation.unknown_fields import OFF, RequestSerializer, UnsupportedField
 from vertex.errors import ApiError
 
 MAX_MESSAGE = 65_536  # maximum length of a message for Ed25519 and BIP340, in bytes; ECDSA signs a hash
-NO_TWEAK = Unsupported("Only BIP340 keys take a tweak. Leave it out, or use a key of the routes /bip340.", ("0x",))
-NO_HASH = Unsupported("Ed25519 and BIP340 sign `msg` itself. Leave this out, and hash first if needed.", ("none",))
-IMPORTER_ONLY = Unsupported("Only the party that has the private key sends this, to import/key-importer.")
+NO_TWEAK = UnsupportedField("Only BIP340 keys take a tweak. Leave it out, or use a key of the routes /bip340.", ("0x",))
+NO_HASH = UnsupportedField("Ed25519 and BIP340 sign `msg` itself. Leave this out, and hash first if needed.", ("none",))
+IMPORTER_ONLY = UnsupportedField("Only the party that has the private key sends this, to import/key-importer.")
 
 
 class RenameSerializer(RequestSerializer):
@@ -45,7 +45,7 @@ class KeygenSerializer(IdListMixin, RoomSerializer):
         "policy_id": NO_POLICY,
         "private_key": IMPORTER_ONLY,
         "chain_code": IMPORTER_ONLY,
-        "importer_keygen_id": Unsupported("This route makes a new key. Use import/import-key-share-recipient."),
+        "importer_keygen_id": UnsupportedField("This route makes a new key. Use import/import-key-share-recipient."),
     }
 
     num_parties = QuorumField()
@@ -92,7 +92,9 @@ class SignSerializer(RoomSerializer):
 
 class EcdsaSignSerializer(EthereumFields, SignSerializer):
     unsupported = {
-        "prehashed": Unsupported("If `msg` is a hash already, set `hash_algo` to `none`.", OFF, ("hash_algo", "none"))
+        "prehashed": UnsupportedField(
+            "If `msg` is a hash already, set `hash_algo` to `none`.", OFF, ("hash_algo", "none")
+        )
     }
 
     hash_algo = HashAlgoField(

@@ -8,7 +8,7 @@ from rest_framework import serializers
 from keys.serializers.calls import KeygenSerializer
 from keys.serializers.rooms import ExpectedKeyMixin, RoomSerializer
 from keys.validation.fields import MAX_NAME, HexField, StrictCharField, StrictChoiceField
-from keys.validation.unknown_fields import RequestSerializer, Unsupported
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 
 _BASE58 = "[1-9A-HJ-NP-Za-km-z]"
 _KEY_PAIR = "a Solana key pair, whose first 32 bytes are the seed"
@@ -51,8 +51,10 @@ def _form(given: Any) -> str | None:
 
 class ExportSerializer(ExpectedKeyMixin, RoomSerializer):
     unsupported = {
-        "derivation_path": Unsupported("An export gives the root key, never a child key. Leave the path out.", ("m",)),
-        "tweak": Unsupported("An export gives the key without a tweak. Leave it out."),
+        "derivation_path": UnsupportedField(
+            "An export gives the root key, never a child key. Leave the path out.", ("m",)
+        ),
+        "tweak": UnsupportedField("An export gives the key without a tweak. Leave it out."),
     }
 
     export_to = StrictCharField(max_length=MAX_NAME, help_text="The recipient's export id.")
@@ -66,7 +68,9 @@ class ImportSerializer(ExpectedKeyMixin, KeygenSerializer):
 
 class ImporterSerializer(ImportSerializer):
     unsupported = {
-        "derivation_path": Unsupported("The key is imported as it is. Derive the child in the wallet first.", ("m",))
+        "derivation_path": UnsupportedField(
+            "The key is imported as it is. Derive the child in the wallet first.", ("m",)
+        )
     }
 
     private_key = PrivateKeyField()

@@ -15,17 +15,17 @@ from keys.validation.fields import (
     StrictIntegerField,
     StrictUUIDField,
 )
-from keys.validation.unknown_fields import OFF, RequestSerializer, Unsupported
+from keys.validation.unknown_fields import OFF, RequestSerializer, UnsupportedField
 
 MAX_LIFE = 10 * 366 * 86_400  # the longest life of an API key with an expiry date, in seconds
 ACCEPT_KIT_RISK = "Approve a move or a kit although that kit needs only former parties, or too few companies."
-NO_SCOPE = Unsupported("A user's API key has no scope. Restrict the user with a default policy instead.", OFF)
+NO_SCOPE = UnsupportedField("A user's API key has no scope. Restrict the user with a default policy instead.", OFF)
 
 
 class CreateUserSerializer(RequestSerializer):
     unsupported = {
-        "expires_in": Unsupported("The first API key doesn't expire. Make one that does with generate-api-key."),
-        "policy_id": Unsupported("This route sets no policy. Call /admin/policies/set-default-user-policy."),
+        "expires_in": UnsupportedField("The first API key doesn't expire. Make one that does with generate-api-key."),
+        "policy_id": UnsupportedField("This route sets no policy. Call /admin/policies/set-default-user-policy."),
         "scope": NO_SCOPE,
     }
 

@@ -31,16 +31,16 @@ from keys.validation.fields import (
     TweakField,
     UrlField,
 )
-from keys.validation.unknown_fields import RequestSerializer, Unsupported
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 
 MAX_URL, MAX_PEM, MAX_RULES = 2000, 8000, 100
-_OF_RULE = Unsupported("It belongs to a rule. Make one with add-built-in-rule, and add its id to the policy.")
-_OF_POLICY = Unsupported("It belongs to a policy, and only create-policy sets it.", harmless=(False,))
+_OF_RULE = UnsupportedField("It belongs to a rule. Make one with add-built-in-rule, and add its id to the policy.")
+_OF_POLICY = UnsupportedField("It belongs to a policy, and only create-policy sets it.", harmless=(False,))
 _PARAMETERS = dict.fromkeys(KINDS_WITH, _OF_RULE)
 _GRANTS = dict.fromkeys(("allows", "confirms_deletion", "callers", "callers_sign_anything"), _OF_POLICY)
 _SCHEDULE = dict.fromkeys(
     ("refresh_every_days", "confirms_refresh"),
-    Unsupported("It belongs to a policy. Use create-policy or set-refresh-schedule.", harmless=(False,)),
+    UnsupportedField("It belongs to a policy. Use create-policy or set-refresh-schedule.", harmless=(False,)),
 )
 _DAYS: dict[str, Any] = {"min_value": 1, "max_value": Policy.MAX_REFRESH_DAYS, "allow_null": True}
 _CONFIRMS_REFRESH = "The grant by which a refresh, but no other reshare, deletes old shares without an operator."
@@ -50,13 +50,13 @@ _CONTENT = {
     **_GRANTS,
     **_SCHEDULE,
     "parameters": _OF_RULE,
-    "rules": Unsupported("Only create-policy takes a list of rules. add-rule-to-policy adds one `rule_id`."),
+    "rules": UnsupportedField("Only create-policy takes a list of rules. add-rule-to-policy adds one `rule_id`."),
 }
 _HOLDERS = {
-    "key_id": Unsupported("This call changes no key. Use attach-policy-to-key."),
-    "user_id": Unsupported("This call changes no user. Use set-default-user-policy."),
+    "key_id": UnsupportedField("This call changes no key. Use attach-policy-to-key."),
+    "user_id": UnsupportedField("This call changes no user. Use set-default-user-policy."),
 }
-_IN_POLICY = {"policy_id": Unsupported("A new rule is in no policy. Use add-rule-to-policy afterwards.")}
+_IN_POLICY = {"policy_id": UnsupportedField("A new rule is in no policy. Use add-rule-to-policy afterwards.")}
 
 
 class ChangeSerializer(RequestSerializer):
@@ -95,7 +95,7 @@ class PolicyIdSerializer(RequestSerializer):
 
 class GrantsOfPolicySerializer(PolicyIdSerializer):
     unsupported = dict.fromkeys(
-        _GRANTS | _SCHEDULE, Unsupported("This call removes all grants. Send only `policy_id`.", (False,))
+        _GRANTS | _SCHEDULE, UnsupportedField("This call removes all grants. Send only `policy_id`.", (False,))
     )
 
 

@@ -16,10 +16,10 @@ from keys.validation.fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.validation.unknown_fields import RequestSerializer, Unsupported
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 
-NOT_COMPARED = Unsupported("This route doesn't compare the public key. GET /keys/{key_id} shows it.")
-NO_POLICY = Unsupported("This route attaches no policy. An operator calls /admin/policies/attach-policy-to-key.")
+NOT_COMPARED = UnsupportedField("This route doesn't compare the public key. GET /keys/{key_id} shows it.")
+NO_POLICY = UnsupportedField("This route attaches no policy. An operator calls /admin/policies/attach-policy-to-key.")
 
 
 @extend_schema_field({"type": "integer", "minimum": 2, "maximum": settings.VERTEX_MAX_PARTIES})

@@ -6,14 +6,14 @@ from rest_framework import serializers
 
 from keys.models import WebhookDelivery
 from keys.validation.fields import StrictChoiceField, StrictListField, UrlField
-from keys.validation.unknown_fields import RequestSerializer, Unsupported
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 from keys.webhooks.events import EVENTS, TEST
 
 
 class WebhookSerializer(RequestSerializer):
     unsupported = {
-        "secret": Unsupported("The vertex makes the secret, and shows it in the answer."),
-        "key_id": Unsupported("An endpoint gets the events of all keys of its user. Filter them at the endpoint."),
+        "secret": UnsupportedField("The vertex makes the secret, and shows it in the answer."),
+        "key_id": UnsupportedField("An endpoint gets the events of all keys of its user. Filter them at the endpoint."),
     }
 
     url = UrlField(max_length=500)

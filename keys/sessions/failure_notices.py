@@ -31,7 +31,7 @@ _CAUSE = re.compile(r"[a-z_]{1,64}")
 
 
 @dataclass(frozen=True)
-class Notice:
+class FailureNotice:
     """A party's report that its protocol has failed. It counts from `round` on."""
 
     party: bytes
@@ -83,7 +83,7 @@ def send_notice(session: ProtocolSession, cause: str, *, round: int = HELLO_ROUN
     return True
 
 
-def read_notices(session: ProtocolSession, messages: Iterable[Message]) -> list[Notice]:
+def read_notices(session: ProtocolSession, messages: Iterable[Message]) -> list[FailureNotice]:
     """Return the notices among a room's messages. Drop those that are malformed or have an invalid signature."""
     notices = []
     for message in messages:
@@ -95,7 +95,7 @@ def read_notices(session: ProtocolSession, messages: Iterable[Message]) -> list[
             continue
         party, parts = bytes.fromhex(message.sender), _signed_parts(session, message.round, cause)
         if _CAUSE.fullmatch(cause) and (not signature or verify(party, _TAG, parts, signature)):
-            notices.append(Notice(party, message.round, cause, signed=bool(signature)))
+            notices.append(FailureNotice(party, message.round, cause, signed=bool(signature)))
     return notices
 
 

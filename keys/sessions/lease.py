@@ -37,17 +37,21 @@ class Lease:
         Raises LeaseLost if the session has ended or another worker has claimed it. With ``later``, the update is sent
         with the transaction's next statement, which then raises the error.
         """
-        self._store(queries.Change(self.session_id, self.fence, fields), later=later)
+        self._store(queries.SessionUpdate(self.session_id, self.fence, fields), later=later)
 
     def store_sid(self, sid: bytes, **fields: Any) -> None:
         """Store the session's sid and these fields. Raises LeaseLost as `update` does, or if it has a sid already."""
-        self._store(queries.Change(self.session_id, self.fence, fields | {"sid": sid}, without_sid=True), later=False)
+        self._store(
+            queries.SessionUpdate(self.session_id, self.fence, fields | {"sid": sid}, without_sid=True), later=False
+        )
 
     def enter_round_later(self, round: int) -> None:
         """Store the session's round, as `update` does with ``later``. It also fails if that round is stored already."""
-        self._store(queries.Change(self.session_id, self.fence, {"round": round}, not_in_round=round), later=True)
+        self._store(
+            queries.SessionUpdate(self.session_id, self.fence, {"round": round}, not_in_round=round), later=True
+        )
 
-    def _store(self, change: queries.Change, *, later: bool) -> None:
+    def _store(self, change: queries.SessionUpdate, *, later: bool) -> None:
         if later:
             queries.change_later(change, if_refused=LeaseLost(self.session_id))
         elif not together(execute_all, change):

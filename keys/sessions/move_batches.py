@@ -1,6 +1,6 @@
-"""Crews: the sessions of a move that run at the same time in one worker, and share commits, disk flushes and requests.
+"""Batches: the sessions of a move that run together in one worker, and share commits, disk flushes and requests.
 
-Each session has its own thread, and the threads of a crew take turns. A shared step begins when no session has other
+Each session has its own thread, and the threads of a batch take turns. A shared step begins when no session has other
 work. One thread then performs it for all that have reached it. If that fails, each session performs the step alone.
 """
 
@@ -36,9 +36,9 @@ _OWN_WORK, _LOCAL_STEP, _REMOTE_STEP = range(3)  # the order of turns, in which 
 
 @dataclass(eq=False)
 class _Member:
-    """A session in a crew, with its `item` and `result` of the last shared step. `has_turn` wakes its thread."""
+    """A session in a batch, with its `item` and `result` of the last shared step. `has_turn` wakes its thread."""
 
-    crew: "_Crew"
+    batch: "_Batch"
     session: UUID
     hurries: bool = False
     goes_first: bool = False
@@ -47,8 +47,8 @@ class _Member:
     has_turn: SimpleQueue[None] = field(default_factory=SimpleQueue)
 
 
-class _Crew:
-    """The sessions of one crew: the one whose turn it is, those that wait for a turn, and those at shared steps."""
+class _Batch:
+    """The sessions of one batch: the one whose turn it is, those that wait for a turn, and those at shared steps."""
 
     def __init__(self) -> None:
         self._lock = Lock()
@@ -123,44 +123,44 @@ def _may_be_committed(error: Exception) -> bool:
     return isinstance(error, OperationalError | InterfaceError) and not is_busy
 
 
-_crews: WeakValueDictionary[Hashable, _Crew] = WeakValueDictionary()
+_batches: WeakValueDictionary[Hashable, _Batch] = WeakValueDictionary()
 _finding = Lock()
 _member: ContextVar[_Member | None] = ContextVar("member", default=None)
 
 
 @contextmanager
 def member_of(name: Hashable | None, session: UUID) -> Iterator[None]:
-    """Let this thread's session belong to the crew of this name. Without a name, the session works alone."""
+    """Let this thread's session belong to the batch of this name. Without a name, the session works alone."""
     if name is None:
         yield
         return
     with _finding:
-        member = _Member(_crews.setdefault(name, _Crew()), session)
+        member = _Member(_batches.setdefault(name, _Batch()), session)
     connection.close()
-    member.crew.pass_turn(member, [member])
-    member.crew.wait_for_turn(member)
+    member.batch.pass_turn(member, [member])
+    member.batch.wait_for_turn(member)
     token = _member.set(member)
     try:
         yield
     finally:
         _member.reset(token)
-        member.crew.pass_turn(member)
+        member.batch.pass_turn(member)
 
 
 def hurry() -> None:
-    """Let this thread's session go before the others of its crew, once its next shared step has ended."""
+    """Let this thread's session go before the others of its batch, once its next shared step has ended."""
     if (member := _member.get()) is not None:
         member.hurries = True
 
 
 def step_aside() -> None:
-    """Let the other sessions of this thread's crew go on. Call this before a wait that concerns only this session."""
+    """Let the other sessions of this thread's batch go on. Call this before a wait that concerns only this session."""
     if (member := _member.get()) is not None:
-        member.crew.pass_turn(member)
+        member.batch.pass_turn(member)
 
 
 def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = False) -> T:
-    """Perform a step together with other sessions of this thread's crew. Return the result for `item`.
+    """Perform a step together with other sessions of this thread's batch. Return the result for `item`.
 
     `step` takes the items of all these sessions, and returns their results in the same order. It must be safe to repeat
     after an error. Set `remote` if it waits for other parties. The caller must hold no lock. In a transaction, it
@@ -169,7 +169,7 @@ def together(step: Callable[[list[S]], Sequence[T]], item: S, *, remote: bool = 
     if (member := _member.get()) is not None and not connection.in_atomic_block:
         member.item, member.result = item, _ALONE
         connection.close()
-        member.crew.take_part(member, step, remote=remote)
+        member.batch.take_part(member, step, remote=remote)
         if isinstance(member.result, Exception):
             raise member.result
         if member.result is not _ALONE:
@@ -211,7 +211,7 @@ def flush_all(writes: Sequence[Callable[[], T]]) -> list[T]:
         return [write() for write in writes]
 
 
-def execute_all(writes: Sequence[queries.Change | queries.Messages]) -> list[bool]:
+def execute_all(writes: Sequence[queries.SessionUpdate | queries.Messages]) -> list[bool]:
     """Write to sessions with one commit, and return whether each write was stored. This is a step for `together`."""
     with one_commit(writes):
         return queries.write_each(writes)

@@ -5,7 +5,7 @@ import re
 from keys.sessions.failure_notices import PartyFailed
 from keys.sessions.faults import OldFormRefused, PartyFault, ProvenFault
 from keys.sessions.message_log import RolledBack
-from keys.sessions.runner import Refused, TimedOut
+from keys.sessions.runner import RefusedInRoom, TimedOut
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
 from mpc.errors import Abort, Blame, ParameterMismatch, ProtocolError
@@ -15,7 +15,7 @@ from vertex.errors import ApiError
 from vertex.outages import cause_of_outage, is_backend_down
 
 # Errors that can end a protocol without a bug in the code. No stack trace is logged for them.
-EXPECTED = (ProtocolError, Refused, RolledBack, ShareUnusable, RelayRefused, RelayUnavailable, ApiError)
+EXPECTED = (ProtocolError, RefusedInRoom, RolledBack, ShareUnusable, RelayRefused, RelayUnavailable, ApiError)
 # The names that error messages use for the protocol's parameters.
 PARAMETER_NAMES = {
     "t": "threshold",
@@ -52,7 +52,7 @@ def api_error(error: Exception) -> ApiError:
         return PartyFault(f"parameters differ: {field}. Repeat the call with equal ones in a new room", cause_of(error))
     if isinstance(error, Abort):
         return PartyFault(f"aborted, nobody is to blame: {error}", "protocol_aborted")
-    if isinstance(error, Refused):
+    if isinstance(error, RefusedInRoom):
         return PartyFault(str(error), error.error.cause, error.error.suspects, error.error.attendance)
     if isinstance(error, RelayUnavailable | RelayRefused):
         return ApiError("executor_result", f"the relay did not deliver the messages of this session: {error}")

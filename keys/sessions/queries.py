@@ -103,7 +103,7 @@ def _load(claimed: str, parameters: list[Any]) -> ProtocolSession | None:
 
 
 @dataclass(slots=True)
-class Change:
+class SessionUpdate:
     """New values for fields of a session. They are stored only if the lease with this `fence` is still held.
 
     With `without_sid`, the session must also have no sid. With `not_in_round`, it must be in another round.
@@ -133,26 +133,26 @@ class Messages:
     sealed: list[bytes]
 
 
-def write_each(writes: Sequence[Change | Messages]) -> list[bool]:
+def write_each(writes: Sequence[SessionUpdate | Messages]) -> list[bool]:
     """Store these writes in order, and return whether each was stored. Neighbours of one form share a round trip."""
     alike = groupby(map(_write_statement, writes), key=itemgetter(0))
     return [bool(rows) for sql, each in alike for rows in fetch_each(sql, [values for _, values in each])]
 
 
-def change_later(change: Change, *, if_refused: Exception) -> None:
+def change_later(change: SessionUpdate, *, if_refused: Exception) -> None:
     """Store a change with the transaction's next statement, which raises `if_refused` if the change was not stored."""
     execute_later(*_change_statement(change), if_no_row=if_refused)
 
 
-def _write_statement(write: Change | Messages) -> tuple[str, list[Any]]:
-    if isinstance(write, Change):
+def _write_statement(write: SessionUpdate | Messages) -> tuple[str, list[Any]]:
+    if isinstance(write, SessionUpdate):
         sql, values = _change_statement(write)
         return f"{sql} RETURNING fence", values
     session = [write.round, write.lease_seconds, write.session_id, write.fence]
     return _STORE_MESSAGES, [*session, write.outbound, write.round, write.senders, write.receivers, write.sealed]
 
 
-def _change_statement(change: Change) -> tuple[str, list[Any]]:
+def _change_statement(change: SessionUpdate) -> tuple[str, list[Any]]:
     condition = _HELD
     if change.without_sid:
         condition += " AND sid IS NULL"
@@ -195,7 +195,7 @@ def wake_rooms(rooms: Collection[str]) -> list[ProtocolSession]:
 
 
 def _wake(condition: str, parameters: list[Any], *, keep_poll_at: bool) -> list[ProtocolSession]:
-    """Wake all unfinished sessions that meet a condition in SQL. Lock them in the same order as a crew does."""
+    """Wake all unfinished sessions that meet a condition in SQL. Lock them in the same order as a batch does."""
     query = f"""
         UPDATE keys_protocolsession AS session SET woken = true, poll_at = CASE WHEN %s THEN poll_at END
          WHERE id = ANY(ARRAY(SELECT id FROM keys_protocolsession WHERE {_UNFINISHED} AND {condition}

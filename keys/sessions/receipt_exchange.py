@@ -16,7 +16,7 @@ from django.db import connection, transaction
 from keys.models import ProtocolSession
 from keys.receipts import receipts
 from keys.sessions import failover, queries
-from keys.sessions.failure_notices import Notice, read_notices
+from keys.sessions.failure_notices import FailureNotice, read_notices
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.move_batches import commit_all, together
@@ -41,7 +41,7 @@ class ExchangeResult:
     receipts: list[bytes]
     statements: list[bytes]
     unfinished: bool = False
-    notices: list[Notice] = field(default_factory=list)
+    notices: list[FailureNotice] = field(default_factory=list)
     entries: list[bytes] = field(default_factory=list)  # messages for the ledger, not verified yet
 
     def __add__(self, other: "ExchangeResult") -> "ExchangeResult":

@@ -136,7 +136,7 @@ class _Exchange:
 
 
 def exchange(session: ProtocolSession, messages: Sequence[Message], *, after: str, wait: float, want: int) -> Exchanged:
-    """Do `Relay.exchange` in a session's room, with `wait` in seconds. The sessions of a crew share the request."""
+    """Do `Relay.exchange` in a session's room, with `wait` in seconds. The sessions of a batch share the request."""
     asked = _Exchange(session, messages, after, want, time.monotonic() + wait)
     while (answer := together(_shared_step(session.relay), asked, remote=True)) is None:
         asked.messages = ()
@@ -156,7 +156,7 @@ def _exchange_alone(asked: _Exchange) -> Exchanged:
 
 @lru_cache(maxsize=16)
 def _shared_step(url: str) -> Callable[[list[_Exchange]], Sequence[Exchanged | Exception | None]]:
-    """Return a crew's step for one relay. Each relay has its own, because a session can change its relay."""
+    """Return a batch's step for one relay. Each relay has its own, because a session can change its relay."""
 
     def exchange_all(asked: list[_Exchange]) -> Sequence[Exchanged | Exception | None]:
         if len(asked) == 1:

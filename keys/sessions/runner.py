@@ -1,4 +1,4 @@
-"""The driver of a protocol: in each round it exchanges messages with the other parties through the relay.
+"""The runner of a protocol: in each round it exchanges messages with the other parties through the relay.
 
 After a crash, it first replays the messages that were stored before.
 """
@@ -18,7 +18,7 @@ from keys.models import ProtocolSession
 from keys.sessions import failover
 from keys.sessions.attendance import describe, first_round_attendance, refusal_error
 from keys.sessions.evidence import EVIDENCE, equivocation_blame, judge_evidence, second_hello_abort
-from keys.sessions.failure_notices import Notice, read_notices
+from keys.sessions.failure_notices import FailureNotice, read_notices
 from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, PartyFault
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lateness import SLOW
@@ -63,7 +63,7 @@ class TimedOut(PartyFault):
     """The error for a round that was not complete in time. Its cause is `TOO_LATE` if this party itself was late."""
 
 
-class Refused(Exception):
+class RefusedInRoom(Exception):
     """The error for a call in which another party refused to take part, in a full room.
 
     The reason is unsigned, so it proves nothing about the party.
@@ -74,8 +74,8 @@ class Refused(Exception):
         super().__init__(self.error.message)
 
 
-class Driver:
-    """The driver of one session. It runs the protocol until the protocol ends or has to wait.
+class Runner:
+    """The runner of one session. It runs the protocol until the protocol ends or has to wait.
 
     A durable session stores its messages before it sends them, so that any worker can replay the session later. While
     such a session waits, its worker does other work. Other sessions keep their worker while they wait.
@@ -94,7 +94,7 @@ class Driver:
         self._unread_of: Counter[bytes] = Counter()  # number of unread messages by sender
         self._sid: bytes | None = None  # the protocol run's id, which all messages after round 0 contain
         self._evidence_seen = 0
-        self._notices: list[Notice] = []
+        self._notices: list[FailureNotice] = []
         self._others: set[bytes] = set()  # the parties whose hellos have arrived, after the first round
         self._step: Step  # the present round
         self._inbound: list[Frame] = []  # the messages that it has collected
@@ -368,7 +368,7 @@ class Driver:
         for frame in self._reader.read(messages, self._others):
             self._keep_unread(frame)
 
-    def _refused(self, answer: Exchanged, err_type: str) -> Refused:
+    def _refused(self, answer: Exchanged, err_type: str) -> RefusedInRoom:
         """Return the error for a refusal. If it is about time, find the parties that are missing here."""
         attendance = None
         if err_type in (TIMED_OUT, TOO_LATE):
@@ -377,7 +377,7 @@ class Driver:
             attendance = self._attendance(self._step, self._inbound)
             if err_type == TIMED_OUT and answer.refused_by in {party.hex() for party in attendance.missing}:
                 attendance = None  # the sender gave up in an earlier round, so the others are not late in this one
-        return Refused(refusal_error(self._session, err_type, answer.refused_by, attendance))
+        return RefusedInRoom(refusal_error(self._session, err_type, answer.refused_by, attendance))
 
     def _receive_receipt(self, receipt: bytes) -> None:
         """Pass a receipt to the handler. If it ends the protocol, prefer the error of a notice, which has the cause."""

@@ -48,7 +48,7 @@ class Timing:
 
     def note_slow(self, parties: Iterable[bytes], round: int, seconds: float) -> None:
         """Note that these parties' messages have kept this party waiting."""
-        if not self._session.params.get("batch"):  # the sessions of a crew also wait for each other
+        if not self._session.params.get("batch"):  # the sessions of a batch also wait for each other
             for party in parties:
                 if seconds > self._slow.get(party, (round, 0.0))[1]:
                     self._slow[party] = round, seconds

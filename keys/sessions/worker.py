@@ -18,14 +18,14 @@ from keys.models import ProtocolSession
 from keys.safeguards.stopping import check_running
 from keys.sessions import queries
 from keys.sessions.attendance import refusal_error
-from keys.sessions.failure_notices import Notice
+from keys.sessions.failure_notices import FailureNotice
 from keys.sessions.handler import SessionHandler, handler_of, kinds_of
 from keys.sessions.lease import Lease, LeaseLost, claim, load_session
 from keys.sessions.move_batches import hurry, member_of
 from keys.sessions.protocol_errors import EXPECTED, TRANSIENT_ERRORS, api_error, cause_of
 from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
 from keys.sessions.rooms import JOIN_WAIT, join
-from keys.sessions.runner import Driver, NotAllJoined, Parked
+from keys.sessions.runner import NotAllJoined, Parked, Runner
 from keys.sessions.services import leave, running_fields, session_fail, worker_lost_error
 from keys.sessions.timing import Timing
 from keys.shares.session_keys import session_material_destroy
@@ -66,9 +66,9 @@ def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int
 
 
 def _run_claimed(session: ProtocolSession, lease: Lease) -> None:
-    crew = (session.params["batch"], session.relay) if session.params.get("batch") else None
+    batch = (session.params["batch"], session.relay) if session.params.get("batch") else None
     try:
-        with bound_request_id(*session.request_ids), member_of(crew, session.id):
+        with bound_request_id(*session.request_ids), member_of(batch, session.id):
             while not _run_once(session, lease):
                 session = load_session(session.id)
     except LeaseLost:
@@ -156,7 +156,7 @@ def _run_protocol(session: ProtocolSession, handler: SessionHandler, lease: Leas
 
     A ProtocolError while the result is stored ends the session. After other errors the session is retried.
     """
-    result = _run_driver(session, handler, lease, timing)
+    result = _run_rounds(session, handler, lease, timing)
     if session.state != State.RUNNING:
         return
     try:
@@ -165,7 +165,7 @@ def _run_protocol(session: ProtocolSession, handler: SessionHandler, lease: Leas
         session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease, cause=cause_of(error))
 
 
-def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease, timing: Timing) -> Any:
+def _run_rounds(session: ProtocolSession, handler: SessionHandler, lease: Lease, timing: Timing) -> Any:
     """Run the protocol and return its result.
 
     If the protocol fails, end the session, set its state to `failed`, and return None. If not all parties have joined
@@ -181,7 +181,7 @@ def _run_driver(session: ProtocolSession, handler: SessionHandler, lease: Lease,
             session.state = State.RUNNING
         elif session.state == State.RUNNING and not handler.durable:
             raise worker_lost_error()
-        return Driver(session, handler, lease, timing).run()
+        return Runner(session, handler, lease, timing).run()
     except (Parked, LeaseLost):
         raise
     except NotAllJoined:
@@ -273,7 +273,7 @@ def _exchange(session: ProtocolSession, handler: SessionHandler, lease: Lease, *
 
 
 @transaction.atomic
-def _fail_call(session: ProtocolSession, notice: Notice) -> None:
+def _fail_call(session: ProtocolSession, notice: FailureNotice) -> None:
     """End the call of a key generation or import in which another party has failed after this one stored its share.
 
     The share is kept and the session goes on. The other party may lie, and still let the key become active elsewhere.

@@ -27,7 +27,7 @@ log = structlog.get_logger()
 JOURNAL = "declared/"  # then the signer, `gid`, the kind, and the start of the party that has the copy
 
 
-class Record(msgspec.Struct, frozen=True, array_like=True):
+class DeclarationRecord(msgspec.Struct, frozen=True, array_like=True):
     """A declaration in the journal, with the threshold of its generation."""
 
     declaration: bytes
@@ -94,11 +94,11 @@ def _restored(share: KeyShare) -> QuerySet[Holding]:
     return standing().filter(key_id=share.identity_id, gid=share.gid, party=share.identity.public, kind="restored")
 
 
-def read_record(name: str) -> Record | None:
+def read_record(name: str) -> DeclarationRecord | None:
     """Return the journal's record with this name, or None. Ignore one with a number that no vertex accepts."""
     if (data := keystore().journal.read(name)) is None:
         return None
-    record = msgspec.msgpack.decode(data, type=Record)
+    record = msgspec.msgpack.decode(data, type=DeclarationRecord)
     try:
         declarations.parse(record.declaration)
     except declarations.BadDeclaration:
@@ -148,5 +148,5 @@ def _declare(identity: PartyIdentity, generation: Generation, declared: Declarat
     declarations.parse(encoded)  # no record may enter the journal that the next start can't read
     if declared.kind != "parked":  # the keystore itself shows whether a parked share exists
         name = record_name(declared.signer, declared.gid, declared.kind, declared.party)
-        keystore().journal.replace(name, msgspec.msgpack.encode(Record(encoded, generation.threshold)))
+        keystore().journal.replace(name, msgspec.msgpack.encode(DeclarationRecord(encoded, generation.threshold)))
     store_declaration(generation, encoded, declared, source=Source.JOURNAL)

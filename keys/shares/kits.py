@@ -19,7 +19,7 @@ from mpc.schemes import scheme_of
 JOURNAL = "kit/"  # then the kit's id
 
 
-class Record(msgspec.Struct, frozen=True, array_like=True):
+class KitRecord(msgspec.Struct, frozen=True, array_like=True):
     """A kit in the journal."""
 
     certificate: bytes
@@ -31,19 +31,19 @@ def record_kit(certificate: bytes) -> Kit:
     header, journal = certified(certificate), keystore().journal
     name = JOURNAL + header.id.hex()
     if (stored := journal.read(name)) is None:
-        stored = msgspec.msgpack.encode(Record(certificate, clock.now()))
+        stored = msgspec.msgpack.encode(KitRecord(certificate, clock.now()))
         journal.replace(name, stored)
-    record = msgspec.msgpack.decode(stored, type=Record)
+    record = msgspec.msgpack.decode(stored, type=KitRecord)
     return _store(header, record)[0]
 
 
 def store_kit(certificate: bytes) -> bool:
     """Do `record_kit` without the journal, which `reconcile_kits` then updates. Return whether the kit is new."""
-    return _store(certified(certificate), Record(certificate, clock.now()))[1]
+    return _store(certified(certificate), KitRecord(certificate, clock.now()))[1]
 
 
 @transaction.atomic
-def _store(header: Header, record: Record) -> tuple[Kit, bool]:
+def _store(header: Header, record: KitRecord) -> tuple[Kit, bool]:
     fields = {"public_key": header.public_key, "certificate": record.certificate, "since": record.since}
     times = {"changed_at": record.since, "due_at": record.since + timedelta(seconds=SHORTEST_PAUSE)}
     kit, is_new = Kit.objects.get_or_create(id=header.id.hex(), defaults=fields | times)
@@ -63,7 +63,9 @@ def reconcile_kits() -> None:
     journaled = {name.removeprefix(JOURNAL) for name in journal.list(JOURNAL)}
     for kit_id in sorted(journaled ^ set(Kit.objects.values_list("id", flat=True))):
         stored = journal.read(JOURNAL + kit_id)
-        known = read_kits(Q(id=kit_id), user=None)[0] if stored is None else msgspec.msgpack.decode(stored, type=Record)
+        known = (
+            read_kits(Q(id=kit_id), user=None)[0] if stored is None else msgspec.msgpack.decode(stored, type=KitRecord)
+        )
         record_kit(bytes(known.certificate))
 
 

@@ -10,7 +10,7 @@ from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
 from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
-from keys.validation.unknown_fields import MAX_UNKNOWN, RequestSerializer, Unsupported
+from keys.validation.unknown_fields import MAX_UNKNOWN, RequestSerializer, UnsupportedField
 from mpc.derive import parse_path
 from mpc.wire import MAX_PATH
 from vertex.errors import MAX_ERRORS
@@ -306,8 +306,8 @@ class Paged(RequestSerializer):
 
     harmless = ("dry_run",)
     unsupported = {
-        "offset": Unsupported("Pages have no offsets. Send `after`, or follow `next` of the answer.", ("0",)),
-        "page": Unsupported("Pages have no numbers. Send `after`, or follow `next` of the answer.", ("0", "1")),
+        "offset": UnsupportedField("Pages have no offsets. Send `after`, or follow `next` of the answer.", ("0",)),
+        "page": UnsupportedField("Pages have no numbers. Send `after`, or follow `next` of the answer.", ("0", "1")),
     }
 
     limit = QueryIntegerField(required=False, default=100, min_value=1, max_value=MAX_PAGE)

@@ -23,7 +23,7 @@ _FORMS = {"derivation_path": re.compile(r"[\s\dmMhH'/,.\[\]]+"), "dry_run": _SWI
 _letters = lru_cache(maxsize=256)(letters)
 
 
-class Names:
+class FieldNames:
     """A set of field names, which are also found by a near miss or a synonym."""
 
     def __init__(self, names: Iterable[str], synonyms: Mapping[str, str]) -> None:

@@ -12,7 +12,7 @@ from typing import Any, ClassVar
 
 from rest_framework import serializers
 
-from keys.validation.hints import Names, is_own_data, may_refer, wrapped
+from keys.validation.hints import FieldNames, is_own_data, may_refer, wrapped
 from keys.validation.synonyms import SYNONYMS
 
 MAX_UNKNOWN = 100  # unknown fields in one object
@@ -22,7 +22,7 @@ _EMPTY: tuple[Any, ...] = (None, "", [], {})
 
 
 @dataclass(frozen=True)
-class Unsupported:
+class UnsupportedField:
     """A field that a request doesn't have, but from which a caller would expect an effect.
 
     It is refused with `message`, unless its value is empty or in `harmless`. Text is compared in lower case.
@@ -41,7 +41,9 @@ class Unsupported:
 
 
 OFF = (False, "false", "0", "no")
-NO_DRY_RUN = Unsupported("This call has no dry run. POST /policies/evaluate tries the rules without an effect.", OFF)
+NO_DRY_RUN = UnsupportedField(
+    "This call has no dry run. POST /policies/evaluate tries the rules without an effect.", OFF
+)
 
 
 # The base of every serializer of a body, a query or an object inside a body.
@@ -58,7 +60,7 @@ NO_DRY_RUN = Unsupported("This call has no dry run. POST /policies/evaluate trie
 # * `closed`: whether every unknown field is refused.
 class RequestSerializer(serializers.Serializer[Any]):
     synonyms: ClassVar[Mapping[str, str]] = {}
-    unsupported: ClassVar[Mapping[str, Unsupported]] = {"dry_run": NO_DRY_RUN}
+    unsupported: ClassVar[Mapping[str, UnsupportedField]] = {"dry_run": NO_DRY_RUN}
     inside: ClassVar[Mapping[str, Collection[str]]] = {}
     harmless: ClassVar[Collection[str]] = ()
     references: ClassVar[str | None] = None
@@ -186,16 +188,16 @@ class RequestSerializer(serializers.Serializer[Any]):
         return None
 
     @cached_property
-    def known(self) -> Names:
+    def known(self) -> FieldNames:
         """The names of the declared fields."""
         return self._names(self.fields)
 
     @cached_property
-    def _unsupported(self) -> dict[str, Unsupported]:
+    def _unsupported(self) -> dict[str, UnsupportedField]:
         return {name: each for name, each in self._joined("unsupported").items() if name not in self.fields}
 
     @cached_property
-    def _unsupported_names(self) -> Names:
+    def _unsupported_names(self) -> FieldNames:
         return self._names(self._unsupported)
 
     @cached_property
@@ -204,7 +206,7 @@ class RequestSerializer(serializers.Serializer[Any]):
         return {name: child for name, child in found.items() if isinstance(child, RequestSerializer)}
 
     @cached_property
-    def _inner(self) -> dict[str, Names]:
+    def _inner(self) -> dict[str, FieldNames]:
         declared = {name: self._names(names) for name, names in self._joined("inside").items()}
         return {name: child.known for name, child in self._children.items()} | declared
 
@@ -215,9 +217,9 @@ class RequestSerializer(serializers.Serializer[Any]):
             outer = outer.parent
         return outer
 
-    def _names(self, names: Collection[str]) -> Names:
+    def _names(self, names: Collection[str]) -> FieldNames:
         own = self._joined("synonyms")
-        return Names(names, {name: f"{SYNONYMS.get(name, '')} {own.get(name, '')}" for name in names})
+        return FieldNames(names, {name: f"{SYNONYMS.get(name, '')} {own.get(name, '')}" for name in names})
 
     def _joined(self, table: str) -> dict[str, Any]:
         return {name: each for base in type(self).__mro__[::-1] for name, each in vars(base).get(table, {}).items()}

@@ -204,5 +204,7 @@ class StartVertex(OperatorDecision):
         """Start a stopped vertex. If two operators must decide, this call only proposes it."""
         answer = operator_answer(request, valid(DecisionSerializer, request.data))
         return Response(
-            decision_answer(request, audit.decide(kind=stopping.Start.name, subject=stopping.SUBJECT, answer=answer))
+            decision_answer(
+                request, audit.decide(kind=stopping.StartDecision.name, subject=stopping.SUBJECT, answer=answer)
+            )
         )

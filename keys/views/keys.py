@@ -40,7 +40,7 @@ from vertex.errors import ApiError
 from vertex.openapi import refuses
 
 
-class Keys(ApiView):
+class KeyListView(ApiView):
     """GET /keys"""
 
     @extend_schema(parameters=[PageSerializer], responses=KeyListAnswer)
@@ -65,7 +65,7 @@ def _detail(share: KeyShare) -> dict[str, Any]:
     return answer
 
 
-class Key(ApiView):
+class KeyView(ApiView):
     """GET /keys/{key_id}"""
 
     @refuses("key_id_not_exists")

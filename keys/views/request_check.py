@@ -13,18 +13,18 @@ from rest_framework.exceptions import ParseError, UnsupportedMediaType, Validati
 from rest_framework.request import Request
 from rest_framework.views import APIView
 
-from keys.validation.hints import Names
+from keys.validation.hints import FieldNames
 from keys.validation.unknown_fields import MAX_UNKNOWN, RequestSerializer
 from keys.validation.verdicts import check_verdict
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER
 from vertex.requests import DROPPED_HEADERS
 
-_HEADERS = Names(
+_HEADERS = FieldNames(
     (IDEMPOTENCY_KEY.name, PREFER.name),
     {IDEMPOTENCY_KEY.name: "X-Idempotency-Key Idempotency Idempotent-Key Idempotency-Id", PREFER.name: "X-Prefer"},
 )
-_PREFERENCES = Names(("respond-async", "wait"), {"respond-async": "async response-async", "wait": "timeout"})
+_PREFERENCES = FieldNames(("respond-async", "wait"), {"respond-async": "async response-async", "wait": "timeout"})
 _IN_BODY = frozenset({"idempotency_key", "idempotencyKey", "idempotency-key", "Idempotency-Key"})
 
 

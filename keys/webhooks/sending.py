@@ -45,7 +45,7 @@ _senders = BoundedSemaphore(SENDERS)
 
 
 @dataclass(frozen=True)
-class Answer:
+class DeliveryResult:
     """The result of an attempt to send a message: the HTTP status, or the reason why there is none."""
 
     status: int | None = None
@@ -113,27 +113,27 @@ def _claim() -> list[WebhookDelivery]:
     return rows
 
 
-async def _send_all(deliveries: Iterable[WebhookDelivery]) -> list[Answer]:
+async def _send_all(deliveries: Iterable[WebhookDelivery]) -> list[DeliveryResult]:
     async with outbound.client(timeout=TIMEOUT) as client:
         return await asyncio.gather(*(_send(client, delivery) for delivery in deliveries))
 
 
-async def _send(client: httpx.AsyncClient, delivery: WebhookDelivery) -> Answer:
+async def _send(client: httpx.AsyncClient, delivery: WebhookDelivery) -> DeliveryResult:
     endpoint, payload = delivery.endpoint, delivery.payload.encode()
     if endpoint.disabled_at is not None:
-        return Answer(error=DISABLED)
+        return DeliveryResult(error=DISABLED)
     try:
         secret = signing.unseal(bytes(endpoint.sealed_secret), endpoint=endpoint.id)
     except signing.Unsealable:
-        return Answer(error="the secret was sealed under another VERTEX_SECRET_KEY: make the endpoint again")
+        return DeliveryResult(error="the secret was sealed under another VERTEX_SECRET_KEY: make the endpoint again")
     signed = signing.headers(secret, message_id=f"msg_{delivery.id.hex}", timestamp=int(time.time()), payload=payload)
     return await post(client, endpoint.url, payload, signed)
 
 
-async def post(client: httpx.AsyncClient, url: str, payload: bytes, signed: Mapping[str, str]) -> Answer:
+async def post(client: httpx.AsyncClient, url: str, payload: bytes, signed: Mapping[str, str]) -> DeliveryResult:
     """Post JSON with the headers `signed`, if the URL's host is allowed. No error contains the URL."""
     if (why := outbound.url_problem(url, hosts="VERTEX_WEBHOOK_HOSTS")) is not None:
-        return Answer(error=why)
+        return DeliveryResult(error=why)
     headers = {"content-type": "application/json", "user-agent": "vertex-webhooks", **signed}
     try:
         async with (
@@ -142,17 +142,17 @@ async def post(client: httpx.AsyncClient, url: str, payload: bytes, signed: Mapp
         ):
             # Don't read the body, which may be endless.
             retry_after = response.headers.get("retry-after", "")
-            return Answer(status=response.status_code, retry_after=retry_after, date=clock.date_of(response))
+            return DeliveryResult(status=response.status_code, retry_after=retry_after, date=clock.date_of(response))
     except TimeoutError:
-        return Answer(error=f"no answer within {TIMEOUT:.0f} s")
+        return DeliveryResult(error=f"no answer within {TIMEOUT:.0f} s")
     except (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError) as error:
         if problem := certificate_faults.problem_in(error):
-            return Answer(error=f"the endpoint's {problem}", certificate_problem=problem)
-        return Answer(error=type(error).__name__)
+            return DeliveryResult(error=f"the endpoint's {problem}", certificate_problem=problem)
+        return DeliveryResult(error=type(error).__name__)
 
 
 @transaction.atomic
-def _record_answer(delivery: WebhookDelivery, answer: Answer) -> None:
+def _record_answer(delivery: WebhookDelivery, answer: DeliveryResult) -> None:
     """Record an endpoint's answer.
 
     Do nothing if this sender's lease ran out and another sender has taken over the message.
@@ -180,7 +180,7 @@ def _record_answer(delivery: WebhookDelivery, answer: Answer) -> None:
         _disable(delivery.endpoint)
 
 
-def pause_after(attempts: int, answer: Answer, *, longest: timedelta = timedelta(seconds=LONGEST)) -> timedelta:
+def pause_after(attempts: int, answer: DeliveryResult, *, longest: timedelta = timedelta(seconds=LONGEST)) -> timedelta:
     """Return the time until the next attempt. It grows up to `longest`, and the answer can ask for more.
 
     It varies by 10 % at random, so that messages aren't all repeated at the same time.
@@ -190,7 +190,7 @@ def pause_after(attempts: int, answer: Answer, *, longest: timedelta = timedelta
     return max(timedelta(seconds=seconds * scatter), _requested_pause(answer))
 
 
-def _requested_pause(answer: Answer) -> timedelta:
+def _requested_pause(answer: DeliveryResult) -> timedelta:
     """Return the time for which `Retry-After` asks (RFC 9110, section 10.2.3), up to a day. An invalid value is 0."""
     seconds = 0.0
     if answer.retry_after.isascii() and answer.retry_after.isdigit():

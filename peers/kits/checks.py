@@ -14,7 +14,7 @@ from mpc.hashing import TH
 from mpc.kit.header import MAX_NAMED_BYTES, Header
 from mpc.wire import encode
 from peers.kits.custodians import conflict_of
-from peers.plans.causes import Refusal
+from peers.plans.causes import PlanRefusal
 from peers.plans.state import KeyState, PlanState
 from peers.plans.storing import conflicts_of, open_moves_of
 
@@ -23,7 +23,7 @@ _CONSENTS = "kit-consent/"  # in the journal; then a hash of the public key
 State = KeyShare.State
 
 
-def custodian_refusal(state: PlanState) -> Refusal | None:
+def custodian_refusal(state: PlanState) -> PlanRefusal | None:
     """Return a refusal unless each of a plan's custodians is enrolled with the stated owner, or can still be."""
     for custodian in state.content.custodians:
         if code := conflict_of(custodian, may_enrol=state.plan.approved_at is None):

@@ -33,7 +33,7 @@ from mpc.protocol import Checkpoint, Protocol, Rng
 from mpc.wire import encode
 from peers.kits.checks import custodian_refusal, has_room, record_consent
 from peers.models import KitFile, Plan
-from peers.plans.causes import Refusal
+from peers.plans.causes import PlanRefusal
 from peers.plans.members import Members
 from peers.plans.state import KeyState, PlanState, changing, read
 from peers.plans.storing import open_moves_of
@@ -102,7 +102,7 @@ class KitHandler(SessionHandler):
 def _custodians(state: PlanState, index: int) -> tuple[Custodian, ...]:
     """Return a plan's custodians as the header of one key states them: each owner by its signed party."""
     parties: dict[str | None, bytes] = {
-        vertex: bytes.fromhex(seat.party) for vertex, seat in state.seats[index].items()
+        vertex: bytes.fromhex(proof.party) for vertex, proof in state.proofs[index].items()
     }
     parties[None] = OUTSIDE
     return tuple(Custodian(bytes.fromhex(each.key), parties[each.owner]) for each in state.content.custodians)
@@ -140,7 +140,7 @@ def _approved(session: ProtocolSession, header: Header) -> Iterator[PlanState]:
         yield state
 
 
-def _refusal(state: PlanState, session: ProtocolSession, header: Header) -> Refusal | None:
+def _refusal(state: PlanState, session: ProtocolSession, header: Header) -> PlanRefusal | None:
     key, members = state.keys[session.params["index"]], Members.read()  # the peers are locked only now
     if state.plan.ended_at is not None or key.row.room != session.room or key.row.done or key.refusal is not None:
         return state.own_refusal("ended")

@@ -11,10 +11,10 @@ from keys.models import KeyShare
 from mpc.kit.header import MAX_CUSTODIANS, fewest_owners
 from peers.kits.custodians import all_custodians, check_name, conflict_of, find_custodian, parse_key
 from peers.models import Custodian, Plan
-from peers.plans.content import MAX_BROUGHT_NAME, Key, KitCustodian
+from peers.plans.content import MAX_BROUGHT_NAME, KeyInPlan, KitCustodian
 from peers.plans.members import Members
-from peers.plans.quorums import Holders, Quorums
-from peers.plans.requests import Caller, in_parts, obstacles, raise_first, store_plans
+from peers.plans.quorums import PartyHolders, Quorums
+from peers.plans.requests import Requester, in_parts, obstacles, raise_first, store_plans
 from peers.plans.storing import key_in_plan
 from vertex.errors import ApiError
 
@@ -35,7 +35,7 @@ class NewCustodian(TypedDict):
 
 
 def kit_request(
-    caller: Caller,
+    caller: Requester,
     *,
     shares: Sequence[KeyShare],
     custodians: Sequence[str] | None = None,
@@ -52,9 +52,13 @@ def kit_request(
     if not shares:
         raise ApiError(_BAD, "no key is in use, so there is nothing to make a kit of")
     members, enrolled = Members.read(), list(all_custodians())
-    holders, named = Holders(members, shares), _named(custodians, _brought(new_custodians, members))
+    holders, named = PartyHolders(members, shares), _named(custodians, _brought(new_custodians, members))
     with transaction.atomic(), audit.recorded_last():
-        errors, groups, kits = obstacles(shares, every_move=True), dict[Quorums, list[Key]](), dict[Quorums, Any]()
+        errors, groups, kits = (
+            obstacles(shares, every_move=True),
+            dict[Quorums, list[KeyInPlan]](),
+            dict[Quorums, Any](),
+        )
         for share in (each for each in shares if each.id not in errors):
             try:
                 quorum = _quorum(holders, share)
@@ -72,7 +76,7 @@ def kit_request(
         return [each.plan for each in states], left_out
 
 
-def _quorum(holders: Holders, share: KeyShare) -> Quorums:
+def _quorum(holders: PartyHolders, share: KeyShare) -> Quorums:
     vertices = holders.of(share)[0]
     if len(set(vertices)) < len(vertices):
         raise ApiError(_BAD, "one vertex holds several parties of this key: first reshare it to one party a vertex")

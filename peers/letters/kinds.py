@@ -9,14 +9,14 @@ from msgspec import Meta, Struct
 from mpc.wire import MAX_BATCH
 from peers.letters.fields import Hex32, Hex64, Letter, Time
 from peers.letters.plan_kinds import Ask, End, Position, Start, Vertices
-from reshare.ledger.entries import Entry
+from reshare.ledger.entries import LedgerEntry
 
 MAX_LISTED = 200  # parties or decisions in one letter
 MAX_SIGNERS = 1_000
 Decisions = Annotated[list[UUID], Meta(max_length=MAX_LISTED)]
 
 
-class Asked(Struct, frozen=True, omit_defaults=True):
+class RequestedSignature(Struct, frozen=True, omit_defaults=True):
     """One request for a signature. `body` has the fields of the call that state what is signed.
 
     With `may_wait`, the request stays open until `not_after` if operators must approve it. `request_id` is the
@@ -43,7 +43,7 @@ class Invitation(Letter, frozen=True, tag="sign"):
     party: Hex32
     signers: Annotated[list[Hex32], Meta(min_length=2, max_length=MAX_SIGNERS)]
     membership: Hex64
-    requests: Annotated[list[Asked], Meta(min_length=1, max_length=MAX_BATCH)]
+    requests: Annotated[list[RequestedSignature], Meta(min_length=1, max_length=MAX_BATCH)]
 
 
 class Reply(Struct, frozen=True, omit_defaults=True):
@@ -108,7 +108,8 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     """The question which of these parties are the recipient's. Each comes with a proof that the sender shares its key.
 
     The answer repeats `cursor`. Both have `statements` about the keys of which their recipient is a known holder.
-    `ledger` begins an exchange of `Accounts`. Release 0.2.0 ignores that field, and would refuse a new kind of letter.
+    `ledger` begins an exchange of `LedgerEvidence`. Release 0.2.0 ignores that field, and would refuse a new kind of
+    letter.
     """
 
     topic: UUID
@@ -116,7 +117,7 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     cursor: Annotated[str, Meta(max_length=100)] = ""
     statements: Statements = []
     ledger: Digests = {}
-    drill_days: Digests = {}  # as in `Accounts`
+    drill_days: Digests = {}  # as in `LedgerEvidence`
 
 
 class Parties(Letter, frozen=True, tag="parties"):
@@ -128,7 +129,7 @@ class Parties(Letter, frozen=True, tag="parties"):
     statements: Statements = []
 
 
-class Accounts(Letter, frozen=True, tag="accounts"):
+class LedgerEvidence(Letter, frozen=True, tag="accounts"):
     """The sender's evidence about generations on which two ledgers differ, and its own digest for each, by `gid`.
 
     An empty digest asks for the recipient's evidence. `turn` counts the letters of this exchange. `drill_days` has
@@ -137,8 +138,10 @@ class Accounts(Letter, frozen=True, tag="accounts"):
 
     turn: Annotated[int, Meta(ge=1)]
     digests: Digests = {}
-    entries: Annotated[list[Entry], Meta(max_length=MAX_LISTED)] = []
+    entries: Annotated[list[LedgerEntry], Meta(max_length=MAX_LISTED)] = []
     drill_days: Digests = {}
 
 
-Content = Accounts | Invitation | Answer | Decided | Settled | WhichParties | Parties | Ask | Position | Start | End
+Content = (
+    LedgerEvidence | Invitation | Answer | Decided | Settled | WhichParties | Parties | Ask | Position | Start | End
+)

@@ -20,7 +20,7 @@ CONTACT_EVERY = timedelta(seconds=5)  # the precision of a peer's last contact
 
 
 @dataclass(frozen=True)
-class Received:
+class ReceivedLetter:
     """A new letter that a peer has signed. `sent` (Unix seconds) is by the peer's clock, `now` by the database's."""
 
     peer: Peer
@@ -39,7 +39,7 @@ class Received:
         send_if_possible(self.peer.name, content, relay=self.relay)
 
 
-def open_letter(relay: str, letterbox: str, letter: bytes) -> Received | None:
+def open_letter(relay: str, letterbox: str, letter: bytes) -> ReceivedLetter | None:
     """Return a letter if it is a peer's and new, else None. A letter that is not timely is counted, but returned."""
     found = queries.peer_of_letterbox(letterbox)
     if found is None:
@@ -56,7 +56,7 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> Received | None:
     except BadLetter as bad:
         count_refusal(letterbox, bad.reason)
         return None
-    received = Received(peer, relay, claims.content, claims.iat, now)
+    received = ReceivedLetter(peer, relay, claims.content, claims.iat, now)
     if not received.is_timely:
         count_refusal(letterbox, "clock")
     elif last_contact is None or last_contact < now - CONTACT_EVERY or corrected != claims.corrected:

@@ -3,7 +3,7 @@
 from typing import Annotated, Any, Literal
 from uuid import UUID
 
-from msgspec import Meta, Struct
+from msgspec import Meta, Struct, field
 
 from peers.letters.fields import Hex32, Hex64, Letter
 
@@ -18,7 +18,7 @@ Signature = Annotated[str, Meta(pattern=r"\A([0-9a-f]{2}){8,72}\Z")]  # ECDSA, D
 Stage = Literal["unknown", "checked", "approval", "ready", "paused", "refused", "rejected"]
 
 
-class Seat(Struct, frozen=True):
+class PartyProof(Struct, frozen=True):
     """A vertex's party in one key of a plan. The party signs `membership`, and the vertex's identity key the rest."""
 
     party: Hex32
@@ -26,21 +26,21 @@ class Seat(Struct, frozen=True):
     signature: Signature
 
 
-class Rule(Struct, frozen=True):
+class PassedRule(Struct, frozen=True):
     name: Annotated[str, Meta(max_length=200)]
     kind: Annotated[str, Meta(max_length=20)]
     parameters: dict[str, Any]
 
 
-class Policy(Struct, frozen=True):
+class PassedPolicy(Struct, frozen=True):
     name: Annotated[str, Meta(max_length=200)]
-    rules: list[Rule]
+    rules: list[PassedRule]
 
 
 class Rules(Struct, frozen=True):
     """The policies that a vertex passes on, signed by its identity key. `by_key` has positions in `policies`."""
 
-    policies: list[Policy]
+    policies: list[PassedPolicy]
     by_key: Annotated[list[Annotated[list[int], Meta(max_length=2)]], Meta(max_length=MAX_KEYS)]
     signature: Signature
 
@@ -66,9 +66,9 @@ class Cause(Struct, frozen=True, omit_defaults=True):
 class Ask(Letter, frozen=True, tag="plan"):
     """The driver's question where the recipient stands. `text` and `signature` are the plan, until it has answered.
 
-    With `open`, all vertices have checked the plan, and `seats`, `rules` and `callers` have their answers.
-    `stages` are those of all vertices, for people. With `wants_seats`, the answer must have the recipient's seats.
-    `request_id` comes with `text`. It is the caller's X-Request-Id, which the recipient must validate.
+    With `open`, all vertices have checked the plan, and `proofs`, `rules` and `callers` have their answers.
+    `stages` are those of all vertices, for people. With `wants_proofs`, the answer must have the recipient's party
+    proofs. `request_id` comes with `text`. It is the caller's X-Request-Id, which the recipient must validate.
     """
 
     plan: UUID
@@ -77,11 +77,11 @@ class Ask(Letter, frozen=True, tag="plan"):
     signature: Signature | None = None
     absent: Vertices = []
     open: bool = False
-    seats: dict[Hex32, dict[Index, Seat]] = {}
+    proofs: dict[Hex32, dict[Index, PartyProof]] = field(default={}, name="seats")
     rules: dict[Hex32, Rules] = {}
     left_out: dict[Index, Cause] = {}
     stages: Annotated[dict[Hex32, Stage], Meta(max_length=MAX_VERTICES)] = {}
-    wants_seats: bool = False
+    wants_proofs: bool = field(default=False, name="wants_seats")
     request_id: str = ""
     callers: dict[Hex32, Callers] = {}
 
@@ -100,7 +100,7 @@ class Position(Letter, frozen=True, tag="position"):
     driver: Hex32 | None = None
     cause: Cause | None = None
     decision: UUID | None = None
-    seats: dict[Index, Seat] = {}
+    proofs: dict[Index, PartyProof] = field(default={}, name="seats")
     rules: Rules | None = None
     left_out: dict[Index, Cause] = {}
     busy: Indexes = []
@@ -110,12 +110,12 @@ class Position(Letter, frozen=True, tag="position"):
     until: Annotated[int, Meta(ge=0, lt=1 << 36)] | None = None
 
 
-class Attempt(Struct, frozen=True):
-    """The room for one key, and the seat of each vertex that gets its first share."""
+class AttemptRoom(Struct, frozen=True):
+    """The room for one key, and the party proof of each vertex that gets its first share."""
 
     index: Index
     room: UUID
-    seats: Annotated[dict[Hex32, Seat], Meta(max_length=MAX_VERTICES)]
+    proofs: Annotated[dict[Hex32, PartyProof], Meta(max_length=MAX_VERTICES)] = field(name="seats")
 
 
 class Start(Letter, frozen=True, tag="start"):
@@ -123,7 +123,7 @@ class Start(Letter, frozen=True, tag="start"):
 
     plan: UUID
     turn: Turn
-    attempts: Annotated[list[Attempt], Meta(max_length=MAX_KEYS)]
+    attempts: Annotated[list[AttemptRoom], Meta(max_length=MAX_KEYS)]
     absent: Vertices = []
 
 

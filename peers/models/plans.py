@@ -21,7 +21,7 @@ class Plan(models.Model):
 
     id = models.UUIDField(primary_key=True, editable=False)
     kind = models.CharField(max_length=8)
-    text = models.TextField()  # a `peers.plans.content.Content`, as the initiator has signed it
+    text = models.TextField()  # a `peers.plans.content.PlanContent`, as the initiator has signed it
     signature = models.TextField(default="", blank=True)  # at the initiator, empty until a worker has signed
     asked_by = models.CharField(max_length=200)  # a peer, or this vertex's API user or operator
     token = models.CharField(max_length=16, default="", blank=True)  # the public id of the API key that asked
@@ -51,7 +51,7 @@ class Plan(models.Model):
     decision = models.UUIDField(null=True)  # the decision for which this vertex waits
     opened_at = models.DateTimeField(null=True)  # when all vertices had checked the plan
     approved_at = models.DateTimeField(null=True)  # when this vertex agreed to a new key, a refresh or kits
-    stop = models.JSONField(null=True)  # why no further attempt may begin: a `peers.plans.causes.Refusal`
+    stop = models.JSONField(null=True)  # why no further attempt may begin: a `peers.plans.causes.PlanRefusal`
     reported = models.CharField(max_length=64, default="", blank=True)  # the hash of the last position sent
     steps = models.PositiveIntegerField(default=0)
     heard_at = models.DateTimeField()  # the driver's last letter
@@ -87,12 +87,12 @@ class PlannedKey(models.Model):
     # The policy of a key that is still to be created, and the hash of its content at the approval.
     policy = models.ForeignKey(Policy, null=True, on_delete=models.SET_NULL, related_name="+")
     policy_hash = models.CharField(max_length=64, default="", blank=True)
-    seats = models.JSONField(default=dict)  # the verified `Seat` of each vertex
+    seats = models.JSONField(default=dict)  # the verified `PartyProof` of each vertex
     room = models.CharField(max_length=64, default="", blank=True)
     attempts = models.PositiveSmallIntegerField(default=0)
     error = models.TextField(default="", blank=True)  # why the attempt in `room` has failed
     tried_at = models.DateTimeField(null=True)  # when that attempt was last announced, or has failed
-    refusal = models.JSONField(null=True)  # why the key is left out: a `peers.plans.causes.Refusal`
+    refusal = models.JSONField(null=True)  # why the key is left out: a `peers.plans.causes.PlanRefusal`
     done = models.BooleanField(default=False)
 
     class Meta:

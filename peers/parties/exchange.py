@@ -22,7 +22,7 @@ from keys.shares.storage import ShareUnusable
 from mpc.hashing import TH
 from peers.letters.envelope import fingerprint_of
 from peers.letters.kinds import MAX_LISTED, Parties, WhichParties
-from peers.letters.opening import Received
+from peers.letters.opening import ReceivedLetter
 from peers.letters.sending import channel_to, send_if_possible
 from peers.models import Peer
 from peers.own_keys import own_keys
@@ -74,7 +74,7 @@ def question_about(share: KeyShare, topic: UUID) -> WhichParties:
     return question_for(topic, dict.fromkeys(sorted(others), bytes(share.chain_code or b"")))
 
 
-def answer_question(received: Received, asked: WhichParties) -> None:
+def answer_question(received: ReceivedLetter, asked: WhichParties) -> None:
     """Send a peer the signatures of those parties that are this vertex's, and whose keys the peer knows."""
     asking, memberships = channel_to(received.peer).fingerprint, {}
     shares = KeyShare.objects.filter(identity__public__in=list(map(bytes.fromhex, asked.proofs))).exclude(
@@ -100,7 +100,7 @@ def _ask_about_claimed(asked: WhichParties, shares: QuerySet[KeyShare]) -> None:
     statements.ask_again_about(queries.unnamed_among(claimed), shares)
 
 
-def learn_answer(received: Received, answer: Parties) -> set[str]:
+def learn_answer(received: ReceivedLetter, answer: Parties) -> set[str]:
     """Record the parties in a peer's answer, and return them (hex). Ignore parties that this vertex did not ask for."""
     asked = {party.decode() for party in redis_commands.send(("SMEMBERS", _asked(answer.topic)))[0]}
     given = {party: signature for party, signature in answer.memberships.items() if party in asked}

@@ -28,7 +28,7 @@ _CURSOR = """CASE WHEN named_until <= now() THEN named_until ELSE '-infinity' EN
              coalesce(named_share, '00000000-0000-0000-0000-000000000000')"""
 
 
-class Change(NamedTuple):
+class PartyChange(NamedTuple):
     """A new share, a reshare or a change of callers, with the parties (hex) that it names."""
 
     at: datetime
@@ -62,14 +62,14 @@ def take_peers_to_ask() -> list[str]:
     return [name for (name,) in fetch(query)]
 
 
-def changes_for(peer: str, *, limit: int) -> list[Change]:
+def changes_for(peer: str, *, limit: int) -> list[PartyChange]:
     """Return the oldest changes about which a peer has not answered."""
     query = f"""
         SELECT changed.* FROM peers_activity JOIN peers_peer AS peer ON peer.id = peer_id,
                LATERAL ({_CHANGES.format(after=_CURSOR, limit=int(limit))}) AS changed
          WHERE name = %s ORDER BY 1, 2 LIMIT {int(limit)}
     """  # noqa: S608 - all parts are constants or numbers
-    return [Change(*row) for row in fetch(query, [peer])]
+    return [PartyChange(*row) for row in fetch(query, [peer])]
 
 
 def advance_cursor(peer: str, at: datetime, change_id: UUID) -> None:

@@ -15,7 +15,7 @@ from keys import clock
 from keys.models import KeyShare
 from keys.policies.callers import callers_by_share
 from peers.letters.kinds import MAX_LISTED, Stated
-from peers.letters.opening import MAX_SKEW, Received
+from peers.letters.opening import MAX_SKEW, ReceivedLetter
 from peers.models.peers import CallersChange, PeerParty
 from peers.plans.members import Members
 
@@ -53,7 +53,7 @@ def held_by(peer: str, parties: Collection[bytes]) -> set[bytes]:
     return set(map(bytes, PeerParty.objects.filter(peer__name=peer, party__in=parties).values_list("party", flat=True)))
 
 
-def store(received: Received, statements: Iterable[Stated]) -> None:
+def store(received: ReceivedLetter, statements: Iterable[Stated]) -> None:
     """Store a peer's statements about its own parties, unless later ones are stored. The relay can reorder letters."""
     for stated in statements:
         if abs(stated.at - received.now) <= timedelta(seconds=MAX_SKEW):

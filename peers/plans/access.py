@@ -12,11 +12,11 @@ from msgspec import Meta, Struct
 
 from keys.models import Policy
 from keys.policies.schedules import shortest
-from peers.plans.content import Content
+from peers.plans.content import PlanContent
 
 
 class Grant(Struct, frozen=True, omit_defaults=True):
-    """One vertex's statement about one key. It names vertices by their positions in `Content.members`.
+    """One vertex's statement about one key. It names vertices by their positions in `PlanContent.members`.
 
     * `callers`: those for which it signs. A joining vertex states those that its default owner's policy or a
       standing approval adds.
@@ -43,7 +43,7 @@ class Grant(Struct, frozen=True, omit_defaults=True):
 class Access:
     """A plan with the statements about one key, by vertex. `chosen` has the known terms of joining vertices."""
 
-    plan: Content
+    plan: PlanContent
     stated: Mapping[str, Grant]
     chosen: Mapping[str, Collection[str]] = field(default_factory=dict)
 

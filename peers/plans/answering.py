@@ -11,12 +11,12 @@ from django.db.models import Q
 
 from audit import services as audit
 from audit.services import revived
-from peers.letters.opening import MAX_SKEW, Received
+from peers.letters.opening import MAX_SKEW, ReceivedLetter
 from peers.letters.plan_kinds import Ask, Cause, End, Position, Start
 from peers.models import Peer, Plan
 from peers.plans import attempts, driving, ending, grants, own_part, party_proofs, relay_choice, signatures
-from peers.plans.causes import Refused, worded
-from peers.plans.content import LIFE, Content, digest_of, is_sound, parse, works_without
+from peers.plans.causes import LetterRefused, worded
+from peers.plans.content import LIFE, PlanContent, digest_of, is_sound, parse, works_without
 from peers.plans.members import Members, fingerprint
 from peers.plans.state import PlanState
 from peers.plans.steps import step
@@ -33,14 +33,14 @@ MAX_TEXT = 400_000  # characters of a plan
 ENDED_COUNT = timedelta(minutes=10)
 
 
-def handle(received: Received, letter: Ask | Position | Start | End) -> None:
+def handle(received: ReceivedLetter, letter: Ask | Position | Start | End) -> None:
     """Do what a letter about a plan asks for, or answer why not."""
     if reconciled():
         with bound_request_id(valid_request_id(letter.request_id) if isinstance(letter, Ask) else ""):
             _handle(received, letter)
 
 
-def _handle(received: Received, letter: Ask | Position | Start | End) -> None:
+def _handle(received: ReceivedLetter, letter: Ask | Position | Start | End) -> None:
     sender = fingerprint(received.peer.identity_key)
     try:
         if not received.is_timely:
@@ -53,7 +53,7 @@ def _handle(received: Received, letter: Ask | Position | Start | End) -> None:
             step(letter.plan, partial(_on_start, received, sender, letter))
         else:
             step(letter.plan, partial(_on_end, sender, letter))
-    except Refused as refused:
+    except LetterRefused as refused:
         _record_refusal(received, letter, refused)
         if isinstance(letter, Ask):
             received.answer(
@@ -61,22 +61,22 @@ def _handle(received: Received, letter: Ask | Position | Start | End) -> None:
             )
 
 
-def _record_refusal(received: Received, letter: Ask | Position | Start | End, refused: Refused) -> None:
+def _record_refusal(received: ReceivedLetter, letter: Ask | Position | Start | End, refused: LetterRefused) -> None:
     data = {"plan": str(letter.plan), "cause": refused.code}
     log.info("plan_refused", peer=received.peer.name, **data)
     audit.record_refusal(action="plan.refused", actor=received.peer.actor, subject=received.peer.actor, data=data)
 
 
-def _answer_untimely(received: Received, sender: str, letter: Ask | Position | Start | End) -> None:
+def _answer_untimely(received: ReceivedLetter, sender: str, letter: Ask | Position | Start | End) -> None:
     """Let a plan that nobody has decided about fail with an error that names the clock. Later letters are repeated."""
     if isinstance(letter, Ask) and letter.text:
-        raise Refused("clock")
+        raise LetterRefused("clock")
     if isinstance(letter, Position) and letter.cause is not None and letter.cause.code == "clock":
         refusal = Position(letter.plan, "refused", cause=letter.cause)
         step(letter.plan, partial(_on_position, received, sender, refusal))
 
 
-def _on_ask(received: Received, sender: str, letter: Ask) -> None:
+def _on_ask(received: ReceivedLetter, sender: str, letter: Ask) -> None:
     news = partial(_on_question, received, sender, letter)
     if step(letter.plan, news):
         return
@@ -86,7 +86,7 @@ def _on_ask(received: Received, sender: str, letter: Ask) -> None:
         step(letter.plan, news)
 
 
-def _store(received: Received, sender: str, letter: Ask) -> bool:
+def _store(received: ReceivedLetter, sender: str, letter: Ask) -> bool:
     """Store a peer's plan. Return False if the peer must ask again later, because it has too many open ones."""
     members = Members.read()
     content = _verified(received, sender, letter, members)
@@ -100,78 +100,82 @@ def _store(received: Received, sender: str, letter: Ask) -> bool:
             if _counted(asked_by, received) >= MAX_OPEN:
                 return False
             if _keys_in_vain(asked_by, received) > MAX_IN_VAIN:
-                raise Refused("busy")
+                raise LetterRefused("busy")
             if Move.objects.filter(id=content.id).exists():
-                raise Refused("invalid")
+                raise LetterRefused("invalid")
             fields = {"signature": letter.signature, "asked_by": asked_by, "driver": sender, "relay": received.relay}
             plan_store(content, letter.text, members, unproven=unproven, absent=sorted(set(letter.absent)), **fields)
     except IntegrityError as error:  # another initiator has just used this id
-        raise Refused("invalid") from error
+        raise LetterRefused("invalid") from error
     return True
 
 
-def _counted(asked_by: str, received: Received) -> int:
+def _counted(asked_by: str, received: ReceivedLetter) -> int:
     recent = Plan.objects.filter(asked_by=asked_by, created_at__gt=received.now - 2 * LIFE)
     in_vain = Q(ended_at__gt=received.now - ENDED_COUNT, approved_at=None, move__approved_at=None)
     return recent.filter(Q(ended_at=None) | in_vain).count()
 
 
-def _keys_in_vain(asked_by: str, received: Received) -> int:
+def _keys_in_vain(asked_by: str, received: ReceivedLetter) -> int:
     today = Plan.objects.filter(asked_by=asked_by, created_at__gt=received.now - timedelta(days=1))
     return today.filter(approved_at=None, move__approved_at=None, ended_at__isnull=False, keys__isnull=False).count()
 
 
-def _verified(received: Received, sender: str, letter: Ask, members: Members) -> Content:
+def _verified(received: ReceivedLetter, sender: str, letter: Ask, members: Members) -> PlanContent:
     """Return a plan that its initiator has signed, and whose vertices are all this one or active peers."""
     if len(letter.text) > MAX_TEXT:
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     try:
         content = parse(letter.text)
         if is_too_deep(msgspec.json.decode(letter.text)):  # an older Python could not read the stored plan
-            raise Refused("invalid")
+            raise LetterRefused("invalid")
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
-        raise Refused("invalid") from error
+        raise LetterRefused("invalid") from error
     present = [each for each in content.members if each not in letter.absent]
     if content.id != letter.plan or not is_sound(content) or not works_without(content, letter.absent):
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     if members.own not in present or content.initiator == members.own or sender not in present:
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     for vertex in (content.initiator, *present):
         if not members.is_active(vertex):
-            raise Refused("stranger", vertex)
+            raise LetterRefused("stranger", vertex)
     signed = signatures.is_plan_of(members.pem(content.initiator), digest_of(letter.text), letter.signature or "")
     if not signed or not content.may_drive(sender):
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     if not 0 < content.not_after - received.now.timestamp() <= LIFE.total_seconds() + MAX_SKEW:
-        raise Refused("late")
+        raise LetterRefused("late")
     return content
 
 
-def _unproven_keys(content: Content, sender: str, letter: Ask, members: Members) -> set[int]:
-    """Return the keys of which the sender proves no party. Raise Refused unless it has left them out, and not all.
+def _unproven_keys(content: PlanContent, sender: str, letter: Ask, members: Members) -> set[int]:
+    """Return the keys of which the sender proves no party. Raise LetterRefused unless it left out these, not all.
 
     The answer must not reveal whether this vertex holds such a key, or the key's rules.
     """
-    seats, pem, digest = letter.seats.get(sender, {}), members.pem(sender), digest_of(letter.text)
+    proofs, pem, digest = letter.proofs.get(sender, {}), members.pem(sender), digest_of(letter.text)
     unproven = set(range(len(content.keys)))
     for index, key in enumerate(content.keys):
-        if (seat := seats.get(index)) and seat.party in key.parties and signatures.is_seat_of(pem, digest, index, seat):
+        if (
+            (proof := proofs.get(index))
+            and proof.party in key.parties
+            and signatures.is_proof_of(pem, digest, index, proof)
+        ):
             unproven.remove(index)
     if not unproven <= letter.left_out.keys() or len(unproven) == len(content.keys):
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     return unproven
 
 
-def _follow(state: PlanState, received: Received, sender: str, turn: int, absent: Collection[str]) -> bool:
+def _follow(state: PlanState, received: ReceivedLetter, sender: str, turn: int, absent: Collection[str]) -> bool:
     """Accept the sender as the driver. Return False if another vertex has taken over from it."""
     plan = state.plan
     if not state.content.may_drive(sender):
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     if sender in plan.absent or turn < plan.turn or (turn == plan.turn and state.drives and sender > state.own):
         return False
     absent = sorted({*plan.absent, *absent})
     if {state.own, sender} & set(absent) or not works_without(state.content, absent):
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     if absent != plan.absent and not state.content.may_dismiss(sender):
         return False
     if (plan.driver, plan.absent) != (sender, absent):
@@ -180,11 +184,11 @@ def _follow(state: PlanState, received: Received, sender: str, turn: int, absent
     return True
 
 
-def _on_question(received: Received, sender: str, letter: Ask, state: PlanState) -> None:
+def _on_question(received: ReceivedLetter, sender: str, letter: Ask, state: PlanState) -> None:
     if letter.text and letter.text != state.plan.text:
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     follows = _follow(state, received, sender, letter.turn, letter.absent)
-    state.answers = sender, follows and letter.wants_seats
+    state.answers = sender, follows and letter.wants_proofs
     if not follows or state.plan.ended_at is not None:
         return
     _confirm_decision(state, as_of=state.now)
@@ -202,19 +206,19 @@ def _open(state: PlanState, letter: Ask) -> None:
     """Verify the old quorum's answers, and let this vertex's operators decide."""
     old = [vertex for vertex in state.others if vertex in state.content.old]
     for key in state.in_stage("idle"):
-        seats = {vertex: seat for vertex in old if (seat := letter.seats.get(vertex, {}).get(key.index))}
-        party_proofs.take_seats(state, key, seats)
+        proofs = {vertex: proof for vertex in old if (proof := letter.proofs.get(vertex, {}).get(key.index))}
+        party_proofs.take_proofs(state, key, proofs)
     for vertex in state.others if state.joins else ():
         if state.content.passes_rules(vertex):
             if vertex not in letter.rules:
-                raise Refused("invalid")
+                raise LetterRefused("invalid")
             party_proofs.take_rules(state, vertex, letter.rules[vertex])
     for vertex, callers in letter.callers.items():
         grants.take(state, vertex, callers)
     own_part.open_plan(state)
 
 
-def _on_position(received: Received, sender: str, letter: Position, state: PlanState) -> None:
+def _on_position(received: ReceivedLetter, sender: str, letter: Position, state: PlanState) -> None:
     plan = state.plan
     if sender not in state.heard or not state.drives:
         return
@@ -241,7 +245,7 @@ def _confirm_decision(state: PlanState, *, as_of: datetime) -> None:
         revived.confirm([state.plan.decision], as_of=as_of)
 
 
-def _on_start(received: Received, sender: str, letter: Start, state: PlanState) -> None:
+def _on_start(received: ReceivedLetter, sender: str, letter: Start, state: PlanState) -> None:
     if not _follow(state, received, sender, letter.turn, letter.absent):
         state.answers = sender, False
         return
@@ -250,9 +254,9 @@ def _on_start(received: Received, sender: str, letter: Start, state: PlanState) 
     for attempt in {each.index: each for each in letter.attempts if each.index < len(state.keys)}.values():
         try:
             if not is_ready:
-                raise Refused("not_approved")
+                raise LetterRefused("not_approved")
             attempts.accept(state, attempt)
-        except Refused as refused:
+        except LetterRefused as refused:
             refusals.append((attempt, refused))
     for attempt, _ in refusals[: driving.AT_ONCE]:
         attempts.decline(state, attempt)

@@ -15,10 +15,10 @@ from keys.sessions.refusals import send_refusal
 from keys.sessions.rooms import Room, rejoin
 from keys.sessions.services import process_join_answer, report_refusal, session_fail
 from peers.kits.handler import kit_session_open
-from peers.letters.plan_kinds import Attempt
+from peers.letters.plan_kinds import AttemptRoom
 from peers.models import PlannedKey
 from peers.plans import party_proofs, relay_choice
-from peers.plans.causes import Refused
+from peers.plans.causes import LetterRefused
 from peers.plans.facts import keygen_id
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState
 from peers.plans.storing import open_moves_of
@@ -35,10 +35,10 @@ def room_of(state: PlanState, name: str, key: KeyState | None = None) -> Room:
     return Room(name, state.plan.relay, deadline, size=len(state.present), key_id=key.row.share_id if key else None)
 
 
-def accept(state: PlanState, attempt: Attempt) -> None:
+def accept(state: PlanState, attempt: AttemptRoom) -> None:
     """Record an attempt, and join its room after the commit. Call this only if this vertex is ready.
 
-    Raise Refused unless each party of the new quorum is signed by another vertex of the plan.
+    Raise LetterRefused unless each party of the new quorum is signed by another vertex of the plan.
     """
     key, room, plan = state.keys[attempt.index], str(attempt.room), state.content
     if key.row.room == room:
@@ -49,11 +49,11 @@ def accept(state: PlanState, attempt: Attempt) -> None:
         return
     if key.stage in ("starting", "joining"):  # the driver has given that room up
         abandon(state, key)
-    if key.stage != "idle" or key.row.attempts >= MAX_JOINED or state.own not in state.seats[key.index]:
-        raise Refused("conflict")
-    if attempt.seats.keys() != set(plan.joining):
-        raise Refused("invalid")
-    party_proofs.take_seats(state, key, attempt.seats)
+    if key.stage != "idle" or key.row.attempts >= MAX_JOINED or state.own not in state.proofs[key.index]:
+        raise LetterRefused("conflict")
+    if attempt.proofs.keys() != set(plan.joining):
+        raise LetterRefused("invalid")
+    party_proofs.take_proofs(state, key, attempt.proofs)
     parties = _new_parties(state, key)
     party_proofs.remember_holders(state, key)
     key.moved.update(new_parties=sorted(parties))
@@ -62,7 +62,7 @@ def accept(state: PlanState, attempt: Attempt) -> None:
     state.afterwards.append(partial(_join, state, key, parties))
 
 
-def decline(state: PlanState, attempt: Attempt) -> None:
+def decline(state: PlanState, attempt: AttemptRoom) -> None:
     """Inform the others in an attempt's room that this vertex won't come."""
     state.afterwards.append(partial(send_refusal, room_of(state, str(attempt.room)), "reshare_conflict", user=None))
 
@@ -77,10 +77,10 @@ def abandon(state: PlanState, key: KeyState) -> None:
 
 
 def _new_parties(state: PlanState, key: KeyState) -> list[str]:
-    seats = state.seats[key.index]
-    if not all(vertex in seats and state.members.is_active(vertex) for vertex in state.content.new):
-        raise Refused("invalid")
-    return [seats[vertex].party for vertex in state.content.new]
+    proofs = state.proofs[key.index]
+    if not all(vertex in proofs and state.members.is_active(vertex) for vertex in state.content.new):
+        raise LetterRefused("invalid")
+    return [proofs[vertex].party for vertex in state.content.new]
 
 
 def _join(state: PlanState, key: KeyState, parties: list[str]) -> None:

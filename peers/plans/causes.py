@@ -55,7 +55,7 @@ _CODES = {
 }
 
 
-class Refusal(Struct, frozen=True):
+class PlanRefusal(Struct, frozen=True):
     """A cause with its sentence. The sentence stays at this vertex, so it may have details."""
 
     cause: Cause
@@ -67,7 +67,7 @@ class Refusal(Struct, frozen=True):
         return _CODES.get(self.cause.code, _CODES["ended"])[0]
 
 
-class Refused(Exception):
+class LetterRefused(Exception):
     """The error for a letter about a plan that this vertex doesn't follow."""
 
     def __init__(self, code: str, about: str | None = None) -> None:
@@ -75,8 +75,8 @@ class Refused(Exception):
         self.code, self.about = code, about
 
 
-def worded(cause: Cause, members: Members) -> Refusal:
+def worded(cause: Cause, members: Members) -> PlanRefusal:
     """Return a cause with this vertex's sentence for it. An unknown code comes from a later release."""
     sentence = _CODES.get(cause.code, _CODES["ended"])[1]
     names = {"vertex": members.name(cause.vertex), "about": members.name(cause.about or "")}
-    return Refusal(cause, sentence.format(**names, custodian=fingerprint(bytes.fromhex(cause.about or ""))))
+    return PlanRefusal(cause, sentence.format(**names, custodian=fingerprint(bytes.fromhex(cause.about or ""))))

@@ -22,12 +22,12 @@ from peers.selectors import NAME
 from vertex_input.characters import is_printable
 
 LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
-MAX_SEATS = 1_000  # keys times vertices of one plan, so that all seats fit into a letter
+MAX_PROOFS = 1_000  # keys times vertices of one plan, so that all party proofs fit into a letter
 MAX_BROUGHT_NAME = 31  # characters. A longer name could show operators the fingerprint that they must type
 Kind = Literal["key", "move", "refresh", "kit"]
 
 
-class Key(Struct, frozen=True, omit_defaults=True):
+class KeyInPlan(Struct, frozen=True, omit_defaults=True):
     """A key of a plan. A new key has only a scheme and a name."""
 
     scheme: Literal["ecdsa", "ed25519", "bip340"]
@@ -48,7 +48,7 @@ class KitCustodian(Struct, frozen=True, omit_defaults=True):
     name: str = ""
 
 
-class Content(Struct, frozen=True, omit_defaults=True):
+class PlanContent(Struct, frozen=True, omit_defaults=True):
     """The initiator's request. All keys go from the vertices `old` to the vertices `new`.
 
     `old` lacks the vertices that the initiator doesn't know. These take no part. `callers` are the vertices of the new
@@ -66,11 +66,11 @@ class Content(Struct, frozen=True, omit_defaults=True):
     old_threshold: int
     new: Vertices
     new_threshold: int
-    keys: Annotated[list[Key], Meta(min_length=1, max_length=MAX_KEYS)]
+    keys: Annotated[list[KeyInPlan], Meta(min_length=1, max_length=MAX_KEYS)]
     not_after: Time
     callers: Vertices | None = None
     scheduled: bool = False
-    certificates: Annotated[list[bytes], Meta(max_length=MAX_SEATS)] = []  # of the kits that a move's keys have
+    certificates: Annotated[list[bytes], Meta(max_length=MAX_PROOFS)] = []  # of the kits that a move's keys have
     restored: Annotated[list[Hex32], Meta(max_length=MAX_KEYS)] = []  # each `gid` with a share from a backup
     custodians: Annotated[list[KitCustodian], Meta(max_length=MAX_CUSTODIANS)] = []
     kit_threshold: int = 0
@@ -124,9 +124,9 @@ class Content(Struct, frozen=True, omit_defaults=True):
 
 
 @lru_cache(maxsize=64)
-def parse(text: str) -> Content:
+def parse(text: str) -> PlanContent:
     """Return the content of a plan. Raise msgspec.MsgspecError if it is malformed."""
-    return msgspec.json.decode(text, type=Content)
+    return msgspec.json.decode(text, type=PlanContent)
 
 
 @lru_cache(maxsize=64)
@@ -137,10 +137,10 @@ def digest_of(text: str) -> bytes:
 
 def most_keys(vertices: int) -> int:
     """Return the number of keys that a plan with so many vertices can have."""
-    return max(1, min(MAX_KEYS, MAX_SEATS // vertices))
+    return max(1, min(MAX_KEYS, MAX_PROOFS // vertices))
 
 
-def is_sound(plan: Content) -> bool:
+def is_sound(plan: PlanContent) -> bool:
     """Return whether a plan names each vertex and each key once, and has possible quorums."""
     old, new, keys = plan.old, plan.new, plan.keys
     if len(set(old)) < len(old) or len(set(new)) < len(new) or not all(is_printable(key.name) for key in keys):
@@ -148,7 +148,7 @@ def is_sound(plan: Content) -> bool:
     if not 2 <= plan.new_threshold <= len(new) <= settings.VERTEX_MAX_PARTIES or not {*(plan.callers or ())} <= {*new}:
         return False
     if plan.kind == "key":
-        return not old and plan.initiator in new and keys == [Key(keys[0].scheme, keys[0].name)]
+        return not old and plan.initiator in new and keys == [KeyInPlan(keys[0].scheme, keys[0].name)]
     if plan.initiator not in old or len({key.gid for key in keys}) < len(keys):
         return False
     if len(keys) > most_keys(len(plan.members)) or not all(_is_old_key(key, plan) for key in keys):
@@ -157,7 +157,7 @@ def is_sound(plan: Content) -> bool:
     return plan.kind == "move" or (same and (_is_sound_kit(plan) if plan.kind == "kit" else len(keys) == 1))
 
 
-def _is_sound_kit(plan: Content) -> bool:
+def _is_sound_kit(plan: PlanContent) -> bool:
     brought = [custodian for custodian in plan.custodians if custodian.name]
     return (
         1 <= plan.kit_threshold <= len({each.key for each in plan.custodians}) == len(plan.custodians)
@@ -169,7 +169,7 @@ def _is_sound_kit(plan: Content) -> bool:
     )
 
 
-def _is_old_key(key: Key, plan: Content) -> bool:
+def _is_old_key(key: KeyInPlan, plan: PlanContent) -> bool:
     size = len(key.parties)
     has_public_key = len(key.public_key) // 2 in scheme_of(key.scheme).key_lengths
     fits = len(set(key.parties)) == size == len(plan.keys[0].parties) >= len(plan.old)
@@ -181,7 +181,7 @@ def old_needed(parties: int, threshold: int) -> int:
     return max(threshold, deletions_range(parties, threshold)[0])
 
 
-def works_without(plan: Content, absent: Collection[str]) -> bool:
+def works_without(plan: PlanContent, absent: Collection[str]) -> bool:
     """Return whether a plan can complete without these vertices, which must all leave."""
     if not set(absent) <= set(plan.leaving):
         return False

@@ -97,7 +97,7 @@ class NewKey(PlanDecision):
             "policies": facts.passed_on(state)[0],
         }
         if state.callers:  # a plan that 0.2.0 has stored has none
-            statement["plan"]["outlook"] = grants.outlook_of(state, state.keys[0])
+            statement["plan"]["outlook"] = grants.forecast_of(state, state.keys[0])
         return _question(statement, Offer(state))
 
     def carry_out(self, decision: Decision) -> None:
@@ -126,8 +126,8 @@ class PlannedMove(MoveKeys):
         callers["sign_anything"] = any(key.get("callers", {}).get("sign_anything") for key in shown)
         keys = [{"name": key["name"], "public_key": key["public_key"]} for key in shown]
         statement = question.statement | {"plan": _about(state) | {"keys": keys, "callers": callers}}
-        if outlooks := [key["outlook"] for key in shown if "outlook" in key]:
-            statement["plan"]["outlook"] = grants.merged(outlooks)
+        if forecasts := [key["outlook"] for key in shown if "outlook" in key]:
+            statement["plan"]["outlook"] = grants.merged(forecasts)
         if state.joins and move.state == Move.State.WAITING:
             return _question(statement, Offer(state))
         owners = ApiUser.objects.filter(shares__moves__move=move).values_list("owner__username", flat=True).distinct()

@@ -8,10 +8,10 @@ from django.conf import settings
 
 from mpc.hashing import TH
 from mpc.hello import HELLO_ROUND
-from peers.letters.plan_kinds import Ask, Attempt, Cause, Position, Seat, Stage, Start
+from peers.letters.plan_kinds import Ask, AttemptRoom, Cause, PartyProof, Position, Stage, Start
 from peers.models import Activity
 from peers.plans import attempts, grants, own_part, party_proofs, relay_choice
-from peers.plans.causes import Refused, worded
+from peers.plans.causes import LetterRefused, worded
 from peers.plans.state import IN_FLIGHT, Heard, KeyState, PlanState
 
 AT_ONCE = 10  # keys whose shares are made at the same time
@@ -56,13 +56,13 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
             state.halt(worded(cause, state.members))
         return
     try:
-        for index, seat in position.seats.items():
+        for index, proof in position.proofs.items():
             if index < count and state.keys[index].stage == "idle":
-                party_proofs.take_seats(state, state.keys[index], {vertex: seat})
+                party_proofs.take_proofs(state, state.keys[index], {vertex: proof})
         if position.rules is not None:
             party_proofs.take_rules(state, vertex, position.rules)
         grants.take(state, vertex, position.callers)
-    except Refused:
+    except LetterRefused:
         text = f"{state.members.name(vertex)} has sent a party or rules that it has not signed"
         state.halt(state.own_refusal("invalid", text))
 
@@ -76,13 +76,13 @@ def open_if_checked(state: PlanState) -> bool:
 
 
 def _all_checked(state: PlanState) -> bool:
-    """Return whether all vertices have answered, and the old ones have signed their seats and rules."""
+    """Return whether all vertices have answered, and the old ones have signed their party proofs and rules."""
     if any(state.heard[vertex].stage == "unknown" for vertex in state.others):
         return False
     old = [vertex for vertex in state.others if vertex in state.content.old]
     if any(state.content.passes_rules(vertex) and vertex not in state.rules for vertex in old):
         return False
-    return all(vertex in state.seats[key.index] for key in state.in_stage("idle") for vertex in old)
+    return all(vertex in state.proofs[key.index] for key in state.in_stage("idle") for vertex in old)
 
 
 def start_attempts(state: PlanState) -> None:
@@ -129,12 +129,12 @@ def _may_start(state: PlanState, key: KeyState) -> bool:
             return False
         if any(each.at <= failed or key.index in each.busy for each in heard):
             return False
-    return all(vertex in state.seats[key.index] for vertex in state.content.new)
+    return all(vertex in state.proofs[key.index] for vertex in state.content.new)
 
 
-def _attempt(state: PlanState, key: KeyState, room: str) -> Attempt:
-    seats = state.seats[key.index]
-    return Attempt(key.index, UUID(room), {vertex: seats[vertex] for vertex in state.content.joining})
+def _attempt(state: PlanState, key: KeyState, room: str) -> AttemptRoom:
+    proofs = state.proofs[key.index]
+    return AttemptRoom(key.index, UUID(room), {vertex: proofs[vertex] for vertex in state.content.joining})
 
 
 def is_closing(state: PlanState) -> bool:
@@ -182,7 +182,7 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
     is_new = heard.stage == "unknown"
     lacks = bool(idle) and (plan.opened_at is None or any(key.row.attempts for key in idle) or _lacks(state, vertex))
     old = [each for each in state.present if each in content.old and each != vertex]
-    seated = old if opens else [state.own] if is_new and state.own in old else []
+    proven = old if opens else [state.own] if is_new and state.own in old else []
     passing = [each for each in state.present if content.passes_rules(each) and each != vertex]
     return Ask(
         plan.id,
@@ -191,19 +191,19 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
         plan.signature if is_new else None,
         plan.absent,
         open=opens,
-        seats={each: _seats_of(state, each) for each in seated},
+        proofs={each: _proofs_of(state, each) for each in proven},
         rules={each: state.rules[each] for each in passing} if opens and vertex in content.joining else {},
-        wants_seats=is_new or lacks,
+        wants_proofs=is_new or lacks,
         request_id=plan.request_id if is_new else "",
         callers=state.callers if opens else {},
     )
 
 
 def _lacks(state: PlanState, vertex: str) -> bool:
-    """Return whether a vertex's seats or rules are missing."""
+    """Return whether a vertex's party proofs or rules are missing."""
     lacks_rules = state.content.passes_rules(vertex) and vertex not in state.rules
-    return lacks_rules or any(vertex not in state.seats[key.index] for key in state.in_stage("idle"))
+    return lacks_rules or any(vertex not in state.proofs[key.index] for key in state.in_stage("idle"))
 
 
-def _seats_of(state: PlanState, vertex: str) -> dict[int, Seat]:
-    return {key.index: state.seats[key.index][vertex] for key in state.in_stage("idle")}
+def _proofs_of(state: PlanState, vertex: str) -> dict[int, PartyProof]:
+    return {key.index: state.proofs[key.index][vertex] for key in state.in_stage("idle")}

@@ -14,7 +14,7 @@ from keys.party_lists import digits_of
 from keys.policies.check import refusal_now
 from mpc.identity import encode_keygen_id
 from peers.plans import grants
-from peers.plans.content import Content, Key
+from peers.plans.content import KeyInPlan, PlanContent
 from peers.plans.members import STRANGER
 from peers.plans.moved_kits import facts_about_kits
 from peers.plans.state import KeyState, PlanState
@@ -32,7 +32,7 @@ def keygen_id(party: str) -> str:
     return encode_keygen_id(bytes.fromhex(party))
 
 
-def title_of(key: Key) -> str:
+def title_of(key: KeyInPlan) -> str:
     """Return a key's name, or a description if the initiator has given it none."""
     return key.name or f"{Scheme(key.scheme).label} key {key.public_key[:8]}".strip()
 
@@ -40,9 +40,9 @@ def title_of(key: Key) -> str:
 def quorums_of(state: PlanState) -> dict[str, Any]:
     """Return who asks, stays, leaves and joins, the thresholds, and the deadline."""
     plan, names = state.content, state.members.names
-    unseated = state.plan.unseated or {"vertices": [], "names": [STRANGER] * plan.unnamed}
+    unproven = state.plan.unseated or {"vertices": [], "names": [STRANGER] * plan.unnamed}
     leaving, absent = (
-        [*names(each for each in vertices if each not in unseated["vertices"]), *unseated["names"]]
+        [*names(each for each in vertices if each not in unproven["vertices"]), *unproven["names"]]
         for vertices in (plan.leaving, state.plan.absent)
     )
     return {
@@ -57,7 +57,7 @@ def quorums_of(state: PlanState) -> dict[str, Any]:
     }
 
 
-def role_of(plan: Content, vertex: str) -> str:
+def role_of(plan: PlanContent, vertex: str) -> str:
     """Return `stays`, `leaves` or `joins`."""
     return "joins" if vertex not in plan.old else "stays" if vertex in plan.new else "leaves"
 
@@ -78,7 +78,7 @@ def passed_on(state: PlanState) -> list[list[dict[str, Any]]]:
     return [[policy for policy in found.values() if policy["rules"]] for found in by_key]
 
 
-def store_key_facts(state: PlanState, *, with_outlook: bool = False) -> None:
+def store_key_facts(state: PlanState, *, with_forecast: bool = False) -> None:
     """Store the present facts about each key of a move, in the form that moves with rooms have."""
     shares = KeyShare.objects.select_related("user").defer("sealed_share").filter(planned__plan=state.plan).in_bulk()
     own, successions = own_facts(shares), Successions(state)
@@ -98,8 +98,8 @@ def store_key_facts(state: PlanState, *, with_outlook: bool = False) -> None:
             facts |= {"key_id": str(share.id), "name": share.title, "user": share.user.name, **own[share.id]}
             facts["refused_by"] = refusal_now(share, "reshare", {"key_id": share.id})
             facts["callers"] = successions.of(share, leaving)
-        if with_outlook:
-            facts["outlook"] = grants.outlook_of(state, key)
+        if with_forecast:
+            facts["outlook"] = grants.forecast_of(state, key)
         rows.append(MovedKey(pk=key.row.moved_id, facts=facts | kits[key.index]))
     MovedKey.objects.bulk_update(rows, ["facts"])
 
@@ -107,12 +107,12 @@ def store_key_facts(state: PlanState, *, with_outlook: bool = False) -> None:
 def _public_facts(state: PlanState, key: KeyState, holders: Mapping[str, str | None]) -> dict[str, Any]:
     """Return a key's name and quorums. `joining` has the vertices whose parties are made after the decision."""
     plan, members, about = state.content, state.members, state.content.keys[key.index]
-    seated = {keygen_id(seat.party): each for each, seat in state.seats[key.index].items() if each in plan.old}
+    proven = {keygen_id(proof.party): each for each, proof in state.proofs[key.index].items() if each in plan.old}
     old = {
-        party: members.name(seated[party]) if party in seated else holders.get(party) or UNSIGNED
+        party: members.name(proven[party]) if party in proven else holders.get(party) or UNSIGNED
         for party in map(keygen_id, about.parties)
     }
-    staying = {party: old[party] for party, vertex in seated.items() if vertex in plan.new}
+    staying = {party: old[party] for party, vertex in proven.items() if vertex in plan.new}
     return {
         "name": title_of(about),
         "public_key": about.public_key,

@@ -1,4 +1,4 @@
-"""The statements in a plan for whom each vertex signs: this vertex's own, those of the others, and their outlook."""
+"""The statements in a plan for whom each vertex signs: this vertex's own, those of the others, and their forecast."""
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
@@ -16,7 +16,7 @@ from peers.letters.plan_kinds import Callers
 from peers.parties.statements import last_statements
 from peers.plans import signatures
 from peers.plans.access import Access, Grant
-from peers.plans.causes import Refused
+from peers.plans.causes import LetterRefused
 from peers.plans.members import fingerprint
 from peers.plans.standing import covering
 from peers.plans.state import KeyState, PlanState
@@ -99,7 +99,7 @@ def _as_holder(state: PlanState, shares: Mapping[Any, KeyShare]) -> Iterator[Gra
 
 
 def take(state: PlanState, vertex: str, callers: Callers | None) -> None:
-    """Verify and store another vertex's first statement, until operators are asked. Raise Refused if it is invalid."""
+    """Verify and store another vertex's first statement, until operators are asked. Raises LetterRefused."""
     if callers is None or vertex in state.callers or vertex not in state.others or state.plan.opened_at is not None:
         return
     try:
@@ -108,7 +108,7 @@ def take(state: PlanState, vertex: str, callers: Callers | None) -> None:
     except (msgspec.MsgspecError, IndexError, RecursionError):
         is_valid = False
     if not is_valid:
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     state.keep_callers(vertex, callers)
 
 
@@ -134,7 +134,7 @@ def withdrawn(state: PlanState) -> list[KeyState]:
     ]
 
 
-def outlook_of(state: PlanState, key: KeyState) -> dict[str, Any]:
+def forecast_of(state: PlanState, key: KeyState) -> dict[str, Any]:
     """Return the names of the vertices whose signing a plan changes with default terms, and the holders of its day."""
     plan, names, access = state.content, state.members.names, access_of(state, key)
     joining = [each for each in plan.joining if each != state.own]
@@ -143,24 +143,24 @@ def outlook_of(state: PlanState, key: KeyState) -> dict[str, Any]:
     stating = [each for each in joining if each in access.stated]
     by_default = access.default_callers if is_judged else set()
     idle = [each for each in stating if not (by_default - {each} or access.stated[each].callers)]
-    outlook: dict[str, Any] = {
+    forecast: dict[str, Any] = {
         "sign_for_all": names({*joining} - {*stating}),
         "sign_for_none": names(each for each in idle if each != plan.initiator),
     }
     if plan.kind == "key":
         unproposed = {*access.new_callers(without=state.own)} - access.default_callers
-        return outlook | {"new_without_this_vertex": names(unproposed)}
+        return forecast | {"new_without_this_vertex": names(unproposed)}
     if not state.joins:  # otherwise they depend on the terms
-        outlook["new_callers"] = names(access.new_callers())
-        outlook["without_quorum"] = names(access_of(state, key, dict.fromkeys(idle, ())).without_quorum())
+        forecast["new_callers"] = names(access.new_callers())
+        forecast["without_quorum"] = names(access_of(state, key, dict.fromkeys(idle, ())).without_quorum())
     holders = len(plan.members) + plan.unnamed + access.former
-    return outlook | {
+    return forecast | {
         "new_without_this_vertex": names(access.new_callers(without=state.own)),
         "day": {"holders": holders, "threshold": access.smallest_threshold, "former": access.former},
     }
 
 
-def merged(outlooks: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
-    """Return the outlook of several keys: each vertex that one of them names, and the day that allows the most."""
-    lists = {name: sorted({x for each in outlooks for x in each[name]}) for name in outlooks[0] if name != "day"}
-    return lists | {"day": max((each["day"] for each in outlooks), key=lambda day: day["holders"] / day["threshold"])}
+def merged(forecasts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
+    """Return the forecast of several keys: each vertex that one of them names, and the day that allows the most."""
+    lists = {name: sorted({x for each in forecasts for x in each[name]}) for name in forecasts[0] if name != "day"}
+    return lists | {"day": max((each["day"] for each in forecasts), key=lambda day: day["holders"] / day["threshold"])}

@@ -73,10 +73,10 @@ def stage_of(state: PlanState) -> Stage:
     return "approval" if plan.decision is not None else "checked"
 
 
-def position(state: PlanState, *, with_seats: bool) -> Position:
+def position(state: PlanState, *, with_proofs: bool) -> Position:
     """Return this vertex's position, for the driver."""
     stage, stop = stage_of(state), state.stop
-    seats = {key.index: state.seats[key.index].get(state.own) for key in state.in_stage("idle") if with_seats}
+    proofs = {key.index: state.proofs[key.index].get(state.own) for key in state.in_stage("idle") if with_proofs}
     refusals = {key.index: key.refusal for key in state.in_stage("left_out") if stop is None or key.refusal != stop}
     backups = backups_decision(state)
     return Position(
@@ -87,13 +87,13 @@ def position(state: PlanState, *, with_seats: bool) -> Position:
         cause=stop.cause if stop is not None else None,
         decision=state.plan.decision if stage == "approval" else backups.decision_id if backups else None,
         until=int(backups.until.timestamp()) if backups else None,
-        seats={index: seat for index, seat in seats.items() if seat is not None},
-        rules=state.rules.get(state.own) if with_seats else None,
+        proofs={index: proof for index, proof in proofs.items() if proof is not None},
+        rules=state.rules.get(state.own) if with_proofs else None,
         left_out={index: each.cause for index, each in refusals.items() if each and each.cause.vertex == state.own},
         busy=sorted(state.waiting.union(key.index for key in state.in_stage(*IN_FLIGHT))),
         done=[key.index for key in state.in_stage("done")],
         no_grant=state.joins and stage == "ready" and not _grants_initiator(state),
-        callers=state.callers.get(state.own) if with_seats else None,
+        callers=state.callers.get(state.own) if with_proofs else None,
     )
 
 
@@ -118,24 +118,24 @@ def _grants_initiator(state: PlanState) -> bool:
 
 
 def open_plan(state: PlanState) -> None:
-    """Fix the facts on which operators decide, now that the old quorum has signed its seats and rules."""
+    """Fix the facts on which operators decide, now that the old quorum has signed its party proofs and rules."""
     plan, old = state.content, [each for each in state.content.old if each in state.present]
     holders = holders_of({facts.keygen_id(party) for key in plan.keys for party in key.parties})
     keeping, unverified, names = set(state.members.names(plan.new)), set[str](), set[str]()
     for key in state.in_stage("idle"):
-        seats = state.seats[key.index]
-        unseated = set(plan.keys[key.index].parties) - {seat.party for seat in seats.values()}
+        proofs = state.proofs[key.index]
+        unproven = set(plan.keys[key.index].parties) - {proof.party for proof in proofs.values()}
         # A vertex of the new quorum must not pass for an absent one, whose share is never deleted.
-        holding = {holders.get(facts.keygen_id(party)) or STRANGER for party in unseated}
-        if holding & keeping or not all(vertex in seats for vertex in old):
+        holding = {holders.get(facts.keygen_id(party)) or STRANGER for party in unproven}
+        if holding & keeping or not all(vertex in proofs for vertex in old):
             state.leave_out(key, state.own_refusal("invalid"))
         else:
-            unverified, names = unverified | (set(plan.old) - seats.keys()), names | holding
+            unverified, names = unverified | (set(plan.old) - proofs.keys()), names | holding
     if not state.joins:  # the initiator's word on who holds these parties proves nothing
         state.plan.unseated = {"vertices": sorted(unverified), "names": sorted(names)}
     if state.plan.move is not None:
         _leave_out_replaced(state)
-        facts.store_key_facts(state, with_outlook=True)
+        facts.store_key_facts(state, with_forecast=True)
     state.plan.opened_at = state.now
     state.plan.save(update_fields=["opened_at", "unseated", *({"rules", "callers"} & vars(state).keys())])
     state.changed()

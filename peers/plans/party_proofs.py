@@ -1,4 +1,4 @@
-"""The seats of a plan's keys: this vertex's own, and the checks of those that other vertices send.
+"""The party proofs of a plan's keys: this vertex's own, and the checks of those that other vertices send.
 
 Each party of a quorum must be signed by a different vertex, which is this one or an active peer. Otherwise one vertex
 could hold several shares, and sign alone.
@@ -22,11 +22,11 @@ from keys.selectors import public_key_hex
 from keys.validation.fields import MAX_NAME
 from keys.validation.name_forms import OUTSIDE_ASCII, looks, shortened
 from mpc.wire import MAX_RULES_BYTES
-from peers.letters.plan_kinds import Rules, Seat
+from peers.letters.plan_kinds import PartyProof, Rules
 from peers.parties import queries as parties
 from peers.plans import grants, signatures
-from peers.plans.causes import Refused
-from peers.plans.content import Key
+from peers.plans.causes import LetterRefused
+from peers.plans.content import KeyInPlan
 from peers.plans.state import KeyState, PlanState
 from peers.plans.terms import policy_hash
 from reshare.models import MovedKey
@@ -35,37 +35,39 @@ from reshare.orders.moves import own_facts
 RULES_IN_LETTER = 400_000  # bytes for the rules of all old vertices
 
 
-def take_seats(state: PlanState, key: KeyState, seats: Mapping[str, Seat]) -> None:
-    """Verify and store the seats of these vertices in a key. Raise Refused if one is not valid.
+def take_proofs(state: PlanState, key: KeyState, proofs: Mapping[str, PartyProof]) -> None:
+    """Verify and store the party proofs of these vertices in a key. Raise LetterRefused if one is not valid.
 
-    Nobody can change this vertex's own seat, or one of the old quorum.
+    Nobody can change this vertex's own party proof, or one of the old quorum.
     """
-    plan, known = state.content, state.seats[key.index]
-    new = {vertex: seat for vertex, seat in seats.items() if vertex not in known or known[vertex].party != seat.party}
-    for vertex, seat in new.items():
+    plan, known = state.content, state.proofs[key.index]
+    new = {
+        vertex: proof for vertex, proof in proofs.items() if vertex not in known or known[vertex].party != proof.party
+    }
+    for vertex, proof in new.items():
         if vertex == state.own or vertex not in plan.members or (vertex in plan.old and vertex in known):
-            raise Refused("invalid")
+            raise LetterRefused("invalid")
         if (pem := state.members.pem(vertex)) is None:
-            raise Refused("stranger", vertex)
-        is_old = seat.party in plan.keys[key.index].parties
-        if is_old != (vertex in plan.old) or not signatures.is_seat_of(pem, state.digest, key.index, seat):
-            raise Refused("invalid")
-    if len({seat.party for seat in (known | new).values()}) < len(known | new):
-        raise Refused("invalid")
-    state.seat(key, new)
+            raise LetterRefused("stranger", vertex)
+        is_old = proof.party in plan.keys[key.index].parties
+        if is_old != (vertex in plan.old) or not signatures.is_proof_of(pem, state.digest, key.index, proof):
+            raise LetterRefused("invalid")
+    if len({proof.party for proof in (known | new).values()}) < len(known | new):
+        raise LetterRefused("invalid")
+    state.proof(key, new)
 
 
 def take_rules(state: PlanState, vertex: str, rules: Rules) -> None:
-    """Verify and store the rules that a vertex passes on, unless some are stored. Raise Refused if they are invalid."""
+    """Verify and store the rules that a vertex passes on, unless some are stored. Raise LetterRefused for bad ones."""
     if vertex in state.rules or not state.content.passes_rules(vertex):
         return
     valid = signatures.are_rules_of(state.members.pem(vertex), state.digest, rules, keys=len(state.keys))
     if not valid or _is_too_large(state, rules):
-        raise Refused("invalid")
+        raise LetterRefused("invalid")
     try:
         grants.take(state, vertex, signatures.enclosed_callers(rules))
     except msgspec.ValidationError as error:
-        raise Refused("invalid") from error
+        raise LetterRefused("invalid") from error
     state.keep_rules(vertex, rules)
 
 
@@ -76,18 +78,18 @@ def _is_too_large(state: PlanState, rules: Rules) -> bool:
 
 def remember_holders(state: PlanState, key: KeyState) -> None:
     """Record which peers hold the parties of a key, so that signatures and pages need not ask for that."""
-    for vertex, seat in sorted(state.seats[key.index].items(), key=lambda each: state.members.name(each[0])):
+    for vertex, proof in sorted(state.proofs[key.index].items(), key=lambda each: state.members.name(each[0])):
         if (peer := state.members.peers.get(vertex)) is not None:
-            parties.store_party(bytes.fromhex(seat.party), peer_id=peer.id, identity_key=peer.identity_key)
+            parties.store_party(bytes.fromhex(proof.party), peer_id=peer.id, identity_key=peer.identity_key)
 
 
 def sign_own_part(state: PlanState) -> None:
-    """Sign the seats of this vertex's old shares, its callers, and the rules that it passes on. This happens once."""
+    """Sign the proofs of this vertex's old shares, its callers, and the rules that it passes on. This happens once."""
     held = KeyShare.objects.filter(planned__plan=state.plan)
     shares = held.select_related("identity", "policy", "user__default_policy").defer("sealed_share").in_bulk()
     for key in state.in_stage("idle") if not state.joins else ():
-        seat = signatures.sign_seat(state.digest, key.index, shares[key.row.share_id].identity)
-        state.seat(key, {state.own: seat})
+        proof = signatures.sign_proof(state.digest, key.index, shares[key.row.share_id].identity)
+        state.proof(key, {state.own: proof})
     if state.plan.kind in ("refresh", "kit"):
         return
     if not state.content.passes_rules(state.own):
@@ -141,7 +143,7 @@ def make_parties(state: PlanState) -> None:
             key.moved.update(share=share)
             state.update(key, share_id=share.id, room="")
             key.seen = key.seen._replace(share=share.state)
-            state.seat(key, {state.own: signatures.sign_seat(state.digest, key.index, share.identity)})
+            state.proof(key, {state.own: signatures.sign_proof(state.digest, key.index, share.identity)})
 
 
 class _Names:
@@ -155,7 +157,7 @@ class _Names:
         for name, scheme, public_key in same.values_list("name", "scheme", "public_key"):
             self._public_keys[_folded(name)].add(public_key_hex(scheme, public_key))
 
-    def take(self, key: Key, share_id: UUID) -> str:
+    def take(self, key: KeyInPlan, share_id: UUID) -> str:
         """Return the name for a key's new share. It has a suffix if another key has that name."""
         named = self._public_keys[_folded(key.name)]
         named.add(key.public_key)

@@ -9,7 +9,7 @@ from audit.names import uuids_in
 from keys.sessions import relays
 from peers.models import Plan
 from peers.plans import driving, facts, own_part, relay_choice
-from peers.plans.causes import Refusal
+from peers.plans.causes import PlanRefusal
 from peers.plans.content import parse
 from peers.plans.state import PlanState, read
 from reshare.models import Move
@@ -27,7 +27,7 @@ _MISSING = {
 }
 
 
-def refusal_of(state: PlanState) -> Refusal | None:
+def refusal_of(state: PlanState) -> PlanRefusal | None:
     """Return the reason why the first key was left out, or else why the plan was stopped."""
     return next((key.refusal for key in state.in_stage("left_out")), state.stop)
 

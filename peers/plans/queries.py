@@ -29,7 +29,7 @@ class Seen(NamedTuple):
 
 
 def keys_with_attempts(plan_id: UUID) -> list[tuple[PlannedKey, Seen]]:
-    """Return the keys of a plan in their order, without their seats."""
+    """Return the keys of a plan in their order, without their party proofs."""
     query = """
         SELECT {key:-seats}, moved.refused, share.state, session.id, session.state, session.filled IS NOT NULL,
                session.error ->> 'err_msg', attempt.state, attempt.run, encode(attempt.rid, 'hex'),

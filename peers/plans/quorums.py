@@ -67,7 +67,7 @@ def proposed_callers(members: Members, names: Sequence[str] | None, changes: Seq
     return vertices
 
 
-class Holders:
+class PartyHolders:
     """The vertices that hold the parties of some keys."""
 
     def __init__(self, members: Members, shares: Collection[KeyShare]) -> None:

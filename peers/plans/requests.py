@@ -22,7 +22,7 @@ from keys.policies.admission import check_new_key
 from keys.safeguards.stopping import check_running
 from peers.models import Plan
 from peers.plans import quorums
-from peers.plans.content import LIFE, Content, Key, Kind, most_keys
+from peers.plans.content import LIFE, KeyInPlan, Kind, PlanContent, most_keys
 from peers.plans.decisions import apply_terms
 from peers.plans.members import Members
 from peers.plans.moved_kits import keys_that_fit, with_kits
@@ -39,7 +39,7 @@ MAX_OPEN = 100  # open plans of one user or operator
 
 
 @dataclass(frozen=True)
-class Caller:
+class Requester:
     """The operator or the API user that asks. A user's call has an `operation`, which is not stored yet.
 
     `life` is the time in which operators can decide and attempts can begin.
@@ -51,7 +51,7 @@ class Caller:
 
 
 def key_request(
-    caller: Caller,
+    caller: Requester,
     *,
     scheme: str,
     parties: Sequence[str],
@@ -66,7 +66,7 @@ def key_request(
     if members.own not in new:
         raise ApiError("bad_request_params", f"parties: add this vertex, {settings.VERTEX_NAME}, or ask one of these")
     with transaction.atomic(), audit.recorded_last():
-        key = Key(scheme, name)  # type: ignore[arg-type]
+        key = KeyInPlan(scheme, name)  # type: ignore[arg-type]
         [state] = store_plans(caller, "key", members, [(Quorums((), 0, new, threshold, ()), [key])], callers=callers)
         if caller.operation is not None and (user := caller.operation.user) is not None:
             check_new_key(user, scheme)
@@ -79,7 +79,7 @@ def key_request(
 
 
 def reshare_request(
-    caller: Caller,
+    caller: Requester,
     *,
     share: KeyShare,
     parties: Sequence[str],
@@ -92,22 +92,22 @@ def reshare_request(
     new = quorums.new_quorum(members, parties, new_threshold, "new_threshold")
     with transaction.atomic(), audit.recorded_last():
         raise_first(obstacles([share]))
-        change = quorums.Holders(members, [share]).change(share, new, new_threshold, absent)
+        change = quorums.PartyHolders(members, [share]).change(share, new, new_threshold, absent)
         return store_plans(caller, "move", members, [(change, [key_in_plan(share)])], callers=callers)[0].plan
 
 
-def refresh_request(caller: Caller, *, share: KeyShare) -> Plan:
+def refresh_request(caller: Requester, *, share: KeyShare) -> Plan:
     """Ask all vertices of a key for new shares."""
     members = Members.read()
     with transaction.atomic(), audit.recorded_last():
         raise_first(obstacles([share], every_move=True))
-        holders = quorums.Holders(members, [share])
+        holders = quorums.PartyHolders(members, [share])
         change = holders.change(share, holders.of(share)[0], share.threshold or 0, (), keeps_all=True)
         return store_plans(caller, "refresh", members, [(change, [key_in_plan(share)])])[0].plan
 
 
 def replacement_request(
-    caller: Caller,
+    caller: Requester,
     *,
     shares: Sequence[KeyShare],
     leaving: str,
@@ -122,12 +122,12 @@ def replacement_request(
     """
     members = Members.read()
     old, new = members.named(leaving, "from"), quorums.active(members, joining, "to")
-    holders = quorums.Holders(members, shares)
+    holders = quorums.PartyHolders(members, shares)
     chosen = [share for share in shares if not every or holders.may_hold(old, share)]
     if not chosen:
         raise ApiError("bad_request_params", f"from: {members.name(old)} holds no share of any of these keys")
     with transaction.atomic(), audit.recorded_last():
-        errors, groups = obstacles(chosen), dict[Quorums, list[Key]]()
+        errors, groups = obstacles(chosen), dict[Quorums, list[KeyInPlan]]()
         for share in (each for each in chosen if each.id not in errors):
             try:
                 groups.setdefault(holders.replacement(share, old, new, absent), []).append(key_in_plan(share))
@@ -140,7 +140,7 @@ def replacement_request(
         return [each.plan for each in states], left_out
 
 
-def in_parts(groups: Mapping[Quorums, list[Key]]) -> list[tuple[Quorums, list[Key]]]:
+def in_parts(groups: Mapping[Quorums, list[KeyInPlan]]) -> list[tuple[Quorums, list[KeyInPlan]]]:
     """Split the keys of each change into parts that fit into a plan."""
     return [
         (change, keys[start : start + size])
@@ -171,10 +171,10 @@ def raise_first(errors: dict[UUID, ApiError], named: Sequence[KeyShare] = ()) ->
 
 
 def store_plans(
-    caller: Caller,
+    caller: Requester,
     kind: Kind,
     members: Members,
-    parts: Sequence[tuple[Quorums, list[Key]]],
+    parts: Sequence[tuple[Quorums, list[KeyInPlan]]],
     *,
     left_out: dict[str, str] | None = None,
     callers: Sequence[str] | None = None,
@@ -199,7 +199,7 @@ def store_plans(
     for change, keys in parts:
         old, new = (list(change.old), change.old_threshold), (list(change.new), change.new_threshold)
         own = proposed and [each for each in proposed if each in change.new]
-        content = Content(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1, own)
+        content = PlanContent(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1, own)
         content = replace(content, scheduled=caller.actor == SCHEDULE, **further.get(change, {}))
         content = with_kits(content) if kind == "move" else content
         states.append(plan_store(content, content.encode(), members, absent=list(change.absent), **fields))

@@ -1,4 +1,4 @@
-"""The signatures of a plan, of seats, callers and passed-on rules. They let the driver forward these unchanged.
+"""The signatures of a plan, of party proofs, callers and passed-on rules. They let the driver forward these unchanged.
 
 Only workers can sign.
 """
@@ -15,7 +15,7 @@ from audit import chain
 from keys.models import PartyIdentity
 from keys.party_lists import is_member
 from mpc.hashing import TH
-from peers.letters.plan_kinds import Callers, Policy, Rule, Rules, Seat
+from peers.letters.plan_kinds import Callers, PartyProof, PassedPolicy, PassedRule, Rules
 from peers.own_keys import own_keys
 from peers.parties.exchange import membership
 from peers.plans.members import public_key
@@ -48,20 +48,20 @@ def is_plan_of(pem: str | None, digest: bytes, signature: str) -> bool:
     return _is_signed(pem, signature, "plan initiator", digest)
 
 
-def sign_seat(digest: bytes, index: int, party: PartyIdentity) -> Seat:
-    """Return this vertex's seat in one key of a plan."""
+def sign_proof(digest: bytes, index: int, party: PartyIdentity) -> PartyProof:
+    """Return this vertex's party proof in one key of a plan."""
     public = bytes(party.public)
-    return Seat(public.hex(), membership(party).hex(), _sign("plan seat", digest, str(index).encode(), public))
+    return PartyProof(public.hex(), membership(party).hex(), _sign("plan seat", digest, str(index).encode(), public))
 
 
-def is_seat_of(pem: str | None, digest: bytes, index: int, seat: Seat) -> bool:
-    """Return whether a party and the vertex with this identity key have both signed this seat.
+def is_proof_of(pem: str | None, digest: bytes, index: int, proof: PartyProof) -> bool:
+    """Return whether a party and the vertex with this identity key have both signed this party proof.
 
     The party's signature alone would not do, because anybody can make a party that claims to belong to a peer.
     """
-    party = bytes.fromhex(seat.party)
-    by_vertex = _is_signed(pem, seat.signature, "plan seat", digest, str(index).encode(), party)
-    return by_vertex and pem is not None and is_member(party, bytes.fromhex(seat.membership), pem)
+    party = bytes.fromhex(proof.party)
+    by_vertex = _is_signed(pem, proof.signature, "plan seat", digest, str(index).encode(), party)
+    return by_vertex and pem is not None and is_member(party, bytes.fromhex(proof.membership), pem)
 
 
 def sign_callers(digest: bytes, text: str) -> Callers:
@@ -88,12 +88,15 @@ def sign_rules(digest: bytes, by_key: Sequence[Sequence[Mapping[str, Any]]], cal
     """
     positions: dict[bytes, int] = {}
     listed = [
-        [positions.setdefault(msgspec.json.encode(msgspec.convert(each, Policy)), len(positions)) for each in policies]
+        [
+            positions.setdefault(msgspec.json.encode(msgspec.convert(each, PassedPolicy)), len(positions))
+            for each in policies
+        ]
         for policies in by_key
     ]
-    distinct = [msgspec.json.decode(each, type=Policy) for each in positions]
+    distinct = [msgspec.json.decode(each, type=PassedPolicy) for each in positions]
     if callers is not None:
-        distinct.append(Policy("", [Rule("", _ENCLOSED, msgspec.to_builtins(callers))]))
+        distinct.append(PassedPolicy("", [PassedRule("", _ENCLOSED, msgspec.to_builtins(callers))]))
     return Rules(distinct, listed, _sign("plan rules", digest, _encoded(distinct, listed)))
 
 
@@ -108,7 +111,7 @@ def are_rules_of(pem: str | None, digest: bytes, rules: Rules, *, keys: int) -> 
         return False
 
 
-def _encoded(policies: list[Policy], by_key: list[list[int]]) -> bytes:
+def _encoded(policies: list[PassedPolicy], by_key: list[list[int]]) -> bytes:
     """Return the signed bytes. They nest the policies as deeply as any statement does, so its hash can't fail later."""
     return chain.canonical(
         {"statement": {"keys": [{"policies": msgspec.to_builtins(policies)}]}, "by": by_key}

@@ -19,11 +19,11 @@ from keys.models import KeyShare, ProtocolSession
 from keys.sessions.services import UNSTARTED
 from peers.as_callers import lock_named
 from peers.letters.fields import Letter
-from peers.letters.plan_kinds import Callers, Cause, Rules, Seat, Stage
+from peers.letters.plan_kinds import Callers, Cause, PartyProof, Rules, Stage
 from peers.models import Plan, PlannedKey
 from peers.plans import queries
-from peers.plans.causes import Refusal, worded
-from peers.plans.content import Content, digest_of, parse
+from peers.plans.causes import PlanRefusal, worded
+from peers.plans.content import PlanContent, digest_of, parse
 from peers.plans.members import Members
 from reshare.models import MovedKey, Reshare
 from vertex.locks import queued
@@ -81,8 +81,8 @@ class KeyState:
         return cast("UUID", self.row.share_id)
 
     @property
-    def refusal(self) -> Refusal | None:
-        return msgspec.convert(self.row.refusal, Refusal | None)
+    def refusal(self) -> PlanRefusal | None:
+        return msgspec.convert(self.row.refusal, PlanRefusal | None)
 
     @property
     def stage(self) -> KeyStage:
@@ -118,7 +118,7 @@ class KeyState:
 class PlanState:
     """A plan at one moment. `letters` (each with its recipient) and `afterwards` wait for the commit.
 
-    `answers` is the vertex whose question this step answers, and whether it wants this vertex's seats.
+    `answers` is the vertex whose question this step answers, and whether it wants this vertex's party proofs.
     `waiting` has the indexes of the idle keys that can't get their kit yet.
     With `asks_everywhere`, this step's questions go through all relays.
     """
@@ -133,7 +133,7 @@ class PlanState:
     asks_everywhere: bool = False
 
     @cached_property
-    def content(self) -> Content:
+    def content(self) -> PlanContent:
         return parse(self.plan.text)
 
     @cached_property
@@ -156,9 +156,9 @@ class PlanState:
         return defaultdict(RelayRecord, msgspec.convert(self.plan.relays, dict[str, RelayRecord]))
 
     @cached_property
-    def seats(self) -> dict[int, dict[str, Seat]]:
-        """The seats of each key, by vertex. They are long, so most steps don't read them."""
-        return msgspec.convert(dict(self.plan.keys.values_list("index", "seats")), dict[int, dict[str, Seat]])
+    def proofs(self) -> dict[int, dict[str, PartyProof]]:
+        """The party proofs of each key, by vertex. They are long, so most steps don't read them."""
+        return msgspec.convert(dict(self.plan.keys.values_list("index", "seats")), dict[int, dict[str, PartyProof]])
 
     @cached_property
     def rules(self) -> dict[str, Rules]:
@@ -194,18 +194,18 @@ class PlanState:
         return [each for each in self.present if each != self.own]
 
     @property
-    def stop(self) -> Refusal | None:
+    def stop(self) -> PlanRefusal | None:
         """The reason why no further attempt may begin."""
-        return msgspec.convert(self.plan.stop, Refusal | None)
+        return msgspec.convert(self.plan.stop, PlanRefusal | None)
 
     def in_stage(self, *stages: KeyStage) -> list[KeyState]:
         """Return the keys that are in one of these stages."""
         return [key for key in self.keys if key.stage in stages]
 
-    def own_refusal(self, code: str, text: str = "", about: str | None = None) -> Refusal:
+    def own_refusal(self, code: str, text: str = "", about: str | None = None) -> PlanRefusal:
         """Return a refusal by this vertex. `text` replaces the code's sentence here."""
         refusal = worded(Cause(self.own, code, about), self.members)
-        return Refusal(refusal.cause, text) if text else refusal
+        return PlanRefusal(refusal.cause, text) if text else refusal
 
     def lock_peers(self, further: Iterable[str] = ()) -> None:
         """Lock the plan's peers, and further ones by name. A step must do this before it locks a user or a policy."""
@@ -215,7 +215,7 @@ class PlanState:
         """Record that something has happened, so that the next steps follow soon."""
         self.plan.changed_at = self.now
 
-    def halt(self, refusal: Refusal) -> None:
+    def halt(self, refusal: PlanRefusal) -> None:
         """Let no further attempt begin. The first reason stays."""
         if self.plan.stop is None and self.plan.ended_at is None:
             self.plan.stop = msgspec.to_builtins(refusal)
@@ -228,15 +228,15 @@ class PlanState:
             setattr(key.row, name, value)
         self.changed()
 
-    def leave_out(self, key: KeyState, refusal: Refusal) -> None:
+    def leave_out(self, key: KeyState, refusal: PlanRefusal) -> None:
         """Start no further attempt at an idle key. Its move then no longer covers it."""
         self.update(key, refusal=msgspec.to_builtins(refusal))
         key.moved.filter(refused="").update(refused=refusal.text[:300])
 
-    def seat(self, key: KeyState, seats: dict[str, Seat]) -> None:
-        """Store verified seats of a key."""
-        if (merged := self.seats[key.index] | seats) != self.seats[key.index]:
-            self.seats[key.index] = merged
+    def proof(self, key: KeyState, proofs: dict[str, PartyProof]) -> None:
+        """Store verified party proofs of a key."""
+        if (merged := self.proofs[key.index] | proofs) != self.proofs[key.index]:
+            self.proofs[key.index] = merged
             self.update(key, seats=msgspec.to_builtins(merged))
 
     def keep_rules(self, vertex: str, rules: Rules) -> None:

@@ -102,17 +102,17 @@ def _report(state: PlanState) -> None:
 
     A driver that has ended the plan answers with `End`, in case its first one was lost.
     """
-    plan, position = state.plan, own_part.position(state, with_seats=False)
+    plan, position = state.plan, own_part.position(state, with_proofs=False)
     at_rest = position.done if not position.busy and not state.in_stage("idle") else []
     parties = [key.row.share_id for key in state.keys] if state.joins else []
     news = [position.stage, position.decision, position.left_out, at_rest, parties, *sorted(state.waiting)]
     reported = TH("position", msgspec.json.encode(news)).hex()
     silent = plan.ended_at is None and (state.now - plan.heard_at).total_seconds() > 2 * driving.longest_pause()
     if state.answers is not None:
-        vertex, wants_seats = state.answers
-        state.letters.append((vertex, own_part.position(state, with_seats=wants_seats or reported != plan.reported)))
+        vertex, wants_proofs = state.answers
+        state.letters.append((vertex, own_part.position(state, with_proofs=wants_proofs or reported != plan.reported)))
     elif reported != plan.reported or silent:
-        state.letters.append((plan.driver, own_part.position(state, with_seats=state.joins)))
+        state.letters.append((plan.driver, own_part.position(state, with_proofs=state.joins)))
     plan.reported = reported
     if silent:
         plan.heard_at = state.now  # or the answer would cause the next report

@@ -16,7 +16,7 @@ from keys.selectors import public_key_hex
 from keys.shares.permissions import require
 from peers.models import Plan, PlannedKey
 from peers.plans import facts
-from peers.plans.content import Content, Key
+from peers.plans.content import KeyInPlan, PlanContent
 from peers.plans.members import Members
 from peers.plans.state import PlanState
 from reshare.models import Move, MovedKey, Reshare
@@ -29,10 +29,10 @@ MAX_REFRESHES = 100  # of one key within a day, for each asker
 _HELD = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING, KeyShare.State.QUARANTINED)
 
 
-def key_in_plan(share: KeyShare) -> Key:
+def key_in_plan(share: KeyShare) -> KeyInPlan:
     """Return a share's key as a plan states it."""
     public_key, gid = public_key_hex(share.scheme, share.public_key) or "", bytes(share.gid or b"").hex()
-    return Key(share.scheme, share.title, public_key, gid, sorted(share.parties))  # type: ignore[arg-type]
+    return KeyInPlan(share.scheme, share.title, public_key, gid, sorted(share.parties))  # type: ignore[arg-type]
 
 
 def conflicts_of(shares: Sequence[KeyShare]) -> dict[UUID, ApiError]:
@@ -74,7 +74,7 @@ def backups_of(share: KeyShare) -> QuerySet[Holding]:
 
 
 def plan_store(
-    content: Content, text: str, members: Members, *, unproven: Collection[int] = (), **fields: Any
+    content: PlanContent, text: str, members: Members, *, unproven: Collection[int] = (), **fields: Any
 ) -> PlanState:
     """Store a plan in the caller's transaction. Keys with which this vertex can't take part are left out.
 
@@ -104,7 +104,7 @@ def plan_store(
 
 
 def _own_shares(
-    content: Content, members: Members, unproven: Collection[int], asked_by: str
+    content: PlanContent, members: Members, unproven: Collection[int], asked_by: str
 ) -> tuple[list[KeyShare | None], dict[int, str]]:
     """Return this vertex's old share of each key, and the cause for each key with which it can't take part."""
     held: dict[str | None, list[KeyShare]] = {}
@@ -128,14 +128,14 @@ def _own_shares(
     return shares, {index: code for index, code in codes.items() if code}
 
 
-def _stored_forms(content: Content) -> list[bytes]:
+def _stored_forms(content: PlanContent) -> list[bytes]:
     """Return the public keys as shares store them. A plan states only the x coordinate of a BIP340 key."""
     stated = [bytes.fromhex(key.public_key) for key in content.keys]
     return [prefix + each for each in stated for prefix in (b"", b"\x02", b"\x03")]
 
 
-def _same_share(content: Content, key: Key, candidates: list[KeyShare]) -> KeyShare | None:
-    """Return the share that a plan's key describes. A vertex with several parties of a key has no single seat."""
+def _same_share(content: PlanContent, key: KeyInPlan, candidates: list[KeyShare]) -> KeyShare | None:
+    """Return the share that a plan's key describes. A vertex with several parties of a key has no single proof."""
     if len(candidates) != 1 or candidates[0].threshold != content.old_threshold:
         return None
     own = key_in_plan(candidates[0])
@@ -148,7 +148,7 @@ def _refreshes_today(share: KeyShare, asked_by: str) -> int:
     return plans.filter(plan__created_at__gt=clock.now() - timedelta(days=1)).count()
 
 
-def _move_with(content: Content, shares: Sequence[KeyShare | None]) -> Move:
+def _move_with(content: PlanContent, shares: Sequence[KeyShare | None]) -> Move:
     """Create a plan's move. Its keys get their new parties with each attempt, so it allows no reshare before that."""
     users = {share.user_id for share in shares if share is not None}
     move = Move.objects.create(id=content.id, user_id=users.pop() if len(users) == 1 else None)

@@ -17,8 +17,8 @@ from peers.models import Plan, RefreshTry
 from peers.plans import answering
 from peers.plans.content import parse
 from peers.plans.members import Members
-from peers.plans.quorums import Holders
-from peers.plans.requests import SCHEDULE, Caller, refresh_request
+from peers.plans.quorums import PartyHolders
+from peers.plans.requests import SCHEDULE, Requester, refresh_request
 from peers.schedule import queries
 from peers.schedule.status import Cause, Obstacle, last_failure, obstacle_of
 from vertex import redis_commands
@@ -119,9 +119,9 @@ def _ask(share: KeyShare) -> Obstacle | None:
     texts = Plan.objects.filter(asked_by=SCHEDULE, ended_at=None).values_list("text", flat=True)
     waiting = Counter(tuple(parse(text).old) for text in texts)
     try:
-        if waiting[Holders(Members.read(), [share]).of(share)[0]] >= MAX_OF_QUORUM:
+        if waiting[PartyHolders(Members.read(), [share]).of(share)[0]] >= MAX_OF_QUORUM:
             return Obstacle(Cause.FAILED, f"{MAX_OF_QUORUM} other refreshes wait for the same vertices")
-        refresh_request(Caller(SCHEDULE, life=LIFE), share=share)
+        refresh_request(Requester(SCHEDULE, life=LIFE), share=share)
     except ApiError as error:
         return Obstacle(Cause.FAILED, error.message)
     return None

@@ -32,7 +32,7 @@ class Obstacle(NamedTuple):
 
 
 @dataclass(frozen=True)
-class Status:
+class ScheduleStatus:
     """A key's schedule at this vertex. `failure` is about the last try, and `again_at` is the time of the next."""
 
     days: int
@@ -45,14 +45,14 @@ class Status:
     again_at: datetime | None
 
 
-def status_of(share: KeyShare) -> Status | None:
+def status_of(share: KeyShare) -> ScheduleStatus | None:
     """Return the status of a share, or None if it has no schedule or is not in use."""
     if share.state not in KeyShare.SIGNING or (days := refresh_days(share)) is None:
         return None
     now, ends = clock.now(), share.created_at + timedelta(days=days)
     due_at = ends - share.id.bytes[0] * STEP
     last = RefreshTry.objects.filter(key_id=share.identity_id, share_id=share.id).first()
-    return Status(
+    return ScheduleStatus(
         days=days,
         due_at=due_at,
         is_due=due_at <= now,

@@ -38,7 +38,7 @@ Fields = dict[str, Any]
 
 
 @dataclass
-class _Key:
+class _RequestsOfShare:
     """A key of a call, with the call's requests about it by their positions."""
 
     share: KeyShare
@@ -51,7 +51,7 @@ class _Key:
 class CheckedCall:
     """The requests of a call that this vertex's policies have passed or hold, and the errors of the others."""
 
-    keys: list[_Key]
+    keys: list[_RequestsOfShare]
     refused: dict[int, ApiError]
 
     @property
@@ -88,7 +88,7 @@ class SigningCall:
 
     def _check(self, deadline: datetime) -> CheckedCall:
         check_running()
-        keys: dict[Any, _Key] = {}
+        keys: dict[Any, _RequestsOfShare] = {}
         refused: dict[int, ApiError] = {}
         for index, fields in enumerate(self.asked):
             try:
@@ -100,15 +100,15 @@ class SigningCall:
                 refused[index] = error
         return CheckedCall(list({each.share.id: each for each in keys.values()}.values()), refused)
 
-    def _key(self, named: Any, keys: dict[Any, _Key]) -> _Key:
+    def _key(self, named: Any, keys: dict[Any, _RequestsOfShare]) -> _RequestsOfShare:
         if named not in keys:
             share = key_of(user=self.user, key_id=named, scheme=self.scheme)
             if self.means_keys and share.state not in KeyShare.SIGNING:
                 share = present_share(share.identity_id)
-            keys[named] = keys[share.id] = keys.get(share.id) or _Key(share, Holders.of(share))
+            keys[named] = keys[share.id] = keys.get(share.id) or _RequestsOfShare(share, Holders.of(share))
         return keys[named]
 
-    def _checked(self, about: _Key, fields: Fields, deadline: datetime) -> SigningRequest:
+    def _checked(self, about: _RequestsOfShare, fields: Fields, deadline: datetime) -> SigningRequest:
         """Return the row for a request that passes, or that waits for an operator. Raise ApiError otherwise."""
         share, named, decision = about.share, fields.pop("signers", None), None
         means_key = self.means_keys or isinstance(fields["key_id"], PublicKey)

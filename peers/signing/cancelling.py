@@ -66,7 +66,9 @@ def _end_stalled_session(request: Request, overdue: Collection[UUID]) -> None:
         return
     if not has_worker(session):
         end_lost_session(session, tell=False)
-    elif session.sid is None and (request.history.mishaps or requests.in_attempt(attempt).keys() <= set(overdue)):
+    elif session.sid is None and (
+        request.history.local_failures or requests.in_attempt(attempt).keys() <= set(overdue)
+    ):
         silence = ApiError("executor_result", f"no answer through relay {relays.name_of(session.relay)}")
         end_lost_session(session, silence, tell=False)
 

@@ -10,7 +10,7 @@ from django.db import transaction
 
 from keys.signing.outcomes import REFUSALS, Ending, Outcome, count, outcome_of
 from peers.models import SigningRequest
-from peers.signing.history import Conduct, History
+from peers.signing.history import History, PeerStatus
 from vertex import redis_commands
 from vertex.errors import ApiError
 
@@ -24,7 +24,7 @@ def initiator_ending(row: SigningRequest, history: History, error: ApiError | No
     if error is None and "only_asks" in row.item:
         return None
     signers: dict[str, Outcome] = {
-        peer: outcome for peer, conduct in history.conduct.items() if (outcome := outcome_of_peer(conduct))
+        peer: outcome for peer, status in history.statuses.items() if (outcome := outcome_of_peer(status))
     }
     if error is None:
         signers |= dict.fromkeys(history.asked, "done")
@@ -32,13 +32,13 @@ def initiator_ending(row: SigningRequest, history: History, error: ApiError | No
     return Ending("peers", outcome, error, row.share_id, row.item.get("request_id", ""), signers=signers)
 
 
-def outcome_of_peer(conduct: Conduct) -> Outcome | None:
+def outcome_of_peer(status: PeerStatus) -> Outcome | None:
     """Return how an invited peer has ended a request. Return None if it is ready, or may still become so."""
-    if conduct.outcome in ("ready", "approval", "changing"):
+    if status.outcome in ("ready", "approval", "changing"):
         return None
-    if conduct.outcome == "refused":
-        return "failed" if conduct.err_type in _FAULTS else "refused"
-    return "refused" if conduct.outcome == "failed" and conduct.err_type in REFUSALS else "failed"
+    if status.outcome == "refused":
+        return "failed" if status.err_type in _FAULTS else "refused"
+    return "refused" if status.outcome == "failed" and status.err_type in REFUSALS else "failed"
 
 
 def _own_outcome(history: History, error: ApiError | None, signers: Mapping[str, Outcome]) -> Outcome | None:
@@ -51,7 +51,7 @@ def _own_outcome(history: History, error: ApiError | None, signers: Mapping[str,
         return None
     if history.cancelled_by or error.decision_id is not None:
         return "refused"
-    if history.mishap or "failed" in signers.values():
+    if history.local_failure or "failed" in signers.values():
         return "failed"
     if signers or any(peer["outcome"] in ("approval", "suspended") for peer in error.peers):
         return "refused"

@@ -17,11 +17,11 @@ Outcome = Literal["ready", "approval", "refused", "clock", "silent", "failed", "
 UNHEARD = ("silent", "failed", "unreachable")  # the outcomes that no signed letter backs, and that a relay can cause
 NO_LETTERBOX = "letterbox_not_found"
 MAX_RELEASES = 8  # failed attempts with a release, plus two for each holder, after which none follows
-AT_ONCE = 2  # mishaps after which the next attempt begins without a pause
+AT_ONCE = 2  # local failures after which the next attempt begins without a pause
 ROOM_RETRIES = 2  # after more waits for a peer, a request first asks without a room, which stores nothing
 
 
-class Step(StrEnum):
+class RequestStep(StrEnum):
     """The present step of a request."""
 
     NONE = ""
@@ -32,7 +32,7 @@ class Step(StrEnum):
     WAIT = "wait"  # it waits for operators, or for a peer that is `changing` its share
 
 
-class Conduct(Struct, frozen=True, omit_defaults=True):
+class PeerStatus(Struct, frozen=True, omit_defaults=True):
     """The last thing that a peer did about a request. With `out`, the peer is not asked again."""
 
     stored: Outcome = field(name="outcome")
@@ -41,8 +41,8 @@ class Conduct(Struct, frozen=True, omit_defaults=True):
     is_changing: bool = False  # a flag, because 0.2.0 can't read a stored request with another outcome
 
     @classmethod
-    def changing(cls, err_type: str, *, out: bool) -> "Conduct":
-        """Return the conduct of a peer that is a generation ahead or behind."""
+    def changing(cls, err_type: str, *, out: bool) -> "PeerStatus":
+        """Return the status of a peer that is a generation ahead or behind."""
         return cls("failed", err_type, out, is_changing=True)
 
     @property
@@ -59,7 +59,7 @@ def is_change(err_type: str, own_state: str | None) -> bool:
 
 
 @dataclass(frozen=True)
-class Roster:
+class Candidates:
     """The peers that may sign a request, by name.
 
     `holders` hold a party of the key, and the first are preferred. `unknown` may hold one. `needed` peers must sign.
@@ -73,9 +73,9 @@ class Roster:
 class History(Struct, omit_defaults=True):
     """All that the initiator knows about a request."""
 
-    step: Step = Step.NONE
+    step: RequestStep = RequestStep.NONE
     asked: list[str] = []  # the peers of the current or last attempt
-    conduct: dict[str, Conduct] = {}
+    statuses: dict[str, PeerStatus] = field(default={}, name="conduct")
     decisions: dict[str, UUID] = {}  # the decision that waits at each peer
     strikes: dict[str, int] = {}  # the number of failed attempts in which each peer took part
     failed: list[list[str]] = []  # the sets of signers that are not tried again
@@ -83,8 +83,8 @@ class History(Struct, omit_defaults=True):
     relay_strikes: dict[str, int] = {}  # the number of failed attempts through each relay
     tried: list[str] = []  # the relays through which the asked peers have just failed, while another one is left
     rechecked: bool = False  # whether the peers were asked again after a wait
-    mishaps: int = 0  # the number of attempts that have failed at this vertex or at the relay
-    mishap: str = ""  # the message of the last one
+    local_failures: int = field(default=0, name="mishaps")  # attempts that have failed at this vertex or at the relay
+    local_failure: str = field(default="", name="mishap")  # the message of the last one
     begun: bool = False  # whether it has had an attempt
     alone: bool = False  # whether it needs a room of its own
     released: bool = False  # whether this vertex's signature share may have left
@@ -96,11 +96,11 @@ class History(Struct, omit_defaults=True):
     # The peers that have reported their share of this generation as active, and whether they were asked again for that.
     activated: dict[str, bool] = {}
 
-    def begin(self, step: Step, peers: Collection[str], relay: str = "") -> None:
+    def begin(self, step: RequestStep, peers: Collection[str], relay: str = "") -> None:
         """Record the beginning of an attempt."""
         self.tried = self._tried_for(peers)
         self.step, self.asked, self.relay, self.begun = step, sorted(peers), relay, True
-        self.conduct = {peer: each for peer, each in self.conduct.items() if peer not in self.asked}
+        self.statuses = {peer: each for peer, each in self.statuses.items() if peer not in self.asked}
 
     def relay_for(self, peers: Collection[str], relays: Sequence[str]) -> str:
         """Return the relay for the next attempt with these peers. The first of `relays` are preferred."""
@@ -130,32 +130,32 @@ class History(Struct, omit_defaults=True):
         self.relay_strikes |= {self.relay: self.relay_strikes.get(self.relay, 0) + 1}
 
     def _forget_unheard(self) -> None:
-        self.conduct = {
-            peer: each for peer, each in self.conduct.items() if peer not in self.asked or each.outcome not in UNHEARD
+        self.statuses = {
+            peer: each for peer, each in self.statuses.items() if peer not in self.asked or each.outcome not in UNHEARD
         }
 
     @property
     def unanswered(self) -> list[str]:
         """The peers of the attempt that have not replied."""
-        return [peer for peer in self.asked if peer not in self.conduct]
+        return [peer for peer in self.asked if peer not in self.statuses]
 
     @property
     def is_refused(self) -> bool:
         """True if a peer of the attempt will not sign now."""
-        return any(self.conduct[peer].out for peer in self.asked if peer in self.conduct)
+        return any(self.statuses[peer].out for peer in self.asked if peer in self.statuses)
 
     @property
     def is_declined(self) -> bool:
         """True if a peer of the attempt has written that it will not sign now."""
-        replies = (self.conduct[peer] for peer in self.asked if peer in self.conduct)
-        return any(conduct.out and conduct.outcome not in UNHEARD for conduct in replies)
+        replies = (self.statuses[peer] for peer in self.asked if peer in self.statuses)
+        return any(status.out and status.outcome not in UNHEARD for status in replies)
 
-    def blame(self, suspects: Collection[str], conduct: Conduct, *, shared: bool) -> None:
+    def blame(self, suspects: Collection[str], status: PeerStatus, *, shared: bool) -> None:
         """Record that the attempt has failed because of its peers. Without `suspects`, all of them are suspected.
 
         If the room was `shared`, another request may be the cause. So these signers may get this one again, alone.
         """
-        self.conduct |= dict.fromkeys(suspects or self.asked, conduct)
+        self.statuses |= dict.fromkeys(suspects or self.asked, status)
         self._strike(shared)
         if not shared:
             self.failed.append(self.asked)
@@ -169,11 +169,11 @@ class History(Struct, omit_defaults=True):
 
         That report is unsigned, and one signer can send it in another's name. So the suspects are not `out`.
         """
-        self.blame(suspects, Conduct.changing(err_type, out=False), shared=False)
+        self.blame(suspects, PeerStatus.changing(err_type, out=False), shared=False)
 
-    def record_mishap(self, message: str, *, shared: bool) -> None:
+    def record_local_failure(self, message: str, *, shared: bool) -> None:
         """Record that the attempt has failed at this vertex or at the relay."""
-        self.mishaps, self.mishap, self.tried = self.mishaps + 1, message, []
+        self.local_failures, self.local_failure, self.tried = self.local_failures + 1, message, []
         self._forget_unheard()
         self._strike_relay()
         self._strike(shared)  # a peer can cause errors of the relay too
@@ -182,18 +182,18 @@ class History(Struct, omit_defaults=True):
         self.strikes |= {peer: self.strikes.get(peer, 0) + 1 for peer in self.asked}
         self.alone |= shared
 
-    def mishap_pause(self, age: timedelta) -> timedelta:
+    def local_failure_pause(self, age: timedelta) -> timedelta:
         """Return the time from a failed attempt's beginning to the next one, for a request of this age."""
-        if self.mishaps <= AT_ONCE:
+        if self.local_failures <= AT_ONCE:
             return timedelta()
         return min(timedelta(seconds=30), max(timedelta(seconds=1), age / 10))
 
     @property
     def doubts_silence(self) -> bool:
         """True if peers may only seem silent, because an outage has just ended or a relay has lost its letterboxes."""
-        unheard = [conduct for conduct in self.conduct.values() if conduct.outcome in UNHEARD]
-        lacks_letterbox = any(conduct.err_type == NO_LETTERBOX for conduct in unheard)
-        return bool(unheard and self.mishaps) or (lacks_letterbox and not self.rechecked)
+        unheard = [status for status in self.statuses.values() if status.outcome in UNHEARD]
+        lacks_letterbox = any(status.err_type == NO_LETTERBOX for status in unheard)
+        return bool(unheard and self.local_failures) or (lacks_letterbox and not self.rechecked)
 
     def wake(self) -> timedelta:
         """Count a peer's end of a wait, and return the pause after it. It grows, because a peer can repeat that."""
@@ -202,7 +202,7 @@ class History(Struct, omit_defaults=True):
 
     def retry_pause(self) -> timedelta | None:
         """Count a wait for a peer that is down or changing, and return its growing pause. Otherwise return None."""
-        if not any(each.outcome in (*UNHEARD, "changing") for each in self.conduct.values()):
+        if not any(each.outcome in (*UNHEARD, "changing") for each in self.statuses.values()):
             return None
         self.retries += 1
         return timedelta(seconds=2 ** min(self.retries, 15))
@@ -210,19 +210,19 @@ class History(Struct, omit_defaults=True):
     @property
     def has_missed_decision(self) -> bool:
         """True if a peer's decision has ended since that peer replied that it waits."""
-        return any(each.outcome == "approval" and peer not in self.decisions for peer, each in self.conduct.items())
+        return any(each.outcome == "approval" and peer not in self.decisions for peer, each in self.statuses.items())
 
     def begin_again(self) -> None:
         """Forget everything but refusals, after a wait."""
-        self.conduct = {peer: each for peer, each in self.conduct.items() if each.outcome == "refused"}
-        self.step, self.strikes, self.failed, self.mishaps, self.alone = Step.NONE, {}, [], 0, False
-        self.tried, self.mishap, self.rechecked = [], "", True
+        self.statuses = {peer: each for peer, each in self.statuses.items() if each.outcome == "refused"}
+        self.step, self.strikes, self.failed, self.local_failures, self.alone = RequestStep.NONE, {}, [], 0, False
+        self.tried, self.local_failure, self.rechecked = [], "", True
 
     def begin_generation(self) -> None:
         """Forget everything about the old quorum but the refusals of its policies."""
         self.begin_again()
-        self.conduct = {
-            peer: each for peer, each in self.conduct.items() if each.err_type == "policy_validation_failed"
+        self.statuses = {
+            peer: each for peer, each in self.statuses.items() if each.err_type == "policy_validation_failed"
         }
         self.asked, self.activated, self.retries, self.begun, self.rechecked = [], {}, 0, False, False
 
@@ -233,52 +233,55 @@ class History(Struct, omit_defaults=True):
         """
         for peer in [peer for peer, is_used in self.activated.items() if not is_used]:
             if self.outcome_of(peer) == "changing":
-                del self.conduct[peer]
+                del self.statuses[peer]
                 self.activated[peer] = True
 
-    def awaits_change(self, roster: Roster) -> bool:
+    def awaits_change(self, candidates: Candidates) -> bool:
         """Return whether a reshare that is completing can still bring a quorum. A peer that is ahead has a new one."""
-        causes = {each.err_type for each in self.conduct.values() if each.outcome == "changing"}
-        return bool(causes) and (causes != {BEHIND} or self.may_recover(roster))
+        causes = {each.err_type for each in self.statuses.values() if each.outcome == "changing"}
+        return bool(causes) and (causes != {BEHIND} or self.may_recover(candidates))
 
-    def signers(self, roster: Roster, *, after_approvals: bool = False) -> list[str] | None:
+    def signers(self, candidates: Candidates, *, after_approvals: bool = False) -> list[str] | None:
         """Return the peers to try next, or None if no set is left.
 
         A bad peer has taken part in every failed attempt, and those with the most strikes are left out first. So one
         bad peer fails at most t attempts, even if it makes others look guilty.
         """
-        if max(len(self.failed), self.releases - MAX_RELEASES) >= 2 * len(roster.holders):
+        if max(len(self.failed), self.releases - MAX_RELEASES) >= 2 * len(candidates.holders):
             return None
-        usable = [peer for peer in roster.holders if not self._is_out(peer, after_approvals)]
+        usable = [peer for peer in candidates.holders if not self._is_out(peer, after_approvals)]
         usable.sort(key=lambda peer: (self.strikes.get(peer, 0), self.outcome_of(peer) in ("silent", "failed")))
         return next(
-            (peers for peers in map(sorted, combinations(usable, roster.needed)) if peers not in self.failed), None
+            (peers for peers in map(sorted, combinations(usable, candidates.needed)) if peers not in self.failed), None
         )
 
     def _is_out(self, peer: str, after_approvals: bool) -> bool:
-        conduct = self.conduct.get(peer)
-        return conduct is not None and conduct.out and not (after_approvals and conduct.outcome == "approval")
+        status = self.statuses.get(peer)
+        return status is not None and status.out and not (after_approvals and status.outcome == "approval")
 
     def outcome_of(self, peer: str) -> Outcome | None:
         """Return the last thing that a peer did, or None if it has done nothing."""
-        return self.conduct[peer].outcome if peer in self.conduct else None
+        return self.statuses[peer].outcome if peer in self.statuses else None
 
-    def next_step(self, roster: Roster, *, waits_here: bool) -> tuple[Step, list[str]]:
+    def next_step(self, candidates: Candidates, *, waits_here: bool) -> tuple[RequestStep, list[str]]:
         """Return the next step and its peers. WAIT: approvals can still make a quorum. NONE: nothing can.
 
         `waits_here`: whether this vertex's operators must still approve. The peers are then only asked whether they
         would sign, so that all operators learn of the request at once.
         """
-        signers = self.signers(roster)
+        signers = self.signers(candidates)
         if signers is None:
-            if unasked := [peer for peer in roster.unknown if peer not in self.conduct]:
-                return Step.PARTIES, unasked
-            return Step.WAIT if self.signers(roster, after_approvals=True) else Step.NONE, []
+            if unasked := [peer for peer in candidates.unknown if peer not in self.statuses]:
+                return RequestStep.PARTIES, unasked
+            return RequestStep.WAIT if self.signers(candidates, after_approvals=True) else RequestStep.NONE, []
         unsure = [peer for peer in signers if self.outcome_of(peer) != "ready"]
         if unsure and (waits_here or self.waited or self.retries > ROOM_RETRIES):
-            return Step.CHECK, unsure
-        return (Step.WAIT, []) if waits_here else (Step.ROOM, signers)
+            return RequestStep.CHECK, unsure
+        return (RequestStep.WAIT, []) if waits_here else (RequestStep.ROOM, signers)
 
-    def may_recover(self, roster: Roster) -> bool:
+    def may_recover(self, candidates: Candidates) -> bool:
         """Return whether enough peers are left that have not refused."""
-        return sum(self.outcome_of(peer) != "refused" for peer in (*roster.holders, *roster.unknown)) >= roster.needed
+        return (
+            sum(self.outcome_of(peer) != "refused" for peer in (*candidates.holders, *candidates.unknown))
+            >= candidates.needed
+        )

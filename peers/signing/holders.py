@@ -6,7 +6,7 @@ from typing import Self
 
 from keys.models import KeyShare
 from peers.signing import queries
-from peers.signing.history import Roster
+from peers.signing.history import Candidates
 from vertex.errors import ApiError
 
 
@@ -36,11 +36,11 @@ class Holders:
         unnamed, signs = len(others) - len(held), share.state in KeyShare.SIGNING
         return cls((share.threshold or 0) - 1, names, suspended, dict(held), unnamed, signs)
 
-    def roster(self, allowed: Collection[str] | None) -> Roster:
+    def candidates(self, allowed: Collection[str] | None) -> Candidates:
         """Return the peers that may sign. `allowed` are those that the caller has named, or None for all."""
         usable = [name for name in self.names if name not in self.suspended and (allowed is None or name in allowed)]
         unknown = [name for name in usable if name not in self.parties] if self.unnamed else []
-        return Roster(self.needed, [name for name in usable if name in self.parties], unknown)
+        return Candidates(self.needed, [name for name in usable if name in self.parties], unknown)
 
     def named(self, signers: Sequence[str], own_name: str) -> list[str]:
         """Return the peers that a call's `signers` name, which may include this vertex. Raise `bad_request_params`."""

@@ -31,7 +31,7 @@ from mpc.protocol import Release
 from peers.letters.sending import PEER_SUSPENDED
 from peers.signing import queries, requests
 from peers.signing.bodies import body_of, fields_of
-from peers.signing.history import Conduct, Step
+from peers.signing.history import PeerStatus, RequestStep
 from peers.signing.planning import VARIANT, plan
 from peers.signing.requests import Changes, Request, after_commit
 from peers.signing.sent_invitations import invitations, post
@@ -41,7 +41,7 @@ from vertex.errors import ApiError
 SILENT = "silent"
 PRODUCTS_A_TIMEOUT = 50  # signatures times counterparties for which a round may take one more VERTEX_PEER_TIMEOUT
 # The errors after which another attempt may succeed. All others are this vertex's refusals.
-_MISHAPS = ("executor_result", "not_ready", "internal_problem", "bad_request_params")
+_LOCAL_FAILURES = ("executor_result", "not_ready", "internal_problem", "bad_request_params")
 
 
 class InitiatorHandler(SignHandler):
@@ -177,7 +177,7 @@ def _settle(session: ProtocolSession, request: Request, result: Any, changes: Ch
         history.record_release()
         _record_failure(session, request, ProvenFault(result.reason, "invalid_signature"), changes)
     else:
-        history.step, request.row.due_at = Step.REASON, request.row.began_at
+        history.step, request.row.due_at = RequestStep.REASON, request.row.began_at
         changes.keep(request)
 
 
@@ -188,9 +188,9 @@ def _record_failure(session: ProtocolSession, request: Request, error: ApiError,
     is_own_delay = isinstance(error, TimedOut) and error.cause == TOO_LATE
     if history.is_declined:
         pass  # the peer's letter has explained it
-    elif is_own_delay or (error.err_type in _MISHAPS and not isinstance(error, PartyFault)):
+    elif is_own_delay or (error.err_type in _LOCAL_FAILURES and not isinstance(error, PartyFault)):
         message = error.message if session.fence else "no worker of this vertex has taken it"
-        request.record_mishap(message, shared=is_shared and session.sid is not None)
+        request.record_local_failure(message, shared=is_shared and session.sid is not None)
         for name in history.asked:
             changes.count(name)
         return
@@ -204,12 +204,12 @@ def _record_failure(session: ProtocolSession, request: Request, error: ApiError,
         for name in history.asked if error.is_reported else ():  # the report may be false, so others come first
             changes.count(name)
     elif isinstance(error, PartyFault):
-        suspects, conduct = _suspects(session, request, error, is_shared)
+        suspects, status = _suspects(session, request, error, is_shared)
         # If a peer never came, no request is the cause. So the requests stay together.
-        history.blame(suspects, conduct, shared=is_shared and error.cause != SILENT)
+        history.blame(suspects, status, shared=is_shared and error.cause != SILENT)
         for name in history.asked:  # all are chosen last from now on, because the suspects may be innocent
             is_suspect = name in (suspects or history.asked)
-            changes.count(name, **{"refused" if conduct.outcome == "refused" else "failed": int(is_suspect)})
+            changes.count(name, **{"refused" if status.outcome == "refused" else "failed": int(is_suspect)})
     elif is_shared:
         history.alone = True
     else:
@@ -228,16 +228,20 @@ def _is_silence(error: ApiError) -> bool:
     return isinstance(error, PartyFault) and error.cause in (SILENT, TIMED_OUT)
 
 
-def _suspects(session: ProtocolSession, request: Request, fault: PartyFault, shared: bool) -> tuple[list[str], Conduct]:
+def _suspects(
+    session: ProtocolSession, request: Request, fault: PartyFault, shared: bool
+) -> tuple[list[str], PeerStatus]:
     """Return the peers that have probably caused a failure, and what they did."""
     if fault.cause == SILENT:
-        return request.history.unanswered, Conduct("silent")
+        return request.history.unanswered, PeerStatus("silent")
     peers: dict[str, str] = session.params["peers"]
     # The reason in a room is unsigned. With one peer and one request, it can't be meant for another.
     if fault.cause == "policy_validation_failed" and len(peers) == 1 and not shared:
-        return list(peers), Conduct("refused", fault.cause)
+        return list(peers), PeerStatus("refused", fault.cause)
     suspects = fault.suspects
     if fault.cause == OLD_FORM:  # replace the old signer, not the one that has refused it
         old = PartyOffer.objects.filter(party__in=list(map(bytes.fromhex, peers.values())), corrected=False)
         suspects = frozenset(bytes(each.party) for each in old) or suspects
-    return [name for name, party in peers.items() if bytes.fromhex(party) in suspects], Conduct("failed", fault.cause)
+    return [name for name, party in peers.items() if bytes.fromhex(party) in suspects], PeerStatus(
+        "failed", fault.cause
+    )

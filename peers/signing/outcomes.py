@@ -9,7 +9,7 @@ from keys.models import KeyShare
 from keys.sessions import relays
 from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED
 from peers.letters.opening import MAX_SKEW
-from peers.signing.history import NO_LETTERBOX, History, Roster
+from peers.signing.history import NO_LETTERBOX, Candidates, History
 from peers.signing.holders import Holders
 from peers.signing.requests import Request
 from vertex.errors import ApiError
@@ -44,12 +44,12 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     peers = peer_outcomes(request, holders)
     facts = [f"{settings.VERTEX_NAME} {_DID['approval']} (decision {own_decision})"] if own_decision else []
     facts += map(_sentence, peers)
-    roster = holders.roster(request.row.signers)
-    if holders.unnamed and history.signers(roster, after_approvals=True) is None:
+    candidates = holders.candidates(request.row.signers)
+    if holders.unnamed and history.signers(candidates, after_approvals=True) is None:
         facts.append(f"{holders.unnamed} of the key's parties could not be matched with a peer: check the cards")
     needed = f"{holders.needed + 1} parties must sign"
-    is_changing = late and (not holders.signs or history.awaits_change(roster))
-    outage = "" if repeatable or own_decision else _outage(history, roster)
+    is_changing = late and (not holders.signs or history.awaits_change(candidates))
+    outage = "" if repeatable or own_decision else _outage(history, candidates)
     if is_changing:
         text = f"a reshare of this key was not complete in time: repeat the call. {needed}"
         facts = facts if holders.signs else [f"{settings.VERTEX_NAME} {_DID['changing']}"]
@@ -71,11 +71,11 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     return error
 
 
-def _outage(history: History, roster: Roster) -> str:
+def _outage(history: History, candidates: Candidates) -> str:
     """Return the outage here or at the relays that has kept a request from peers that might sign. Otherwise ""."""
-    _, untried = history.next_step(roster, waits_here=False)
-    if history.mishaps and (untried or (history.doubts_silence and history.may_recover(roster))):
-        return f"attempts failed at this vertex or its relay ({history.mishap.partition(';')[0]})"
+    _, untried = history.next_step(candidates, waits_here=False)
+    if history.local_failures and (untried or (history.doubts_silence and history.may_recover(candidates))):
+        return f"attempts failed at this vertex or its relay ({history.local_failure.partition(';')[0]})"
     if history.tried and untried:
         return f"there was no answer through relay {_hosts(history.tried)}"
     return "this vertex was too busy" if untried and not (history.begun or history.waited) else ""
@@ -101,18 +101,18 @@ def peer_outcomes(request: Request, holders: Holders) -> list[dict[str, str]]:
     """Return the outcome of each peer that holds a party of the key, or that has not answered whether it does."""
     history, allowed, found = request.history, request.row.signers, []
     for name in sorted(holders.names):
-        conduct, named = history.conduct.get(name), allowed is not None and name in allowed
-        may_hold = bool(holders.unnamed) and (conduct is None or conduct.outcome != "refused")
-        if not (named or name in holders.parties or (may_hold and (conduct or name in holders.suspended))):
+        status, named = history.statuses.get(name), allowed is not None and name in allowed
+        may_hold = bool(holders.unnamed) and (status is None or status.outcome != "refused")
+        if not (named or name in holders.parties or (may_hold and (status or name in holders.suspended))):
             continue
-        if name in holders.suspended or conduct is None:
+        if name in holders.suspended or status is None:
             found.append(
                 {"name": name, "outcome": "suspended" if name in holders.suspended else _unheard(name, history)}
             )
             continue
-        waiting = history.decisions.get(name) if conduct.outcome == "approval" else None
-        more = {"err_type": conduct.err_type, "decision_id": str(waiting or "")}
-        found.append({"name": name, "outcome": conduct.outcome} | {field: text for field, text in more.items() if text})
+        waiting = history.decisions.get(name) if status.outcome == "approval" else None
+        more = {"err_type": status.err_type, "decision_id": str(waiting or "")}
+        found.append({"name": name, "outcome": status.outcome} | {field: text for field, text in more.items() if text})
     return found
 
 

@@ -20,7 +20,7 @@ from keys.shares.generations import present_share
 from keys.signing.batch import MAX_SHARED
 from peers.signing import queries
 from peers.signing.bodies import MAX_BODIES, body_of, size_of
-from peers.signing.history import ROOM_RETRIES, Conduct, Roster, Step
+from peers.signing.history import ROOM_RETRIES, Candidates, PeerStatus, RequestStep
 from peers.signing.holders import Holders
 from peers.signing.outcomes import cancelled, left_error, no_signature
 from peers.signing.requests import Changes, Request, after_commit, changing, withdraw_decisions
@@ -90,67 +90,78 @@ class _Plan:
         self._silent: set[str] = set()  # the peers that have left a question unanswered
 
     def make(self, requests: Sequence[Request]) -> None:
-        together: defaultdict[tuple[Step, tuple[str, ...], str, UUID | None], list[Request]] = defaultdict(list)
+        together: defaultdict[tuple[RequestStep, tuple[str, ...], str, UUID | None], list[Request]] = defaultdict(list)
         for request in requests:
             step, peers = self._next_step(request)
             if peers:
                 # A peer that can't read a PSBT doesn't know how many signatures it takes in a shared room.
-                alone = "inputs" in request.row.item or (step == Step.ROOM and request.history.alone)
+                alone = "inputs" in request.row.item or (step == RequestStep.ROOM and request.history.alone)
                 relay = request.history.relay_for(peers, self._relays)
                 together[step, tuple(peers), relay, request.id if alone else None].append(request)
         for (step, names, relay, alone_id), alike in together.items():
             for chunk in self._chunks(alike):
-                if step != Step.ROOM:
+                if step != RequestStep.ROOM:
                     self._ask(step, names, relay, chunk)
                 elif self._rooms < MAX_ROOMS and (alone_id is not None or self._young_rooms < MAX_YOUNG):
                     self._sign(names, relay, chunk)
         for name in self._silent:
             after_commit(partial(lateness.record_missing_peer, name))
 
-    def _next_step(self, request: Request) -> tuple[Step, list[str]]:
+    def _next_step(self, request: Request) -> tuple[RequestStep, list[str]]:
         """Return the step for which a request needs peers. If it needs none, end it or let it wait."""
         row, history = request.row, request.history
         if history.cancelled_by:
             self._changes.end(request, cancelled(request))
-            return Step.NONE, []
-        roster = self._holders.roster(row.signers)
-        if row.attempt is not None and not self._close_question(request, roster):
+            return RequestStep.NONE, []
+        candidates = self._holders.candidates(row.signers)
+        if row.attempt is not None and not self._close_question(request, candidates):
             return history.step, []
         if self._now >= row.deadline - LAST_START * history.begun:
             self._changes.end(request, no_signature(request, self._holders, late=True))
-            return Step.NONE, []
-        if history.step == Step.WAIT:
+            return RequestStep.NONE, []
+        if history.step == RequestStep.WAIT:
             history.begin_again()
             self._changes.keep(request)
         history.readmit_activated()
         only_asks = "only_asks" in row.item
-        step, peers = history.next_step(roster, waits_here=row.decision is not None or only_asks)
+        step, peers = history.next_step(candidates, waits_here=row.decision is not None or only_asks)
         if peers:
             return step, peers
-        if only_asks and row.decision is None and history.signers(roster) is not None:
+        if only_asks and row.decision is None and history.signers(candidates) is not None:
             self._changes.end(request, {})
-            return Step.NONE, []
-        is_patient = (history.waited or row.decision is not None) and history.may_recover(roster)
+            return RequestStep.NONE, []
+        is_patient = (history.waited or row.decision is not None) and history.may_recover(candidates)
         # If approvals would do too, a caller that can't wait for them learns that after two short waits.
-        if history.awaits_change(roster) and (step != Step.WAIT or row.may_wait or history.retries < ROOM_RETRIES):
+        if history.awaits_change(candidates) and (
+            step != RequestStep.WAIT or row.may_wait or history.retries < ROOM_RETRIES
+        ):
             self._await_change(request)
-        elif row.may_wait and (step == Step.WAIT or is_patient):
+        elif row.may_wait and (step == RequestStep.WAIT or is_patient):
             self._wait(request)
-        elif step == Step.NONE and history.doubts_silence and history.may_recover(roster) and self._has_time(request):
+        elif (
+            step == RequestStep.NONE
+            and history.doubts_silence
+            and history.may_recover(candidates)
+            and self._has_time(request)
+        ):
             self._pause(request, self._recheck_in)
         else:
-            self._changes.end(request, no_signature(request, self._holders, repeatable=step == Step.WAIT or is_patient))
+            self._changes.end(
+                request, no_signature(request, self._holders, repeatable=step == RequestStep.WAIT or is_patient)
+            )
         return step, []
 
     def _has_time(self, request: Request) -> bool:
         return self._now + self._recheck_in < request.row.deadline - LAST_START
 
-    def _close_question(self, request: Request, roster: Roster) -> bool:
+    def _close_question(self, request: Request, candidates: Candidates) -> bool:
         """End an attempt without a session if its answers are known or overdue. Return whether it has ended."""
         row, history = request.row, request.history
         until = min((row.began_at or self._now) + self._patience, row.deadline)
-        has_holders = history.step == Step.PARTIES and bool(history.signers(roster))
-        is_answered = history.is_refused if history.step == Step.REASON else not history.unanswered or has_holders
+        has_holders = history.step == RequestStep.PARTIES and bool(history.signers(candidates))
+        is_answered = (
+            history.is_refused if history.step == RequestStep.REASON else not history.unanswered or has_holders
+        )
         self._changes.keep(request)
         if not is_answered and self._now < until:
             row.due_at = until
@@ -159,18 +170,18 @@ class _Plan:
         if has_failed and request.excuse_peers(is_silence=not is_answered):
             return row.due_at is None or row.due_at <= self._now
         if not is_answered:
-            silent = history.asked if history.step == Step.REASON else history.unanswered
-            if history.step == Step.REASON:
-                history.blame((), Conduct("failed", "request_not_agreed"), shared=not history.alone)
+            silent = history.asked if history.step == RequestStep.REASON else history.unanswered
+            if history.step == RequestStep.REASON:
+                history.blame((), PeerStatus("failed", "request_not_agreed"), shared=not history.alone)
             else:
-                history.conduct |= dict.fromkeys(silent, Conduct("silent", out=True))
+                history.statuses |= dict.fromkeys(silent, PeerStatus("silent", out=True))
                 self._silent.update(silent)
-            for name in silent if history.step != Step.PARTIES else ():
+            for name in silent if history.step != RequestStep.PARTIES else ():
                 self._changes.count(name, failed=1)
-        if history.step == Step.PARTIES:  # a peer that holds a party has not yet said that it would sign
+        if history.step == RequestStep.PARTIES:  # a peer that holds a party has not yet said that it would sign
             for name in history.asked:
-                if name in roster.holders and history.outcome_of(name) == "ready":
-                    del history.conduct[name]
+                if name in candidates.holders and history.outcome_of(name) == "ready":
+                    del history.statuses[name]
         request.make_due()
         return True
 
@@ -181,7 +192,7 @@ class _Plan:
         pause = min(pause, request.history.retry_pause() or pause)
         if request.history.has_missed_decision:
             pause = min(pause, request.history.wake())
-        request.history.step, request.history.waited = Step.WAIT, True
+        request.history.step, request.history.waited = RequestStep.WAIT, True
         row.due_at = row.deadline if row.decision is not None else min(row.deadline, self._now + pause)
         self._changes.keep(request)
 
@@ -191,7 +202,7 @@ class _Plan:
 
     def _pause(self, request: Request, pause: timedelta) -> None:
         """Let a request begin again after a pause, with all peers that have not refused."""
-        request.history.step, request.row.due_at = Step.WAIT, min(request.row.deadline, self._now + pause)
+        request.history.step, request.row.due_at = RequestStep.WAIT, min(request.row.deadline, self._now + pause)
         self._changes.keep(request)
 
     def _chunks(self, requests: list[Request]) -> Iterator[list[Request]]:
@@ -207,7 +218,7 @@ class _Plan:
         yield chunk
 
     def _begin(
-        self, step: Step, peers: Sequence[str], relay: str, requests: list[Request], due_at: datetime | None
+        self, step: RequestStep, peers: Sequence[str], relay: str, requests: list[Request], due_at: datetime | None
     ) -> UUID:
         attempt = uuid4()
         for request in requests:
@@ -218,7 +229,7 @@ class _Plan:
             self._changes.keep(request)
         return attempt
 
-    def _ask(self, step: Step, peers: Sequence[str], relay: str, requests: list[Request]) -> None:
+    def _ask(self, step: RequestStep, peers: Sequence[str], relay: str, requests: list[Request]) -> None:
         attempt = self._begin(step, peers, relay, requests, self._now + self._patience)
         after_commit(partial(app.send_task, ASK_TASK, args=[str(attempt)], queue="life"))
 
@@ -227,7 +238,7 @@ class _Plan:
         # A request that has just passed the check of its call needs no second one, if it is alone.
         is_checked = len(requests) == 1 and requests[0].row._state.adding
         left = max(request.row.deadline for request in requests) - self._now - LAST_START / 2
-        attempt = self._begin(Step.ROOM, peers, relay, requests, None)
+        attempt = self._begin(RequestStep.ROOM, peers, relay, requests, None)
         params = {
             "variant": VARIANT,
             "items": [request.row.item for request in requests],
@@ -273,8 +284,8 @@ def follow_key(share: KeyShare, new: Sequence[Request], changes: Changes, now: d
 
 def _hand_over(request: Request, share: KeyShare, holders: Holders, changes: Changes, now: datetime) -> None:
     row, history = request.row, request.history
-    roster = holders.roster(row.signers)
-    if row.signers is not None and len(roster.holders) + len(roster.unknown) < roster.needed:
+    candidates = holders.candidates(row.signers)
+    if row.signers is not None and len(candidates.holders) + len(candidates.unknown) < candidates.needed:
         quorum = f"{holders.needed} of {', '.join(sorted(holders.parties))} must now sign with this vertex"
         error = ApiError("bad_request_params", f"signers: the key's quorum has changed, and {quorum}. Name these")
         changes.end(request, request.own_error(error))

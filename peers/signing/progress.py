@@ -29,7 +29,7 @@ def progress_of(operation_id: UUID) -> dict[str, Any]:
 def _so_far(request: Request, peer: dict[str, str]) -> dict[str, str]:
     """Return a peer's outcome while the request is open. Each new attempt forgets the replies to the last one."""
     history, name = request.history, peer["name"]
-    if name in history.conduct or peer["outcome"] == "suspended":
+    if name in history.statuses or peer["outcome"] == "suspended":
         return peer
     if name in history.decisions:
         return {"name": name, "outcome": "approval", "decision_id": str(history.decisions[name])}

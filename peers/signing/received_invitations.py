@@ -19,8 +19,8 @@ from keys.shares.permissions import require
 from keys.signing.batch import MAX_SHARED
 from keys.signing.outcomes import Ending, outcome_of
 from keys.signing.start import check_request
-from peers.letters.kinds import Answer, Asked, Invitation, Reply
-from peers.letters.opening import Received
+from peers.letters.kinds import Answer, Invitation, Reply, RequestedSignature
+from peers.letters.opening import ReceivedLetter
 from peers.parties import exchange as parties
 from peers.signing import activation, queries
 from peers.signing.bodies import body_of, fields_of
@@ -38,7 +38,7 @@ MAX_SESSIONS = 100  # open sessions of one peer
 FILLS_WITHIN = timedelta(seconds=15)  # longer than any initiator waits for its room
 
 
-def handle_invitation(received: Received, invitation: Invitation) -> None:
+def handle_invitation(received: ReceivedLetter, invitation: Invitation) -> None:
     """Join the room with the requests that pass, and answer the others. Without a room, answer all."""
     with bound_request_id(_request_id_of(invitation)):
         _handle(received, invitation)
@@ -48,7 +48,7 @@ def _request_id_of(invitation: Invitation) -> str:
     return common_request_id(valid_request_id(asked.request_id) for asked in invitation.requests)
 
 
-def _handle(received: Received, invitation: Invitation) -> None:
+def _handle(received: ReceivedLetter, invitation: Invitation) -> None:
     try:
         checked = _Checked(received, invitation, _key_of(received, invitation))
         checked.check()
@@ -71,14 +71,14 @@ def _handle(received: Received, invitation: Invitation) -> None:
     _count(received, invitation, checked.errors, checked.share.id)
 
 
-def _count(received: Received, invitation: Invitation, errors: dict[UUID, ApiError], key_id: UUID | None) -> None:
+def _count(received: ReceivedLetter, invitation: Invitation, errors: dict[UUID, ApiError], key_id: UUID | None) -> None:
     """Count the requests that no session has got, by their errors."""
     peer, ids = received.peer.name, {asked.id: valid_request_id(asked.request_id) for asked in invitation.requests}
     ends = {each: Ending("peers", outcome_of(error), error, key_id, ids[each], peer) for each, error in errors.items()}
     count_invited(peer, ends)
 
 
-def _key_of(received: Received, invitation: Invitation) -> KeyShare:
+def _key_of(received: ReceivedLetter, invitation: Invitation) -> KeyShare:
     """Return the share that an invitation names. Raise ApiError unless the peer and this vertex can sign with it."""
     peer, signers = received.peer, invitation.signers
     party, gid, initiator = map(bytes.fromhex, (invitation.party, invitation.gid, signers[0]))
@@ -120,7 +120,7 @@ def _key_of(received: Received, invitation: Invitation) -> KeyShare:
 class _Checked:
     """The requests of an invitation, by their ids: the parameters of those that pass, and the replies to the others."""
 
-    received: Received
+    received: ReceivedLetter
     invitation: Invitation
     share: KeyShare
     items: dict[UUID, Item] = field(default_factory=dict)
@@ -138,11 +138,11 @@ class _Checked:
             except ApiError as error:
                 self.replies[asked.id], self.errors[asked.id] = self._reply(asked, error), error
 
-    def _left(self, asked: Asked) -> timedelta:
+    def _left(self, asked: RequestedSignature) -> timedelta:
         """Return the time for which a request is open. It is a duration, because the clocks may differ."""
         return timedelta(seconds=min(asked.not_after - self.received.sent, LONGEST_OPEN.total_seconds()))
 
-    def _item(self, asked: Asked, planned: Planned) -> Item:
+    def _item(self, asked: RequestedSignature, planned: Planned) -> Item:
         if asked.not_after < self.received.sent:
             raise ApiError("executor_result", "the request has expired")
         not_after = int((self.received.now + self._left(asked)).timestamp()) if asked.may_wait else None
@@ -151,7 +151,7 @@ class _Checked:
             check_inputs(self.share, fields, signers=len(self.invitation.signers))
         return check_request(share=self.share, fields=fields, planned=planned, peer=peer, not_after=not_after).params
 
-    def _reply(self, asked: Asked, error: ApiError) -> Reply:
+    def _reply(self, asked: RequestedSignature, error: ApiError) -> Reply:
         if not (isinstance(error, Denied) and error.waits and error.decision_id):
             return Reply("refused", error.err_type)
         if asked.may_wait:

@@ -15,7 +15,7 @@ from keys.signing.outcomes import SIGNER_REFUSED, SIGNER_WAITS
 from peers.letters.kinds import Answer, Reply
 from peers.signing import queries, requests
 from peers.signing.counting import outcome_of_peer
-from peers.signing.history import Conduct, Step, is_change
+from peers.signing.history import PeerStatus, RequestStep, is_change
 from peers.signing.holders import Holders
 from peers.signing.planning import plan, plan_share
 from peers.signing.requests import Changes, Request
@@ -27,10 +27,10 @@ SHARES_AT_ONCE = 100  # shares whose requests one sweep plans
 
 def record_answer(peer: str, answer: Answer) -> None:
     """Record a peer's replies to the requests of an attempt."""
-    replies = {each: _conduct(reply) for each, reply in answer.replies.items()}
+    replies = {each: _status(reply) for each, reply in answer.replies.items()}
     waiting = {each: reply.decision for each, reply in answer.replies.items() if reply.decision is not None}
-    others = _conduct(answer.others) if answer.others is not None else None
-    record_conduct(answer.topic, peer, replies, others=others, decisions=waiting)
+    others = _status(answer.others) if answer.others is not None else None
+    record_status(answer.topic, peer, replies, others=others, decisions=waiting)
     if answer.activated is not None:
         _change_each(queries.requests_of_generation(bytes.fromhex(answer.activated)), partial(_activated, peer))
 
@@ -40,26 +40,28 @@ def _activated(peer: str, request: Request, changes: Changes) -> None:
     history = request.history
     if peer not in history.activated:
         history.activated[peer] = False
-        if history.step == Step.WAIT and history.outcome_of(peer) == "changing":
+        if history.step == RequestStep.WAIT and history.outcome_of(peer) == "changing":
             request.row.due_at = request.row.created_at
         changes.keep(request)
 
 
 def record_parties(topic: UUID, peer: str, *, holds: bool) -> None:
     """Record whether a peer holds a party of the key that an attempt has asked about."""
-    record_conduct(topic, peer, others=Conduct("ready") if holds else Conduct("refused", "key_id_not_exists", out=True))
+    record_status(
+        topic, peer, others=PeerStatus("ready") if holds else PeerStatus("refused", "key_id_not_exists", out=True)
+    )
 
 
-def _conduct(reply: Reply) -> Conduct:
-    return Conduct(reply.outcome, reply.err_type, out=reply.outcome != "ready")
+def _status(reply: Reply) -> PeerStatus:
+    return PeerStatus(reply.outcome, reply.err_type, out=reply.outcome != "ready")
 
 
-def record_conduct(
+def record_status(
     attempt: UUID,
     peer: str,
-    each: Mapping[UUID, Conduct] = {},
+    each: Mapping[UUID, PeerStatus] = {},
     *,
-    others: Conduct | None = None,
+    others: PeerStatus | None = None,
     decisions: Mapping[UUID, UUID] = {},
 ) -> None:
     """Record what a peer does about `each` of these requests of an attempt, and about all `others`.
@@ -73,10 +75,10 @@ def record_conduct(
         share = queries.key_with_id(share_id)
         asked = [request for request in requests.in_attempt(attempt).values() if peer in request.history.asked]
         for request in asked:
-            if (conduct := each.get(request.id, others)) is not None:
-                if conduct.outcome == "refused" and is_change(conduct.err_type, share.state):
-                    conduct = Conduct.changing(conduct.err_type, out=True)
-                _record(request, peer, conduct, decisions.get(request.id), changes)
+            if (status := each.get(request.id, others)) is not None:
+                if status.outcome == "refused" and is_change(status.err_type, share.state):
+                    status = PeerStatus.changing(status.err_type, out=True)
+                _record(request, peer, status, decisions.get(request.id), changes)
     if not asked:
         return
     if not asked[0].is_in_session:
@@ -86,12 +88,12 @@ def record_conduct(
         end_room(share, str(attempt), history.relay, size=len(history.asked) + 1, reason=_reason_to_end(asked))
 
 
-def record_mishap(attempt: UUID, message: str) -> None:
+def record_local_failure(attempt: UUID, message: str) -> None:
     """Record that the letters of an attempt without a room could not be sent."""
 
     def fail(request: Request, changes: Changes) -> None:
         if request.row.attempt == attempt:
-            request.record_mishap(message)
+            request.record_local_failure(message)
             changes.keep(request)
 
     _change_each([(request.row.share_id, request.id) for request in requests.in_attempt(attempt).values()], fail)
@@ -106,28 +108,28 @@ def end_room(share: KeyShare, room: str, url: str, *, size: int, reason: str) ->
 
 def _reason_to_end(asked: list[Request]) -> str:
     """Return the reason for the other signers of a room that can sign nothing. By it they count the requests."""
-    replies = [each.history.conduct.get(peer) for each in asked for peer in each.history.asked]
-    if changing := [conduct for conduct in replies if conduct is not None and conduct.outcome == "changing"]:
+    replies = [each.history.statuses.get(peer) for each in asked for peer in each.history.asked]
+    if changing := [status for status in replies if status is not None and status.outcome == "changing"]:
         return changing[0].err_type
-    outcomes = {outcome_of_peer(conduct) for conduct in replies if conduct is not None and conduct.out}
+    outcomes = {outcome_of_peer(status) for status in replies if status is not None and status.out}
     if "failed" in outcomes:
         return "executor_result"
     return SIGNER_WAITS if None in outcomes else SIGNER_REFUSED
 
 
-def _record(request: Request, peer: str, conduct: Conduct, decision: UUID | None, changes: Changes) -> None:
+def _record(request: Request, peer: str, status: PeerStatus, decision: UUID | None, changes: Changes) -> None:
     history = request.history
-    if peer in history.conduct and history.conduct[peer].out:
+    if peer in history.statuses and history.statuses[peer].out:
         return
-    history.conduct[peer] = conduct
-    if decision is not None and conduct.outcome == "approval":
+    history.statuses[peer] = status
+    if decision is not None and status.outcome == "approval":
         history.decisions[peer] = decision
     if not request.is_in_session:
         request.row.due_at = request.row.began_at
-    is_doubted = conduct.outcome == "unreachable" and history.has_other_relay(relays.urls())
-    if conduct.out and history.step != Step.PARTIES and not is_doubted:
-        failed = conduct.outcome in ("unreachable", "clock")
-        changes.count(peer, refused=int(conduct.outcome == "refused"), failed=int(failed))
+    is_doubted = status.outcome == "unreachable" and history.has_other_relay(relays.urls())
+    if status.out and history.step != RequestStep.PARTIES and not is_doubted:
+        failed = status.outcome in ("unreachable", "clock")
+        changes.count(peer, refused=int(status.outcome == "refused"), failed=int(failed))
     changes.keep(request)
 
 
@@ -139,8 +141,8 @@ def record_decided(peer: str, decisions: Collection[UUID] | None = None) -> None
         history = request.history
         history.decisions.pop(peer, None)
         if history.outcome_of(peer) == "approval" and peer not in (history.asked if request.row.attempt else ()):
-            del history.conduct[peer]
-        if history.step == Step.WAIT and request.row.due_at is not None:
+            del history.statuses[peer]
+        if history.step == RequestStep.WAIT and request.row.due_at is not None:
             request.row.due_at = min(request.row.due_at, now + history.wake())
         changes.keep(request)
 
@@ -181,7 +183,7 @@ def _end_rejected(request: Request, changes: Changes) -> None:
 def _stop_waiting(request: Request, changes: Changes) -> None:
     """Let a request go on. The check before its next room finds out what operators have decided."""
     request.row.decision = None
-    if request.history.step == Step.WAIT:
+    if request.history.step == RequestStep.WAIT:
         request.row.due_at = request.row.created_at
     changes.keep(request)
 

@@ -20,7 +20,7 @@ from keys.signing.steps import SigningStep
 from peers.models import SigningRequest
 from peers.signing import queries
 from peers.signing.counting import initiator_ending
-from peers.signing.history import History, Step
+from peers.signing.history import History, RequestStep
 from vertex import liveness
 from vertex.celery import app
 from vertex.errors import ApiError
@@ -47,18 +47,24 @@ class Request:
 
     @property
     def is_in_session(self) -> bool:
-        return self.history.step == Step.ROOM
+        return self.history.step == RequestStep.ROOM
 
     def make_due(self) -> None:
         """Take the request out of its attempt, and have its next step planned."""
-        self.history.step, self.row.attempt, self.row.due_at = Step.NONE, None, self.row.began_at or self.row.due_at
+        self.history.step, self.row.attempt, self.row.due_at = (
+            RequestStep.NONE,
+            None,
+            self.row.began_at or self.row.due_at,
+        )
 
-    def record_mishap(self, message: str, *, shared: bool = False) -> None:
+    def record_local_failure(self, message: str, *, shared: bool = False) -> None:
         """Take the request out of an attempt that has failed at this vertex or at the relay. Another one follows."""
-        self.history.record_mishap(message, shared=shared)
+        self.history.record_local_failure(message, shared=shared)
         self.make_due()
         began_at = self.row.began_at or self.row.created_at
-        self.row.due_at = min(self.row.deadline, began_at + self.history.mishap_pause(began_at - self.row.created_at))
+        self.row.due_at = min(
+            self.row.deadline, began_at + self.history.local_failure_pause(began_at - self.row.created_at)
+        )
 
     def excuse_peers(self, *, is_silence: bool) -> bool:
         """Take the request out of a failed attempt if this vertex or the relay can be the cause. Return whether it is.
@@ -66,7 +72,7 @@ class Request:
         `is_silence`: the attempt has failed only because messages were missing.
         """
         if is_silence and liveness.was_interrupted():
-            self.record_mishap("a worker, `listen`, the database or Redis of this vertex was away")
+            self.record_local_failure("a worker, `listen`, the database or Redis of this vertex was away")
             return True
         if self.history.change_relay(relays.urls()):
             self.make_due()

@@ -9,15 +9,15 @@ from celery import shared_task
 from keys.models import KeyShare
 from keys.sessions import lateness, relays
 from keys.sessions.protocol_errors import api_error
-from peers.letters.kinds import MAX_LISTED, Asked, Content, Invitation, Settled
+from peers.letters.kinds import MAX_LISTED, Content, Invitation, RequestedSignature, Settled
 from peers.letters.sending import PEER_SUSPENDED, send, send_if_possible
 from peers.parties import exchange as parties
 from peers.signing import queries, requests
 from peers.signing.bodies import body_of
-from peers.signing.history import Conduct, Step
+from peers.signing.history import PeerStatus, RequestStep
 from peers.signing.holders import Holders
 from peers.signing.planning import ASK_TASK
-from peers.signing.replies import record_conduct, record_mishap
+from peers.signing.replies import record_local_failure, record_status
 from relay.client import RelayRefused, RelayUnavailable
 
 
@@ -26,7 +26,9 @@ def invitations(
 ) -> dict[str, Content]:
     """Return an invitation for each peer. `peers` has their parties (hex), and `items` the requests' parameters."""
     asked = [
-        Asked(UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"], item["request_id"])
+        RequestedSignature(
+            UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"], item["request_id"]
+        )
         for item in items
     ]
     signers = [bytes(share.identity.public).hex(), *peers.values()]
@@ -40,7 +42,7 @@ def post(topic: UUID, contents: Mapping[str, Content], relay: str) -> dict[str, 
     if "too_many_bytes" in unsent.values():
         raise RelayUnavailable("this vertex keeps too many bytes at the relay (RELAY_MAX_BYTES)")
     for name, cause in unsent.items():
-        record_conduct(topic, name, others=Conduct("unreachable", cause, out=True))
+        record_status(topic, name, others=PeerStatus("unreachable", cause, out=True))
     return unsent
 
 
@@ -53,7 +55,7 @@ def ask_task(attempt: str) -> None:
         return
     share, history = queries.key_with_id(asked[0].row.share_id), asked[0].history
     contents: Mapping[str, Content]
-    if history.step == Step.PARTIES:
+    if history.step == RequestStep.PARTIES:
         contents = dict.fromkeys(history.asked, parties.question_about(share, topic))
     else:
         peers = {name: party for name, party in Holders.of(share).parties.items() if name in history.asked}
@@ -61,7 +63,7 @@ def ask_task(attempt: str) -> None:
     try:
         unsent = post(topic, contents, history.relay)
     except (RelayRefused, RelayUnavailable) as error:
-        record_mishap(topic, api_error(error).message)
+        record_local_failure(topic, api_error(error).message)
         return
     for name, cause in unsent.items():
         if cause != PEER_SUSPENDED and not history.has_other_relay(relays.urls()):

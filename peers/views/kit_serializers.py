@@ -18,7 +18,7 @@ from keys.validation.fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.validation.unknown_fields import RequestSerializer, Unsupported
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 from mpc.kit.header import MAX_CUSTODIANS
 from peers.views.plan_serializers import MAX_NAMED_KEYS
 from vertex.openapi import AcceptedAnswer
@@ -75,7 +75,7 @@ class MakeKitsSerializer(RequestSerializer):
 
     references = "key_ids"
     synonyms = {"key_ids": "keys key_id public_keys", "threshold": "m kit_threshold", "custodians": "recipients"}
-    unsupported = dict.fromkeys(("absent", "parties"), Unsupported("All vertices of a key must make its kit."))
+    unsupported = dict.fromkeys(("absent", "parties"), UnsupportedField("All vertices of a key must make its kit."))
 
     key_ids = StrictListField(child=StrictKeyIdField(), required=False, min_length=1, max_length=MAX_NAMED_KEYS)
     all_keys = StrictBooleanField(required=False, default=False, help_text="All your keys that can get a kit now.")

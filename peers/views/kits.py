@@ -17,7 +17,7 @@ from peers.kits import custodians, files
 from peers.kits.requests import kit_request
 from peers.models import Custodian, KitFile
 from peers.plans.members import Members
-from peers.plans.requests import Caller
+from peers.plans.requests import Requester
 from peers.views import kit_serializers as kits
 from peers.views.operations import check_user_or_operator
 from peers.views.peers import ReadByAll, waiting_answer
@@ -94,7 +94,7 @@ class Kits(UserView):
         fields = valid(kits.MakeKitsSerializer, request.data)
         key_ids = fields.pop("key_ids", [])
 
-        def start(caller: Caller) -> None:
+        def start(caller: Requester) -> None:
             kit_request(caller, shares=named_shares(request, key_ids), every=not key_ids, **fields)
 
         return accepted(request, "kit", start)

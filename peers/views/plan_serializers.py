@@ -22,15 +22,17 @@ from keys.validation.fields import (
     StrictListField,
     StrictUUIDField,
 )
-from keys.validation.unknown_fields import RequestSerializer, Unsupported
+from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 from peers.plans.terms import MAX_KEYS_A_DAY
 from reshare import serializers as rooms
 from reshare.models import Reshare
 from vertex.openapi import AcceptedAnswer
 
 MAX_NAMED_KEYS = 10_000
-_BY_NAMES = Unsupported("This call names vertices. The routes with a room take keygen ids.")
-_NO_DELETIONS = Unsupported("A move through one vertex completes after n - t + 1 deletions. A room can ask for more.")
+_BY_NAMES = UnsupportedField("This call names vertices. The routes with a room take keygen ids.")
+_NO_DELETIONS = UnsupportedField(
+    "A move through one vertex completes after n - t + 1 deletions. A room can ask for more."
+)
 
 
 class NamesField(StrictListField):
@@ -68,7 +70,10 @@ class _KeygenByNames(RequestSerializer):
 
 class _MoveByNames(_Absent):
     references = "key_ids"
-    unsupported = {"deletions_required": _NO_DELETIONS, "new_threshold": Unsupported("A move keeps the thresholds.")}
+    unsupported = {
+        "deletions_required": _NO_DELETIONS,
+        "new_threshold": UnsupportedField("A move keeps the thresholds."),
+    }
     synonyms = {"key_ids": "keys key_id public_keys", "from": "leaving source", "to": "joining target"}
 
     to = NameField(max_length=MAX_NAME, help_text="The vertex that joins.")

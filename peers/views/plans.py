@@ -18,7 +18,7 @@ from keys.views.base import ApiView, ProtocolCall, UserView, perform_call, prefe
 from peers.models import Plan
 from peers.plans import orders, progress, requests
 from peers.plans.content import LIFE
-from peers.plans.requests import Caller
+from peers.plans.requests import Requester
 from peers.views import plan_serializers as named
 from peers.views.operations import check_user_or_operator
 from reshare import move_views
@@ -53,14 +53,14 @@ def named_shares(request: Request, key_ids: list[Any]) -> list[KeyShare]:
     return found
 
 
-def _caller(request: Request, operation: Operation, *, goes_on: bool = False) -> Caller:
+def _caller(request: Request, operation: Operation, *, goes_on: bool = False) -> Requester:
     """Return a call's user, with the time that `Prefer` gives its plan. With `goes_on`, it outlasts a waiting call."""
     wanted = preference_in(request)
     seconds = None if goes_on and not wanted.respond_async else wanted.wait
-    return Caller(operation.caller, operation, timedelta(seconds=seconds) if seconds else LIFE)
+    return Requester(operation.caller, operation, timedelta(seconds=seconds) if seconds else LIFE)
 
 
-def accepted(request: Request, action: str, start: Callable[[Caller], object]) -> Response:
+def accepted(request: Request, action: str, start: Callable[[Requester], object]) -> Response:
     """Answer a call that asks for moves or kits with 202, because operators must decide first."""
 
     def begin(operation: Operation, deadline: datetime) -> None:
@@ -108,7 +108,7 @@ class Refresh(ProtocolCall):
         def start(operation: Operation, deadline: datetime) -> None:
             share = _compared_share(request, self.scheme, fields)
             life = timedelta(seconds=preference_in(request).seconds)  # as with a room
-            requests.refresh_request(Caller(operation.caller, operation, life), share=share)
+            requests.refresh_request(Requester(operation.caller, operation, life), share=share)
 
         return perform_call(request, action=f"{self.scheme}.refresh", start=start, unfinished=progress.unfinished_error)
 
@@ -128,7 +128,7 @@ class NewQuorum(UserView):
         fields = valid(named.NewQuorumSerializer, request.data)
         quorum = {name: fields.pop(name, None) for name in ("parties", "new_threshold", "absent", "callers")}
 
-        def start(caller: Caller) -> None:
+        def start(caller: Requester) -> None:
             requests.reshare_request(caller, share=_compared_share(request, self.scheme, fields), **quorum)
 
         return accepted(request, f"{self.scheme}.new-quorum", start)
@@ -153,7 +153,7 @@ class Moves(move_views.Moves):
         if "keys" in fields:
             return self.with_rooms(request, fields)
 
-        def start(caller: Caller) -> None:
+        def start(caller: Requester) -> None:
             found = named_shares(request, ids := fields.get("key_ids", []))
             change = {"leaving": fields["from"], "joining": fields["to"], "absent": fields["absent"]}
             requests.replacement_request(caller, shares=found, every=not ids, callers=fields.get("callers"), **change)

@@ -6,10 +6,10 @@ from rest_framework import serializers
 
 from keys.serializers.decisions import ReasonSerializer
 from keys.validation.fields import StrictBooleanField, StrictCharField
-from keys.validation.unknown_fields import Unsupported
+from keys.validation.unknown_fields import UnsupportedField
 
 STATES = ("active", "suspended")
-_OF_POLICY = Unsupported(
+_OF_POLICY = UnsupportedField(
     "It belongs to a policy. Accept the card, name the peer in `callers` of create-policy, and attach that policy.",
     harmless=(False,),
 )

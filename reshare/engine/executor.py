@@ -3,7 +3,7 @@
 It takes a snapshot, performs the first permitted transition, and starts again. A crash between two steps does no harm,
 because the next snapshot shows what is left to do.
 
-The keys of a crew take their steps side by side, and share commits and disk flushes. The steps of each key keep their
+The keys of a batch take their steps side by side, and share commits and disk flushes. The steps of each key keep their
 order, and each is durable before the next begins.
 """
 
@@ -23,7 +23,7 @@ from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
 from reshare.evidence import acceptor_record, certificates
 from reshare.rule.steps import Database, Journal, Send
-from reshare.rule.table import Move, enabled
+from reshare.rule.table import EnabledTransition, enabled
 from vertex.requests import bound_request_id, request_id
 
 log = structlog.get_logger()
@@ -114,18 +114,18 @@ def _perform(kind: type, runners: list[tuple[_Key, StepRunner]]) -> None:
                 runner.steps.clear()
 
 
-def _next(snapshot: Snapshot, done: Set[Any], results: Results) -> Move | None:
+def _next(snapshot: Snapshot, done: Set[Any], results: Results) -> EnabledTransition | None:
     """Return the next move that `advance` must make, or None if no permitted move is left."""
     moves = (move for move in enabled(snapshot.view) if _key(move) not in done)
     return next((move for move in moves if _has_share_to_store(move, snapshot, results)), None)
 
 
-def _key(move: Move) -> tuple[str, bytes, Any, Any]:
+def _key(move: EnabledTransition) -> tuple[str, bytes, Any, Any]:
     """Return a value that identifies a move, so that `advance` makes no move twice."""
     return move.transition.name, move.attempt.rid if move.attempt else b"", move.ballot, move.steps
 
 
-def _has_share_to_store(move: Move, snapshot: Snapshot, results: Results) -> bool:
+def _has_share_to_store(move: EnabledTransition, snapshot: Snapshot, results: Results) -> bool:
     """Return whether the new share that this move stores is available. Return True if the move stores none."""
     if move.transition.name != "store" or move.attempt is None:
         return True

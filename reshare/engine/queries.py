@@ -1,4 +1,4 @@
-"""The SQL of snapshots, of the commit rule's steps, and of the deletion ledger."""
+"""The SQL of snapshots, of the commit rule's steps, and of the deletion table."""
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
@@ -11,7 +11,7 @@ from audit.models import Deletion
 from keys.models import ApiUser, KeyShare, PartyIdentity, ShareExport
 from reshare.models import Reshare
 from reshare.orders.queries import EXPORT_STANDS
-from reshare.proofs.outcomes import Record
+from reshare.proofs.outcomes import DecisionRecord
 from vertex.postgres.rows import (
     attach,
     execute_later,
@@ -28,7 +28,7 @@ class FoundAttempt(NamedTuple):
 
     rid: bytes
     row: Reshare
-    deletion_state: str | None  # state of this party's row in the deletion ledger, if it has one
+    deletion_state: str | None  # state of this party's row in the deletion table, if it has one
     now: datetime  # time of the database server
     has_orders: bool  # whether this party has a `SharingOrder` about the attempt's generation
     has_losses: bool  # whether operators have recorded a holding of its old or new generation as lost
@@ -121,7 +121,7 @@ def stored_receipts_of(share_id: UUID) -> list[bytes]:
     return [encoded for (encoded,) in fetch(query, [share_id])]
 
 
-def decisions_about_each(attempts: Iterable[UUID]) -> list[list[Record]]:
+def decisions_about_each(attempts: Iterable[UUID]) -> list[list[DecisionRecord]]:
     """Return this vertex's decisions about each attempt, the oldest first, in one round trip.
 
     An absent leaver's attempt belongs to no move, so its decisions are those about any move of its old share. A
@@ -149,7 +149,7 @@ def decisions_about_each(attempts: Iterable[UUID]) -> list[list[Record]]:
                 OR deletion.reason NOT IN (SELECT 'move ' || move_id FROM moves))
          ORDER BY decided_at
     """
-    return [[Record(*row) for row in rows] for rows in fetch_each(query, [[each] for each in attempts])]
+    return [[DecisionRecord(*row) for row in rows] for rows in fetch_each(query, [[each] for each in attempts])]
 
 
 def party_identity(public: bytes) -> PartyIdentity:

@@ -21,7 +21,20 @@ from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.rule import guards
 from reshare.rule.facts import SIGNED_BY_NEW
-from reshare.rule.types import Attempt, Ballot, Deadline, Kind, Ledger, Mode, New, Old, Order, OrderKind, Receipt, Run
+from reshare.rule.types import (
+    Attempt,
+    Ballot,
+    Deadline,
+    DeletionState,
+    Kind,
+    Mode,
+    New,
+    Old,
+    Order,
+    OrderKind,
+    Receipt,
+    Run,
+)
 from reshare.rule.view import View, unfinished
 
 OLD_STATES = [str(state) for state in Old]
@@ -54,7 +67,7 @@ def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
 
 
 def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], held: list[receipts.Receipt]) -> Snapshot:
-    rows, ledger, now, has_orders = _attempts(found)
+    rows, deletions, now, has_orders = _attempts(found)
     shares = [row.old_share for row in rows.values() if row.old_share is not None]
     # After a restore of the database, the row may describe a time at which this party had no share yet.
     old_share = next((share for share in shares if share.state in OLD_STATES), None)
@@ -78,7 +91,7 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
         old_key=old_share is not None and share_key_exists(old_share),
         new={rid: state for rid, row in rows.items() if (state := _new_state(row)) is not None},
         new_keys=frozenset(rid for rid, row in rows.items() if _new_key_exists(identity, row)),
-        ledger=ledger,
+        deletions=deletions,
         receipts=frozenset([*counted, *more]),
         runs={rid: Run(row.run) for rid, row in rows.items() if row.run},
         overdue=frozenset(_overdue(rows.values(), now)),
@@ -90,15 +103,17 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     return Snapshot(view, rows, old_share, now, signed, any(each.has_losses for each in found))
 
 
-def _attempts(found: list[queries.FoundAttempt]) -> tuple[dict[bytes, Reshare], dict[bytes, Ledger], datetime, bool]:
-    """Return the party's attempts and the states of its rows in the deletion ledger, both by `rid`.
+def _attempts(
+    found: list[queries.FoundAttempt],
+) -> tuple[dict[bytes, Reshare], dict[bytes, DeletionState], datetime, bool]:
+    """Return the party's attempts and the states of its rows in the deletion table, both by `rid`.
 
     Also return the present time, and whether there may be orders about this generation (`SharingOrder`).
     """
     rows = {each.rid: each.row for each in found}
-    ledger = {each.rid: Ledger(each.deletion_state) for each in found if each.deletion_state is not None}
+    deletions = {each.rid: DeletionState(each.deletion_state) for each in found if each.deletion_state is not None}
     now, has_orders = (found[0].now, found[0].has_orders) if found else (clock.now(), True)
-    return rows, ledger, now, has_orders
+    return rows, deletions, now, has_orders
 
 
 def _orders(view: View, rows: dict[bytes, Reshare], has_orders: bool) -> frozenset[Order]:

@@ -1,4 +1,4 @@
-"""Status of each reshare attempt, as people see it: state, times, alarms and deletion ledger."""
+"""Status of each reshare attempt, as people see it: state, times, alarms and deletion table."""
 
 from typing import Any
 
@@ -8,7 +8,7 @@ from django.db import transaction
 from audit import services as audit
 from mpc.identity import encode_keygen_id
 from reshare import webhook_events
-from reshare.engine import deletion_ledger, queries
+from reshare.engine import deletions, queries
 from reshare.engine.alarms import alarms_of
 from reshare.engine.holdings import awaits_failures, update_holdings
 from reshare.engine.losses import Losses, losses_of, report_change
@@ -18,7 +18,7 @@ from reshare.engine.unsigned_receipts import unsigned_parties
 from reshare.models import Reshare
 from reshare.orders import attempt_orders, moves
 from reshare.rule.facts import conflicts
-from reshare.rule.types import Attempt, Kind, Ledger
+from reshare.rule.types import Attempt, DeletionState, Kind
 from reshare.rule.view import View
 
 log = structlog.get_logger()
@@ -105,12 +105,12 @@ def missing_receipts(attempt: Attempt, view: View) -> int:
 def awaits_decision(row: Reshare, view: View) -> bool:
     """Return whether all new shares of an attempt are stored, and nobody has decided about this party's old share."""
     rid = bytes(row.rid or b"")
-    undecided = row.old_share is not None and view.ledger.get(rid) in (None, Ledger.PENDING)
+    undecided = row.old_share is not None and view.deletions.get(rid) in (None, DeletionState.PENDING)
     return undecided and rid in view.facts.stored and row.state == State.VOTING
 
 
 def update_status(snapshot: Snapshot) -> list[Reshare]:
-    """Store the state, times, conflicts, alarms and deletion ledger of each attempt in which this party takes part.
+    """Store the state, times, conflicts, alarms and deletion table of each attempt in which this party takes part.
 
     Set state, times and alarms in the snapshot's rows too.
     This also suspends the shares of a restored keystore. Return the attempts for `confirm_deletions`: those that are
@@ -147,7 +147,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             changes["alarms"] = alarms
         with transaction.atomic(savepoint=False), audit.recorded_last():
             if attempt.digest is not None:
-                deletion_ledger.update_from_receipts(row, attempt, snapshot.view)
+                deletions.update_from_receipts(row, attempt, snapshot.view)
             if changes:
                 queries.update_attempt_later(row, changes)
             update_holdings(row, state, alarms, snapshot)

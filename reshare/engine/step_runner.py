@@ -22,7 +22,7 @@ from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
 from reshare import webhook_events
-from reshare.engine import deletion_ledger, queries
+from reshare.engine import deletions, queries
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates
 from reshare.evidence.certificates import CertificateKind
@@ -30,8 +30,8 @@ from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.proofs import outcomes
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Verify
-from reshare.rule.table import Move
-from reshare.rule.types import Kind, Ledger, New, Old, Receipt
+from reshare.rule.table import EnabledTransition
+from reshare.rule.types import DeletionState, Kind, New, Old, Receipt
 from vertex.locks import check_locks_held
 
 State = KeyShare.State
@@ -56,7 +56,7 @@ class StepRunner:
     `steps` are those that are left. The caller must make the effect of a step durable before the next one begins.
     """
 
-    def __init__(self, snapshot: Snapshot, move: Move, results: Results) -> None:
+    def __init__(self, snapshot: Snapshot, move: EnabledTransition, results: Results) -> None:
         self._snapshot, self._move, self._results = snapshot, move, results
         self.steps = deque(move.steps)
         self._head: list[Any] = []
@@ -114,8 +114,8 @@ class StepRunner:
                     changed["statement"] = self._sign_given_up()
             if step.new is not None and self._set_new(*step.new):
                 changed["new_share"] = step.new[1]
-            if step.ledger is not None and self._set_ledger(*step.ledger):
-                changed["ledger"] = step.ledger[1]
+            if step.deletion is not None and self._set_deletion(*step.deletion):
+                changed["ledger"] = step.deletion[1]
             if changed.get("old_share") == Old.SUPERSEDED or changed.get("new_share") == New.ACTIVE:
                 party = self._snapshot.old_share or self._row(self._rid)
                 generation_changed.send(sender=KeyShare, key_id=party.identity_id)
@@ -174,13 +174,13 @@ class StepRunner:
         queries.update_attempt_later(row, {"new_share_id": row.new_share_id})
         return changed
 
-    def _set_ledger(self, rid: bytes, state: Ledger) -> bool:
+    def _set_deletion(self, rid: bytes, state: DeletionState) -> bool:
         row = self._row(rid)
         if row.old_share is None:
             return False
-        deletion = deletion_ledger.own_row(row, row.old_share)
+        deletion = deletions.own_row(row, row.old_share)
         # A deletion is ready once this party has every STORED receipt. Only then may it become `confirmed`.
-        if state == Ledger.PENDING or (state == Ledger.CONFIRMED and deletion.ready_at is None):
+        if state == DeletionState.PENDING or (state == DeletionState.CONFIRMED and deletion.ready_at is None):
             return False
         if not audit.deletion_mark(attempt=rid.hex(), party=self._snapshot.view.me, state=state):
             return False
@@ -271,7 +271,7 @@ class StepRunner:
             case Kind.DELETED if row is not None:
                 share = self._snapshot.old_share
                 checks, store = share.erasure if share else {}, keystore()
-                return deletion_ledger.attestation(row, share, checks, kind=store.kind, method=store.method)
+                return deletions.attestation(row, share, checks, kind=store.kind, method=store.method)
         return {}
 
 

@@ -26,7 +26,7 @@ class CertificateKind(StrEnum):
 _RECEIPTS = {CertificateKind.COMMIT: receipts.CONFIRMED, CertificateKind.COMPLETION: receipts.DELETED}
 
 
-class Certificate(msgspec.Struct, frozen=True, array_like=True):
+class OutcomeCertificate(msgspec.Struct, frozen=True, array_like=True):
     """The receipts that prove the outcome of attempt `rid`, and the attempt's signed description (`preimage`)."""
 
     rid: bytes
@@ -49,14 +49,14 @@ def write(kind: CertificateKind, *, identity: bytes, gid: bytes, rid: bytes) -> 
     known = read(kind, identity, gid)
     if preimage is None or (known is not None and known.rid == rid and set(encoded_receipts) <= set(known.receipts)):
         return
-    entry = Certificate(rid, encoded_receipts, preimage)
+    entry = OutcomeCertificate(rid, encoded_receipts, preimage)
     keystore().journal.replace(_name(kind, identity, gid), msgspec.msgpack.encode(entry))
 
 
-def read(kind: CertificateKind, identity: bytes, gid: bytes) -> Certificate | None:
+def read(kind: CertificateKind, identity: bytes, gid: bytes) -> OutcomeCertificate | None:
     """Return a party's certificate of this kind about a reshare of the shares `gid`, or None if there is none."""
     data = keystore().journal.read(_name(kind, identity, gid))
-    return msgspec.msgpack.decode(data, type=Certificate) if data is not None else None
+    return msgspec.msgpack.decode(data, type=OutcomeCertificate) if data is not None else None
 
 
 def restore(identity: bytes, gid: bytes) -> None:
@@ -69,7 +69,7 @@ def restore(identity: bytes, gid: bytes) -> None:
                     receipts.store(encoded, receipts.parse(encoded))
 
 
-def all_certificates(*, without: Set[str]) -> Iterator[tuple[bytes, bytes, Certificate]]:
+def all_certificates(*, without: Set[str]) -> Iterator[tuple[bytes, bytes, OutcomeCertificate]]:
     """Yield the party's identity, the `gid` and the certificate for every certificate in the journal.
 
     Leave out those of the generations in `without` (`<identity>/<gid>` in hex).

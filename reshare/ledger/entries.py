@@ -36,7 +36,7 @@ _Days = Annotated[dict[str, date], Meta(max_length=receipts.MAX_RECEIPTS)]
 _Signed = Annotated[list[bytes], Meta(max_length=receipts.MAX_RECEIPTS)]
 
 
-class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
+class LedgerEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     """An attempt to replace the generation `gid` with its receipts, declarations about it, or a recovery kit."""
 
     gid: Annotated[bytes, Meta(min_length=32, max_length=32)]
@@ -50,7 +50,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 @dataclass(frozen=True)
-class Account:
+class GenerationEvidence:
     """The evidence that this vertex has about one generation of one of its keys. Each part is read at its first use."""
 
     key_id: UUID
@@ -121,7 +121,7 @@ class Account:
         days = sorted((x.id, x.dated is not None, x.counts_from) for each in self.kits for x in each.drills)
         return TH("drill days", msgspec.msgpack.encode(days)).hex() if days else ""
 
-    def entries(self) -> Iterator[Entry]:
+    def entries(self) -> Iterator[LedgerEntry]:
         """Yield the evidence, in the order in which another vertex needs it.
 
         The attempt that has made this generation comes first while a party may not know that its share is active.
@@ -129,10 +129,10 @@ class Account:
         making = Reshare.objects.filter(identity=self.key_id, new_gid=self.gid, ended_at=None)
         yield from map(_entry_of, [*making.exclude(completed_at=None).defer("hellos"), *self.decided])
         if self.declared:
-            yield Entry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
+            yield LedgerEntry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
         for standing in self.kits:
             drills = standing.to_pass_on()
-            yield Entry(
+            yield LedgerEntry(
                 self.gid,
                 kits=[bytes(standing.kit.certificate)],
                 drills=[bytes(each.encoded) for each in drills],
@@ -150,7 +150,7 @@ class Account:
         return {bytes.fromhex(party) for parties in quorums for party in parties}
 
 
-def _entry_of(row: Reshare) -> Entry:
+def _entry_of(row: Reshare) -> LedgerEntry:
     rid, gid, parties = bytes(row.rid or b""), bytes(row.gid or b""), {*row.old_parties, *row.new_parties}
     fitting = {encoded: each for encoded, each in receipts.find(rid) if each.gid == gid and each.party.hex() in parties}
     chosen, room = [], MAX_RECEIPT_BYTES
@@ -158,7 +158,7 @@ def _entry_of(row: Reshare) -> Entry:
         if len(encoded) <= room:
             chosen.append(encoded)
             room -= len(encoded)
-    return Entry(gid, preimages.stored_preimage(rid), chosen)
+    return LedgerEntry(gid, preimages.stored_preimage(rid), chosen)
 
 
 def _by_weight(signed: dict[bytes, receipts.Receipt], digest: bytes) -> list[bytes]:
@@ -178,11 +178,11 @@ def _by_weight(signed: dict[bytes, receipts.Receipt], digest: bytes) -> list[byt
     return [encoded for *_, encoded in sorted(ranked)]
 
 
-def accounts_of(gid: bytes) -> list[Account]:
+def accounts_of(gid: bytes) -> list[GenerationEvidence]:
     """Return a generation's account for each key of this vertex that knows the generation."""
     keys = {
         *Holding.objects.filter(origin=gid).values_list("key_id", flat=True),
         *Reshare.objects.filter(gid=gid).values_list("identity", flat=True),
         *KeyShare.objects.filter(gid=gid).values_list("identity", flat=True),
     }
-    return [Account(key_id, gid) for key_id in sorted(keys)]
+    return [GenerationEvidence(key_id, gid) for key_id in sorted(keys)]

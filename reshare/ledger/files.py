@@ -16,7 +16,7 @@ from audit.models import Holding
 from keys.models import KeyShare
 from keys.receipts.receipts import MAX_RECEIPTS
 from reshare.evidence.preimages import verified_statement
-from reshare.ledger.entries import Account, Entry
+from reshare.ledger.entries import GenerationEvidence, LedgerEntry
 from reshare.ledger.kits import shares_with_kits
 from vertex.errors import ApiError
 from vertex_input.errors import InputError
@@ -28,7 +28,7 @@ MAX_ENTRIES = 1_000
 FILE_BYTES, ANSWER_BYTES = 1_400_000, 1_900_000
 
 
-def accounts_to_carry(key_ids: Collection[UUID]) -> list[Account]:
+def accounts_to_carry(key_ids: Collection[UUID]) -> list[GenerationEvidence]:
     """Return the generations of which another vertex may lack something, those with holdings first."""
     rows = Holding.objects.filter(key_id__in=key_ids).values_list("key_id", "origin")
     was_late = Q(ended_at__gt=F("since") + timedelta(seconds=SHORTEST_PAUSE))
@@ -39,13 +39,15 @@ def accounts_to_carry(key_ids: Collection[UUID]) -> list[Account]:
         rows.filter(Q(declaration__isnull=False) | was_late).order_by("-since"),
     )
     return list(
-        dict.fromkeys(Account(key_id, bytes(gid or b"")) for each in groups for key_id, gid in each[:MAX_ENTRIES])
+        dict.fromkeys(
+            GenerationEvidence(key_id, bytes(gid or b"")) for each in groups for key_id, gid in each[:MAX_ENTRIES]
+        )
     )
 
 
-def write(accounts: Iterable[Account], limit: int = FILE_BYTES) -> dict[str, Any]:
+def write(accounts: Iterable[GenerationEvidence], limit: int = FILE_BYTES) -> dict[str, Any]:
     """Return a file's JSON. `is_whole` is false if not all accounts fit, so that the exchange must be repeated."""
-    entries: list[Entry] = []
+    entries: list[LedgerEntry] = []
     size, is_whole = 0, True
     for account in accounts:
         more = [each for each in account.entries() if each not in entries]
@@ -57,7 +59,7 @@ def write(accounts: Iterable[Account], limit: int = FILE_BYTES) -> dict[str, Any
     return {"format": FORMAT, "is_whole": is_whole, "entries": msgspec.to_builtins(entries)}
 
 
-def read(data: bytes) -> list[Entry]:
+def read(data: bytes) -> list[LedgerEntry]:
     """Return the entries of a saved file, not verified yet. Raise ApiError `bad_receipt` with the cause.
 
     The answer of `GET /reshares/{id}/receipts` and the text on a reshare's page are such files too.
@@ -79,7 +81,7 @@ def read(data: bytes) -> list[Entry]:
         raise _refusal(f"the file is cut off or damaged ({error}): download it again") from error
 
 
-def entries_in(content: dict[str, Any]) -> list[Entry]:
+def entries_in(content: dict[str, Any]) -> list[LedgerEntry]:
     """Return the entries in a file's JSON, like `read`."""
     if "format" not in content and "receipts" in content:
         return _of_bundle(content.get("preimage"), content["receipts"])
@@ -87,7 +89,9 @@ def entries_in(content: dict[str, Any]) -> list[Entry]:
         is_newer = str(content.get("format")).startswith("vertex-receipts/")
         raise _refusal("the file has a newer format: upgrade Vertex" if is_newer else "this is no file of receipts")
     try:
-        entries = msgspec.convert(content.get("entries"), Annotated[list[Entry], msgspec.Meta(max_length=MAX_ENTRIES)])
+        entries = msgspec.convert(
+            content.get("entries"), Annotated[list[LedgerEntry], msgspec.Meta(max_length=MAX_ENTRIES)]
+        )
     except (msgspec.ValidationError, UnicodeError) as error:
         raise _refusal(f"the file's entries are damaged or too many ({error}): download it again") from error
     if not entries:
@@ -95,7 +99,7 @@ def entries_in(content: dict[str, Any]) -> list[Entry]:
     return list(entries)
 
 
-def _of_bundle(preimage: Any, receipts: Any) -> list[Entry]:
+def _of_bundle(preimage: Any, receipts: Any) -> list[LedgerEntry]:
     if preimage in (None, "-"):
         raise _refusal("the description of the reshare (preimage) is missing: use the form on the reshare's page")
     try:
@@ -104,7 +108,7 @@ def _of_bundle(preimage: Any, receipts: Any) -> list[Entry]:
         raise _refusal("this is no file of receipts, or it is cut off") from error
     if len(signed) > MAX_RECEIPTS:
         raise _refusal(f"the file has more than {MAX_RECEIPTS} receipts about one reshare")
-    return [Entry(verified_statement(described).old.gid, described, signed)]
+    return [LedgerEntry(verified_statement(described).old.gid, described, signed)]
 
 
 def _refusal(text: str) -> ApiError:

@@ -29,7 +29,7 @@ from reshare.engine import holdings
 from reshare.engine.executor import advance
 from reshare.engine.losses import wake_lost
 from reshare.evidence import preimages
-from reshare.ledger.entries import Account, Entry, accounts_of
+from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.kits import CheckedDrill, checked_drills, take_drills, take_kits
 from reshare.models import Reshare
 from reshare.services.receive_receipts import check_receipt, parse_receipt, receive
@@ -39,14 +39,14 @@ _OTHER_KEY = "it is about a key of which this vertex has never had a share"
 
 
 class _Verified(NamedTuple):
-    entry: Entry
+    entry: LedgerEntry
     attempt: ReshareStatement | None
     declared: dict[bytes, Declaration]
     key_ids: set[UUID]
     drills: list[CheckedDrill]
 
 
-def take(entries: Sequence[Entry], *, actor: str) -> int:
+def take(entries: Sequence[LedgerEntry], *, actor: str) -> int:
     """Verify and store entries. Return the number of new receipts, declarations, kits and drills.
 
     Raise ApiError `bad_receipt` with the cause. If a signature is wrong or a key is unknown, nothing is stored.
@@ -69,7 +69,7 @@ def take(entries: Sequence[Entry], *, actor: str) -> int:
     return new + sum(_store(each, actor) for each in _merged(verified))
 
 
-def _verify(entry: Entry, earlier: Sequence[_Verified]) -> _Verified:
+def _verify(entry: LedgerEntry, earlier: Sequence[_Verified]) -> _Verified:
     declared = {encoded: declarations.parse(encoded) for encoded in entry.declarations}
     if entry.preimage is None:
         if entry.receipts:
@@ -123,7 +123,7 @@ def _merged(verified: Sequence[_Verified]) -> list[_Verified]:
     for (gid, preimage), same in groups.items():
         declared = sorted((pair for each in same for pair in each.declared.items()), key=lambda pair: pair[1].serial)
         last = dict({(x.gid, x.party, x.kind): (encoded, x) for encoded, x in declared}.values())
-        entry = Entry(gid, preimage, sorted({encoded for each in same for encoded in each.entry.receipts}))
+        entry = LedgerEntry(gid, preimage, sorted({encoded for each in same for encoded in each.entry.receipts}))
         merged.append(same[-1]._replace(entry=entry, declared=last))
     return merged
 
@@ -147,7 +147,7 @@ def _store(verified: _Verified, actor: str) -> int:
         bundle = Bundle(entry.receipts, entry.preimage)
         new = receive(rid=verified.attempt.rid, bundle=bundle, actor=actor, is_inherited=True)
     for key_id in sorted(verified.key_ids):
-        account = Account(key_id, entry.gid)
+        account = GenerationEvidence(key_id, entry.gid)
         with transaction.atomic(), audit.recorded_last():
             store_outcomes(account)
             for encoded, declared in verified.declared.items():
@@ -158,7 +158,7 @@ def _store(verified: _Verified, actor: str) -> int:
     return new
 
 
-def store_outcomes(account: Account) -> None:
+def store_outcomes(account: GenerationEvidence) -> None:
     """Record the holdings that a generation's attempts have left, also those in which this vertex took no part."""
     now, rows = clock.now(), Holding.objects.filter(key_id=account.key_id, gid=account.gid)
     for row in account.decided:
@@ -170,7 +170,7 @@ def store_outcomes(account: Account) -> None:
         holdings.store_old_shares(account.key_id, row, account.signed, now=now)
 
 
-def _generation_of(declared: Declaration, account: Account) -> Generation | None:
+def _generation_of(declared: Declaration, account: GenerationEvidence) -> Generation | None:
     """Return the generation that a declaration is about, or None if its parties are not known to belong to it."""
     named, completed = {declared.party.hex(), declared.signer.hex()}, account.facts.completed
     if declared.kind == "parked":
@@ -187,7 +187,7 @@ def _generation_of(declared: Declaration, account: Account) -> Generation | None
     return None
 
 
-def take_in_worker(entries: Sequence[Entry], *, actor: str) -> int:
+def take_in_worker(entries: Sequence[LedgerEntry], *, actor: str) -> int:
     """Do `take` for each entry that is valid, and apply the commit rule at once. The event log has the refusals."""
     new = 0
     for entry in entries:

@@ -19,7 +19,7 @@ from keys.shares.kits import certificates_of
 from mpc.identity import encode_keygen_id
 from reshare.ledger.kits import shares_with_kits
 from reshare.models import MovedKey
-from reshare.orders.kits import outlooks
+from reshare.orders.kits import risks
 from reshare.orders.move_decision import MoveKeys
 from reshare.services.move_keys import UNSIGNED
 
@@ -56,7 +56,7 @@ def of_deletions(statements: Statements) -> dict[str, list[str]]:
                 each["key"]["gid"],
                 each["old"]["threshold"],
                 frozenset(party for party in each["old"]["parties"] if (each["rid"], party) not in present),
-                [kit.warning() for kit in outlooks(kits[each["key"]["public_key"]], each["new"])],
+                [kit.warning() for kit in risks(kits[each["key"]["public_key"]], each["new"])],
             )
             for subject, each in known.items()
         ]
@@ -69,7 +69,7 @@ def of_moves(statements: Statements) -> dict[str, list[str]]:
     keys = MovedKey.objects.filter(move__in=list(map(UUID, uuids_in(statements))), refused="")
     columns = (f"facts__{name}" for name in ("gid", "old", "new", "kits", "restored"))
     for move_id, gid, old, new, kits, restored in keys.values_list("move", *columns):
-        about_kits = [kit.warning() for kit in outlooks(kits or {}, new)] + [_RESTORED] * bool(restored)
+        about_kits = [kit.warning() for kit in risks(kits or {}, new)] + [_RESTORED] * bool(restored)
         absent = _absent(old, statements[str(move_id)])
         changes.append(_Change(str(move_id), gid or "", old["threshold"], absent, about_kits))
     return _warnings(changes)
@@ -100,7 +100,7 @@ def of_calls(statements: Statements) -> dict[str, list[str]]:
             others = {encode_keygen_id(bytes.fromhex(party)) for party in share.parties} - {keygen_id(share)}
             asked = {"keygen_ids": others, "new_threshold": share.threshold} | each["request"]
             quorum = {"parties": asked["keygen_ids"], "threshold": asked["new_threshold"]}
-            found[subject] = [kit.warning() for kit in outlooks(kits[public_keys[each["key_id"]]], quorum)]
+            found[subject] = [kit.warning() for kit in risks(kits[public_keys[each["key_id"]]], quorum)]
     return found
 
 

@@ -18,7 +18,7 @@ from keys.shares.storage import ShareUnusable
 from keystore import keystore
 from reshare.engine.executor import advance
 from reshare.ledger import queries
-from reshare.ledger.entries import Account
+from reshare.ledger.entries import GenerationEvidence
 from reshare.ledger.intake import store_outcomes
 from reshare.models import Reshare
 from reshare.orders.destruction import record_earlier_statements
@@ -62,7 +62,7 @@ def _unchanging() -> set[str]:
 
 
 @transaction.atomic
-def _restore(record: copies.Record) -> None:
+def _restore(record: copies.DeclarationRecord) -> None:
     declared = declarations.parse(record.declaration)
     key = PartyIdentity.objects.filter(public=declared.signer).first()
     if key is None:
@@ -155,7 +155,7 @@ def restore_outcomes() -> None:
     """Record the holdings of attempts that an earlier release has ended, and mark replaced generations as old."""
     for key_id, gid in queries.unaccounted_generations():
         with transaction.atomic(), audit.recorded_last():
-            store_outcomes(Account(key_id, gid))
+            store_outcomes(GenerationEvidence(key_id, gid))
     own = PartyIdentity.objects.filter(id=OuterRef("key_id"), public=OuterRef("party")).exclude(data_key=None)
     for party, origin in set(standing().filter(Exists(own), kind="parked").values_list("party", "origin")):
         with suppress(ShareUnusable):

@@ -6,7 +6,7 @@ import msgspec
 
 from audit.queries import declarations_about
 from reshare.ledger import queries
-from reshare.ledger.entries import Account, Entry
+from reshare.ledger.entries import GenerationEvidence, LedgerEntry
 from reshare.ledger.intake import take
 from reshare.models import Reshare
 from vertex.errors import ApiError
@@ -18,7 +18,7 @@ def messages_for(row: Reshare) -> list[bytes]:
     """Return the declarations about an attempt's old and parked shares, each as a message."""
     gid = bytes(row.gid or b"")
     declared = declarations_about(row.identity_id, gid)
-    return [msgspec.msgpack.encode(Entry(gid, declarations=[each])) for each in declared]
+    return [msgspec.msgpack.encode(LedgerEntry(gid, declarations=[each])) for each in declared]
 
 
 def inheritance_of(row: Reshare) -> list[bytes]:
@@ -26,11 +26,13 @@ def inheritance_of(row: Reshare) -> list[bytes]:
     if row.old_share_id is None or set(row.new_parties) <= set(row.old_parties):
         return []
     origins = queries.earlier_origins(row)
-    messages = (msgspec.msgpack.encode(entry) for gid in origins for entry in Account(row.identity_id, gid).entries())
+    messages = (
+        msgspec.msgpack.encode(entry) for gid in origins for entry in GenerationEvidence(row.identity_id, gid).entries()
+    )
     return [each for each in messages if len(each) <= _MAX_BYTES]
 
 
 def receive_message(message: bytes) -> None:
     """Store the entry in another party's message, if it is valid."""
     with suppress(msgspec.MsgspecError, UnicodeError, RecursionError, ApiError):
-        take([msgspec.msgpack.decode(message[:_MAX_BYTES], type=Entry)], actor="system")
+        take([msgspec.msgpack.decode(message[:_MAX_BYTES], type=LedgerEntry)], actor="system")

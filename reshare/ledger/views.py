@@ -57,7 +57,7 @@ class Ledger(ApiView):
         return page
 
 
-class KeyLedger(ApiView):
+class KeyLedgerView(ApiView):
     """GET /keys/{key_id}/ledger"""
 
     @refuses("key_id_not_exists")

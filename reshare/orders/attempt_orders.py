@@ -73,7 +73,7 @@ def abort(*, row: Reshare, answer: OperatorAnswer) -> None:
 
 
 def deletion_of(row: Reshare) -> Deletion:
-    """Return the row of this vertex's own old share in the deletion ledger, for one attempt.
+    """Return the row of this vertex's own old share in the deletion table, for one attempt.
 
     Raise ApiError `deletion_not_ready` if that row does not exist yet, and `bad_request_params` if this vertex has no
     old share.

@@ -21,7 +21,7 @@ Facts = Mapping[str, Any]
 NAMED_BY_DEALERS = "dealers_kits"  # in the facts of a key whose attempt has failed for an unseen kit
 
 
-class Outlook(NamedTuple):
+class KitRisk(NamedTuple):
     """A kit under a new quorum. `parties` may lack those that join, because they own no custodian's key."""
 
     header: Header
@@ -79,20 +79,20 @@ def kit_facts(kits: Mapping[str, str], *, restored: bool) -> dict[str, Any]:
     return {name: value for name, value in (("kits", distinct(kits)), ("restored", restored)) if value}
 
 
-def outlooks(kits: Mapping[str, str], quorum: Facts) -> list[Outlook]:
+def risks(kits: Mapping[str, str], quorum: Facts) -> list[KitRisk]:
     """Return these kits under a new quorum, which has `threshold`, and keygen ids as `parties`."""
     return [
-        Outlook(header_in(each), set(map(decode_keygen_id, quorum["parties"])), quorum["threshold"])
+        KitRisk(header_in(each), set(map(decode_keygen_id, quorum["parties"])), quorum["threshold"])
         for _, each in sorted(kits.items())
     ]
 
 
 def risks_in(facts: Facts) -> set[tuple[Hashable, str]]:
     """Return each risk that the approval of a key's move accepts, with its kit's terms."""
-    return _risks(outlooks(facts.get("kits", {}), facts["new"]))
+    return _risks(risks(facts.get("kits", {}), facts["new"]))
 
 
-def _risks(kits: Iterable[Outlook]) -> set[tuple[Hashable, str]]:
+def _risks(kits: Iterable[KitRisk]) -> set[tuple[Hashable, str]]:
     return {(each.header.terms, risk) for each in kits for risk in each.risks()}
 
 
@@ -113,7 +113,7 @@ def refuse_risks(share: KeyShare, certificates: Iterable[str], parties: Sequence
     """
     if keeps_quorum(share, parties, threshold):
         return
-    risks = _risks(Outlook(header_in(each), set(map(bytes.fromhex, parties)), threshold) for each in certificates)
+    risks = _risks(KitRisk(header_in(each), set(map(bytes.fromhex, parties)), threshold) for each in certificates)
     if risks:
         hanging = MovedKey.objects.filter(
             move__state=Move.State.APPROVED, attempts__old_share=share, attempts__ended_at=None

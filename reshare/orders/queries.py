@@ -261,5 +261,5 @@ def move_has_place(move_id: UUID, *, at_once: int, unanswered: int) -> bool:
 
 
 def try_lock_deletion(deletion_id: UUID) -> bool:
-    """Lock a row of the deletion ledger if no other transaction has locked it. Return whether this succeeded."""
+    """Lock a row of the deletion table if no other transaction has locked it. Return whether this succeeded."""
     return bool(execute("SELECT FROM audit_deletion WHERE id = %s FOR UPDATE SKIP LOCKED", [deletion_id]))

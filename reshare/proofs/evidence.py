@@ -15,16 +15,16 @@ from mpc.reshare import ReshareStatement, verify_preimage
 from mpc.schemes import scheme_of
 from reshare.proofs import outcomes
 from reshare.proofs.lines import BadProof, Held, KeyLine, Mismatch, MoveLine, ReshareLine, Start, is_evidence
-from reshare.proofs.outcomes import Decided, Record
+from reshare.proofs.outcomes import DecisionRecord, PublicDecision
 
 
 @dataclass
-class Conduct:
+class PartyStatements:
     """The statements of one party and its vertex about one attempt."""
 
     receipts: list[Receipt] = field(default_factory=list)
     vertices: set[str] = field(default_factory=set)  # digits
-    decisions: dict[Decided, Record | None] = field(default_factory=dict)
+    decisions: dict[PublicDecision, DecisionRecord | None] = field(default_factory=dict)
     has_bad_outcome: bool = False
 
     def signed(self, kind: str) -> list[Receipt]:
@@ -45,17 +45,17 @@ class Conduct:
 
 
 @dataclass
-class Attempt:
+class VerifiedAttempt:
     """A reshare whose description is verified. `time` is only claimed."""
 
     statement: ReshareStatement
     time: datetime
-    parties: dict[bytes, Conduct]
+    parties: dict[bytes, PartyStatements]
 
     @property
     def is_complete(self) -> bool:
         """True if enough old parties have erased their shares under one ballot."""
-        ballots = ({each.k for each in conduct.signed(receipts.DELETED)} for conduct in self.parties.values())
+        ballots = ({each.k for each in stated.signed(receipts.DELETED)} for stated in self.parties.values())
         return max(Counter(k for each in ballots for k in each).values(), default=0) >= self.statement.d
 
     @property
@@ -72,17 +72,17 @@ class Attempt:
 
 
 @dataclass
-class Key:
+class KeyEvidence:
     """The evidence about one public key. Only `attempts`, `declarations` and `kits` are verified."""
 
     public_key: str
     name: str
-    attempts: dict[bytes, Attempt] = field(default_factory=dict)  # by digest
+    attempts: dict[bytes, VerifiedAttempt] = field(default_factory=dict)  # by digest
     declarations: set[Declaration] = field(default_factory=set)
     names: dict[bytes, str] = field(default_factory=dict)
     held: list[Held] = field(default_factory=list)
     undealt: dict[str, ReshareLine] = field(default_factory=dict)  # attempts without a description, by rid
-    unsigned_decisions: dict[Record, str] = field(default_factory=dict)  # each with its attempt's rid
+    unsigned_decisions: dict[DecisionRecord, str] = field(default_factory=dict)  # each with its attempt's rid
     has_unmoved_shares: bool = False
     kits: dict[bytes, Header] = field(default_factory=dict)  # by id
     named_reshares: set[str] = field(default_factory=set)  # the rids that the file must have
@@ -103,15 +103,15 @@ class Key:
             self.kits[header.id] = header
 
     @property
-    def completed(self) -> list[Attempt]:
+    def completed(self) -> list[VerifiedAttempt]:
         return [each for each in self.attempts.values() if each.is_complete]
 
     def vertices(self) -> dict[bytes, set[str]]:
         """Return the digits of the vertices to which each party is bound. A restored party can have had several."""
         found = defaultdict[bytes, set[str]](set)
         for attempt in self.attempts.values():
-            for party, conduct in attempt.parties.items():
-                found[party] |= conduct.vertices
+            for party, stated in attempt.parties.items():
+                found[party] |= stated.vertices
         return dict(found)
 
 
@@ -120,13 +120,13 @@ class Evidence:
     """The content of one or several proofs. `lacks_ledger` is true if one of them has format 1."""
 
     starts: list[Start] = field(default_factory=list)
-    keys: dict[str, Key] = field(default_factory=dict)
+    keys: dict[str, KeyEvidence] = field(default_factory=dict)
     moves: list[MoveLine] = field(default_factory=list)
     lacks_ledger: bool = False
 
     def add_key(self, line: KeyLine, start: Start | None = None) -> None:
         """Verify and add a key's line, of the proof that begins with `start`. Raise ValueError."""
-        key = self.keys.setdefault(line.public_key, Key(line.public_key, line.name))
+        key = self.keys.setdefault(line.public_key, KeyEvidence(line.public_key, line.name))
         key.names = {bytes.fromhex(party): name for party, name in line.names.items()} | key.names
         key.declarations.update(declarations.parse(bytes.fromhex(each)) for each in line.declarations)
         key.held += line.held
@@ -156,8 +156,8 @@ class Evidence:
             return
         about = _statement_in(line)
         key.add_kits(each for kit_id, each in about.kits.items() if kit_id not in key.kits)
-        parties = {party: Conduct() for party in (*about.old.identities, *about.new_identities)}
-        attempt = key.attempts.setdefault(about.digest, Attempt(about, line.time, parties))
+        parties = {party: PartyStatements() for party in (*about.old.identities, *about.new_identities)}
+        attempt = key.attempts.setdefault(about.digest, VerifiedAttempt(about, line.time, parties))
         for receipt in (receipts.parse(bytes.fromhex(each)) for each in line.receipts):
             if not is_evidence(receipt, about):
                 raise BadProof("a receipt is about another reshare or another key, or its signer is no party of it")
@@ -168,7 +168,7 @@ class Evidence:
         for party, records in line.decisions.items():
             _disclose(attempt, bytes.fromhex(party), records)
 
-    def _key(self, public_key: str) -> Key:
+    def _key(self, public_key: str) -> KeyEvidence:
         if public_key not in self.keys:
             raise Mismatch(f"it is about another key, or the line of the key {public_key[:66]} is missing")
         return self.keys[public_key]
@@ -183,8 +183,8 @@ def _statement_in(line: ReshareLine) -> ReshareStatement:
     return about
 
 
-def _disclose(attempt: Attempt, party: bytes, records: list[Record]) -> None:
-    signed = attempt.parties.get(party, Conduct()).decisions
+def _disclose(attempt: VerifiedAttempt, party: bytes, records: list[DecisionRecord]) -> None:
+    signed = attempt.parties.get(party, PartyStatements()).decisions
     for record in records:
         if (decided := record.public(party)) not in signed:
             raise BadProof("a decision or its operators differ from what the vertex has signed")

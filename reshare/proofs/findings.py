@@ -11,7 +11,7 @@ from audit import declarations
 from audit.declarations import SHARE_COPIES, Declaration
 from audit.exposure import Exposure
 from keys.receipts import signed as receipts
-from reshare.proofs.evidence import Attempt, Key
+from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
 from reshare.proofs.lines import Kind
 from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new_shares
 
@@ -44,7 +44,7 @@ class Remnant:
         return self.party, self.gid, self.kind
 
 
-def remnants_of(key: Key) -> dict[Place, Remnant]:
+def remnants_of(key: KeyEvidence) -> dict[Place, Remnant]:
     """Return all that exists or has existed of a key, besides its present shares."""
     replaced = {each.statement.old.gid for each in key.completed}
     activated = {each.statement.gid_new for each in key.completed}
@@ -75,13 +75,13 @@ def remnants_of(key: Key) -> dict[Place, Remnant]:
     }
 
 
-def open_quorums(key: Key, remnants: list[Remnant]) -> list[bytes]:
+def open_quorums(key: KeyEvidence, remnants: list[Remnant]) -> list[bytes]:
     """Return the generations of which enough parties have an old share, a new share or an old backup to sign."""
     exposure = Exposure.of(each for each in remnants if each.exists)
     return [bytes.fromhex(generation.gid) for generation in exposure.generations if generation.is_old_quorum]
 
 
-def _thresholds(key: Key) -> dict[bytes, int]:
+def _thresholds(key: KeyEvidence) -> dict[bytes, int]:
     """Return the threshold of each generation. A signed one replaces the writer's claim."""
     thresholds = {bytes.fromhex(held.gid): held.threshold for held in key.held if held.threshold is not None}
     for attempt in key.attempts.values():
@@ -90,11 +90,11 @@ def _thresholds(key: Key) -> dict[bytes, int]:
     return thresholds
 
 
-def _receipts(attempt: Attempt) -> list[receipts.Receipt]:
-    return [receipt for conduct in attempt.parties.values() for receipt in conduct.receipts]
+def _receipts(attempt: VerifiedAttempt) -> list[receipts.Receipt]:
+    return [receipt for stated in attempt.parties.values() for receipt in stated.receipts]
 
 
-def _deletions(key: Key) -> list[receipts.Receipt]:
+def _deletions(key: KeyEvidence) -> list[receipts.Receipt]:
     return [
         receipt
         for attempt in key.attempts.values()
@@ -102,7 +102,7 @@ def _deletions(key: Key) -> list[receipts.Receipt]:
     ]
 
 
-def _old_shares(key: Key) -> Iterator[Remnant]:
+def _old_shares(key: KeyEvidence) -> Iterator[Remnant]:
     """Yield the replaced shares, and then the erased ones again. A party may have erased for another attempt."""
     for attempt in key.completed:
         yield from (Remnant(party, attempt.statement.old.gid, "share") for party in attempt.statement.old.identities)
@@ -110,7 +110,7 @@ def _old_shares(key: Key) -> Iterator[Remnant]:
         yield Remnant(each.party, each.gid, "share", exists=False, ended_at=erased_at(each))
 
 
-def _parked_shares(key: Key) -> Iterator[Remnant]:
+def _parked_shares(key: KeyEvidence) -> Iterator[Remnant]:
     """Yield the new shares of attempts that are not complete."""
     for attempt in key.attempts.values():
         if not attempt.is_complete:
@@ -119,7 +119,7 @@ def _parked_shares(key: Key) -> Iterator[Remnant]:
             yield from (Remnant(party, about.gid_new, "parked") for party in parties)
 
 
-def _undeclared(key: Key) -> Iterator[Remnant]:
+def _undeclared(key: KeyEvidence) -> Iterator[Remnant]:
     for each in _deletions(key):
         if count := declarations.undeclared_copies(each.body):
             yield Remnant(each.party, each.gid, "backup", count=count)

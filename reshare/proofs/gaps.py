@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterator
 from dataclasses import dataclass
 
 from mpc.kit.header import Header
-from reshare.proofs.evidence import Key
-from reshare.proofs.words import Names, claimed, short
+from reshare.proofs.evidence import KeyEvidence
+from reshare.proofs.words import ReportNames, claimed, short
 
 
 @dataclass(frozen=True)
@@ -23,7 +23,7 @@ class Gap:
     is_out_of_scope: bool = False
 
 
-def gaps_in(key: Key, names: Names) -> list[Gap]:
+def gaps_in(key: KeyEvidence, names: ReportNames) -> list[Gap]:
     """Return the gaps in the evidence about a key."""
     gaps = list(_named_reshares(key))
     if key.attempts:  # without any, the key has not moved
@@ -31,7 +31,7 @@ def gaps_in(key: Key, names: Names) -> list[Gap]:
     return gaps
 
 
-def advice_about(gaps: Collection[Gap], names: Names) -> str:
+def advice_about(gaps: Collection[Gap], names: ReportNames) -> str:
     """Return the sentences that say what is missing, and from which vertices to get it."""
     parties = {party for gap in gaps for party in gap.parties}
     source = f"another holder's proof (one of {names.listed(parties)})" if parties else "another holder's proof"
@@ -39,7 +39,7 @@ def advice_about(gaps: Collection[Gap], names: Names) -> str:
     return f"{lacks} Get {source} of the whole key, and join the files."
 
 
-def _used_generations(key: Key) -> dict[bytes, tuple[bytes, ...]]:
+def _used_generations(key: KeyEvidence) -> dict[bytes, tuple[bytes, ...]]:
     """Return the parties of each generation that has dealt, or that a complete reshare has made. The newest is last."""
     found = {}
     for attempt in sorted(key.attempts.values(), key=lambda each: each.time):
@@ -50,7 +50,7 @@ def _used_generations(key: Key) -> dict[bytes, tuple[bytes, ...]]:
     return found
 
 
-def _broken_chain(key: Key) -> Iterator[Gap]:
+def _broken_chain(key: KeyEvidence) -> Iterator[Gap]:
     """Yield each generation without a complete reshare, except the present one."""
     used, replaced = _used_generations(key), {each.statement.old.gid for each in key.completed}
     called_old = {bytes.fromhex(each.gid) for each in key.held if each.is_old and each.kind != "parked"}
@@ -60,7 +60,7 @@ def _broken_chain(key: Key) -> Iterator[Gap]:
             yield Gap(f"the reshare that replaced generation {short(gid)}", used[gid])
 
 
-def _named_reshares(key: Key) -> Iterator[Gap]:
+def _named_reshares(key: KeyEvidence) -> Iterator[Gap]:
     described = {each.statement.rid.hex() for each in key.attempts.values()}
     for rid in sorted(key.named_reshares - described - key.undealt.keys()):
         yield Gap(f"the reshare {rid[:12]}, which it names")
@@ -69,7 +69,7 @@ def _named_reshares(key: Key) -> Iterator[Gap]:
             yield Gap(f"the signed description of the reshare {rid[:12]}, which is {claimed(line.state)}")
 
 
-def _named_generations(key: Key) -> Iterator[Gap]:
+def _named_generations(key: KeyEvidence) -> Iterator[Gap]:
     """Yield the generations that only declarations, the ledger or kits name."""
     used = _used_generations(key).keys()
     dealt = used | {each.statement.gid_new for each in key.attempts.values()}
@@ -95,13 +95,13 @@ def _named_generations(key: Key) -> Iterator[Gap]:
             yield Gap(lacks, kit.parties, is_out_of_scope=key.is_excerpt or _joined_after(key, kit))
 
 
-def _joined_after(key: Key, kit: Header) -> bool:
+def _joined_after(key: KeyEvidence, kit: Header) -> bool:
     """Return whether the writers joined the key after this kit was made. A reshare names the kits made before it."""
     later = [each.statement.old.identities for each in key.completed if kit.id in each.statement.kits]
     return bool(key.writers) and any(key.writers.isdisjoint((*kit.parties, *old)) for old in later)
 
 
-def _named_parties(key: Key, names: Names) -> Iterator[Gap]:
+def _named_parties(key: KeyEvidence, names: ReportNames) -> Iterator[Gap]:
     known = {party for each in key.attempts.values() for party in each.parties}
     known |= {party for kit in key.kits.values() for party in kit.parties}
     known |= {each.party for each in key.declarations} | {bytes.fromhex(each.party) for each in key.held}

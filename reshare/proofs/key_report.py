@@ -8,10 +8,10 @@ from audit.exposure import as_listed
 from keys.kits.custodians import fingerprint
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
 from reshare.proofs import outcomes
-from reshare.proofs.evidence import Attempt, Key
+from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
 from reshare.proofs.findings import Remnant, open_quorums, remnants_of
 from reshare.proofs.gaps import advice_about, gaps_in
-from reshare.proofs.words import Block, Cards, Names, Section, claimed, decision_text, short, when
+from reshare.proofs.words import Block, Cards, ReportNames, Section, claimed, decision_text, short, when
 
 _KINDS = {
     "share": "old share",
@@ -26,8 +26,8 @@ _KINDS = {
 class KeyReport:
     """The findings about one key, in words."""
 
-    def __init__(self, key: Key, cards: Cards) -> None:
-        self.key, self.names = key, Names(key, cards)
+    def __init__(self, key: KeyEvidence, cards: Cards) -> None:
+        self.key, self.names = key, ReportNames(key, cards)
         self.title = f"{claimed(key.name)} {key.public_key[:12]}"
         self._remnants = remnants_of(key)
         self._in_order = sorted(self._remnants.values(), key=lambda each: (self.names.of(each.party), each.place))
@@ -73,11 +73,11 @@ class KeyReport:
         if gaps := [each for each in self._gaps if each.is_out_of_scope]:
             yield f"The verdict covers only a part of its history. {advice_about(gaps, self.names)}"
 
-    def _faults(self, attempt: Attempt) -> Iterator[str]:
-        for party, conduct in attempt.parties.items():
+    def _faults(self, attempt: VerifiedAttempt) -> Iterator[str]:
+        for party, stated in attempt.parties.items():
             who = f"In reshare {short(attempt.statement.rid)}, {self.names.of(party)}"
-            kinds = {each.kind for each in conduct.receipts}
-            if conduct.has_bad_outcome:
+            kinds = {each.kind for each in stated.receipts}
+            if stated.has_bad_outcome:
                 yield f"{who} sent a forged outcome, which no vertex has signed for this party."
             if kinds >= {CONFIRMED, ABORTED} or kinds >= {STORED, FAILED}:
                 yield f"{who} signed receipts that contradict each other."
@@ -89,8 +89,8 @@ class KeyReport:
         share. No card could name it, and the verdict relies on no statement of it.
         """
         parties = {party for attempt in self.key.completed for party in attempt.parties}
-        conducts = (pair for attempt in self.key.attempts.values() for pair in attempt.parties.items())
-        signers = {party for party, conduct in conducts if conduct.vertices or conduct.signed(DELETED)}
+        statements = (pair for attempt in self.key.attempts.values() for pair in attempt.parties.items())
+        signers = {party for party, stated in statements if stated.vertices or stated.signed(DELETED)}
         last = (each.statement for each in self.key.completed if each.statement.gid_new not in self._replaced)
         holders = {party for about in last for party in about.new_identities}
         silent = {each.party for each in self._lost if each.kind == "share"} - signers - holders
@@ -126,7 +126,7 @@ class KeyReport:
         sentence = f"Public key {self.key.public_key}" if self.key.attempts else "The file has no reshare of this key."
         return Section(f"What signatures prove: key {claimed(self.key.name)}", [sentence], blocks)
 
-    def _attempt(self, attempt: Attempt) -> Block:
+    def _attempt(self, attempt: VerifiedAttempt) -> Block:
         about, listed = attempt.statement, self.names.listed
         old, new = set(about.old.identities), set(about.new_identities)
         state = "superseded" if about.old.gid in self._replaced else "not complete"
@@ -146,7 +146,7 @@ class KeyReport:
         title = f"{'Refresh' if attempt.is_refresh else 'Reshare'} {short(about.rid)}: {state}"
         return Block(title, [change, generations], ("Vertex", "Part", "Decision", "Old share"), rows)
 
-    def _old_share(self, attempt: Attempt, party: bytes) -> str:
+    def _old_share(self, attempt: VerifiedAttempt, party: bytes) -> str:
         old = attempt.statement.old
         if party not in old.identities:
             return "had none"
@@ -158,25 +158,25 @@ class KeyReport:
         return f"erased {when(share.ended_at)}" + (", but A COPY MAY EXIST" if copied else "")
 
 
-def _part(attempt: Attempt, party: bytes) -> str:
-    about, conduct = attempt.statement, attempt.parties[party]
+def _part(attempt: VerifiedAttempt, party: bytes) -> str:
+    about, stated = attempt.statement, attempt.parties[party]
     words = ["joins" if party not in about.old.identities else "stays" if party in about.new_identities else "leaves"]
     if party not in (*about.dealers, *about.new_identities):
         words.append("absent from the dealing")
-    if conduct.signed(ABORTED):  # CONFIRMED is no consent, because a party without its share signs it automatically
+    if stated.signed(ABORTED):  # CONFIRMED is no consent, because a party without its share signs it automatically
         words.append("voted against")
     return ", ".join(words)
 
 
-def _decisions(attempt: Attempt, party: bytes) -> str:
-    conduct, joins = attempt.parties[party], party not in attempt.statement.old.identities
-    if conduct.decisions:
-        return "; ".join(decision_text(*each) for each in sorted(conduct.decisions.items(), key=lambda x: x[0].time))
-    if conduct.vertices:
+def _decisions(attempt: VerifiedAttempt, party: bytes) -> str:
+    stated, joins = attempt.parties[party], party not in attempt.statement.old.identities
+    if stated.decisions:
+        return "; ".join(decision_text(*each) for each in sorted(stated.decisions.items(), key=lambda x: x[0].time))
+    if stated.vertices:
         return "signed that it made no decision about a move or deletion"
-    if conduct.has_bad_outcome:
+    if stated.has_bad_outcome:
         return "FORGED OUTCOME"
-    if any(outcomes.belongs_in(each.kind, joins=joins) for each in conduct.receipts):
+    if any(outcomes.belongs_in(each.kind, joins=joins) for each in stated.receipts):
         return "signed no outcome, like all releases up to 0.2.0"
     return "no outcome has arrived"
 

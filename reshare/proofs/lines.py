@@ -13,7 +13,7 @@ from msgspec import Meta, Struct
 
 from keys.receipts import signed as receipts
 from mpc.reshare import ReshareStatement
-from reshare.proofs.outcomes import Record, Time
+from reshare.proofs.outcomes import DecisionRecord, Time
 
 FORMAT = 2
 MAX_RESHARES = 2_000  # of one proof that a vertex writes
@@ -105,8 +105,8 @@ class ReshareLine(_Line, frozen=True, tag="reshare"):
     time: Time
     preimage: Hex | None
     receipts: list[Hex]
-    decisions: dict[Id, list[Record]] = {}
-    unsigned_decisions: list[Record] = []
+    decisions: dict[Id, list[DecisionRecord]] = {}
+    unsigned_decisions: list[DecisionRecord] = []
 
     @property
     def is_given_up(self) -> bool:
@@ -126,7 +126,7 @@ class MoveLine(_Line, frozen=True, tag="move"):
 
     move_id: str
     time: Time
-    unsigned_decisions: list[Record]
+    unsigned_decisions: list[DecisionRecord]
     keys: list[MovedLine]
 
 

@@ -33,8 +33,8 @@ class BadOutcome(ValueError):
     """The error for an outcome that is malformed, or not signed for the party and the reshare of its receipt."""
 
 
-class Decided(Struct, frozen=True):
-    """The public part of a decision. `time` is in Unix seconds, and `record` is the hash of the `Record`."""
+class PublicDecision(Struct, frozen=True):
+    """The public part of a decision. `time` is in Unix seconds, and `record` is the hash of the `DecisionRecord`."""
 
     about: About
     approved: bool
@@ -43,7 +43,7 @@ class Decided(Struct, frozen=True):
     record: bytes
 
 
-class Record(Struct, frozen=True):
+class DecisionRecord(Struct, frozen=True):
     """A decision with its operators' names. Only the deciding vertex's own proofs have it.
 
     `id` is that of the decision or of the deletion in the event log. It is random, and so salts the hash.
@@ -63,19 +63,19 @@ class Record(Struct, frozen=True):
         first = [self.proposed_by] if self.approved and self.proposed_by else []
         return list(dict.fromkeys([*first, self.decided_by]))
 
-    def public(self, party: bytes) -> Decided:
+    def public(self, party: bytes) -> PublicDecision:
         """Return what the vertex of this party signs about the decision."""
         others: dict[str, By] = {"system": "its policy", "admin": "the admin token", "user": "an API user"}
         by = others.get(self.decided_by.partition(":")[0], "two operators" if len(self.actors) > 1 else "one operator")
         hidden = TH("decision record", party, msgspec.msgpack.encode(self))
-        return Decided(self.about, self.approved, by, int(self.time.timestamp()), hidden)
+        return PublicDecision(self.about, self.approved, by, int(self.time.timestamp()), hidden)
 
 
-class Outcome(Struct, frozen=True):
+class VertexOutcome(Struct, frozen=True):
     """The signed content. `vertex` is the identity key (P-256, 33 bytes)."""
 
     vertex: bytes
-    decisions: Annotated[tuple[Decided, ...], Meta(max_length=MAX_DECISIONS)]
+    decisions: Annotated[tuple[PublicDecision, ...], Meta(max_length=MAX_DECISIONS)]
 
     @property
     def key(self) -> ec.EllipticCurvePublicKey:
@@ -92,20 +92,24 @@ def belongs_in(kind: str, *, joins: bool) -> bool:
     return kind in ((receipts.STORED,) if joins else (receipts.CONFIRMED, receipts.ABORTED, receipts.DELETED))
 
 
-def issue(vertex: ec.EllipticCurvePrivateKey, *, party: bytes, rid: bytes, records: Sequence[Record]) -> list[bytes]:
+def issue(
+    vertex: ec.EllipticCurvePrivateKey, *, party: bytes, rid: bytes, records: Sequence[DecisionRecord]
+) -> list[bytes]:
     """Return the payload and the signature of an outcome with the last of these decisions."""
     public = vertex.public_key().public_bytes(Encoding.X962, PublicFormat.CompressedPoint)
-    payload = msgspec.msgpack.encode(Outcome(public, tuple(each.public(party) for each in records[-MAX_DECISIONS:])))
+    payload = msgspec.msgpack.encode(
+        VertexOutcome(public, tuple(each.public(party) for each in records[-MAX_DECISIONS:]))
+    )
     return [payload, vertex.sign(_message(party, rid, payload), ec.ECDSA(SHA256()))]
 
 
-def carried_by(receipt: receipts.Receipt) -> Outcome | None:
+def carried_by(receipt: receipts.Receipt) -> VertexOutcome | None:
     """Return the verified outcome in a verified receipt, or None if it has none. Raise BadOutcome."""
     if FIELD not in receipt.body:
         return None
     try:
         payload, signature = msgspec.convert(receipt.body[FIELD], tuple[bytes, bytes])
-        outcome = msgspec.msgpack.decode(payload, type=Outcome)
+        outcome = msgspec.msgpack.decode(payload, type=VertexOutcome)
         outcome.key.verify(signature, _message(receipt.party, receipt.subject, payload), ec.ECDSA(SHA256()))
     except (msgspec.MsgspecError, ValueError, RecursionError, InvalidSignature) as error:
         raise BadOutcome from error

@@ -7,7 +7,7 @@ from reshare.proofs.card_report import CardReport, Source, distinct
 from reshare.proofs.evidence import Evidence
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.lines import MoveLine
-from reshare.proofs.outcomes import Record
+from reshare.proofs.outcomes import DecisionRecord
 from reshare.proofs.words import Block, Cards, Section, claimed, decision_text, when
 
 _LEGEND = "Text in [brackets] is only claimed by the file. Times are in UTC, by each vertex's own clock."
@@ -134,6 +134,6 @@ def _move(move: MoveLine, complete: set[tuple[str, str]], titles: dict[str, str]
     return Block(f"Move {claimed(move.move_id)} of {when(move.time)}: {result}", (*reasons, *decisions))
 
 
-def _unsigned(record: Record) -> str:
+def _unsigned(record: DecisionRecord) -> str:
     statement = f", statement {record.statement_hash}" if record.statement_hash else ""
     return f"At the writer's vertex: {claimed(decision_text(record.public(b''), record) + statement)}"

@@ -6,8 +6,8 @@ from dataclasses import dataclass
 from datetime import UTC, datetime
 
 from mpc.identity import encode_keygen_id
-from reshare.proofs.evidence import Key
-from reshare.proofs.outcomes import Decided, Record
+from reshare.proofs.evidence import KeyEvidence
+from reshare.proofs.outcomes import DecisionRecord, PublicDecision
 
 Cards = Mapping[str, str]  # the names on the reader's cards, by their digits
 _ABOUT = {"move": "the move", "deletion": "the deletion", "request": "a request to move these shares"}
@@ -33,10 +33,10 @@ class Section:
     blocks: Sequence[Block]
 
 
-class Names:
+class ReportNames:
     """The names of a key's parties. A name without brackets is on a card, whose vertex and party signed each other."""
 
-    def __init__(self, key: Key, cards: Cards) -> None:
+    def __init__(self, key: KeyEvidence, cards: Cards) -> None:
         self._claimed, self._vertices, self._cards = key.names, key.vertices(), cards
 
     def is_proven(self, party: bytes) -> bool:
@@ -76,7 +76,7 @@ def short(identifier: bytes) -> str:
     return identifier.hex()[:12]
 
 
-def decision_text(decided: Decided, record: Record | None) -> str:
+def decision_text(decided: PublicDecision, record: DecisionRecord | None) -> str:
     """Return a decision in words. It names the operators if the proof discloses them."""
     people = [each.removeprefix("operator:") for each in record.actors] if record and "operator" in decided.by else []
     by = f"{decided.by} ({' and '.join(people)})" if people else decided.by

@@ -6,7 +6,7 @@ which a restore may have set back.
 
 from mpc.wire import MAX_K
 from reshare.rule import view as v
-from reshare.rule.types import Attempt, Ballot, Deadline, Kind, Ledger, New, Old, Run
+from reshare.rule.types import Attempt, Ballot, Deadline, DeletionState, Kind, New, Old, Run
 from reshare.rule.view import View
 
 _WAITING = frozenset({New.QUARANTINED, New.PARKED})
@@ -262,10 +262,10 @@ def give_up(view: View, attempt: Attempt | None, ballot: Ballot | None) -> bool:
 
 
 def book(view: View, attempt: Attempt, ballot: Ballot) -> bool:
-    row = view.ledger.get(attempt.rid)
-    if view.me not in attempt.old or row == Ledger.ERASED:
+    row = view.deletions.get(attempt.rid)
+    if view.me not in attempt.old or row == DeletionState.ERASED:
         return False
-    return row != v.ledger_due(view, attempt)
+    return row != v.deletion_due(view, attempt)
 
 
 def remake_row(view: View, attempt: Attempt, ballot: Ballot) -> bool:

@@ -5,7 +5,7 @@ If the executor dies between two steps, the transition table later finds those t
 
 from typing import NamedTuple
 
-from reshare.rule.types import Acceptor, Ledger, New, Old, Receipt
+from reshare.rule.types import Acceptor, DeletionState, New, Old, Receipt
 
 
 class Journal(NamedTuple):
@@ -26,7 +26,7 @@ class Database(NamedTuple):
 
     old: Old | None = None
     new: tuple[bytes, New] | None = None
-    ledger: tuple[bytes, Ledger] | None = None
+    deletion: tuple[bytes, DeletionState] | None = None
 
 
 class Seal(NamedTuple):

@@ -15,7 +15,7 @@ from reshare.rule import guards as g
 from reshare.rule import view as v
 from reshare.rule.facts import counts_for
 from reshare.rule.steps import Database, Drop, Erase, Journal, Prove, Seal, Send, Step, Verify
-from reshare.rule.types import Attempt, Ballot, Kind, Ledger, Mode, New, Old, OrderKind, Receipt
+from reshare.rule.types import Attempt, Ballot, DeletionState, Kind, Mode, New, Old, OrderKind, Receipt
 from reshare.rule.view import View
 
 Guard = Callable[[View, Any, Any], bool]
@@ -37,7 +37,7 @@ class Transition(NamedTuple):
     order: OrderKind | None = None
 
 
-class Move(NamedTuple):
+class EnabledTransition(NamedTuple):
     """A transition that may happen now, with the attempt and ballot that it is about and the steps to perform."""
 
     transition: Transition
@@ -54,7 +54,7 @@ def _issue(view: View, receipt: Receipt, **changes: Any) -> tuple[Journal, Send]
 def deal(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
     promise = Receipt(Kind.PROMISED, view.me, ballot.rid, ballot.k, None, Mode.DEALING)
     journal, send = _issue(view, promise, promised=ballot)
-    return journal, Database(old=Old.RETIRING, ledger=(attempt.rid, Ledger.PENDING)), send
+    return journal, Database(old=Old.RETIRING, deletion=(attempt.rid, DeletionState.PENDING)), send
 
 
 def store(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
@@ -71,8 +71,8 @@ def fail(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
 def confirm(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
     journal, send = _issue(view, Receipt(Kind.CONFIRMED, view.me, attempt.rid, attempt.k, attempt.digest))
     state = Old.RETIRING if v.holds_old_share(view) else None
-    row = None if v.given_up(view) else (attempt.rid, Ledger.CONFIRMED)
-    return journal, Database(old=state, ledger=row), send
+    row = None if v.given_up(view) else (attempt.rid, DeletionState.CONFIRMED)
+    return journal, Database(old=state, deletion=row), send
 
 
 def abort(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
@@ -90,7 +90,9 @@ def accept(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
     known = view.acceptor.certificate if ballot.rid not in view.facts.committed else tuple(sorted(confirmed))
     record = view.acceptor._replace(promised=promised, accepted=ballot, certificate=known)
     state = Old.SUPERSEDED if view.old_key else None
-    return Journal(record), Database(old=state, ledger=(attempt.rid, Ledger.CONFIRMED) if view.old_key else None)
+    return Journal(record), Database(
+        old=state, deletion=(attempt.rid, DeletionState.CONFIRMED) if view.old_key else None
+    )
 
 
 def erase(view: View, attempt: Attempt | None, ballot: Ballot | None) -> tuple[Step, ...]:
@@ -157,7 +159,7 @@ def _new(state: New) -> Steps:
 
 
 def book(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
-    return (Database(ledger=(attempt.rid, v.ledger_due(view, attempt))),)
+    return (Database(deletion=(attempt.rid, v.deletion_due(view, attempt))),)
 
 
 def announce(view: View, attempt: Attempt, ballot: Ballot) -> tuple[Step, ...]:
@@ -201,7 +203,7 @@ TABLE: tuple[Transition, ...] = (
     # Transitions that continue a committed attempt under a higher ballot.
     Transition("answer", 7, "ballot", g.answer, answer),
     Transition("propose", 7, "attempt", g.propose, propose, OrderKind.CARRY),
-    # Transitions for the user's deletion of the share, and for the deletion ledger.
+    # Transitions for the user's deletion of the share, and for the deletion table.
     Transition("give up", 8, "gid", g.give_up, give_up, OrderKind.DELETE),
     Transition("book", 3, "attempt", g.book, book),
 )
@@ -215,7 +217,7 @@ def _subjects(view: View) -> dict[str, list[tuple[Attempt | None, Ballot | None]
     }
 
 
-def enabled(view: View, table: tuple[Transition, ...] = TABLE) -> Iterator[Move]:
+def enabled(view: View, table: tuple[Transition, ...] = TABLE) -> Iterator[EnabledTransition]:
     """Yield every transition that may happen now, with its steps, in the table's order.
 
     A transition that needs an order is included only if that order was given. Perform one transition and then build a
@@ -228,4 +230,4 @@ def enabled(view: View, table: tuple[Transition, ...] = TABLE) -> Iterator[Move]
             if transition.order is not None and not view.ordered(transition.order, rid):
                 continue
             if transition.when(view, attempt, ballot):
-                yield Move(transition, attempt, ballot, transition.steps(view, attempt, ballot))
+                yield EnabledTransition(transition, attempt, ballot, transition.steps(view, attempt, ballot))

@@ -142,8 +142,8 @@ class New(StrEnum):
     DISCARDED = "discarded"
 
 
-class Ledger(StrEnum):
-    """States of a row in the deletion ledger. There is one row for each old party and attempt."""
+class DeletionState(StrEnum):
+    """States of a row in the deletion table. There is one row for each old party and attempt."""
 
     PENDING = "pending"
     CONFIRMED = "confirmed"

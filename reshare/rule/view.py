@@ -11,8 +11,8 @@ from reshare.rule.types import (
     Attempt,
     Ballot,
     Deadline,
+    DeletionState,
     Kind,
-    Ledger,
     New,
     Old,
     Order,
@@ -34,8 +34,8 @@ class View:
 
     `acceptor` comes from the journal. `old_key` and `new_keys` show which data keys exist in the keystore.
 
-    `old`, `new` and `ledger` are states in the database. A restored backup may have set these states back, so no guard
-    that protects the key relies on them.
+    `old`, `new` and `deletions` are states in the database. A restored backup may have set these states back, so no
+    guard that protects the key relies on them.
     """
 
     me: bytes
@@ -46,7 +46,7 @@ class View:
     old_key: bool = False
     new: Mapping[bytes, New] = field(default_factory=dict)
     new_keys: frozenset[bytes] = frozenset()
-    ledger: Mapping[bytes, Ledger] = field(default_factory=dict)  # this party's rows of the deletion ledger
+    deletions: Mapping[bytes, DeletionState] = field(default_factory=dict)  # this party's rows of the deletion table
     receipts: frozenset[Receipt] = frozenset()
     runs: Mapping[bytes, Run] = field(default_factory=dict)
     overdue: frozenset[tuple[Deadline, bytes]] = frozenset()
@@ -183,14 +183,14 @@ def deletion_receipt(view: View, attempt: Attempt, ballot: Ballot) -> Receipt:
     return Receipt(Kind.DELETED, view.me, attempt.rid, ballot.k, attempt.digest)
 
 
-def ledger_due(view: View, attempt: Attempt) -> Ledger:
-    """Return the state that this party's row in the deletion ledger must have for this attempt."""
+def deletion_due(view: View, attempt: Attempt) -> DeletionState:
+    """Return the state that this party's row in the deletion table must have for this attempt."""
     vote = view.acceptor.vote(attempt.rid)
     if given_up(view) and not view.old_key:
-        return Ledger.ERASED
+        return DeletionState.ERASED
     if attempt.rid in view.facts.aborted and attempt.rid not in view.facts.completed:
-        return Ledger.ABORTED
+        return DeletionState.ABORTED
     accepted = view.acceptor.accepted
     if (accepted is not None and accepted.rid == attempt.rid) or (vote is not None and vote.kind == Kind.CONFIRMED):
-        return Ledger.CONFIRMED
-    return Ledger.PENDING
+        return DeletionState.CONFIRMED
+    return DeletionState.PENDING

@@ -36,7 +36,7 @@ from keystore import keystore
 from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively
 from reshare.evidence import acceptor_record, certificates, preimages
-from reshare.evidence.certificates import Certificate
+from reshare.evidence.certificates import OutcomeCertificate
 from reshare.ledger import repair
 from reshare.models import Reshare
 from reshare.rule.types import Acceptor
@@ -268,7 +268,7 @@ def _reissue_stored(record: dict[str, object]) -> None:
         log.exception("keygen_not_restored", key=str(share.id))
 
 
-def _restore_attempt(identity: bytes, gid: bytes, certificate: Certificate) -> None:
+def _restore_attempt(identity: bytes, gid: bytes, certificate: OutcomeCertificate) -> None:
     """Restore the row and the receipts of an attempt from its certificate in the journal.
 
     This party has accepted the attempt or uses its new share, but a restored database may lack the attempt.

@@ -22,13 +22,13 @@ from keys.shares.kits import certificates_of
 from mpc.identity import encode_keygen_id
 from reshare.engine.queries import decisions_about_each
 from reshare.evidence.preimages import verified_statement
-from reshare.ledger.entries import Account
+from reshare.ledger.entries import GenerationEvidence
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.kits import header_in
 from reshare.proofs import lines
-from reshare.proofs.evidence import Conduct
+from reshare.proofs.evidence import PartyStatements
 from reshare.proofs.lines import MAX_RESHARES, EndedCard, Held, KeyLine, MovedLine, MoveLine, ReshareLine
-from reshare.proofs.outcomes import Record
+from reshare.proofs.outcomes import DecisionRecord
 from reshare.proofs.reading import read
 from reshare.proofs.report import Report, report_of
 from reshare.services.proof_scopes import Scope
@@ -172,9 +172,9 @@ def _reshares(rows: Sequence[Reshare]) -> Iterator[ReshareLine]:
         yield _reshare(row, preimages.get(bytes(row.digest or b"")), stored[row.attempt], records)
 
 
-def _reshare(row: Reshare, preimage: bytes | None, stored: list[bytes], records: list[Record]) -> ReshareLine:
+def _reshare(row: Reshare, preimage: bytes | None, stored: list[bytes], records: list[DecisionRecord]) -> ReshareLine:
     party = bytes(row.identity.public) if row.identity_id else b""  # this vertex had none in an inherited attempt
-    own, kept = Conduct(), []
+    own, kept = PartyStatements(), []
     for encoded in stored:
         if preimage and lines.is_evidence(receipt := parse_unverified(encoded), verified_statement(preimage)):
             kept.append(encoded.hex())
@@ -204,7 +204,9 @@ def _moves(moved: Sequence[MovedKey], rows: Sequence[Reshare]) -> Iterator[MoveL
     for row in decisions.order_by("decided_at"):
         if row.decided_by and row.decided_at:
             decided = row.state == Decision.State.TAKEN, row.proposed_by, row.decided_by, row.decided_at
-            records[UUID(row.subject)].append(Record(str(row.id), "move", *decided, bytes(row.statement_hash).hex()))
+            records[UUID(row.subject)].append(
+                DecisionRecord(str(row.id), "move", *decided, bytes(row.statement_hash).hex())
+            )
     return (MoveLine(str(move.id), move.created_at, records[move.id], found) for move, found in keys.items())
 
 
@@ -237,7 +239,7 @@ def _inherited(holdings: Sequence[Holding], own: Collection[Reshare]) -> Iterato
     """Yield the attempts of which this vertex knows only from other vertices' receipts."""
     replaced, dealt = {_gid(row) for row in own if row.state in _COMPLETE}, {bytes(row.new_gid or b"") for row in own}
     unexplained = {
-        Account(each.key_id, bytes(each.origin)): each.since
+        GenerationEvidence(each.key_id, bytes(each.origin)): each.since
         for each in holdings
         if each.is_old and bytes(each.gid) not in (dealt if each.kind == Holding.Kind.PARKED else replaced)
     }

@@ -402,7 +402,7 @@ def test_progress_counts_deletions_of_one_attempt() -> None:
     deletion_mark(attempt=RID, party=PARTIES[1], state="erased")
     deletion_mark(attempt=RID, party=PARTIES[2], state="aborted")
     Deletion.objects.create(attempt="bb" * 32, party=PARTIES[0], own=True, key_id=uuid4(), gid=b"", statement={})
-    assert selectors.deletion_progress(deletion=own) == selectors.Progress(2, 3, confirmed=1, erased=1, aborted=1)
+    assert selectors.deletion_progress(deletion=own) == selectors.DeletionCounts(2, 3, confirmed=1, erased=1, aborted=1)
     assert [row.party for row in selectors.deletions(attempt=RID)] == list(PARTIES[:3])
 
 

@@ -14,7 +14,7 @@ from pathlib import Path
 import uvloop
 
 from cluster.bench.figures import Figure, say
-from cluster.bench.sustained import Signers, Turns
+from cluster.bench.sustained import LoadTimes, Signers
 from cluster.cluster import Cluster
 
 CLIENTS, SECONDS, SIGNERS = 32, 20.0, 2
@@ -39,8 +39,8 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     assert cluster.relay.child is not None
     processes["relay"] = [cluster.relay.child.pid]
     idle = {name: megabytes(pids, "VmRSS") for name, pids in processes.items()}
-    uvloop.run(signers.sign(Turns(), clients=CLIENTS, seconds=SECONDS / 4))
-    before, turns = {name: cpu_seconds(pids) for name, pids in processes.items()}, Turns()
+    uvloop.run(signers.sign(LoadTimes(), clients=CLIENTS, seconds=SECONDS / 4))
+    before, turns = {name: cpu_seconds(pids) for name, pids in processes.items()}, LoadTimes()
     uvloop.run(signers.sign(turns, clients=CLIENTS, seconds=SECONDS))
     for name, pids in processes.items():
         each = (cpu_seconds(pids) - before[name]) / len(turns.signed) / (1 if name == "relay" else SIGNERS)

@@ -29,7 +29,7 @@ from keys.policies.request import GuardedCall
 from keys.safeguards import stopping
 from mpc.identity import encode_keygen_id
 from peers.models import Peer, PeerParty
-from reshare.engine.deletion_ledger import open_row
+from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey, Reshare
 from reshare.services import move_keys
 from tests.keys.policies.test_ethereum import dynamic

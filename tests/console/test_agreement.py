@@ -24,7 +24,7 @@ from tests.keys.accounts import test_passkeys as console
 from tests.keys.accounts.authenticator import Authenticator
 from vertex.errors import ApiError
 
-START = (stopping.Start.name, stopping.SUBJECT)
+START = (stopping.StartDecision.name, stopping.SUBJECT)
 OLGA, PAUL, PIA = "operator:olga", "operator:paul", "operator:pia"
 
 
@@ -49,7 +49,7 @@ def operator(name: str) -> Operator:
 def propose_as_a_release_did(reason: str = "mended") -> None:
     """Store olga's proposal. Its event doesn't state whether it came from the console or from a token."""
     with transaction.atomic():
-        statement = stopping.Start().question(stopping.SUBJECT, {}).statement
+        statement = stopping.StartDecision().question(stopping.SUBJECT, {}).statement
         stated = {"kind": START[0], "asked_by": OLGA, "proposed_by": OLGA, "reason": reason}
         digest = audit.statement_hash(statement)
         row = Decision.objects.create(subject=START[1], statement=statement, statement_hash=digest, **stated)

@@ -17,7 +17,7 @@ from console.pages.policy_pages import page_url
 from keys.models import KeyShare, Operator, ProtocolSession
 from peers.letters.plan_kinds import End
 from peers.models import Plan
-from reshare.engine.deletion_ledger import open_row
+from reshare.engine.deletions import open_row
 from reshare.models import Move, Reshare
 from tests.audit.console import PASSWORD, client_of
 from tests.console.at_a import operator

@@ -16,7 +16,7 @@ from keys.models import KeyShare
 from peers.letters.plan_kinds import End
 from peers.models import Plan
 from peers.plans import facts
-from reshare.engine.deletion_ledger import open_row
+from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey, Reshare
 from reshare.services.move_keys import UNSIGNED, move_detail
 from tests.audit.console import client_of

@@ -8,7 +8,7 @@ from django.utils import timezone
 from audit.models import Deletion
 from console.pages.policy_pages import page_url
 from keys.models import Policy, ProtocolSession
-from reshare.engine.deletion_ledger import open_row
+from reshare.engine.deletions import open_row
 from reshare.erasure_progress import erasures_of
 from reshare.models import Reshare
 from tests.audit.console import client_of

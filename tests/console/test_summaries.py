@@ -14,11 +14,11 @@ from pytest_django import Settings
 
 from audit.models import Decision, Deletion
 from audit.services.decisions import DECISION_KINDS
-from console.toolkit.status.progress import PartyRow, missing_parties
+from console.toolkit.status.progress import PartyProgress, missing_parties
 from console.toolkit.wording.summaries import Case, readings_of, summarised_kinds
 from keys.models import KeyShare, PartyName
 from node import health
-from reshare.engine.deletion_ledger import open_row
+from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey
 from tests.audit.console import client_of
 from tests.console import cases
@@ -299,7 +299,8 @@ MISSING = {
 def test_one_line_names_who_is_missing(new: tuple[str, ...], old: str, sentence: str) -> None:
     states = {"p": "pending", "c": "confirmed", "e": "erased", "a": "aborted", " ": ""}
     rows = [
-        PartyRow(name, False, share, states[each]) for name, share, each in zip("abcd", new, f"{old} ", strict=True)
+        PartyProgress(name, False, share, states[each])
+        for name, share, each in zip("abcd", new, f"{old} ", strict=True)
     ]
     assert unescape(strip_tags(missing_parties(rows, 2, {name: name for name in "abcd"}))) == sentence
 

@@ -7,7 +7,7 @@ import pytest
 from console.chains.table import hints_of
 from console.pages.spending import daily_limits
 from console.toolkit.forms.rules import EthereumForm
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.rules import rule_sentences
 from keys.models import NamedAddress
 from tests.api import Api
@@ -131,7 +131,7 @@ def test_mistake_is_refused_beside_its_field(page: Page) -> None:
     ],
 )
 def test_fee_in_another_unit_gets_a_warning(chain: str, fee: int, warning: str) -> None:
-    found = hints_of(chain).fee_warning(Asset.coin(chain), fee)
+    found = hints_of(chain).fee_warning(NamedAsset.coin(chain), fee)
     assert warning in found if warning else not found
 
 

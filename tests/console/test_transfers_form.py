@@ -12,7 +12,7 @@ from django.test.utils import CaptureQueriesContext
 from console.toolkit.forms.fields import Amount
 from console.toolkit.forms.transfer_fields import MAX_ASSETS
 from console.toolkit.forms.transfers import OFFERED
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from keys.models import NamedAddress, Policy, Rule
 from tests.audit.console import client_of
 from tests.console.pages import visible
@@ -139,7 +139,7 @@ def test_preview_warns_of_a_fee_that_looks_like_a_gas_price(fee: str, is_warned:
 
 @pytest.mark.parametrize("fee", ["0.1 ETH", "0.1 test ETH"])
 def test_coin_of_a_test_chain_may_be_written_as_eth(fee: str) -> None:
-    assert Amount("Fee", asset=Asset.coin(31337)).clean(fee) == str(10**17)
+    assert Amount("Fee", asset=NamedAsset.coin(31337)).clean(fee) == str(10**17)
 
 
 def test_every_parameter_can_be_written() -> None:

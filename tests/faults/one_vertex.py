@@ -101,7 +101,9 @@ class OneVertexRun(Run):
         asks_operator = path == (Path.OWN_APPROVAL if member is self.initiator else Path.PEER_APPROVES)
         rules: dict[str, Any] = {"rate": RATE} | ({"operator_approval": {}} if asks_operator else {})
         callers = [] if path == Path.PEER_REFUSES and member is self.invited else self.life.vertices
-        share = peers.Share(self.world.cluster.vertex(member.vertex), member.key_id, self.life.public_key.hex(), "")
+        share = peers.VertexShare(
+            self.world.cluster.vertex(member.vertex), member.key_id, self.life.public_key.hex(), ""
+        )
         return peers.allow(share, callers, rules, sign_anything=bool(callers))
 
     def _make_calls(self, calls: dict[bytes, str]) -> None:

@@ -18,7 +18,7 @@ class WaitingCallsRun(PlannedRun):
         super()._make_keys(number)
         self.key = self.public_keys[0].hex()
         for name in self.old:
-            share = peers.Share(self.world.cluster.vertex(name), self.key, self.key, "")
+            share = peers.VertexShare(self.world.cluster.vertex(name), self.key, self.key, "")
             peers.allow(share, self.old, {"rate": RATE | {"actions": ["sign"]}}, sign_anything=True)
 
     def _carry_out(self, request):

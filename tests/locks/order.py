@@ -58,7 +58,7 @@ HARMLESS = {
     ("clean_up_task", None): "its rows have long been out of use",
     ("delete_old_plans", None): "the same",
 }
-LIMITED = "a time limit"  # held by a crew's common transaction, which gives way instead of waiting
+LIMITED = "a time limit"  # held by a batch's common transaction, which gives way instead of waiting
 _ID = re.compile("[0-9a-f-]{36}")
 _STRENGTH = r"\bFOR (?:NO KEY UPDATE|UPDATE|KEY SHARE|SHARE)"
 

@@ -114,7 +114,7 @@ FACTS = {
             "keys.shares.storage:share_row_from_journal": "it stores the new secrets of a new share",
         },
     ),
-    "the stop": Fact(deletes("keys_stop"), "keys.safeguards.stopping:Start.carry_out", "Decision"),
+    "the stop": Fact(deletes("keys_stop"), "keys.safeguards.stopping:StartDecision.carry_out", "Decision"),
     "a peer's suspension": Fact(
         sets("peers_peer", "suspended_at"),
         "peers.services.suspending:ResumePeer.carry_out",

@@ -84,7 +84,7 @@ def prometheus(cluster: Cluster, twin: Vertex, tmp_path_factory: pytest.TempPath
 
 
 @pytest.fixture(scope="session")
-def shares(cluster: Cluster) -> list[peers.Share]:
+def shares(cluster: Cluster) -> list[peers.VertexShare]:
     """The shares of a 2-of-3 key with which each vertex may ask the others to sign anything."""
     made = peers.make_key(cluster.vertices, "ed25519")
     for share in made:

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 import pytest
 
 from cluster.cluster import Cluster
-from cluster.peers import Share, call
+from cluster.peers import VertexShare, call
 from cluster.vertex import WORKER, Vertex
 from tests.monitoring.calls import sign_with
 from tests.monitoring.prometheus import Prometheus
@@ -36,7 +36,7 @@ def test_stop_fires_one_alert_for_two_webs(cluster: Cluster, prometheus: Prometh
 
 
 @pytest.mark.long
-def test_frozen_peer_is_named_by_an_alert(cluster: Cluster, shares: list[Share], prometheus: Prometheus) -> None:
+def test_frozen_peer_is_named_by_an_alert(cluster: Cluster, shares: list[VertexShare], prometheus: Prometheus) -> None:
     assert prometheus.firing("VertexPeerMissing", vertex="c", peer="b") == []
     with frozen(cluster.vertex("b")):
         assert {"name": "b", "outcome": "silent"} in sign_with(shares[2], "b").body["peers"]

@@ -3,7 +3,7 @@
 import pytest
 
 from cluster.cluster import Cluster
-from cluster.peers import Share
+from cluster.peers import VertexShare
 from cluster.vertex import WEB, WORKER, Vertex
 from tests.monitoring.calls import sign_with
 from tests.monitoring.prometheus import Prometheus
@@ -20,14 +20,14 @@ TOTALS = {
 }
 
 
-def call_both(share: Share, webs: list[Vertex]) -> None:
+def call_both(share: VertexShare, webs: list[Vertex]) -> None:
     for web in webs:
         assert [sign_with(share, "b", through=web).status for _ in range(3)] == [200] * 3
         assert Caller(web.url, "an unknown token").call("GET /keys").status != 200
 
 
 def test_two_webs_and_two_workers_count_exactly_also_after_a_kill(
-    cluster: Cluster, twin: Vertex, shares: list[Share], prometheus: Prometheus
+    cluster: Cluster, twin: Vertex, shares: list[VertexShare], prometheus: Prometheus
 ) -> None:
     """No other test signs through `a` or sends it an unknown token."""
     first = cluster.vertex("a")

@@ -5,7 +5,7 @@ import re
 import pytest
 
 from cluster.cluster import CHECKOUT
-from cluster.peers import Share
+from cluster.peers import VertexShare
 from tests.monitoring import shipped
 from tests.monitoring.prometheus import Prometheus
 from tests.vertices.outside import Caller, until
@@ -20,7 +20,7 @@ IDENTIFIER = re.compile(r"[0-9a-fA-F]{8}|[0-9a-zA-Z]{26}|\d+\.\d+\.\d+\.\d+")
 
 
 @pytest.fixture(scope="module", autouse=True)
-def used(backups: None, shares: list[Share], prometheus: Prometheus) -> None:
+def used(backups: None, shares: list[VertexShare], prometheus: Prometheus) -> None:
     """Use the vertex `b`, also with keys in its paths, and wait until each panel has data."""
     share = shares[1]
     user = Caller(share.vertex.url, share.api_key)

@@ -5,7 +5,7 @@ import json
 from tests.wallets import pool
 from tests.wallets.pool import Pool, Refusal, Signed
 from transactions.ethereum import Unsigned, keccak256, recover_address, rlp
-from wallets.ethereum.connections import Reply
+from wallets.ethereum.connections import HttpReply
 
 
 class ChainNode:
@@ -22,7 +22,7 @@ class ChainNode:
             answer = {"result": self.chain.truth(method, params)}
         except Refusal as refusal:
             answer = {"error": {"code": -32000, "message": refusal.args[0]}}
-        return Reply(200, bytearray(json.dumps({"jsonrpc": "2.0", "id": question["id"], **answer}).encode()))
+        return HttpReply(200, bytearray(json.dumps({"jsonrpc": "2.0", "id": question["id"], **answer}).encode()))
 
 
 def _decoded(raw):

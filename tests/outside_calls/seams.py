@@ -28,7 +28,9 @@ from wallets.ethereum import connections as node_connections
 
 FAILS, LOST = "fails", "loses its answer"
 _VARYING = re.compile(r"[0-9a-f-]{32,}|(?<![a-z_])\d+(\.\d+)?|(?<=\"s)\d+_x\d+")  # ids, numbers, names of savepoints
-_PASSED_THROUGH = re.compile(r"^([/.<]|tests/|vertex/postgres/|keystore/|relay/)|/(queries|crews|lease|node|chain)\.py")
+_PASSED_THROUGH = re.compile(
+    r"^([/.<]|tests/|vertex/postgres/|keystore/|relay/)|/(queries|move_batches|lease|node|chain)\.py"
+)
 
 
 class OutsideCall(NamedTuple):
@@ -157,7 +159,7 @@ class Seams:
 
     def _ask_node(self, node, url, trust, body, *, deadline):
         question, reply = json.loads(body), Future()
-        silence = partial(node_connections.Reply, problem=node_connections.SILENT)
+        silence = partial(node_connections.HttpReply, problem=node_connections.SILENT)
         reply.set_result(self._call(f"node {question['method']}", partial(node.reply_to, question), silence))
         return reply
 

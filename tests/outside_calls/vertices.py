@@ -64,7 +64,7 @@ class Vertex:
     def __init__(self, name, scheduler, folder):
         self.name, self.keystore, self._scheduler = name, folder / name, scheduler
         template = connection.settings_dict["NAME"]
-        self._database, self._pool, self.crews = f"{template}_simulated_{name}", Pool(16), WeakValueDictionary()
+        self._database, self._pool, self.batches = f"{template}_simulated_{name}", Pool(16), WeakValueDictionary()
         with psycopg.connect(os.environ["DATABASE_URL"], autocommit=True) as owner:
             owner.execute(f'CREATE DATABASE "{self._database}" TEMPLATE "{template}"')
             owner.execute(f'ALTER DATABASE "{self._database}" SET search_path = public, pg_catalog')
@@ -102,7 +102,7 @@ class Vertex:
         if self.name != settings.VERTEX_NAME:
             settings.VERTEX_NAME, settings.VERTEX_KEYSTORE = self.name, str(self.keystore)
             opening._read_settings.cache_clear()
-        move_batches._crews = self.crews
+        move_batches._batches = self.batches
         connection.settings_dict, connection._pool = connection.settings_dict | {"NAME": self._database}, self._pool
         if (now := self._scheduler.now) != self._database_time:
             self._database_time = now
@@ -216,7 +216,7 @@ class World:
         patch.setattr("os.fsync", lambda file: None)
         patch.setattr("os.urandom", self._random.randbytes)  # ids decide the order of rows and of parties
         patch.setattr("random._urandom", self._random.randbytes)
-        for module, name in (move_batches, "_crews"), (visits, "_beats"):
+        for module, name in (move_batches, "_batches"), (visits, "_beats"):
             patch.setattr(module, name, getattr(module, name))
         patch.setattr(tasks, "_turns", dict(tasks._turns))
         patch.setattr("celery.signals.worker_shutting_down.connect", lambda *args, **named: None)

@@ -13,7 +13,7 @@ from keys.sessions.faults import PartyFault
 from keys.users import operator_token_create
 from peers.models import SigningRequest
 from peers.signing import requests
-from peers.signing.history import Conduct, Step
+from peers.signing.history import PeerStatus, RequestStep
 from peers.signing.initiator_handler import SILENT, InitiatorHandler
 from peers.signing.planning import plan_share
 from tests.api import Api, error_of
@@ -21,9 +21,9 @@ from tests.peers.waiting import DIGEST, new_key, waiting_batch, waiting_call
 from vertex.celery import app
 
 AT_BETA = uuid4()
-APPROVAL = {"conduct": {"beta": Conduct("approval", out=True)}, "decisions": {"beta": AT_BETA}}
+APPROVAL = {"statuses": {"beta": PeerStatus("approval", out=True)}, "decisions": {"beta": AT_BETA}}
 BETA_WAITS = {"name": "beta", "outcome": "approval", "decision_id": str(AT_BETA)}
-IN_SESSION = {"step": Step.ROOM, "asked": ["beta"]}
+IN_SESSION = {"step": RequestStep.ROOM, "asked": ["beta"]}
 
 
 @pytest.fixture

@@ -15,17 +15,17 @@ from keys.signing.handler import end_of
 from keys.signing.outcomes import SIGNER_REFUSED, SIGNER_WAITS, Ending, counting_errors
 from mpc.batch import NOT_AGREED
 from mpc.errors import Abort
-from peers.letters.kinds import Asked, Invitation
+from peers.letters.kinds import Invitation, RequestedSignature
 from peers.models import SigningRequest
 from peers.signing.counting import count_invited, initiator_ending
-from peers.signing.history import Conduct, History
+from peers.signing.history import History, PeerStatus
 from peers.signing.received_invitations import _request_id_of
 from peers.signing.replies import _reason_to_end
 from vertex import metrics
 from vertex.errors import ApiError
 
 POLICY = "policy_validation_failed"
-NO_QUORUM, REFUSED, SILENT = ApiError("executor_result", ""), Conduct("refused", POLICY), Conduct("silent")
+NO_QUORUM, REFUSED, SILENT = ApiError("executor_result", ""), PeerStatus("refused", POLICY), PeerStatus("silent")
 IN_A_SESSION = {
     "a signature": (b"signature", "done"),
     "a rule": (Denied(None, None, "no"), "refused"),
@@ -41,30 +41,40 @@ IN_A_SESSION = {
     "the keystore": (ApiError("not_ready", ""), "failed"),
 }
 AT_THE_INITIATOR = {
-    "signed after a silence": (History(asked=["c"], conduct={"b": SILENT}), None, "done", {"b": "failed", "c": "done"}),
-    "a peer refuses": (History(conduct={"b": REFUSED}), ApiError(POLICY, ""), "refused", {"b": "refused"}),
+    "signed after a silence": (
+        History(asked=["c"], statuses={"b": SILENT}),
+        None,
+        "done",
+        {"b": "failed", "c": "done"},
+    ),
+    "a peer refuses": (History(statuses={"b": REFUSED}), ApiError(POLICY, ""), "refused", {"b": "refused"}),
     "a stopped peer": (
-        History(conduct={"b": Conduct("refused", "vertex_stopped")}),
+        History(statuses={"b": PeerStatus("refused", "vertex_stopped")}),
         NO_QUORUM,
         "refused",
         {"b": "refused"},
     ),
-    "a broken peer": (History(conduct={"b": Conduct("refused", "not_ready")}), NO_QUORUM, "failed", {"b": "failed"}),
+    "a broken peer": (
+        History(statuses={"b": PeerStatus("refused", "not_ready")}),
+        NO_QUORUM,
+        "failed",
+        {"b": "failed"},
+    ),
     "one refuses, one is silent": (
-        History(conduct={"b": REFUSED, "c": SILENT}),
+        History(statuses={"b": REFUSED, "c": SILENT}),
         ApiError(POLICY, ""),
         "failed",
         {"b": "refused", "c": "failed"},
     ),
     "to be repeated after approval": (
-        History(conduct={"b": Conduct("approval")}),
+        History(statuses={"b": PeerStatus("approval")}),
         ApiError(POLICY, "", retry_after=1),
         None,
         {},
     ),
     "never approved": (History(), ApiError(POLICY, "", decision_id=uuid4()), "refused", {}),
     "cancelled": (History(cancelled_by="user:1"), NO_QUORUM, "refused", {}),
-    "the relay": (History(mishap="no relay"), NO_QUORUM, "failed", {}),
+    "the relay": (History(local_failure="no relay"), NO_QUORUM, "failed", {}),
     "a share has left": (History(released=True), ApiError("may_be_signed", ""), "failed", {}),
 }
 
@@ -110,16 +120,16 @@ def test_request_is_counted_when_it_is_repeated_after_a_rollback(db: None, djang
 
 
 @pytest.mark.parametrize(
-    ("conduct", "reason"),
+    ("status", "reason"),
     [
         (REFUSED, SIGNER_REFUSED),
-        (Conduct("approval"), SIGNER_WAITS),
-        (Conduct("refused", "not_ready"), "executor_result"),
+        (PeerStatus("approval"), SIGNER_WAITS),
+        (PeerStatus("refused", "not_ready"), "executor_result"),
         (SILENT, "executor_result"),
     ],
 )
-def test_third_signer_learns_whether_a_peer_has_refused_or_failed(conduct: Conduct, reason: str) -> None:
-    history = History(asked=["b", "c"], conduct={"b": replace(conduct, out=True)})
+def test_third_signer_learns_whether_a_peer_has_refused_or_failed(status: PeerStatus, reason: str) -> None:
+    history = History(asked=["b", "c"], statuses={"b": replace(status, out=True)})
     assert _reason_to_end([SimpleNamespace(history=history)]) == reason
 
 
@@ -143,5 +153,5 @@ def test_error_before_a_session_counts_each_request(db: None, django_capture_on_
     ],
 )
 def test_only_a_valid_id_of_a_peer_is_kept(ids: list[str], kept: str) -> None:
-    asked = [Asked(uuid4(), {}, 0, request_id=each) for each in ids]
+    asked = [RequestedSignature(uuid4(), {}, 0, request_id=each) for each in ids]
     assert _request_id_of(Invitation(uuid4(), True, "", "", [], "", asked)) == kept

@@ -17,7 +17,7 @@ from keys import party_lists
 from keys.sessions.inboxes import address_at
 from mpc.sealing import seal
 from peers.letters.envelope import MAX_LETTER, TYPE, BadLetter
-from peers.letters.kinds import MAX_LISTED, Answer, Asked, Content, Decided, Invitation, Reply, Settled
+from peers.letters.kinds import MAX_LISTED, Answer, Content, Decided, Invitation, Reply, RequestedSignature, Settled
 from peers.own_keys import OwnKeys
 from tests.peers.made import channel_between, new_keys
 
@@ -25,7 +25,7 @@ A, B, C = new_keys(), new_keys(), new_keys()
 A_TO_B, AT_B = channel_between(A, B), channel_between(B, A)
 NOW, ID, PARTY = 1_800_000_000, UUID(int=7), "ab" * 32
 SETTLED = Settled([ID])
-INVITATION = Invitation(ID, True, PARTY, PARTY, [PARTY, PARTY], PARTY * 2, [Asked(ID, {"msg": "00"}, NOW)])
+INVITATION = Invitation(ID, True, PARTY, PARTY, [PARTY, PARTY], PARTY * 2, [RequestedSignature(ID, {"msg": "00"}, NOW)])
 
 
 def claims(**changed: Any) -> dict[str, Any]:

@@ -17,8 +17,8 @@ from keys.sessions.rooms import refused_error
 from keys.sessions.services import session_fail
 from keys.signing.handler import RELEASED
 from peers.generations import generation_changed_task
-from peers.letters.kinds import Answer, Asked, Invitation, Reply
-from peers.letters.opening import Received
+from peers.letters.kinds import Answer, Invitation, Reply, RequestedSignature
+from peers.letters.opening import ReceivedLetter
 from peers.models import Activity, PeerParty, SigningRequest
 from peers.signing import activation, replies
 from peers.signing.received_invitations import handle_invitation
@@ -75,10 +75,10 @@ class Changing:
 
     def invite(self, share, request_id):
         signers, now = [self.parties[name].hex() for name in "ba"], timezone.now()
-        asked = Asked(request_id, BODY, int(now.timestamp()) + 60)
+        asked = RequestedSignature(request_id, BODY, int(now.timestamp()) + 60)
         letter = Invitation(uuid4(), True, bytes(share.gid).hex(), signers[1], signers, "00" * 64, [asked])
         handle_invitation(
-            Received(self.scene.others["b"].peer, resolve(None), letter, int(now.timestamp()), now), letter
+            ReceivedLetter(self.scene.others["b"].peer, resolve(None), letter, int(now.timestamp()), now), letter
         )
 
 
@@ -171,7 +171,7 @@ def test_peer_with_an_erased_share_is_ahead_only_during_a_reshare(key, own, stat
     key.ask(signers=["b"])
     refuse("b", "share_erased")
     assert (Operation.objects.get().state, blamed()) == (state, ["b"] * (state == "failed"))
-    assert not SigningRequest.objects.filter(history__conduct__b__outcome="changing"), "0.2.0 could not read it"
+    assert not SigningRequest.objects.filter(history__status__b__outcome="changing"), "0.2.0 could not read it"
 
 
 def test_invited_vertex_reports_its_new_share_and_takes_the_same_request_again(key, monkeypatch):

@@ -16,7 +16,7 @@ from peers import delivery
 from peers.letters import envelope, opening
 from peers.letters.envelope import MAX_LETTER
 from peers.letters.kinds import Answer, Content, Decided, Reply, Settled, WhichParties
-from peers.letters.opening import MAX_SKEW, Received, open_letter
+from peers.letters.opening import MAX_SKEW, ReceivedLetter, open_letter
 from peers.models import Activity, Peer, PeerParty
 from tests.peers.letterbox import RELAY, Sender, beta
 from tests.peers.made import new_keys
@@ -31,7 +31,7 @@ def written(sender: Sender, content: Content = CONTENT, *, ahead: int = 0) -> by
     return sender.way.write(content, now=int(clock.now().timestamp()) + ahead)
 
 
-def opened(sender: Sender, letter: bytes) -> Received | None:
+def opened(sender: Sender, letter: bytes) -> ReceivedLetter | None:
     return open_letter(RELAY, sender.letterbox, letter)
 
 

@@ -20,7 +20,7 @@ from peers.letters.kinds import Answer, Reply
 from peers.models import SigningRequest
 from peers.signing import initiator_handler, replies, sent_invitations
 from peers.signing.cancelling import end_overdue_call
-from peers.signing.history import Conduct
+from peers.signing.history import PeerStatus
 from relay.client import RelayUnavailable
 from tests.peers.test_generations import BODY, blamed, key, scene
 from vertex import liveness
@@ -60,8 +60,8 @@ def end(error, **stored):
     session_fail(session_id=session.id, error=error, actor="system", tell=False)
 
 
-def reply(peer, conduct):
-    replies.record_conduct(SigningRequest.objects.get().attempt, peer, others=conduct)
+def reply(peer, status):
+    replies.record_status(SigningRequest.objects.get().attempt, peer, others=status)
 
 
 def silent(peer):
@@ -77,7 +77,7 @@ def relay_down_after_release(peer):
 
 
 def no_letterbox(peer):
-    reply(peer, Conduct("unreachable", "letterbox_not_found", out=True))
+    reply(peer, PeerStatus("unreachable", "letterbox_not_found", out=True))
     end(PartyFault("can't be reached", "unreachable"))
 
 

@@ -14,8 +14,8 @@ from keys.sessions import relays
 from keys.sessions.signing_requests import batch_of, items_of, params_without_messages, requests_with, results_of
 from mpc.batch import NOT_AGREED
 from mpc.errors import Abort
-from peers.letters.kinds import Asked, Invitation
-from peers.letters.opening import Received
+from peers.letters.kinds import Invitation, RequestedSignature
+from peers.letters.opening import ReceivedLetter
 from peers.models import Peer, SigningRequest
 from peers.signing import planning
 from peers.signing.bodies import fields_of
@@ -61,14 +61,14 @@ def start(key: KeyShare, *bodies: dict[str, str]) -> None:
 def invite(key: KeyShare, monkeypatch: pytest.MonkeyPatch) -> Any:
     """Return a function that lets `beta` ask for these bodies, and returns the error of each, or None."""
     answers = []
-    monkeypatch.setattr(Received, "answer", lambda _, content: answers.append(content))
+    monkeypatch.setattr(ReceivedLetter, "answer", lambda _, content: answers.append(content))
 
     def send(*bodies: dict[str, str]) -> list[str | None]:
         now, (own, other) = timezone.now(), key.parties
-        asked = [Asked(uuid4(), each, int(now.timestamp()) + 60) for each in bodies]
+        asked = [RequestedSignature(uuid4(), each, int(now.timestamp()) + 60) for each in bodies]
         invitation = Invitation(uuid4(), True, bytes(key.gid).hex(), own, [other, own], "00" * 64, asked)
         handle_invitation(
-            Received(Peer.objects.get(), relays.resolve(None), invitation, int(now.timestamp()), now), invitation
+            ReceivedLetter(Peer.objects.get(), relays.resolve(None), invitation, int(now.timestamp()), now), invitation
         )
         answer = answers.pop() if answers else None
         return [answer and answer.replies.get(each.id, answer.others).err_type for each in asked]

@@ -10,7 +10,7 @@ from django.utils import timezone
 from keys.policies import attaching, editing
 from keys.policies.callers import remove_caller
 from peers.letters.kinds import Parties, Stated, WhichParties
-from peers.letters.opening import Received
+from peers.letters.opening import ReceivedLetter
 from peers.models import Activity, CallersChange, PeerParty
 from peers.parties import exchange, queries, statements
 from peers.services.suspending import peer_remove
@@ -33,7 +33,7 @@ CHANGES = {
 
 
 def answer(scene, peer, letter):
-    exchange.learn_answer(Received(scene.others[peer].peer, "", letter, 0, timezone.now()), letter)
+    exchange.learn_answer(ReceivedLetter(scene.others[peer].peer, "", letter, 0, timezone.now()), letter)
 
 
 @pytest.mark.parametrize("case", CHANGES)
@@ -59,7 +59,7 @@ def test_peer_that_claims_a_party_without_a_name_is_asked_again(scene, holder, k
     own = bytes(key.share.identity.public)
     proofs = {own.hex(): exchange._proof(bytes(32 if knows_key else 1), own, scene.ids["d"])}
     letter = WhichParties(uuid4(), proofs, statements=[Stated([key.parties[holder].public.hex()], [], now)])
-    exchange.answer_question(Received(scene.others["d"].peer, "", letter, 0, now), letter)
+    exchange.answer_question(ReceivedLetter(scene.others["d"].peer, "", letter, 0, now), letter)
     assert CallersChange.objects.filter(share_id=key.share.id).exists() == asks
     assert not PeerParty.objects.filter(peer__name="d").exists()
 

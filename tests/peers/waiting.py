@@ -11,7 +11,7 @@ from django.utils import timezone
 from keys.calls import operations
 from keys.models import ApiUser, KeyShare, Operation, PartyIdentity
 from peers.models import Peer, PeerParty, SigningRequest
-from peers.signing.history import History, Step
+from peers.signing.history import History, RequestStep
 from tests.peers.made import new_peer
 
 DIGEST = "11" * 32
@@ -48,7 +48,7 @@ def _new_operation(user: ApiUser, action: str) -> Operation:
 
 
 def _add_request(operation: Operation, key: KeyShare, decision: UUID | None, history: dict[str, Any]) -> None:
-    known = History(**{"step": Step.WAIT} | history)
+    known = History(**{"step": RequestStep.WAIT} | history)
     SigningRequest.objects.create(
         operation_id=operation.id,
         share_id=key.id,

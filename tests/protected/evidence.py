@@ -16,7 +16,7 @@ from keys.shares.copies import declare_copy
 from reshare.engine.executor import advance
 from reshare.evidence.preimages import stored_preimage
 from reshare.ledger import files
-from reshare.ledger.entries import Account, Entry
+from reshare.ledger.entries import GenerationEvidence, LedgerEntry
 from reshare.ledger.intake import take_in_worker
 from reshare.models import Reshare
 from reshare.services.reconcile import reconcile
@@ -41,8 +41,8 @@ def attempts(stolen):
 
 def genuine(stolen):
     for share in KeyShare.objects.all():
-        yield from Account(share.identity_id, share.gid).entries()
-    yield from (Entry(row.gid, stored_preimage(row.rid), stored(row)) for row in Reshare.objects.all())
+        yield from GenerationEvidence(share.identity_id, share.gid).entries()
+    yield from (LedgerEntry(row.gid, stored_preimage(row.rid), stored(row)) for row in Reshare.objects.all())
 
 
 def receipts(*kinds):
@@ -54,7 +54,7 @@ def receipts(*kinds):
             body = {declarations.FIELD: declared(identity, row.gid, destroyed_at=1), "exports_destroyed": True}
             issued = {each.kind for each in map(signed.parse, stored(row)) if each.party == identity.public}
             forged = [signed.issue(identity, kind=kind, **about, body=body) for kind in kinds or issued]
-            yield Entry(row.gid, stored_preimage(row.rid), stored(row) + forged)
+            yield LedgerEntry(row.gid, stored_preimage(row.rid), stored(row) + forged)
 
     return forge
 
@@ -65,7 +65,7 @@ def declaring(**fields):
     def forge(stolen):
         for share in KeyShare.objects.filter(identity__public__in=list(stolen)):
             origin = share.predecessor.gid if share.state in ("parked", "quarantined") else share.gid
-            yield Entry(origin, declarations=declared(stolen[share.identity.public], share.gid, **fields))
+            yield LedgerEntry(origin, declarations=declared(stolen[share.identity.public], share.gid, **fields))
 
     return forge
 

@@ -271,7 +271,7 @@ def kit_drilled() -> Act:
 def share_restored() -> Act:
     call, share = operation(scheme="ecdsa"), key("AB", 2)[identity("A").public].share
     unchecked = decode(UncheckedShare, share.encode())
-    content = backup.Content(identity=identity("A").reveal(), generation=1, made_at=1, banned=(), share=unchecked)
+    content = backup.BackupContent(identity=identity("A").reveal(), generation=1, made_at=1, banned=(), share=unchecked)
     return lambda: restore(operation=call, content=content, share=share)
 
 
@@ -338,7 +338,7 @@ def vertex_stopped() -> Act:
 def vertex_started() -> Act:
     stopping.stop(actor="admin", reason="x")
     taken = Decision(decided_by="operator:approver")
-    return transaction.atomic(lambda: stopping.Start().carry_out(taken))
+    return transaction.atomic(lambda: stopping.StartDecision().carry_out(taken))
 
 
 def confirmation(attempt: Attempt) -> bytes:

@@ -73,4 +73,4 @@ class MovingKey:
 
     def _share(self, name):
         vertex = self.installation.vertex(name)
-        return peers.Share(vertex, self._key(name)["key_id"], self.public_key, self.api_keys[name])
+        return peers.VertexShare(vertex, self._key(name)["key_id"], self.public_key, self.api_keys[name])

@@ -105,7 +105,7 @@ class Peers:
 
     def _grant(self, name, callers):
         for key in self.keys.values():
-            share = peers.Share(self.installation.vertex(name), key["key_ids"][name], key["public_key"], "")
+            share = peers.VertexShare(self.installation.vertex(name), key["key_ids"][name], key["public_key"], "")
             peers.allow(share, callers, {}, sign_anything=True)
 
     def _call(self, name, scheme, message, **fields):

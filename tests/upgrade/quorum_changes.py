@@ -75,9 +75,9 @@ def change_quorums(release, old, folder, check):
 
         with check("the older vertex joins and signs, and the decision says whether it signs for all"):
             move = key.begin("a", "reshare", parties=list("abc"), new_threshold=2)
-            outlook = key.approve("a", "move")["plan"]["outlook"]
+            forecast = key.approve("a", "move")["plan"]["outlook"]
             expected = ([], []) if release.limits_joiners else (["c"], ["b"])
-            same((outlook["sign_for_all"], outlook["new_without_this_vertex"]), expected)
+            same((forecast["sign_for_all"], forecast["new_without_this_vertex"]), expected)
             key.approve("c", "move", user_id=owner_at_c)
             for name in "bd":
                 key.approve(name, "move")

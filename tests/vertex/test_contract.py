@@ -8,7 +8,7 @@ from unittest.mock import Mock
 import pytest
 from django.test import Client
 
-from keys.views.keys import Keys
+from keys.views.keys import KeyListView
 from tests.api import Api, error_of
 from vertex.errors import ApiError
 
@@ -131,14 +131,14 @@ def test_only_a_valid_request_id_of_the_caller_is_kept(alice: Api, request_id: s
 
 
 def test_internal_error_does_not_reveal_its_message(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Keys, "get", Mock(side_effect=RuntimeError("password=hunter2")))
+    monkeypatch.setattr(KeyListView, "get", Mock(side_effect=RuntimeError("password=hunter2")))
     response = alice.call("GET /keys")
     assert error_of(response) == (500, "internal_problem")
     assert b"hunter2" not in response.content
 
 
 def test_busy_vertex_answers_with_retry_after(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(Keys, "get", Mock(side_effect=ApiError("not_ready", "busy", retry_after=9)))
+    monkeypatch.setattr(KeyListView, "get", Mock(side_effect=ApiError("not_ready", "busy", retry_after=9)))
     response = alice.call("GET /keys")
     assert error_of(response) == (503, "not_ready")
     assert response["Retry-After"] == "9"

@@ -21,7 +21,7 @@ from cluster.embedded import EmbeddedServers
 pytestmark = pytest.mark.long
 
 README = (CHECKOUT / "client" / "README.md").read_text()
-Keys = dict[str, list[peers.Share]]
+Keys = dict[str, list[peers.VertexShare]]
 
 
 @pytest.fixture(scope="module")

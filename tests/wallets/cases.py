@@ -28,7 +28,7 @@ def limit(scene: Scene, **limits: int) -> None:
 
 def pay_slowly(scene: Scene, monkeypatch: pytest.MonkeyPatch, **changed: str) -> None:
     """Ask for a payment whose signing outlasts the request."""
-    scene.mishaps = ["slow"]
+    scene.local_failures = ["slow"]
     with monkeypatch.context() as patch:
         patch.setattr(signing.Asker, "left_to_sign", 0.0)
         assert scene.pay(**changed) == UNSURE

@@ -52,15 +52,15 @@ def signature_of(digest: bytes) -> Json:
 class Scene(Pool):
     """`lies` replace the node's answers to a method, or to "*". They get the true method.
 
-    Each call to sign takes the first of `mishaps`: an error, "withheld" (a peer alone gets the signature), "slow" (it
-    ends at `finish_slow`), or None. Without one it is signed.
+    Each call to sign takes the first of `local_failures`: an error, "withheld" (a peer alone gets the signature),
+    "slow" (it ends at `finish_slow`), or None. Without one it is signed.
     """
 
     api: Api
     key: KeyShare
     asked: list[str] = field(default_factory=list)
     lies: dict[str, Callable[[Callable[[], Any]], Any]] = field(default_factory=dict)
-    mishaps: list[Any] = field(default_factory=list)
+    local_failures: list[Any] = field(default_factory=list)
     slow: list[Request] = field(default_factory=list)
 
     # --- the wallet ---
@@ -115,24 +115,27 @@ class Scene(Pool):
                 self._end(request, waits)
             elif "only_asks" in request.row.item:
                 self._end(request, {})
-            elif (mishap := self.mishaps.pop(0) if self.mishaps else None) == "slow":
+            elif (local_failure := self.local_failures.pop(0) if self.local_failures else None) == "slow":
                 self.slow.append(request)
             else:
-                self._end(request, mishap if isinstance(mishap, ApiError) else self._sign(request, mishap))
+                self._end(
+                    request,
+                    local_failure if isinstance(local_failure, ApiError) else self._sign(request, local_failure),
+                )
 
     def finish_slow(self, error: ApiError | None = None) -> None:
         request = self.slow.pop(0)
         with transaction.atomic():
             self._end(request, error or self._sign(request, None))
 
-    def _sign(self, request: Request, mishap: str | None) -> Json | ApiError:
+    def _sign(self, request: Request, local_failure: str | None) -> Json | ApiError:
         item = request.row.item
         permit = Permit.from_data(KeyShare.objects.get(id=self.key.id), item["permit"])
         use_permits([permit])
         signature = signature_of(bytes.fromhex(item["digest"]))
         if permit.call.message[0] != 0x19:
             self.signed.append(Signed(Unsigned.decode(permit.call.message), signature))
-        return may_be_signed([item["digest"]], "beta did not finish") if mishap == "withheld" else signature
+        return may_be_signed([item["digest"]], "beta did not finish") if local_failure == "withheld" else signature
 
     def _end(self, request: Request, outcome: Json | ApiError) -> None:
         operations.finish_each({request.id: outcome})

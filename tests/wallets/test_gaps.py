@@ -41,7 +41,7 @@ def test_too_high_count_makes_no_gaps_to_fill_and_blocks_nothing(scene: Scene) -
 
 
 def test_filler_never_displaces_a_payment_whose_hash_was_returned(scene: Scene) -> None:
-    scene.mines, scene.mishaps = False, ["withheld", None, BY_PEER, BY_PEER]
+    scene.mines, scene.local_failures = False, ["withheld", None, BY_PEER, BY_PEER]
     scene.pay()
     scene.pay(to=OTHER)
     scene.base_fee, scene.lies[SEND] = 20 * GWEI, refusing("down")
@@ -65,7 +65,7 @@ def test_false_report_of_a_used_nonce_loses_no_gap(scene: Scene, monkeypatch: py
 
 
 def test_refused_payment_gives_its_nonce_back(scene: Scene) -> None:
-    scene.mishaps = [BY_PEER]
+    scene.local_failures = [BY_PEER]
     assert (scene.pay(to=OTHER), scene.error["code"]) == (REFUSED, -32003)
     scene.pay()
     scene.work(3)
@@ -112,7 +112,7 @@ def test_gap_between_named_nonces_is_left_to_the_caller(scene: Scene, monkeypatc
 
 @pytest.mark.parametrize(("error", "paid"), [(BY_PEER, FILLED), (NO_QUORUM, [*ONCE, FILLED[1]])], ids=["no", "down"])
 def test_released_payment_is_displaced_only_after_a_refusal(scene: Scene, error: ApiError, paid: list) -> None:
-    scene.mishaps = ["withheld", None, error, error]
+    scene.local_failures = ["withheld", None, error, error]
     scene.pay()
     scene.pay(to=OTHER)
     scene.work(4)

@@ -274,10 +274,10 @@ def test_peer_lists_old_versions_once_if_their_digests_prove_one_nonce(key, alic
 @pytest.mark.parametrize("is_upgraded", [False, True])
 @pytest.mark.parametrize(("verb", "expected"), [("speed-up", ["paid"]), ("cancel", ["cancelled", "paid"])])
 def test_wallets_payment_gets_its_outcome_from_the_chain(scene, monkeypatch, verb, expected, is_upgraded):
-    def sign(request, mishap):
+    def sign(request, local_failure):
         SigningStep(scene.key, request.row.item, "released").report()
         log(scene.key, request.row.item, "released", "done")
-        return Scene._sign(scene, request, mishap)
+        return Scene._sign(scene, request, local_failure)
 
     monkeypatch.setattr(scene, "_sign", sign)
     scene.mines = False

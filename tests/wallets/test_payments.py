@@ -117,7 +117,7 @@ def test_open_request_closes_an_hour_after_it_was_mined(scene: Scene, later: tim
 
 
 def test_withheld_signature_fixes_the_bytes(scene: Scene) -> None:
-    scene.mishaps = ["withheld", NO_QUORUM]
+    scene.local_failures = ["withheld", NO_QUORUM]
     assert [scene.pay(), scene.pay()] == [UNSURE, UNSURE]
     scene.base_fee = 11 * GWEI
     assert scene.pay() == scene.mined[0].hash
@@ -126,7 +126,7 @@ def test_withheld_signature_fixes_the_bytes(scene: Scene) -> None:
 
 @pytest.mark.parametrize("signed_again", [False, True])
 def test_repetition_gets_the_hash_that_a_withholding_peer_has_sent(scene: Scene, signed_again: bool) -> None:
-    scene.mishaps, scene.lies[SEND] = ["withheld"], refusing("down")
+    scene.local_failures, scene.lies[SEND] = ["withheld"], refusing("down")
     scene.pay()
     scene.work(int(signed_again))
     scene.lies = {}
@@ -138,12 +138,12 @@ def test_repetition_gets_the_hash_that_a_withholding_peer_has_sent(scene: Scene,
 
 def test_node_cannot_invent_a_signature(scene: Scene) -> None:
     scene.pay(to=OTHER)
-    scene.mishaps = ["withheld"]
+    scene.local_failures = ["withheld"]
     scene.pay()
     forged = {"timestamp": "0x1", "transactions": [scene.mined[0].json | {"nonce": "0x1"}]}
     scene.lies = {COUNT: lambda truth: "0x2", "eth_getBlockByNumber": lambda truth: forged}
     scene.lies["eth_getTransactionReceipt"] = lambda truth: {"transactionHash": truth.args[1][0], "blockNumber": "0x1"}
-    scene.mishaps = [NO_QUORUM]
+    scene.local_failures = [NO_QUORUM]
     assert (scene.pay(), scene.error["data"].keys() & {"transaction_hash", "state"}) == (UNSURE, set())
 
 
@@ -177,7 +177,7 @@ def test_silent_node_never_causes_the_advice_to_pay_anew(scene: Scene) -> None:
 
 
 def test_repetition_continues_a_signed_payment_before_an_older_refused_one(scene: Scene) -> None:
-    scene.mishaps, scene.lies[SEND] = [BY_PEER], refusing("down")
+    scene.local_failures, scene.lies[SEND] = [BY_PEER], refusing("down")
     scene.api.call(URL, [{"id": each, "method": "eth_sendTransaction", "params": [PAYMENT]} for each in range(2)])
     scene.lies = {}
     scene.pay()

@@ -146,7 +146,7 @@ class History:
     def order(self, verb, payment_id):
         """Speed up or cancel. Without a fault, the node has a cancellation after at most two signatures."""
         scene = self.scene
-        is_calm, signatures, mined = not (scene.lies or scene.mishaps), len(scene.signed), len(scene.mined)
+        is_calm, signatures, mined = not (scene.lies or scene.local_failures), len(scene.signed), len(scene.mined)
         answer = scene.order(verb, payment_id)
         assert answer.get("err_type") != "internal_problem"
         if is_calm and verb == "cancel" and "err_type" in answer:
@@ -192,9 +192,9 @@ class History:
         if self.chance(0.7):
             self.scene.lies = self.random.choice(FAULTS)
         else:
-            self.scene.mishaps = [self.random.choice(["withheld", NO_QUORUM])]
+            self.scene.local_failures = [self.random.choice(["withheld", NO_QUORUM])]
         self._act()
-        self.scene.lies, self.scene.mishaps = {}, []
+        self.scene.lies, self.scene.local_failures = {}, []
 
     def restart(self):
         """Kill the process in the middle of a step. Only the database outlives that."""

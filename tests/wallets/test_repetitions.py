@@ -78,7 +78,7 @@ def test_unused_approvals_of_peers_are_withdrawn(scene: Scene, monkeypatch: pyte
     sent, decision = [], "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e11"
     monkeypatch.setattr(requests.app, "send_task", lambda name, args, queue: sent.append((name, args)))
     waiting = [{"name": "beta", "outcome": "approval", "decision_id": decision}]
-    scene.mishaps = [ApiError(REFUSED, "operators must approve", peers=waiting)]
+    scene.local_failures = [ApiError(REFUSED, "operators must approve", peers=waiting)]
     assert (scene.pay(), sent) == (REFUSED, [])
     scene.pay()
     assert sent == [("peers.settle", ["beta", [decision]])]
@@ -92,7 +92,7 @@ def test_restored_peer_learns_whether_a_payment_still_waits_for_its_decision(sce
 
     decision, scene.mines = uuid4(), False
     waiting = [{"name": "beta", "outcome": "approval", "decision_id": str(decision)}]
-    scene.mishaps = [ApiError(REFUSED, "operators must approve", peers=waiting)]
+    scene.local_failures = [ApiError(REFUSED, "operators must approve", peers=waiting)]
     assert (scene.pay(), answer()) == (REFUSED, Settled([], awaited=[decision]))
     assert (scene.pay(), answer()) == (scene.pool[0].hash, Settled([decision]))
 
@@ -127,7 +127,7 @@ def test_repeated_replacement_gets_the_hash_of_its_mined_original(scene: Scene) 
 
 
 def test_other_payment_takes_a_held_nonce_only_with_higher_fees(scene: Scene) -> None:
-    scene.mines, scene.mishaps = False, [BY_PEER]
+    scene.mines, scene.local_failures = False, [BY_PEER]
     scene.pay(to=OTHER, **NAMED)
     scene.pay(**NAMED)
     assert (scene.pay(to=OTHER, **NAMED), len(scene.signed)) == ("executor_result", 1)

@@ -25,7 +25,7 @@ _MAX_ACCOUNT_SIZE = {programs.TOKEN: 165, programs.TOKEN_2022: 256}
 _ACCOUNT_OVERHEAD, _RENT_PER_BYTE = 128, 6960  # bytes, lamports
 
 
-class Outcome(NamedTuple):
+class InstructionReading(NamedTuple):
     """The part of a transaction's reading that comes from one instruction."""
 
     effect: Effect | None = None
@@ -36,16 +36,16 @@ class Outcome(NamedTuple):
     funded: str | None = None  # the account that gets the rent. None also if it comes from a lookup table
 
 
-def outcomes_of(instructions: Sequence[Instruction], signer: str) -> list[Outcome]:
+def outcomes_of(instructions: Sequence[Instruction], signer: str) -> list[InstructionReading]:
     """Return what each instruction does to the signer. Raise Unreadable if a known one can't be read."""
     outcomes = [_outcome(instruction, signer) for instruction in instructions]
     for index, (first, second) in enumerate(pairwise(instructions)):
         if (deposit := nonce_deposit(first, second, signer)) is not None:
-            outcomes[index : index + 2] = Outcome(deposit=deposit), _upkeep(second, CREATE_NONCE)
+            outcomes[index : index + 2] = InstructionReading(deposit=deposit), _upkeep(second, CREATE_NONCE)
     return outcomes
 
 
-def _outcome(instruction: Instruction, signer: str) -> Outcome:
+def _outcome(instruction: Instruction, signer: str) -> InstructionReading:
     program, data = instruction.program, instruction.data
     if program == programs.SYSTEM and data.startswith(_TRANSFER):
         return _transfer(instruction, signer)
@@ -62,47 +62,53 @@ def _outcome(instruction: Instruction, signer: str) -> Outcome:
     if program in (programs.MEMO, programs.MEMO_1):
         return _memo(instruction)
     if program == programs.COMPUTE_BUDGET or program in programs.PRECOMPILES:
-        return Outcome()  # they only change the fee
+        return InstructionReading()  # they only change the fee
     name = upkeep_of(instruction, signer)
     return _upkeep(instruction, name) if name else _other(instruction, signer)
 
 
-def _upkeep(instruction: Instruction, name: str) -> Outcome:
+def _upkeep(instruction: Instruction, name: str) -> InstructionReading:
     """Return an `other` with a `type`, because earlier releases can't open an event with a new kind of effect."""
     selector, account = f"0x{instruction.data[:4].hex()}", instruction.accounts[0] or ""
-    return Outcome(
+    return InstructionReading(
         Effect(kind="other", chain=SOLANA, contract=instruction.program, selector=selector, type=name, account=account)
     )
 
 
-def _other(instruction: Instruction, signer: str) -> Outcome:
+def _other(instruction: Instruction, signer: str) -> InstructionReading:
     owner, selector = signer if signer in instruction.accounts else "", f"0x{instruction.data[:8].hex()}"
-    return Outcome(Effect(kind="other", chain=SOLANA, contract=instruction.program, selector=selector, owner=owner))
+    return InstructionReading(
+        Effect(kind="other", chain=SOLANA, contract=instruction.program, selector=selector, owner=owner)
+    )
 
 
-def _transfer(instruction: Instruction, signer: str) -> Outcome:
+def _transfer(instruction: Instruction, signer: str) -> InstructionReading:
     """Read a transfer of SOL. The program ignores further accounts, such as the references of Solana Pay."""
     instruction.require("Transfer", size=12, accounts=2)
     if instruction.accounts[0] != signer:
-        return Outcome()
+        return InstructionReading()
     amount = int.from_bytes(instruction.data[4:], "little")
-    return Outcome(Effect(kind="transfer", chain=SOLANA, amount=amount, to=instruction.account(1, "the recipient")))
+    return InstructionReading(
+        Effect(kind="transfer", chain=SOLANA, amount=amount, to=instruction.account(1, "the recipient"))
+    )
 
 
-def _durable_nonce(instruction: Instruction) -> Outcome:
+def _durable_nonce(instruction: Instruction) -> InstructionReading:
     """Read the first instruction of a transaction that never expires, whichever account is the nonce's authority."""
     instruction.require("AdvanceNonceAccount", size=4, accounts=1)
-    return Outcome(Effect(kind="durable_nonce", chain=SOLANA, contract=instruction.account(0, "the nonce account")))
+    return InstructionReading(
+        Effect(kind="durable_nonce", chain=SOLANA, contract=instruction.account(0, "the nonce account"))
+    )
 
 
-def _token_transfer(instruction: Instruction, signer: str, amount: bytes) -> Outcome:
+def _token_transfer(instruction: Instruction, signer: str, amount: bytes) -> InstructionReading:
     """Read a checked transfer, whose accounts are source, mint, destination and authority.
 
     The program verifies that the source has this mint, so the effect doesn't depend on the source. Further accounts
     are the members of a multisig, or go to a mint's transfer hook, which gets the authority without its signature.
     """
     if instruction.accounts[3] != signer:
-        return _other(instruction, signer) if signer in instruction.accounts else Outcome()
+        return _other(instruction, signer) if signer in instruction.accounts else InstructionReading()
     destination = instruction.account(2, "the recipient's token account")
     transfer = Effect(
         kind="transfer",
@@ -113,10 +119,10 @@ def _token_transfer(instruction: Instruction, signer: str, amount: bytes) -> Out
         contract=instruction.program,
         token_account=destination,
     )
-    return Outcome(transfer)
+    return InstructionReading(transfer)
 
 
-def _new_token_account(instruction: Instruction, signer: str) -> Outcome:
+def _new_token_account(instruction: Instruction, signer: str) -> InstructionReading:
     """Read the creation of an associated token account: payer, account, owner, mint, System and the token program."""
     instruction.require("Create", size=len(instruction.data), accounts=6)
     payer, account, owner, mint, *rest = instruction.accounts
@@ -126,11 +132,11 @@ def _new_token_account(instruction: Instruction, signer: str) -> Outcome:
         return _other(instruction, signer)
     rent = (_ACCOUNT_OVERHEAD + _MAX_ACCOUNT_SIZE[program]) * _RENT_PER_BYTE if payer == signer else 0
     if owner and mint and account == token_account(owner, mint, program):
-        return Outcome(rent=rent, owner=(account, owner), funded=account)
-    return Outcome(rent=rent, funded=account)
+        return InstructionReading(rent=rent, owner=(account, owner), funded=account)
+    return InstructionReading(rent=rent, funded=account)
 
 
-def _memo(instruction: Instruction) -> Outcome:
+def _memo(instruction: Instruction) -> InstructionReading:
     if fault := why_invisible(instruction.data):
         raise instruction.refusal(fault)
-    return Outcome(memo=instruction.data.decode())
+    return InstructionReading(memo=instruction.data.decode())

@@ -8,7 +8,7 @@ from transactions.chains import SOLANA
 from transactions.effects import Effect, Reading, Unreadable
 from transactions.solana.addresses import address_of
 from transactions.solana.fees import transaction_fee
-from transactions.solana.instructions import Outcome, outcomes_of
+from transactions.solana.instructions import InstructionReading, outcomes_of
 from transactions.solana.messages import Message, decode
 from transactions.texts import why_unreadable
 
@@ -62,7 +62,7 @@ def _read_transaction(message: Message, signer: str) -> Reading:
     )
 
 
-def _gifts(outcomes: list[Outcome], paid_accounts: set[str], signer: str) -> list[Effect]:
+def _gifts(outcomes: list[InstructionReading], paid_accounts: set[str], signer: str) -> list[Effect]:
     """Return a transfer of nothing to the owner of each new token account that gets the signer's rent and no token.
 
     The owner can close the account and keep the rent, so rules must judge it as a recipient.

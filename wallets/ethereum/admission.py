@@ -9,7 +9,7 @@ from dataclasses import replace
 
 from transactions.chains import CHAINS
 from transactions.ethereum import Unsigned, keccak256
-from wallets.ethereum.chain import Chain, reason_of
+from wallets.ethereum.chain import ChainClient, reason_of
 from wallets.ethereum.fees import Market
 from wallets.ethereum.node import NodeRefused
 from wallets.ethereum.params import TransactionRequest
@@ -31,7 +31,7 @@ def block_fault(given: Unsigned, market: Market) -> str:
     return next((text for text, applies in faults.items() if applies), "")
 
 
-def gas_fault(chain: Chain, request: TransactionRequest) -> Steps[str]:
+def gas_fault(chain: ChainClient, request: TransactionRequest) -> Steps[str]:
     """Return the node's reason against the gas that a request names, or empty text. Raise NodeUnavailable.
 
     A transfer is judged by its own estimate. A call may depend on an unmined transaction, so the node estimates a twin
@@ -53,7 +53,7 @@ def gas_fault(chain: Chain, request: TransactionRequest) -> Steps[str]:
     return ""
 
 
-def too_little_gas(chain: Chain, request: TransactionRequest) -> Steps[str]:
+def too_little_gas(chain: ChainClient, request: TransactionRequest) -> Steps[str]:
     """Return a reason if the request would run out of the gas that it names, or empty text. Raise NodeError."""
     gas, needed = request.gas or 0, (yield from _estimate(chain, request))
     with suppress(NodeRefused):  # geth's estimate can be 1.5 % too high, unless it has a bound
@@ -62,7 +62,7 @@ def too_little_gas(chain: Chain, request: TransactionRequest) -> Steps[str]:
     return f"intrinsic gas too low: the node needs {needed:,} or more. Name more gas, or none"
 
 
-def _is_transfer(chain: Chain, request: TransactionRequest) -> Steps[bool]:
+def _is_transfer(chain: ChainClient, request: TransactionRequest) -> Steps[bool]:
     if request.to is None:
         return False
     if not request.data:
@@ -71,11 +71,11 @@ def _is_transfer(chain: Chain, request: TransactionRequest) -> Steps[bool]:
     return bool(code.answer() == "0x")
 
 
-def _estimate(chain: Chain, request: TransactionRequest, **more: str) -> Steps[int]:
+def _estimate(chain: ChainClient, request: TransactionRequest, **more: str) -> Steps[int]:
     return (yield from chain.answered("eth_estimateGas", request.as_call() | more)).number()
 
 
-def data_fee(chain: Chain, given: Unsigned) -> Steps[int]:
+def data_fee(chain: ChainClient, given: Unsigned) -> Steps[int]:
     """Return the wei that a rollup of the OP Stack charges besides gas, and 0 elsewhere. Raise NodeUnavailable."""
     if chain.id in CHAINS and not CHAINS[chain.id].rollup:
         return 0

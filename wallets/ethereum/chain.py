@@ -10,7 +10,7 @@ import msgspec
 from django.db import connection
 
 from vertex.errors import ApiError
-from wallets.ethereum.node import Node, NodeError, NodeRefused, NodeUnavailable, Question, node_of
+from wallets.ethereum.node import Node, NodeError, NodeRefused, NodeUnavailable, PendingCall, node_of
 from wallets.ethereum.params import MAX_NONCE, BadParams, quantity
 from wallets.signing import Asker
 from wallets.steps import Steps
@@ -22,12 +22,12 @@ _checked: dict[Node, float] = {}
 
 
 @dataclass(frozen=True)
-class Chain:
+class ChainClient:
     """The chain with this id, for the work of `asker`. `asked` has the questions whose answers that work shares."""
 
     id: int
     asker: Asker
-    asked: dict[bytes, Question] = field(default_factory=dict)
+    asked: dict[bytes, PendingCall] = field(default_factory=dict)
 
     @property
     def has_node(self) -> bool:
@@ -41,7 +41,7 @@ class Chain:
             raise ApiError("not_ready", text)
         return node
 
-    def begin(self, method: str, *params: Any, part: float = 1.0) -> Question:
+    def begin(self, method: str, *params: Any, part: float = 1.0) -> PendingCall:
         """Send a question, which may take this part of the time that is left. Raise ApiError if there is no node."""
         return self.require_node().ask(method, *params, seconds=max(_SHORTEST, self.asker.left * part))
 
@@ -51,19 +51,19 @@ class Chain:
         yield from pause()
         return question.answer()
 
-    def shared(self, method: str, *params: Any) -> Question:
+    def shared(self, method: str, *params: Any) -> PendingCall:
         """Send a question, unless this work has sent the same one. So the calls of an array share its answer."""
         if (name := msgspec.json.encode([method, params])) not in self.asked:
             self.asked[name] = self.begin(method, *params, part=_PART)
         return self.asked[name]
 
-    def answered(self, method: str, *params: Any) -> Steps[Question]:
+    def answered(self, method: str, *params: Any) -> Steps[PendingCall]:
         """Do `shared`, and let other work go on before the caller waits for the answer."""
         question = self.shared(method, *params)
         yield from pause()
         return question
 
-    def afresh(self) -> "Chain":
+    def afresh(self) -> "ChainClient":
         """Return the chain without the answers so far."""
         return replace(self, asked={})
 
@@ -72,7 +72,7 @@ class Chain:
         if time.monotonic() > _checked.get(self.require_node(), 0.0):
             self.check_id((yield from self.answered("eth_chainId")))
 
-    def check_id(self, question: Question) -> None:
+    def check_id(self, question: PendingCall) -> None:
         """Raise NodeError unless this answer to `eth_chainId` names this chain."""
         if (reported := question.number()) != self.id:
             remedy = "ask this vertex's operator to correct VERTEX_ETHEREUM_NODES"
@@ -101,7 +101,7 @@ def pause() -> Steps[None]:
     connection.close()
 
 
-def count_in(question: Question) -> int:
+def count_in(question: PendingCall) -> int:
     """Return the answer to `eth_getTransactionCount`. Raise NodeError."""
     if (count := question.number()) >= MAX_NONCE // 2:
         raise NodeUnavailable("it reports an impossible nonce")

@@ -30,7 +30,7 @@ _CLOSED = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
 
 
 @dataclass(eq=False, repr=False)
-class Reply:
+class HttpReply:
     """A node's HTTP answer. If there is none, `problem` continues a sentence that begins with "the node"."""
 
     status: int = 0
@@ -38,13 +38,13 @@ class Reply:
     problem: str = ""
 
 
-def post(url: str, trust: ssl.SSLContext, body: bytes, *, deadline: float) -> Future[Reply]:
+def post(url: str, trust: ssl.SSLContext, body: bytes, *, deadline: float) -> Future[HttpReply]:
     """Start a request and return at once. The future never raises, and ends by `deadline` (`time.monotonic`)."""
     loop, pool = _process.pool_of(url, trust)
     if pool.places.acquire(blocking=False):
         return asyncio.run_coroutine_threadsafe(pool.post(body, deadline), loop)
-    refused: Future[Reply] = Future()
-    refused.set_result(Reply(problem="has not answered many earlier requests yet"))
+    refused: Future[HttpReply] = Future()
+    refused.set_result(HttpReply(problem="has not answered many earlier requests yet"))
     return refused
 
 
@@ -68,26 +68,26 @@ class _Pool:
             self._headers["Authorization"] = f"Basic {token}"
         self._turns = asyncio.Semaphore(CONNECTIONS)
         self._idle: list[httpx.AsyncHTTPTransport] = []
-        self._long: WeakSet[Reply] = WeakSet()
+        self._long: WeakSet[HttpReply] = WeakSet()
 
-    async def post(self, body: bytes, deadline: float) -> Reply:
+    async def post(self, body: bytes, deadline: float) -> HttpReply:
         """Send a request, and return the answer or the reason why there is none."""
         try:
             if (left := deadline - time.monotonic()) <= 0:
-                return Reply(problem=SILENT)
+                return HttpReply(problem=SILENT)
             async with asyncio.timeout(left), self._turns:
                 reply = await self._exchange(self._idle.pop(), body) if self._idle else None
                 reply = reply or await self._exchange(self._new_transport(), body)
-                return reply or Reply(problem=_problem(httpx.ReadError("")))
+                return reply or HttpReply(problem=_problem(httpx.ReadError("")))
         except Exception as error:  # TLS and name look-ups raise errors that httpx doesn't translate
-            return Reply(problem=_problem(error))
+            return HttpReply(problem=_problem(error))
         finally:
             self.places.release()
 
     def _new_transport(self) -> httpx.AsyncHTTPTransport:
         return httpx.AsyncHTTPTransport(verify=self._trust, trust_env=False, limits=_ONE_CONNECTION)
 
-    async def _exchange(self, transport: httpx.AsyncHTTPTransport, body: bytes) -> Reply | None:
+    async def _exchange(self, transport: httpx.AsyncHTTPTransport, body: bytes) -> HttpReply | None:
         """Return the answer, or None if the connection was kept from an earlier request and turns out to be closed."""
         is_new = is_reusable = False
 
@@ -112,17 +112,17 @@ class _Pool:
             else:
                 await transport.aclose()
 
-    async def _read(self, response: httpx.Response) -> Reply:
-        reply = Reply(response.status_code)
+    async def _read(self, response: httpx.Response) -> HttpReply:
+        reply = HttpReply(response.status_code)
         try:
             async for chunk in response.aiter_raw():
                 reply.body += chunk
                 if len(reply.body) > MAX_ANSWER:
-                    return Reply(problem=f"sent an answer of more than {MAX_ANSWER >> 20} MiB")
+                    return HttpReply(problem=f"sent an answer of more than {MAX_ANSWER >> 20} MiB")
                 if len(reply.body) > LONG_ANSWER:
                     self._long.add(reply)
                     if sum(len(each.body) for each in self._long) > MAX_HELD:
-                        return Reply(problem="sent too many long answers at once")
+                        return HttpReply(problem="sent too many long answers at once")
         except BaseException:
             reply.body.clear()  # the traceback keeps this frame until the next garbage collection
             raise

@@ -5,7 +5,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from transactions.ethereum import Unsigned
-from wallets.ethereum.chain import Chain
+from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.node import NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, TransactionRequest, quantity
 
@@ -72,13 +72,13 @@ class Rivals:
         return [*self.sent, *(each for each in self.untaken if each.max_fee_per_gas <= 2 * usual)]
 
 
-def ask_market(chain: Chain) -> None:
+def ask_market(chain: ChainClient) -> None:
     """Send the questions that `market_of` needs."""
     for question in _QUESTIONS:
         chain.shared(*question)
 
 
-def market_of(chain: Chain) -> Market:
+def market_of(chain: ChainClient) -> Market:
     """Wait for the node's answers. Raise NodeError.
 
     `eth_gasPrice` says little about the tip, because Besu and Nethermind take it from past blocks.

@@ -7,7 +7,7 @@ from vertex.errors import ApiError
 from vertex.version import VERSION
 from wallets.ethereum import signatures
 from wallets.ethereum.accounts import addresses_of
-from wallets.ethereum.chain import Chain, NodeFailed, reason_of
+from wallets.ethereum.chain import ChainClient, NodeFailed, reason_of
 from wallets.ethereum.node import NodeBusy, NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, address, data, expect, transaction_request
 from wallets.ethereum.payments.errors import PaymentError
@@ -35,7 +35,7 @@ PASSED_ON = frozenset(
 class Methods:
     """The methods for one HTTP request. With `geth`, `eth_signTransaction` answers with an object."""
 
-    def __init__(self, chain: Chain, payer: Payer, *, geth: bool) -> None:
+    def __init__(self, chain: ChainClient, payer: Payer, *, geth: bool) -> None:
         self._chain, self._payer, self._geth = chain, payer, geth
 
     def call(self, method: str, params: list[Any]) -> Steps[Any]:

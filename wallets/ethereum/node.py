@@ -64,14 +64,16 @@ class Node:
     chain: int
     url: str = field(repr=False)
 
-    def ask(self, method: str, *params: Any, seconds: float) -> "Question":
+    def ask(self, method: str, *params: Any, seconds: float) -> "PendingCall":
         """Start a request and return at once. The whole exchange may take `seconds`, counted from now.
 
         The request is repeated only if a kept-alive connection turns out to be closed, and then once.
         """
         number, deadline = next(_ids), time.monotonic() + seconds
         body = msgspec.json.encode({"jsonrpc": "2.0", "id": number, "method": method, "params": params})
-        return Question(self, number, deadline, connections.post(self.url, outbound.trust(), body, deadline=deadline))
+        return PendingCall(
+            self, number, deadline, connections.post(self.url, outbound.trust(), body, deadline=deadline)
+        )
 
 
 def node_of(chain: int) -> Node | None:
@@ -81,20 +83,20 @@ def node_of(chain: int) -> Node | None:
 
 
 @dataclass(frozen=True, slots=True)
-class Question:
+class PendingCall:
     """A request that is on its way. Its answer may be fetched any number of times, or never."""
 
     _node: Node
     _id: int
     _deadline: float
-    _reply: Future[connections.Reply]
+    _reply: Future[connections.HttpReply]
 
     def answer(self) -> Any:
         """Wait for the result and return it, None for null. Raise NodeRefused or NodeUnavailable."""
         try:
             reply = self._reply.result(max(0, self._deadline - time.monotonic()))
         except TimeoutError:
-            reply = connections.Reply(problem=connections.SILENT)
+            reply = connections.HttpReply(problem=connections.SILENT)
         if reply.problem:
             raise self._unavailable(reply.problem)
         fields = _object_in(reply.body)

@@ -9,9 +9,9 @@ from transactions.ethereum import Unsigned
 from vertex.chain_settings import COIN
 from vertex.errors import ApiError
 from wallets.ethereum import admission, fees
-from wallets.ethereum.chain import Chain, before_signing, count_in, pause
+from wallets.ethereum.chain import ChainClient, before_signing, count_in, pause
 from wallets.ethereum.fees import Market, Rivals
-from wallets.ethereum.node import NodeUnavailable, Question
+from wallets.ethereum.node import NodeUnavailable, PendingCall
 from wallets.ethereum.params import MAX_NONCE, TransactionRequest
 from wallets.steps import Steps
 
@@ -45,7 +45,7 @@ class Proposal:
         return replace(self, transaction=replace(given, max_fee_per_gas=price))
 
 
-def to_sign(chain: Chain, request: TransactionRequest) -> Steps[Unsigned]:
+def to_sign(chain: ChainClient, request: TransactionRequest) -> Steps[Unsigned]:
     """Return the transaction for a request that is only signed. A complete request needs no node. Raise ApiError."""
     prices = {"gasPrice": request.price} if request.type in (0, 1) else _dynamic_fees(request)
     missing = [name for name, value in ({"nonce": request.nonce, "gas": request.gas} | prices).items() if value is None]
@@ -56,7 +56,7 @@ def to_sign(chain: Chain, request: TransactionRequest) -> Steps[Unsigned]:
         return (yield from _filled(chain, request, Rivals()))[0]
 
 
-def to_send(chain: Chain, request: TransactionRequest, rivals: Rivals) -> Steps[Proposal]:
+def to_send(chain: ChainClient, request: TransactionRequest, rivals: Rivals) -> Steps[Proposal]:
     """Return the transaction for a payment. Raise ApiError if the node would refuse it."""
     count = chain.shared("eth_getTransactionCount", request.sender, "latest")
     balance = chain.shared("eth_getBalance", request.sender, "latest")
@@ -79,7 +79,7 @@ def _dynamic_fees(request: TransactionRequest) -> dict[str, int | None]:
     return {"maxFeePerGas": request.price, "maxPriorityFeePerGas": request.tip}
 
 
-def _filled(chain: Chain, request: TransactionRequest, rivals: Rivals) -> Steps[tuple[Unsigned, Market]]:
+def _filled(chain: ChainClient, request: TransactionRequest, rivals: Rivals) -> Steps[tuple[Unsigned, Market]]:
     served = chain.shared("eth_chainId")
     fees.ask_market(chain)
     count = chain.shared("eth_getTransactionCount", request.sender, "pending") if request.nonce is None else None
@@ -103,7 +103,7 @@ def _filled(chain: Chain, request: TransactionRequest, rivals: Rivals) -> Steps[
     return transaction, market
 
 
-def _gas(request: TransactionRequest, question: Question, market: Market) -> int:
+def _gas(request: TransactionRequest, question: PendingCall, market: Market) -> int:
     """Return the node's estimate with a margin, because the state may change until the transaction runs."""
     if not 0 < (estimate := question.number()) <= MAX_NONCE // 2:
         raise NodeUnavailable("its estimate of the gas is impossible")

@@ -13,14 +13,14 @@ from transactions.ethereum import Unsigned, keccak256, text_message, typed_data_
 from wallets import signing
 from wallets.ethereum import proposals
 from wallets.ethereum.accounts import signer_of
-from wallets.ethereum.chain import Chain
+from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.params import BadParams, TransactionRequest, access_list_json
 from wallets.ethereum.payments.nonces import next_nonce
 from wallets.ethereum.requests import body_of, round_fee, signed_bytes
 from wallets.steps import Steps
 
 
-def sign_transaction(chain: Chain, request: TransactionRequest) -> Steps[tuple[Unsigned, dict[str, Any]]]:
+def sign_transaction(chain: ChainClient, request: TransactionRequest) -> Steps[tuple[Unsigned, dict[str, Any]]]:
     """Return the transaction for a request, and its signature."""
     signer = signer_of(chain.asker.user, request.sender)
     transaction = yield from proposals.to_sign(chain, request)
@@ -57,13 +57,13 @@ def geth_answer(transaction: Unsigned, signature: dict[str, Any]) -> dict[str, A
     return {"raw": _hex(raw), "tx": {name: hex(number) for name, number in numbers.items()} | others}
 
 
-def sign_text(chain: Chain, sender: str, text: bytes) -> Steps[str]:
+def sign_text(chain: ChainClient, sender: str, text: bytes) -> Steps[str]:
     """Return the signature (65 bytes in hex) of a text with the prefix of EIP-191."""
     signer = signer_of(chain.asker.user, sender)
     return _compact((yield from signing.sign(chain.asker, signer.share, body_of(signer, text_message(text)))))
 
 
-def sign_typed_data(chain: Chain, sender: str, given: Any) -> Steps[str]:
+def sign_typed_data(chain: ChainClient, sender: str, given: Any) -> Steps[str]:
     """Return the signature (65 bytes in hex) of typed data (EIP-712), given as an object or as its JSON."""
     if not isinstance(given, dict | str):
         raise BadParams("the typed data must be an object with types, primaryType, domain and message, or its JSON")

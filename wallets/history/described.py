@@ -12,7 +12,7 @@ from keys.selectors import public_key_hex
 from wallets.models import PaymentRecord
 
 
-class Described(NamedTuple):
+class DescribedPayment(NamedTuple):
     """A row, the present names of its key and that key's user, and the words for its effects."""
 
     record: PaymentRecord
@@ -26,7 +26,7 @@ class Described(NamedTuple):
         return capitalized(self.wording.phrase()) if self.wording.effects else ()
 
 
-def described(records: Sequence[PaymentRecord]) -> list[Described]:
+def described(records: Sequence[PaymentRecord]) -> list[DescribedPayment]:
     """Return the description of each row. The number of queries is fixed."""
     shares = KeyShare.objects.filter(identity__in={each.key_id for each in records}).select_related("user")
     shares = shares.only("identity", "name", "scheme", "created_at", "public_key", "user__name")
@@ -38,7 +38,9 @@ def described(records: Sequence[PaymentRecord]) -> list[Described]:
         [(ids[each], effects[each]) for each in records], [(ids[each], each.sender) for each in records if each.sender]
     )
     return [
-        Described(each, *_names(keys.get(each.key_id)), Wording(effects[each], words[ids[each]], sender=each.sender))
+        DescribedPayment(
+            each, *_names(keys.get(each.key_id)), Wording(effects[each], words[ids[each]], sender=each.sender)
+        )
         for each in records
     ]
 

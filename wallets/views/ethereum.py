@@ -18,7 +18,7 @@ from vertex.http import parse_strictly
 from vertex.link import LINK, Link
 from vertex.openapi import IDEMPOTENCY_KEY
 from wallets import json_rpc
-from wallets.ethereum.chain import Chain
+from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.methods import Methods
 from wallets.ethereum.payments.finding import Payer
 from wallets.signing import Asker
@@ -45,7 +45,7 @@ def _parsed(body: bytes) -> Any:
         return json_rpc.invalid(str(error.detail), json_rpc.PARSE_ERROR)
 
 
-class Ethereum(UserView):
+class JsonRpcView(UserView):
     """POST /wallets/ethereum/{chain_id}"""
 
     authentication_classes = (WalletAuthentication,)
@@ -64,7 +64,7 @@ class Ethereum(UserView):
         principal = principal_in(request)
         asker = Asker(user_in(request), principal.token_id or "", principal.time)
         payer = Payer(asker, Visit(request.META.get(LINK) or Link()), request.META.get("HTTP_IDEMPOTENCY_KEY"))
-        methods = Methods(Chain(int(chain_id), asker), payer, geth=self.geth)
+        methods = Methods(ChainClient(int(chain_id), asker), payer, geth=self.geth)
         with waiting_places.take(principal.actor):
             try:
                 return _response(json_rpc.answer(self._body, methods.call))
@@ -99,7 +99,7 @@ class Ethereum(UserView):
         return response
 
 
-class EthereumAsGeth(Ethereum):
+class EthereumAsGeth(JsonRpcView):
     """POST /wallets/ethereum/{chain_id}/geth"""
 
     geth = True

@@ -16,7 +16,7 @@ from keys.validation.fields import Paged, StrictCharField
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, valid
 from wallets.history import selectors
-from wallets.history.described import Described, described
+from wallets.history.described import DescribedPayment, described
 from wallets.history.filters import position_of, read_filters
 from wallets.models.history import OUTCOMES
 
@@ -81,7 +81,7 @@ class PaymentRecords(ApiView):
         return Response(page | lost_periods.to_data(lost_periods.after(filters.since)))
 
 
-def _to_data(row: Described) -> dict[str, Any]:
+def _to_data(row: DescribedPayment) -> dict[str, Any]:
     return {
         **fields_of(row.record, "id", "time", "user_id", "effects", "signers", "approvers", "outcome", "is_final"),
         **{name: value or None for name, value in fields_of(row.record, *_NULLABLE).items()},

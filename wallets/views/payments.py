@@ -14,7 +14,7 @@ from keys.views.base import ApiView, UserView, paged, valid
 from vertex.door import waiting_places
 from vertex.errors import ApiError, get_or_refuse
 from vertex.openapi import IDEMPOTENCY_KEY, refuses
-from wallets.ethereum.chain import Chain
+from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.node import NodeError
 from wallets.ethereum.payments import outcomes, replacing, states
 from wallets.ethereum.payments.versions import versions_of
@@ -55,7 +55,7 @@ def _replace(request: Request, name: str, order: str) -> Response:
     fees, principal = valid(FeesSerializer, request.data), principal_in(request)
     check_idempotency_key(key := request.META.get("HTTP_IDEMPOTENCY_KEY"))
     payment = _find(request, name)
-    chain = Chain(payment.chain, Asker(user_in(request), principal.token_id or "", principal.time))
+    chain = ChainClient(payment.chain, Asker(user_in(request), principal.token_id or "", principal.time))
     with waiting_places.take(principal.actor):
         try:
             run_alone(replacing.carry_out(chain, payment, order, key, **fees))
@@ -95,7 +95,7 @@ class OnePayment(ApiView):
     def get(self, request: Request, payment: str) -> Response:
         """Get a payment's state and versions. The vertex asks its node, unless the outcome is final."""
         found, principal = _find(request, payment), principal_in(request)
-        chain = Chain(found.chain, Asker(found.user, "", principal.time))
+        chain = ChainClient(found.chain, Asker(found.user, "", principal.time))
         if chain.has_node and not found.is_final:
             with waiting_places.take(principal.actor), suppress(NodeError):
                 run_alone(outcomes.settle(chain, versions_of(found)))

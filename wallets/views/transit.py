@@ -74,7 +74,7 @@ class TransitView(UserView):
         return with_err_type(answer, error.err_type)
 
 
-class Key(TransitView):
+class TransitKeyView(TransitView):
     """GET /wallets/transit/v1/transit/keys/{key}"""
 
     @refuses("key_id_not_exists", *possible_errors("derive"))
@@ -84,7 +84,7 @@ class Key(TransitView):
         return _answer(data=keys.described(keys.key_named(user_in(request), key), key))
 
 
-class Sign(TransitView):
+class TransitSignView(TransitView):
     """POST, PUT /wallets/transit/v1/transit/sign/{key}"""
 
     @refuses(*SIGN_REFUSALS)

@@ -8,7 +8,7 @@ from rest_framework import serializers
 
 from keys.serializers.calls import MAX_MESSAGE
 from keys.validation.fields import StrictCharField, StrictChoiceField
-from keys.validation.unknown_fields import OFF, RequestSerializer, Unsupported
+from keys.validation.unknown_fields import OFF, RequestSerializer, UnsupportedField
 from wallets.transit.keys import VERSION
 
 # Ed25519 has its own hash, so Vault signs the same with each of these. Its `none` means `prehashed`.
@@ -41,12 +41,14 @@ class TransitSignSerializer(RequestSerializer):
     closed = True  # because a field of a later release of Vault may change what is signed
     harmless = ("signature_algorithm", "salt_length")  # Vault reads them only for RSA
     unsupported = {
-        "prehashed": Unsupported("Ed25519ph is not supported. Send the whole message as `input`.", OFF),
-        "context": Unsupported("Transit signs only with the key itself. /ed25519/sign takes a `derivation_path`."),
-        "signature_context": Unsupported("Ed25519ctx is not supported. Leave this out."),
-        "key_version": Unsupported(f"Each key has only the version {VERSION}.", (0, "0", VERSION, str(VERSION))),
-        "batch_input": Unsupported("Send each `input` in a call of its own, or use /ed25519/batch-sign."),
-        "marshaling_algorithm": Unsupported("Signatures are always in standard base64. Leave this out.", ("asn1",)),
+        "prehashed": UnsupportedField("Ed25519ph is not supported. Send the whole message as `input`.", OFF),
+        "context": UnsupportedField("Transit signs only with the key itself. /ed25519/sign takes a `derivation_path`."),
+        "signature_context": UnsupportedField("Ed25519ctx is not supported. Leave this out."),
+        "key_version": UnsupportedField(f"Each key has only the version {VERSION}.", (0, "0", VERSION, str(VERSION))),
+        "batch_input": UnsupportedField("Send each `input` in a call of its own, or use /ed25519/batch-sign."),
+        "marshaling_algorithm": UnsupportedField(
+            "Signatures are always in standard base64. Leave this out.", ("asn1",)
+        ),
     }
 
     input = InputField(help_text="The whole message: a Solana transaction's, or a text.")

@@ -12,7 +12,7 @@ from console.chains.table import hints_of
 from console.toolkit.forms import transfer_fields as typed
 from console.toolkit.forms.fields import Amount, Text, Tick
 from console.toolkit.forms.rule_base import RuleForm
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from keys.address_book.book import Book
 from keys.models import NamedAddress
 from transactions.chains import chain_name
@@ -28,11 +28,11 @@ _LIMITS = {
 }
 
 
-class Group(NamedTuple):
+class AmountGroup(NamedTuple):
     """The amounts about one asset, or about one chain's fees. `names` has each parameter's field."""
 
     title: str
-    asset: Asset
+    asset: NamedAsset
     names: dict[str, str]
     key: str = ""  # empty for fees
 
@@ -78,7 +78,7 @@ class AssetsForm(RuleForm):
         """The chains of the chosen assets."""
         return list(dict.fromkeys(stored["chain"] for stored in self._chosen.values()))
 
-    def shown_groups(self) -> Iterator[tuple[Group, list[list[forms.BoundField]]]]:
+    def shown_groups(self) -> Iterator[tuple[AmountGroup, list[list[forms.BoundField]]]]:
         """Yield each group with its fields. An amount and its tick stand together."""
         for group in (*self.limits, *self.fees):
             pairs = ((name, f"no_{name}") for name in group.names.values())
@@ -167,25 +167,25 @@ class AssetsForm(RuleForm):
             return {"chain": chain, "contract": contract, "decimals": entry.decimals if entry else decimals}
         return None
 
-    def _limits_of(self, key: str, stored: dict[str, Any]) -> Group:
-        asset = Asset.of(stored, self._tokens)
+    def _limits_of(self, key: str, stored: dict[str, Any]) -> AmountGroup:
+        asset = NamedAsset.of(stored, self._tokens)
         for name, (label, tick) in _LIMITS.items():
             fees = "It includes the fees." * (name == "max_per_day" and not asset.contract)
             self.fields[f"{name}_{key}"] = Amount(f"{label}, in {asset.unit}", fees, asset=asset)
             self.fields[f"no_{name}_{key}"] = Tick(tick)
-        return Group(asset.title, asset, {name: f"{name}_{key}" for name in _LIMITS}, key)
+        return AmountGroup(asset.title, asset, {name: f"{name}_{key}" for name in _LIMITS}, key)
 
-    def _fees_of(self, chain: ChainId) -> Group:
-        coin, names = Asset.coin(chain), {"max_fee": f"max_fee_{chain}"}
+    def _fees_of(self, chain: ChainId) -> AmountGroup:
+        coin, names = NamedAsset.coin(chain), {"max_fee": f"max_fee_{chain}"}
         hint = hints_of(chain).fee_hint
         self.fields[names["max_fee"]] = Amount(f"Highest fee of a transaction, in {coin.unit}", hint, asset=coin)
         if str(chain) not in self._chosen:
             names["max_per_day"] = f"fees_per_day_{chain}"
             self.fields[names["max_per_day"]] = Amount(f"Most fees in a day, in {coin.unit}", asset=coin)
             self.fields[f"no_{names['max_per_day']}"] = Tick("No limit for a day's fees")
-        return Group(f"Fees on {chain_name(chain)}", coin, names)
+        return AmountGroup(f"Fees on {chain_name(chain)}", coin, names)
 
-    def _amounts(self, group: Group) -> dict[str, str]:
+    def _amounts(self, group: AmountGroup) -> dict[str, str]:
         for name in group.names.values():
             if f"no_{name}" in self.fields:
                 self.check_limit(name)
@@ -194,7 +194,7 @@ class AssetsForm(RuleForm):
                 self.add_error(name, f"Write the most that a transaction may cost, such as {example}.")
         return {parameter: text for parameter, name in group.names.items() if (text := self.cleaned_data.get(name))}
 
-    def _check_asset(self, group: Group, stored: dict[str, Any]) -> None:
+    def _check_asset(self, group: AmountGroup, stored: dict[str, Any]) -> None:
         if stored.get("decimals", group.asset.decimals) != group.asset.decimals:
             changed = f"The address book now gives this token {group.asset.decimals} decimals."
             self.add_error(group.names["max_amount"], f"{changed} Remove the asset, and add it again.")

@@ -8,7 +8,7 @@ from django import forms
 from django.core.exceptions import ValidationError
 
 from console.chains.table import hints_of
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.labels import with_capital
 from console.toolkit.wording.number_words import in_words
 from keys.validation.fields import MAX_NAME
@@ -83,9 +83,9 @@ class Amount(Text):
     Without an `asset` it is in ETH. With one it may also be `12,500` or `30 gwei`, so its form must show a preview.
     """
 
-    def __init__(self, label: str, help_text: str = "", *, asset: Asset | None = None) -> None:
+    def __init__(self, label: str, help_text: str = "", *, asset: NamedAsset | None = None) -> None:
         super().__init__(label=label, help_text=help_text, required=False)
-        self.asset, self._previewed = asset or Asset.coin(ETHEREUM), asset is not None
+        self.asset, self._previewed = asset or NamedAsset.coin(ETHEREUM), asset is not None
 
     def clean(self, value: Any) -> str | None:
         if not (text := super().clean(value)):

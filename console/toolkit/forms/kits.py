@@ -8,7 +8,7 @@ from django import forms
 
 from audit.services.decisions import ConfirmedCustodian
 from console.toolkit.forms.fields import Lines, Text, Tick, as_sentence, whole_number
-from console.toolkit.forms.requests import Asked
+from console.toolkit.forms.requests import RequestedPlans
 from console.toolkit.forms.terms import RequestForm, vertices_field
 from keys.kits.custodians import PREFIX
 from keys.models import KeyShare
@@ -16,7 +16,7 @@ from peers.kits.custodians import all_custodians, described
 from peers.kits.decision import check_confirmed, fingerprint_of
 from peers.kits.requests import NewCustodian, kit_request
 from peers.plans.members import Members
-from peers.plans.requests import Caller
+from peers.plans.requests import Requester
 from vertex.errors import ApiError
 
 _OUTSIDE = "(outside)"  # no peer can have this name
@@ -130,7 +130,7 @@ class KitForm(RequestForm):
     def clean_threshold(self) -> int | None:
         return whole_number(text) if (text := self.cleaned_data["threshold"]) else None
 
-    def ask(self, caller: Caller) -> Asked:
+    def ask(self, caller: Requester) -> RequestedPlans:
         """Make the request of a valid form. Raise ApiError if no key can get a kit."""
         given: dict[str, Any] = self.cleaned_data | {"custodians": self.cleaned_data["custodians"] or None}
-        return Asked(*kit_request(caller, shares=self._shares, every=True, **given))
+        return RequestedPlans(*kit_request(caller, shares=self._shares, every=True, **given))

@@ -14,8 +14,8 @@ from mpc.identity import encode_keygen_id
 from peers.models import Peer, Plan
 from peers.plans import requests
 from peers.plans.members import Members
-from peers.plans.quorums import Holders
-from peers.plans.requests import Caller
+from peers.plans.quorums import PartyHolders
+from peers.plans.requests import Requester
 from peers.plans.terms import Terms
 from reshare.ledger.selectors import ledgers_of
 
@@ -23,7 +23,7 @@ _THRESHOLD = "So many vertices must sign together. At least 2."
 _ABSENT = "Nobody waits for an absent vertex. Its share is not erased, but can't sign with the new shares."
 
 
-class Asked(NamedTuple):
+class RequestedPlans(NamedTuple):
     """The outcome of a form. `left_out` has the reason for each key that is in no plan, by public key."""
 
     plans: Sequence[Plan]
@@ -60,13 +60,13 @@ class NewKeyForm(TermsForm):
         if "parties" in given and (outside := [x for x in given.get("callers", ()) if x not in given["parties"]]):
             self.add_error("callers", f"{outside[0]} gets no share, so it can't ask for signatures.")
 
-    def ask(self, caller: Caller) -> Asked:
+    def ask(self, caller: Requester) -> RequestedPlans:
         """Make the request of a valid form. Raise ApiError if it is refused."""
         given = self.cleaned_data
         key = {name: given[name] for name in ("scheme", "name", "threshold")}
         key["callers"] = [self.own, *given["callers"]]
         plan = requests.key_request(caller, parties=[self.own, *given["parties"]], terms=Terms(**self.terms()), **key)
-        return Asked([plan], {})
+        return RequestedPlans([plan], {})
 
 
 class QuorumForm(RequestForm):
@@ -75,7 +75,7 @@ class QuorumForm(RequestForm):
     renamed = {"new_threshold": "threshold"}
 
     def __init__(self, data: Any, members: Members, share: KeyShare) -> None:
-        vertices, self._strangers = Holders(members, [share]).of(share)
+        vertices, self._strangers = PartyHolders(members, [share]).of(share)
         self._share, self._old = share, members.names(vertices)
         lost = _lost_holders([share])
         staying, absent = [name for name in self._old if name not in lost], sorted(lost)
@@ -104,12 +104,12 @@ class QuorumForm(RequestForm):
         if same and not self._strangers and not given.get("absent"):
             self.add_error("parties", "This is the present quorum. Change it, or refresh the shares on the key's page.")
 
-    def ask(self, caller: Caller) -> Asked:
+    def ask(self, caller: Requester) -> RequestedPlans:
         """Make the request of a valid form. Raise ApiError if it is refused."""
         given = self.cleaned_data
         quorum = {"parties": given["parties"], "new_threshold": given["threshold"], "absent": given["absent"]}
         quorum["callers"] = given["callers"] or None
-        return Asked([requests.reshare_request(caller, share=self._share, **quorum)], {})
+        return RequestedPlans([requests.reshare_request(caller, share=self._share, **quorum)], {})
 
 
 class RefreshForm(RequestForm):
@@ -119,9 +119,9 @@ class RefreshForm(RequestForm):
         super().__init__(data, members)
         self._share = share
 
-    def ask(self, caller: Caller) -> Asked:
+    def ask(self, caller: Requester) -> RequestedPlans:
         """Make the request. Raise ApiError if it is refused."""
-        return Asked([requests.refresh_request(caller, share=self._share)], {})
+        return RequestedPlans([requests.refresh_request(caller, share=self._share)], {})
 
 
 class ReplacementForm(RequestForm):
@@ -143,11 +143,13 @@ class ReplacementForm(RequestForm):
             "absent": Tick(f"{peer.name} is absent: it refuses, or is gone", _ABSENT),
         }
 
-    def ask(self, caller: Caller) -> Asked:
+    def ask(self, caller: Requester) -> RequestedPlans:
         """Make the request of a valid form. Raise ApiError if no key can move."""
         change = {"leaving": self._leaving, "joining": self.cleaned_data["joining"]}
         absent = [self._leaving] if self.cleaned_data["absent"] else []
-        return Asked(*requests.replacement_request(caller, shares=self._shares, absent=absent, every=True, **change))
+        return RequestedPlans(
+            *requests.replacement_request(caller, shares=self._shares, absent=absent, every=True, **change)
+        )
 
 
 def _lost_holders(shares: Sequence[KeyShare]) -> set[str]:

@@ -8,7 +8,7 @@ from django import forms
 from django.core.exceptions import ValidationError
 
 from console.toolkit.forms.fields import Lines, whole_number
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from keys.chains.table import family_at, family_of, named_chains
 from keys.models import NamedAddress
 from keys.policies.fields import MAX_CHAIN, read_any_address
@@ -85,11 +85,11 @@ def stored_of(key: str) -> dict[str, Any]:
 
 def offered_assets(tokens: Iterable[NamedAddress]) -> list[Any]:
     """Return the choices of a list: for each chain its coin, and its tokens of the address book."""
-    of_chain = {chain: [Asset.coin(chain)] for chain in CHAINS}
+    of_chain = {chain: [NamedAsset.coin(chain)] for chain in CHAINS}
     for token in tokens:
         if token.chain_id is not None and token.decimals is not None:
-            asset = Asset(token.chain_id, token.address, token.decimals, token.name)
-            of_chain.setdefault(asset.chain, [Asset.coin(asset.chain)]).append(asset)
+            asset = NamedAsset(token.chain_id, token.address, token.decimals, token.name)
+            of_chain.setdefault(asset.chain, [NamedAsset.coin(asset.chain)]).append(asset)
     groups = [
         (chain_name(chain), [(key_of(vars(each)), each.title) for each in listed]) for chain, listed in of_chain.items()
     ]
@@ -102,7 +102,7 @@ class Carried(forms.Field):
     widget = forms.MultipleHiddenInput
 
 
-class Calls(Lines):
+class CallsField(Lines):
     """Calls of contracts or of Solana's programs, each as a chain, an address and a selector."""
 
     def clean(self, value: Any) -> list[Any]:
@@ -116,7 +116,7 @@ class Calls(Lines):
         return {"chain": chain, "contract": contract(parts[1], chain), "selector": parts[2]}
 
 
-class TypedData(Lines):
+class TypedDataField(Lines):
     """Types of typed data, each with the parts that its domain has. The name is last, because it can have spaces."""
 
     def clean(self, value: Any) -> list[Any]:

@@ -73,14 +73,14 @@ class TransfersForm(AssetsForm):
         label="Other recipients", help_text="On each line an address, or a name in the address book.", required=False
     )
     own_accounts = Tick("Accounts of the same key, such as its deposit addresses")
-    calls = typed.Calls(
+    calls = typed.CallsField(
         label="Other calls of contracts",
         help_text=f"On each line a chain's id, an address and a selector: 1 0xC02a… 0xd0e30db0. {_UNCOUNTED} "
         "For Solana, write solana, a program and the first 1 to 8 bytes of its data. "
         "The program must not get the signer's account.",
         required=False,
     )
-    typed_data = typed.TypedData(
+    typed_data = typed.TypedDataField(
         label="Other typed data (EIP-712)",
         help_text="On each line a type, and the parts that its domain has: "
         f"Order chain=1 contract=0x9008… domain=Gnosis Protocol. {_UNCOUNTED}",

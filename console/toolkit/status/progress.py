@@ -43,7 +43,7 @@ def missing_in_reshare(row: Reshare) -> Text:
 
 
 class MovedKeys:
-    """Some keys of `move_detail`, with their reshares and the deletion ledger."""
+    """Some keys of `move_detail`, with their reshares and the deletion table."""
 
     def __init__(self, move: Move, keys: Sequence[Mapping[str, Any]], vertices: Vertices) -> None:
         self._keys, self._vertices = keys, vertices
@@ -118,7 +118,7 @@ class MovedKeys:
 
 
 @dataclass(frozen=True, slots=True)
-class PartyRow:
+class PartyProgress:
     """A row of the table of parties. The state of a share that the party doesn't have is empty.
 
     `new_share` is waiting, stored or failed. `old_share` is a state of `Deletion`, or lost.
@@ -135,7 +135,7 @@ class PartyRow:
         return "joins" if not self.old_share else "stays" if self.new_share else "leaves"
 
 
-def missing_parties(rows: Sequence[PartyRow], required: int, names: Mapping[str, str]) -> Text:
+def missing_parties(rows: Sequence[PartyProgress], required: int, names: Mapping[str, str]) -> Text:
     """Return a sentence about what a reshare that has not aborted waits for. Empty if all old shares are erased.
 
     `required` old parties must approve the deletion before any of them erases its share.

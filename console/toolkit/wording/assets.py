@@ -12,7 +12,7 @@ from transactions.effects import ChainId
 
 
 @dataclass(frozen=True)
-class Asset:
+class NamedAsset:
     """A token, or a chain's coin if `contract` is empty. `symbol` is empty if this vertex has no name for it."""
 
     chain: ChainId

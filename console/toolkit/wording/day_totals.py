@@ -4,7 +4,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any
 
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.labels import Fact
 from console.toolkit.wording.rules import book_for
 from keys.address_book.book import Book
@@ -49,10 +49,10 @@ def _daily_limits(rule: Mapping[str, Any], book: Book) -> Iterator[tuple[int, Ca
         yield int(given["max_value_per_day"]), lambda wei: amount(wei, given["chain_ids"])
     for stored in given.get("assets", ()):
         if "max_per_day" in stored:
-            yield int(stored["max_per_day"]), partial(_amount, Asset.of(stored, book))
+            yield int(stored["max_per_day"]), partial(_amount, NamedAsset.of(stored, book))
 
 
-def _amount(asset: Asset, units: int) -> str:
+def _amount(asset: NamedAsset, units: int) -> str:
     if asset.contract:
         return f"{asset.amount(units)} of the token {asset.contract}"
     return asset.amount(units) if asset.symbol else f"{asset.amount(units)} of chain {asset.chain}"

@@ -7,7 +7,7 @@ from django.conf import settings
 from django.urls import reverse
 
 from audit.models import Decision
-from audit.services.agreement import Agreement, Step
+from audit.services.agreement import Agreement, AnswerEffect
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, permission_error
 from peers.kits.decision import MakeKit
 from peers.models import Plan
@@ -66,7 +66,7 @@ def missing(agreement: Agreement, reader: str = "") -> str:
     return f"Missing: {who}, such as {' or '.join(filter(None, (', '.join(names[:-1]), names[-1])))}."
 
 
-def next_step(agreement: Agreement, actor: str) -> tuple[Step | None, str]:
+def next_step(agreement: Agreement, actor: str) -> tuple[AnswerEffect | None, str]:
     """Return the effect of this operator's confirmation at the console, or None and the reason why it has none."""
     if (error := permission_error(actor, APPROVE if agreement.people == 1 else PROPOSE)) is not None:
         return None, error.message

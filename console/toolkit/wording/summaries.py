@@ -110,7 +110,7 @@ def summarised_kinds() -> set[str]:
 
 
 @dataclass(frozen=True, slots=True)
-class Reading:
+class DecisionTexts:
     """The texts of a decision for templates. Without a `summary`, they are its kind's title and its whole statement."""
 
     case: Case
@@ -163,7 +163,7 @@ class Reading:
         return shown, [*ids, *facts({label: rest[name] for name, label in _IDS.items() if name in rest})]
 
 
-def readings_of(cases: Sequence[Case], ids: Iterable[str] = ()) -> list[Reading]:
+def readings_of(cases: Sequence[Case], ids: Iterable[str] = ()) -> list[DecisionTexts]:
     """Return the texts of these decisions. The number of queries depends on their kinds, not on their number.
 
     The `names` of each result's case also cover `ids`.
@@ -194,13 +194,13 @@ def _ids_in(case: Case) -> Iterable[str]:
     return case.subject, case.asked_by, *texts, *keygen_ids_in([case.statement, case.loaded])
 
 
-def _reading(case: Case, entry: _Entry | None) -> Reading:
+def _reading(case: Case, entry: _Entry | None) -> DecisionTexts:
     """Summarise a case. A statement of an unknown form gets no summary, so that its page and all lists still open."""
     try:
-        return Reading(case, entry.summariser(case) if entry is not None else None)
+        return DecisionTexts(case, entry.summariser(case) if entry is not None else None)
     except _OTHER_FORM:
         log.exception("statement_not_summarised", kind=case.kind)
-        return Reading(case, None)
+        return DecisionTexts(case, None)
 
 
 def _asker(actor: str, names: Mapping[str, str]) -> SafeString | str:

@@ -37,7 +37,7 @@ def survival_note(ledger: KeyLedger) -> tuple[str, str] | None:
         return None
     if found.recorded_lost:
         lost = f"{found.recorded_lost} of its {found.parties} vertices {pluralize(found.recorded_lost, 'is,are')}"
-        return f"{lost} recorded as lost. This key {state_of(found)}. {outlook_of(found)}", tone_of(found)
+        return f"{lost} recorded as lost. This key {state_of(found)}. {further_losses(found)}", tone_of(found)
     text, tone = _without_losses(found, has_kits=bool(ledger.kits))
     if found.condition != Condition.WORKS:
         return f"This key {state_of(found)}. {text}", "bad"
@@ -51,7 +51,7 @@ def state_of(found: Survival) -> str:
     return _WORDS[found.condition][0].format(means=_means(found))
 
 
-def outlook_of(found: Survival) -> str:
+def further_losses(found: Survival) -> str:
     """Return sentences about further losses of a key that has lost a vertex, and the advice."""
     advice = _WORDS[found.condition][1]
     if found.condition == Condition.LOST:

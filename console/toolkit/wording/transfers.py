@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping
 from typing import Any
 
 from console.chains.table import HINTS, hints_of
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.rule_kinds import ONCE, Labelled, Listing, Parameters, counted_listing
 from keys.address_book.book import Book
 from keys.chains.allowed import Allowed
@@ -45,7 +45,7 @@ def transfer_sentences(parameters: Parameters, book: Book) -> Iterator[str]:
 
 
 def _asset(stored: Mapping[str, Any], book: Book, per: str) -> Iterator[str]:
-    asset = Asset.of(stored, book)
+    asset = NamedAsset.of(stored, book)
     once, daily, above = (
         asset.amount(int(stored[name])) if name in stored else None
         for name in ("max_amount", "max_per_day", "approve_above")
@@ -73,7 +73,7 @@ def _asset(stored: Mapping[str, Any], book: Book, per: str) -> Iterator[str]:
 def _fee(chain: ChainId, coin: Mapping[str, Any] | None) -> str:
     if coin is None:
         return hints_of(chain).without_fee(chain)
-    most = Asset.coin(chain).amount(int(coin["max_fee"]))
+    most = NamedAsset.coin(chain).amount(int(coin["max_fee"]))
     includes = hints_of(chain).fee_includes
     rollup = " This chain also charges for data, which no limit counts." * (chain in CHAINS and CHAINS[chain].rollup)
     return f"The fee of a transaction on {chain_name(chain)} may be at most {most}.{rollup} {includes}".rstrip()

@@ -21,7 +21,7 @@ from tests.keys.accounts.authenticator import Authenticator
 
 pytestmark = pytest.mark.check
 
-PAGE = f"/console/audit/decision/about/{stopping.Start.name}/{stopping.SUBJECT}/"
+PAGE = f"/console/audit/decision/about/{stopping.StartDecision.name}/{stopping.SUBJECT}/"
 
 
 @pytest.fixture

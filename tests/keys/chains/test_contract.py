@@ -10,7 +10,7 @@ import pytest
 from audit.models import Decision
 from console.chains.table import HINTS
 from console.toolkit.forms.fields import Amount
-from console.toolkit.wording.assets import Asset
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.rules import rule_sentences
 from keys.address_book.services import address_add
 from keys.chains.allowed import Allowed
@@ -124,7 +124,7 @@ def test_operators_read_the_rule_and_the_payment(sample: Sample, alice: Api) -> 
     page = client_of("approver").get(f"/console/audit/decision/{Decision.objects.get().pk}/change/", follow=True)
     assert f"pay {sample.hundred} to Payroll ({sample.address(0)})" in visible(page, "h1")
     assert f"at most {sample.hundred} a payment" in rule_sentences("transfers", parameters)[0]
-    assert Amount("Most", asset=Asset.coin(sample.chain)).clean(f"100 {family_of(sample.chain).unit}") == "100"
+    assert Amount("Most", asset=NamedAsset.coin(sample.chain)).clean(f"100 {family_of(sample.chain).unit}") == "100"
 
 
 def test_unknown_and_ambiguous_input_has_no_family() -> None:

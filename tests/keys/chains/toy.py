@@ -12,7 +12,7 @@ from console.toolkit.wording.labels import Fact
 from keys.address_book.book import Book
 from keys.address_book.wording import Wording
 from keys.chains.allowed import Allowed
-from keys.chains.family import Family, Key, Request, message_of
+from keys.chains.family import ExtendedPublicKey, Family, Request, message_of
 from keys.chains.rule_sets import RuleSet
 from keys.chains.table import FAMILIES
 from mpc.derive import child
@@ -29,14 +29,14 @@ class Toy(Family):
     def recognises(self, scheme: str, request: Request) -> bool:
         return scheme in self.schemes and request.get("hash_algo") == "sha256"
 
-    def read(self, key: Key, request: Request) -> Reading:
+    def read(self, key: ExtendedPublicKey, request: Request) -> Reading:
         if not (found := re.fullmatch(rb"(toy:\w+) (\d+) (\d+)", message_of(request))):
             raise Unreadable("this is no payment of Toyland")
         paid = Effect(kind="transfer", chain="toy", to=found[1].decode(), amount=int(found[2]))
         fee = Effect(kind="fee", chain="toy", amount=int(found[3]))
         return Reading(form="transaction", chain="toy", effects=(paid, fee))
 
-    def address(self, key: Key, path: Sequence[int]) -> str:
+    def address(self, key: ExtendedPublicKey, path: Sequence[int]) -> str:
         return f"toy:{child(bytes(key.public_key or b''), bytes(key.chain_code or b''), tuple(path))[0].hex()}"
 
     def recipient_mistakes(self, address: str) -> Iterator[str]:

@@ -57,18 +57,18 @@ def test_plaintext_needs_its_option_and_errors_name_their_cause(start_server, se
     assert attempt() == "the workers have no VERTEX_MAIL_URL"
 
 
-@pytest.mark.parametrize("conduct", ["silent", "drips"])
-def test_message_outlasts_a_server_that_never_answers_and_doctor_reports_it(smtp, monkeypatch, conduct):
+@pytest.mark.parametrize("status", ["silent", "drips"])
+def test_message_outlasts_a_server_that_never_answers_and_doctor_reports_it(smtp, monkeypatch, status):
     recipient_test(person("ann", "approver"))
     Recipient.objects.update(attempts=5_000)
-    smtp.conduct = conduct
+    smtp.status = status
     with monkeypatch.context() as patch:
         patch.setattr(webhooks, "TIMEOUT", 0.2)
         deliver()
     advice = "check the scheme, host and port, and any firewall or network policy"
     assert faults() == [f"mail messages to ann wait (1): no answer within 0 s: {advice}"]
     assert Recipient.objects.get().next_at < timezone.now() + timedelta(minutes=6)
-    smtp.conduct = ""
+    smtp.status = ""
     deliver(after_pause=False)
     assert smtp.mails == []
     deliver()
@@ -81,7 +81,7 @@ def test_webhooks_and_chat_are_sent_while_all_mail_senders_hang(smtp, receiver, 
     for each in (person("ann"), person("ben"), person("cy"), channel(receiver)):
         recipient_test(each)
     new_endpoint(alice, receiver.url)
-    smtp.conduct, hanging = "silent", []
+    smtp.status, hanging = "silent", []
 
     def send():
         with closing(connection):  # as a worker does after each task
@@ -99,7 +99,7 @@ def test_webhooks_and_chat_are_sent_while_all_mail_senders_hang(smtp, receiver, 
             assert [each.path for each in receiver.requests] == ["/hooks/slack", "/hooks"]
             assert not any(each.done() for each in hanging)
         finally:
-            smtp.conduct = ""
+            smtp.status = ""
     deliver()
     assert len(smtp.mails) == 3
 
@@ -114,7 +114,7 @@ def test_refused_address_and_dead_sender_hold_back_no_mail_but_disabled_operator
     assert [mail["To"] for mail in smtp.mails] == ["ann@alpha.test"]
     Recipient.objects.filter(id=dead.id).update(next_at=timezone.now() - timedelta(days=1))
     deliver(after_pause=False)
-    sending._store_answer(dead, [], webhooks.Answer(error="late"))
+    sending._store_answer(dead, [], webhooks.DeliveryResult(error="late"))
     assert (smtp.mails[-1]["To"], Recipient.objects.get(id=dead.id).error) == ("dan@alpha.test", "")
     assert faults() == ["mail messages to unknown wait (1): the mail server refused the message (550)"]
 

@@ -270,7 +270,7 @@ def test_signer_that_stops_in_a_later_round_is_named_by_all(vertex, logged, monk
     room = sign_in_full_room(vertex, parties)
     slots = vertex.relay.rooms[room].slots
     hold_up(monkeypatch, b, partial(wait_until, lambda: len(logged("session_failed")) == 2))
-    original = runner.Driver._exchange
+    original = runner.Runner._exchange
 
     def impatient(self, outgoing, **how):
         """Let the time of a end once a and c have posted their signature shares."""
@@ -278,7 +278,7 @@ def test_signer_that_stops_in_a_later_round_is_named_by_all(vertex, logged, monk
         if self._party == a.identity and sum(place[1] == 2 for place in list(slots)) >= 2:
             self._until = 0
 
-    monkeypatch.setattr(runner.Driver, "_exchange", impatient)
+    monkeypatch.setattr(runner.Runner, "_exchange", impatient)
     vertex.run_signers()
     assert "round 2: 1 message did not arrive in time; missing: b; answered: c" in error_of(a, parties)
     assert "by an unsigned report; missing: b; answered: a" in error_of(c, parties)

@@ -100,10 +100,10 @@ def test_theta_of_another_extension_stores_a_ban_and_no_release(vertex):
 
 def test_different_nonces_store_neither_a_ban_nor_a_release(vertex):
     liar, victim, other = parties = vertex.keygen("abc", 2)
-    keep = runner.Driver._keep_unread
+    keep = runner.Runner._keep_unread
     with (
         cheats.two_nonces(liar.identity, victim.identity) as deliver,
-        patch.object(runner.Driver, "_keep_unread", lambda self, frame: keep(self, *deliver(frame, self._party))),
+        patch.object(runner.Runner, "_keep_unread", lambda self, frame: keep(self, *deliver(frame, self._party))),
     ):
         errors = [each.result["err_msg"] for each in vertex.sign(parties)]
     assert any("nobody is to blame: the parties received different broadcasts" in each for each in errors)

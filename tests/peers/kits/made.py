@@ -20,10 +20,10 @@ from mpc.wire import encode
 from peers.kits import handler as session
 from peers.kits.custodians import challenge_for
 from peers.kits.requests import kit_request
-from peers.letters.plan_kinds import Attempt, Start
+from peers.letters.plan_kinds import AttemptRoom, Start
 from peers.models import Custodian, Plan
 from peers.plans import attempts
-from peers.plans.content import Content, KitCustodian
+from peers.plans.content import KitCustodian, PlanContent
 from tests.mpc.kits import custodian_key, request_for
 from tests.mpc.simulator import identities, identity, key
 from tests.peers.plans import scene as scenes
@@ -61,7 +61,7 @@ def real_key(scene: Scene, **fields: Any) -> MadeKey:
         return scene.key(gid=share.gid, public_key=share.public_key, **fields)
 
 
-def content(scene: Scene, made: MadeKey | None = None, **changes: Any) -> Content:
+def content(scene: Scene, made: MadeKey | None = None, **changes: Any) -> PlanContent:
     """Return b's plan of a 2-of-3 kit, whose custodians are enrolled."""
     fields = {"custodians": enrol(scene), "kit_threshold": 2} | changes
     return replace(scene.content("kit", "abc", "abc", [made or real_key(scene)]), **fields)
@@ -73,7 +73,7 @@ def brought(scene: Scene) -> list[KitCustodian]:
     return [KitCustodian(public(number).hex(), scene.ids[owner], name) for number, owner, name in rows]
 
 
-def with_new_custodians(scene: Scene, made: MadeKey | None = None, **changes: Any) -> Content:
+def with_new_custodians(scene: Scene, made: MadeKey | None = None, **changes: Any) -> PlanContent:
     """Return b's plan of a 2-of-3 kit that brings its custodians."""
     fields = {"custodians": brought(scene), "kit_threshold": 2} | changes
     return replace(scene.content("kit", "abc", "abc", [made or real_key(scene)]), **fields)
@@ -95,7 +95,7 @@ def driven(scene: Scene) -> Plan:
 
 def start(scene: Scene, plan: Plan) -> str:
     """Let b announce an attempt, and return its room."""
-    scene.deliver("b", Start(plan.id, 0, [Attempt(0, room := uuid4(), {})]))
+    scene.deliver("b", Start(plan.id, 0, [AttemptRoom(0, room := uuid4(), {})]))
     return str(room)
 
 

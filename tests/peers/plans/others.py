@@ -1,4 +1,4 @@
-"""Made-up vertices that sign plans, seats and rules as real ones do, and keys of which they hold parties."""
+"""Made-up vertices that sign plans, party proofs and rules as real ones do, and keys of which they hold parties."""
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -10,12 +10,12 @@ from unittest.mock import patch
 from keys import party_lists
 from keys.models import KeyShare, PartyIdentity
 from mpc.identity import Identity
-from peers.letters.plan_kinds import Callers, Rules, Seat
+from peers.letters.plan_kinds import Callers, PartyProof, Rules
 from peers.models import Peer
 from peers.own_keys import OwnKeys
 from peers.plans import grants, signatures
 from peers.plans.access import Grant
-from peers.plans.content import Content, Key, digest_of
+from peers.plans.content import KeyInPlan, PlanContent, digest_of
 from peers.plans.members import fingerprint
 from tests.peers.made import new_keys, new_peer
 
@@ -26,11 +26,11 @@ def new_party() -> Identity:
     return Identity(token_bytes(32))
 
 
-def digest(content: Content) -> bytes:
+def digest(content: PlanContent) -> bytes:
     return digest_of(content.encode())
 
 
-def numbers(content: Content, vertices: Collection[str]) -> list[int]:
+def numbers(content: PlanContent, vertices: Collection[str]) -> list[int]:
     """Return vertices as a statement names them."""
     return [number for number, vertex in enumerate(content.members) if vertex in vertices]
 
@@ -39,7 +39,7 @@ def numbers(content: Content, vertices: Collection[str]) -> list[int]:
 class MadeKey:
     """A key without secret shares. `parties` has the party of each other vertex, and `share` is this vertex's."""
 
-    stated: Key
+    stated: KeyInPlan
     threshold: int
     parties: dict[str, Identity]
     share: KeyShare | None
@@ -57,13 +57,13 @@ class Other:
     policies: Policies = field(default_factory=list)
 
     def __post_init__(self) -> None:
-        self.states: Callable[[Content], Grant] | None = self._signs_for_old_quorum
+        self.states: Callable[[PlanContent], Grant] | None = self._signs_for_old_quorum
 
-    def _signs_for_old_quorum(self, content: Content) -> Grant:
+    def _signs_for_old_quorum(self, content: PlanContent) -> Grant:
         callers = {*content.old} - {self.id} if self.id in content.old else ()
         return Grant(numbers(content, callers), judges=any(each["rules"] for each in self.policies))
 
-    def callers(self, content: Content) -> Callers | None:
+    def callers(self, content: PlanContent) -> Callers | None:
         """Return this peer's signed statement."""
         if self.states is None:
             return None
@@ -90,15 +90,15 @@ class Other:
         with self._signing():
             return signatures.sign_plan(digest_of(text))
 
-    def seat(self, content: Content, index: int, party: Identity) -> Seat:
-        """Return this peer's seat with a party in one key of a plan."""
+    def proof(self, content: PlanContent, index: int, party: Identity) -> PartyProof:
+        """Return this peer's party proof with a party in one key of a plan."""
         row = PartyIdentity(public=party.public)
         with patch.object(party_lists, "identity_open", lambda row: party):
             membership = party_lists.sign_membership(row, self.peer.identity_key)
         with self._signing(), patch.object(signatures, "membership", lambda row: membership):
-            return signatures.sign_seat(digest(content), index, row)
+            return signatures.sign_proof(digest(content), index, row)
 
-    def rules(self, content: Content) -> Rules:
+    def rules(self, content: PlanContent) -> Rules:
         """Return the signed policies that this peer passes on."""
         with self._signing():
             return signatures.sign_rules(digest(content), [self.policies] * len(content.keys), self.callers(content))

@@ -25,14 +25,14 @@ from keys.sessions import relays
 from keys.sessions.rooms import Room
 from keys.shares.identities import identity_create
 from peers.letters import opening
-from peers.letters.opening import Received
-from peers.letters.plan_kinds import Ask, Cause, Position, Seat, Stage
+from peers.letters.opening import ReceivedLetter
+from peers.letters.plan_kinds import Ask, Cause, PartyProof, Position, Stage
 from peers.letters.sending import channel_to
 from peers.models import PeerParty, Plan
 from peers.own_keys import ensure_card, own_keys
 from peers.plans import answering, attempts, requests, steps, waking
 from peers.plans.access import Grant
-from peers.plans.content import LIFE, Content, Key, Kind, parse
+from peers.plans.content import LIFE, KeyInPlan, Kind, PlanContent, parse
 from peers.plans.members import Members
 from peers.plans.state import PlanState, read
 from tests.peers.made import channel_between
@@ -109,53 +109,55 @@ class Scene:
             secret = {"sealed_share": b"s", "data_key": gid.hex(), "chain_code": bytes(32), "identity": identity}
             usual = {"user": fields.get("user") or self.user, "scheme": "ecdsa", "state": "active"}
             share = KeyShare.objects.create(**usual | public | secret | fields)
-        made = MadeKey(Key("ecdsa", name, public_key.hex(), gid.hex(), listed), threshold, parties, share)
+        made = MadeKey(KeyInPlan("ecdsa", name, public_key.hex(), gid.hex(), listed), threshold, parties, share)
         self._made[made.stated.gid] = made
         return made
 
     def content(
         self, kind: Kind, old: str, new: str, keys: Sequence[MadeKey] = (), *, by: str = "b", **changes: Any
-    ) -> Content:
+    ) -> PlanContent:
         """Return a plan that `by` asks for. Without `keys`, it is about one further key."""
         made = [] if kind == "key" else keys or [self.key(old)]
-        stated = [each.stated for each in made] or [Key("ecdsa", "new wallet")]
+        stated = [each.stated for each in made] or [KeyInPlan("ecdsa", "new wallet")]
         quorums = self.vertices(old), made[0].threshold if made else 0, self.vertices(new), 2
-        content = Content(uuid4(), kind, self.ids[by], *quorums, stated, int(time.time() + LIFE.total_seconds()))
+        content = PlanContent(uuid4(), kind, self.ids[by], *quorums, stated, int(time.time() + LIFE.total_seconds()))
         return msgspec.structs.replace(content, **changes)
 
-    def seats(self, name: str, content: Content) -> dict[int, Seat]:
-        """Return a peer's seats in the old quorum."""
+    def proofs(self, name: str, content: PlanContent) -> dict[int, PartyProof]:
+        """Return a peer's party proofs in the old quorum."""
         keys = enumerate(self._made.get(key.gid) for key in content.keys)
         held = {index: key.parties[name] for index, key in keys if key is not None and name in key.parties}
-        return {index: self.others[name].seat(content, index, party) for index, party in held.items()}
+        return {index: self.others[name].proof(content, index, party) for index, party in held.items()}
 
     def deliver(self, sender: str, letter: Any, *, age: int = 0) -> list[tuple[str, Any]]:
         """Handle a peer's letter, which it has written `age` seconds ago. Return the letters that this causes."""
         other, before = self.others[sender], len(self.sent)
         sealed = channel_between(other.keys, own_keys()).write(letter, now=int(time.time()) - age)
         claims = channel_to(other.peer).read(sealed)
-        received = Received(other.peer, self.relay or relays.resolve(None), claims.content, claims.iat, timezone.now())
+        received = ReceivedLetter(
+            other.peer, self.relay or relays.resolve(None), claims.content, claims.iat, timezone.now()
+        )
         answering.handle(received, claims.content)
         return self.sent[before:]
 
-    def question(self, content: Content, sender: str = "b", **changes: Any) -> Ask:
+    def question(self, content: PlanContent, sender: str = "b", **changes: Any) -> Ask:
         """Return a driver's first letter about a plan."""
         [initiator], text = self.names([content.initiator]) or [sender], content.encode()
-        first = Ask(content.id, 0, text, self.others[initiator].signature(text), wants_seats=True)
-        return msgspec.structs.replace(first, **{"seats": {self.ids[sender]: self.seats(sender, content)}} | changes)
+        first = Ask(content.id, 0, text, self.others[initiator].signature(text), wants_proofs=True)
+        return msgspec.structs.replace(first, **{"proofs": {self.ids[sender]: self.proofs(sender, content)}} | changes)
 
-    def opening(self, content: Content, absent: str = "", **changes: Any) -> Ask:
+    def opening(self, content: PlanContent, absent: str = "", **changes: Any) -> Ask:
         """Return the driver's letter that all vertices have checked a plan."""
         present = [name for name in self.names(content.members) if name not in absent]
-        seats = {self.ids[name]: self.seats(name, content) for name in present if self.ids[name] in content.old}
+        proofs = {self.ids[name]: self.proofs(name, content) for name in present if self.ids[name] in content.old}
         passing = [self.others[name] for name in present if content.passes_rules(self.ids[name])]
         rules = {other.id: other.rules(content) for other in passing}
         stages: dict[str, Stage] = {self.ids[name]: "approval" for name in present}
-        letter = Ask(content.id, 0, absent=self.vertices(absent), open=True, seats=seats, rules=rules, stages=stages)
+        letter = Ask(content.id, 0, absent=self.vertices(absent), open=True, proofs=proofs, rules=rules, stages=stages)
         callers = {self.ids[name]: stated for name in present if (stated := self.others[name].callers(content))}
         return msgspec.structs.replace(letter, **{"callers": callers} | changes)
 
-    def asked(self, content: Content, absent: str = "") -> Plan:
+    def asked(self, content: PlanContent, absent: str = "") -> Plan:
         """Let a peer's plan arrive, and let all vertices check it."""
         [sender] = self.names([content.initiator])
         self.deliver(sender, self.question(content, sender, absent=self.vertices(absent)))
@@ -166,12 +168,12 @@ class Scene:
         """Let these peers answer this vertex, which drives a plan. A joining peer that is ready has a new party."""
         content = parse(plan.text)
         for name in names:
-            other, seats = self.others[name], self.seats(name, content)
+            other, proofs = self.others[name], self.proofs(name, content)
             if stage == "ready" and other.id in content.joining:
-                seats = {index: other.seat(content, index, new_party()) for index in range(len(content.keys))}
+                proofs = {index: other.proof(content, index, new_party()) for index in range(len(content.keys))}
             rules = other.rules(content) if content.passes_rules(other.id) else None
             position = Position(
-                plan.id, stage, driver=self.ids[OWN], seats=seats, rules=rules, callers=other.callers(content)
+                plan.id, stage, driver=self.ids[OWN], proofs=proofs, rules=rules, callers=other.callers(content)
             )
             self.deliver(name, msgspec.structs.replace(position, **changes))
         plan.refresh_from_db()
@@ -182,11 +184,11 @@ class Scene:
         self.report(plan, "".join(self.names(read(plan).others)))
         return plan
 
-    def caller(self, action: str = "move", user: ApiUser | None = None) -> requests.Caller:
+    def caller(self, action: str = "move", user: ApiUser | None = None) -> requests.Requester:
         """Return an API user with a pending call."""
         user = user or self.user
         call = Operation.objects.create(user=user, caller=f"user:{user.id}", action=action, deadline=timezone.now())
-        return requests.Caller(call.caller, call)
+        return requests.Requester(call.caller, call)
 
     def waiting(self, kind: Kind, role: Role, *, keys: int = 1, passed_on: Policies = (), **fields: Any) -> Plan:
         """Return a plan that all vertices have checked. Its decision is open, unless it is a refresh.
@@ -202,7 +204,7 @@ class Scene:
             return self.asked(self.content(kind, old, new, made))
         shares = [each.share for each in made if each.share is not None]
         if kind == "key":
-            caller = requests.Caller("admin")
+            caller = requests.Requester("admin")
             plan = requests.key_request(caller, scheme="ecdsa", parties=list(new), threshold=2, name="new wallet")
         elif kind == "refresh":
             caller = self.caller("ecdsa.refresh", shares[0].user)

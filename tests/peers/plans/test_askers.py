@@ -9,7 +9,7 @@ from keys.models import RuleRequest
 from keys.policies import external
 from keys.policies.check import Permit, policy_check
 from peers.plans import storing
-from peers.plans.requests import Caller, refresh_request
+from peers.plans.requests import Requester, refresh_request
 from tests.keys.policed import decide_waiting_call, policy_of, rule
 from vertex.errors import ApiError
 
@@ -23,7 +23,7 @@ def held(scene, new_operator):
 def ask(scene, key, asker):
     if asker.startswith("peer:"):
         return scene.asked(scene.content("refresh", "abc", "abc", [key], by=asker[5:]))
-    caller = scene.caller("ecdsa.refresh") if asker == "user" else Caller(asker)
+    caller = scene.caller("ecdsa.refresh") if asker == "user" else Requester(asker)
     return scene.checked(refresh_request(caller, share=key.share))
 
 

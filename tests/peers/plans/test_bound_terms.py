@@ -13,7 +13,7 @@ from keys import users
 from keys.models import ApiKey, ApiUser, KeyShare, Rule
 from peers.models import Plan
 from peers.plans import requests
-from peers.plans.content import Key
+from peers.plans.content import KeyInPlan
 from peers.plans.decisions import NewKey, terms_set
 from peers.plans.terms import Terms
 from tests.keys.policed import passes, policy_of, rule
@@ -71,7 +71,7 @@ def test_callers_and_waiver_of_the_owners_policy_are_shown_and_cannot_be_denied(
 def test_initiator_cannot_approve_other_rules_than_its_peers_were_offered(scene, change):
     lax, strict = (policy_of(rule("message_prefix", each, prefixes=[each]), name=each) for each in ("00", "0000"))
     asked = {"scheme": "ecdsa", "parties": "abc", "threshold": 2, "terms": Terms(policy_id=lax.id)}
-    plan = scene.checked(requests.key_request(requests.Caller("admin"), **asked))
+    plan = scene.checked(requests.key_request(requests.Requester("admin"), **asked))
     terms_set(subject=str(plan.id), actor="admin", user_id=scene.user.id)  # this owner brings no rules
     owner = ApiUser.objects.create(name="strict", default_policy=strict)
     if change == "rule":
@@ -82,7 +82,7 @@ def test_initiator_cannot_approve_other_rules_than_its_peers_were_offered(scene,
 
 
 def joined(scene, name="payroll", by="b"):
-    plan = scene.asked(replace(scene.content("key", "", "abc", by=by), keys=[Key("ecdsa", name)]))
+    plan = scene.asked(replace(scene.content("key", "", "abc", by=by), keys=[KeyInPlan("ecdsa", name)]))
     scene.approve(plan)
     return KeyShare.objects.get(planned__plan=plan)
 

@@ -6,23 +6,23 @@ from uuid import uuid4
 import pytest
 from msgspec.structs import replace
 
-from peers.plans.content import Content, Key, is_sound, most_keys, works_without
+from peers.plans.content import KeyInPlan, PlanContent, is_sound, most_keys, works_without
 
 
 def ids(names: str) -> list[str]:
     return [f"{ord(name):064x}" for name in names]
 
 
-def key(parties: str = "xyz", number: int = 0, **changes: Any) -> Key:
-    return replace(Key("ecdsa", "wallet", "02" + "11" * 32, f"{number:064x}", ids(parties)), **changes)
+def key(parties: str = "xyz", number: int = 0, **changes: Any) -> KeyInPlan:
+    return replace(KeyInPlan("ecdsa", "wallet", "02" + "11" * 32, f"{number:064x}", ids(parties)), **changes)
 
 
-def keys(number: int) -> list[Key]:
+def keys(number: int) -> list[KeyInPlan]:
     return [key(number=each) for each in range(number)]
 
 
-NEW = Content(uuid4(), "key", *ids("a"), [], 0, ids("abc"), 2, [Key("ecdsa", "wallet")], 1)
-MOVE = Content(uuid4(), "move", *ids("a"), ids("abc"), 2, ids("abd"), 2, [key()], 1)
+NEW = PlanContent(uuid4(), "key", *ids("a"), [], 0, ids("abc"), 2, [KeyInPlan("ecdsa", "wallet")], 1)
+MOVE = PlanContent(uuid4(), "move", *ids("a"), ids("abc"), 2, ids("abd"), 2, [key()], 1)
 REFRESH = replace(MOVE, kind="refresh", new=ids("abc"))
 SOUND = {
     "new key": NEW,
@@ -40,8 +40,8 @@ UNSOUND = {
     "threshold 1": replace(NEW, new_threshold=1),
     "threshold above the number of vertices": replace(NEW, new_threshold=4),
     "more vertices than the limit": replace(NEW, new=ids("abcdefg")),
-    "name with a line break": replace(NEW, keys=[Key("ecdsa", "a\nb")]),
-    "name that turns the text around": replace(NEW, keys=[Key("ecdsa", "a\u202eb")]),
+    "name with a line break": replace(NEW, keys=[KeyInPlan("ecdsa", "a\nb")]),
+    "name that turns the text around": replace(NEW, keys=[KeyInPlan("ecdsa", "a\u202eb")]),
     "new key without its initiator": replace(NEW, new=ids("bcd")),
     "new key with an old quorum": replace(NEW, old=ids("a")),
     "new key with a public key": replace(NEW, keys=[key()]),
@@ -49,7 +49,7 @@ UNSOUND = {
     "old vertex twice": replace(MOVE, old=ids("abb")),
     "move by a joining vertex": replace(MOVE, initiator=ids("d")[0]),
     "key twice": replace(MOVE, keys=[key(), key()]),
-    "too many seats": replace(MOVE, new=ids("ade"), keys=keys(201)),
+    "too many proofs": replace(MOVE, new=ids("ade"), keys=keys(201)),
     "key without a generation": replace(MOVE, keys=[key(gid=None)]),
     "key without a public key": replace(MOVE, keys=[key(public_key="")]),
     "public key of another scheme": replace(MOVE, keys=[key(scheme="ed25519")]),
@@ -71,7 +71,7 @@ def test_plan_is_sound_only_with_possible_quorums(settings: Any, case: str) -> N
     assert is_sound((SOUND | UNSOUND)[case]) == (case in SOUND)
 
 
-def of_five(threshold: int) -> Content:
+def of_five(threshold: int) -> PlanContent:
     return replace(MOVE, old=ids("abcde"), old_threshold=threshold, new=ids("af"), keys=[key("vwxyz")])
 
 

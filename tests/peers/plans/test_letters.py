@@ -12,10 +12,10 @@ from msgspec.structs import replace
 
 from audit.models import Decision
 from keys.models import KeyShare
-from peers.letters.plan_kinds import Ask, Attempt, Start
+from peers.letters.plan_kinds import Ask, AttemptRoom, Start
 from peers.models import Peer, Plan
 from peers.plans import answering, driving, orders, progress, storing
-from peers.plans.content import LIFE, Content
+from peers.plans.content import LIFE, PlanContent
 from peers.plans.facts import keygen_id
 from reshare.models import Move
 from tests.audit.logged import refused_calls
@@ -24,19 +24,19 @@ from tests.peers.plans.others import new_party
 from tests.peers.plans.scene import JUDGING, Scene
 
 
-def with_text(scene: Scene, plan: Content, old: str, new: str) -> Ask:
+def with_text(scene: Scene, plan: PlanContent, old: str, new: str) -> Ask:
     """Return b's question about a plan whose text it has changed and signed."""
     text = plan.encode().replace(old, new)
     assert text != plan.encode()
     return scene.question(plan, text=text, signature=scene.others["b"].signature(text))
 
 
-def signed(scene: Scene, plan: Content, **changes: Any) -> Ask:
+def signed(scene: Scene, plan: PlanContent, **changes: Any) -> Ask:
     return scene.question(replace(plan, **changes))
 
 
-def seats_of(scene: Scene, name: str, plan: Content, party: Any) -> dict[str, Any]:
-    return {scene.ids[name]: {0: scene.others[name].seat(plan, 0, party)}}
+def proofs_of(scene: Scene, name: str, plan: PlanContent, party: Any) -> dict[str, Any]:
+    return {scene.ids[name]: {0: scene.others[name].proof(plan, 0, party)}}
 
 
 def test_plan_that_cannot_be_verified_is_refused_and_not_stored(scene: Scene, subtests: pytest.Subtests) -> None:
@@ -70,15 +70,15 @@ def test_plan_that_cannot_be_verified_is_refused_and_not_stored(scene: Scene, su
         "with a far deadline": (signed(scene, key, not_after=now + 2 * int(LIFE.total_seconds())), "late"),
         "staying vertex absent": (ask(move, absent=ids("b")), "invalid"),
         "this vertex absent": (ask(replace(move, new=ids("bcd")), absent=ids("a")), "invalid"),
-        "sender without a seat": (ask(move, seats={}), "invalid"),
-        "all keys left out": (ask(move, seats={}, left_out={0: scene.cause("b", "no_key")}), "invalid"),
-        "sender whose party is not the key's": (ask(move, seats=seats_of(scene, "b", move, new_party())), "invalid"),
-        "sender with another's seat": (ask(move, seats={scene.ids["b"]: scene.seats("c", move)}), "invalid"),
+        "sender without a proof": (ask(move, proofs={}), "invalid"),
+        "all keys left out": (ask(move, proofs={}, left_out={0: scene.cause("b", "no_key")}), "invalid"),
+        "sender whose party is not the key's": (ask(move, proofs=proofs_of(scene, "b", move, new_party())), "invalid"),
+        "sender with another's proof": (ask(move, proofs={scene.ids["b"]: scene.proofs("c", move)}), "invalid"),
     }
     for case, (question, code) in cases.items():
         with subtests.test(case):
             [(to, answer)] = scene.deliver("b", question)
-            assert (to, answer.stage, answer.cause.code, answer.seats) == ("b", "refused", code, {})
+            assert (to, answer.stage, answer.cause.code, answer.proofs) == ("b", "refused", code, {})
             assert (Plan.objects.count(), Move.objects.count(), Decision.objects.count()) == (0, 1, 0)
     assert refused_calls("plan.refused") == len(cases)
     assert scene.deliver("b", ask(key), age=3_600)[0][1].cause.code == "clock"
@@ -91,18 +91,18 @@ def test_stored_plan_cannot_be_replaced_under_its_id(scene: Scene) -> None:
     assert (answer.stage, scene.state(plan).content, plan.stop) == ("refused", content, None)
 
 
-def stated(scene: Scene, **changes: Any) -> Content:
+def stated(scene: Scene, **changes: Any) -> PlanContent:
     plan = scene.content("move", "abc", "abd")
     return replace(plan, keys=[replace(plan.keys[0], **changes)])
 
 
-def refresh_of_moving_key(scene: Scene) -> Content:
+def refresh_of_moving_key(scene: Scene) -> PlanContent:
     key = scene.key()
     scene.asked(scene.content("move", "abc", "abd", [key]))
     return scene.content("refresh", "abc", "abc", [key])
 
 
-LEFT_OUT: dict[str, tuple[Callable[[Scene], Content], str]] = {
+LEFT_OUT: dict[str, tuple[Callable[[Scene], PlanContent], str]] = {
     "erased share": (lambda scene: scene.content("move", "abc", "abd", [scene.key(state="superseded")]), "no_key"),
     "other public key": (lambda scene: stated(scene, public_key="02" + "11" * 32), "no_key"),
     "other scheme": (lambda scene: stated(scene, scheme="bip340"), "no_key"),
@@ -117,17 +117,17 @@ LEFT_OUT: dict[str, tuple[Callable[[Scene], Content], str]] = {
 def test_key_that_differs_here_is_left_out_before_any_decision(scene: Scene, case: str) -> None:
     plan, code = LEFT_OUT[case][0](scene), LEFT_OUT[case][1]
     [(_, answer)] = scene.deliver("b", scene.question(plan))
-    assert (answer.left_out[0].code, answer.seats) == (code, {})
+    assert (answer.left_out[0].code, answer.proofs) == (code, {})
     assert Plan.objects.get(id=plan.id).ended_at is not None
     assert not Decision.objects.filter(subject=str(plan.id)).exists()
 
 
-def test_answer_shows_neither_possession_nor_rules_of_a_key_without_the_senders_seat(scene: Scene) -> None:
+def test_answer_shows_neither_possession_nor_rules_of_a_key_without_the_senders_proof(scene: Scene) -> None:
     answers, stated, policy = [], set(), policy_of(rule("operator_approval", actions=["sign"]))
     for key in (scene.key("abc", policy=policy), scene.key("bcd")):
         plan = scene.content("move", "abe", "abd", [key, scene.key("abe")], by="e")
         [(_, answer)] = scene.deliver("e", scene.question(plan, "e", left_out={0: scene.cause("e", "no_key")}))
-        answers.append((answer.stage, answer.left_out, list(answer.seats), answer.rules.policies[:-1]))
+        answers.append((answer.stage, answer.left_out, list(answer.proofs), answer.rules.policies[:-1]))
         stated.add(answer.callers.text)
     assert len(stated) == 1
     assert answers == [("checked", {0: scene.cause("a", "no_key")}, [1], [])] * 2
@@ -140,9 +140,9 @@ def test_forged_answers_of_the_old_quorum_open_no_decision(scene: Scene, subtest
     scene.deliver("b", scene.question(plan))
     good = scene.opening(plan)
     cases = {
-        "seat that the driver has signed": {"seats": good.seats | {c.id: {0: b.seat(plan, 0, key.parties["c"])}}},
-        "party of another key": {"seats": good.seats | seats_of(scene, "c", plan, new_party())},
-        "one party at two vertices": {"seats": good.seats | seats_of(scene, "c", plan, key.parties["b"])},
+        "proof that the driver has signed": {"proofs": good.proofs | {c.id: {0: b.proof(plan, 0, key.parties["c"])}}},
+        "party of another key": {"proofs": good.proofs | proofs_of(scene, "c", plan, new_party())},
+        "one party at two vertices": {"proofs": good.proofs | proofs_of(scene, "c", plan, key.parties["b"])},
         "rules withheld": {"rules": {vertex: each for vertex, each in good.rules.items() if vertex != c.id}},
         "rules of the driver for another's": {"rules": good.rules | {c.id: b.rules(plan)}},
         "rules emptied": {"rules": good.rules | {c.id: replace(good.rules[c.id], by_key=[[]])}},
@@ -165,30 +165,30 @@ def test_room_is_joined_only_after_the_approval_and_with_a_signed_party_of_each_
     plan = scene.asked(content := scene.content("key", "", "abc"))
     (a, b, c), party = map(scene.ids.get, "abc"), new_party()
 
-    def joins(seats: dict[Any, Any]) -> bool:
-        scene.deliver("b", Start(plan.id, 0, [Attempt(0, room := uuid4(), seats)]))
+    def joins(proofs: dict[Any, Any]) -> bool:
+        scene.deliver("b", Start(plan.id, 0, [AttemptRoom(0, room := uuid4(), proofs)]))
         joined = str(room) in scene.joined
         assert joined != (str(room) in scene.declined)
         return joined
 
-    def seat(name: str, party: Any = None) -> Any:
-        return scene.others[name].seat(content, 0, party or new_party())
+    def proof(name: str, party: Any = None) -> Any:
+        return scene.others[name].proof(content, 0, party or new_party())
 
-    assert not joins({a: seat("b"), b: seat("b"), c: seat("c")})
+    assert not joins({a: proof("b"), b: proof("b"), c: proof("c")})
     scene.approve(plan)
-    good = {a: scene.state(plan).seats[0][a], b: seat("b", party), c: seat("c")}
+    good = {a: scene.state(plan).proofs[0][a], b: proof("b", party), c: proof("c")}
     cases = {
-        "driver's party for another vertex": good | {c: seat("b")},
-        "driver's party for this vertex": good | {a: seat("b")},
-        "one party at two vertices": good | {c: seat("c", party)},
+        "driver's party for another vertex": good | {c: proof("b")},
+        "driver's party for this vertex": good | {a: proof("b")},
+        "one party at two vertices": good | {c: proof("c", party)},
         "vertex missing": {a: good[a], b: good[b]},
-        "further vertex": good | {scene.ids["d"]: seat("d")},
+        "further vertex": good | {scene.ids["d"]: proof("d")},
     }
-    for case, seats in cases.items():
+    for case, proofs in cases.items():
         with subtests.test(case):
-            assert not joins(seats)
+            assert not joins(proofs)
     assert joins(good)
-    assert [set(each) for each in scene.joined.values()] == [{keygen_id(seat.party) for seat in good.values()}]
+    assert [set(each) for each in scene.joined.values()] == [{keygen_id(proof.party) for proof in good.values()}]
 
 
 def test_peer_with_too_many_open_plans_gets_no_answer_until_one_is_over(
@@ -231,7 +231,7 @@ def test_peer_whose_plans_have_ended_in_vain_is_refused_for_a_day(
 def test_one_letter_causes_few_refusals_of_rooms(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(driving, "AT_ONCE", 2)
     plan = scene.waiting("move", "joining", keys=3)
-    scene.deliver("b", Start(plan.id, 0, [Attempt(index, uuid4(), {}) for index in range(250)]))
+    scene.deliver("b", Start(plan.id, 0, [AttemptRoom(index, uuid4(), {}) for index in range(250)]))
     assert (len(scene.declined), refused_calls("plan.refused"), scene.joined) == (2, 1, {})
 
 

@@ -17,7 +17,7 @@ from keys.sessions import relays, rooms, services
 from keys.sessions.sweep import sweep
 from peers.letters import sending
 from peers.letters.kinds import Settled
-from peers.letters.plan_kinds import Ask, Attempt, End, Position, Start
+from peers.letters.plan_kinds import Ask, AttemptRoom, End, Position, Start
 from peers.models import Plan
 from peers.plans import attempts, orders, progress, requests, state, steps
 from peers.plans.attempts import _open_session
@@ -173,7 +173,7 @@ def test_next_plan_avoids_the_relay_at_which_a_protocol_has_failed(network: Netw
 def test_vertex_follows_the_driver_to_the_relay_of_its_start(network: Network) -> None:
     scene = network.scene
     plan = scene.waiting("refresh", "staying")
-    start = Start(plan.id, 0, [Attempt(0, uuid4(), {})])
+    start = Start(plan.id, 0, [AttemptRoom(0, uuid4(), {})])
     network.rooms["1"].down = RelayUnavailable("off")
     scene.deliver("b", start)
     assert ProtocolSession.objects.values_list("relay", "state").get() == (URLS["1"], "joining")

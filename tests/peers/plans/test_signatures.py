@@ -1,10 +1,10 @@
-"""Tests that the signatures of plans, seats and rules are valid only for what was signed."""
+"""Tests that the signatures of plans, party proofs and rules are valid only for what was signed."""
 
 from typing import Any
 
 from msgspec.structs import replace
 
-from peers.letters.plan_kinds import Policy, Rule
+from peers.letters.plan_kinds import PassedPolicy, PassedRule
 from peers.plans import signatures
 from peers.plans.members import Members
 from tests.peers.plans.others import digest, new_party
@@ -25,19 +25,19 @@ def test_signature_of_a_plan_binds_its_text_and_its_initiator(scene: Scene) -> N
         "vertex that is not active": check(None, digest(plan), signed),
         "no signature": check(pem, digest(plan), ""),
         "bytes that are no signature": check(pem, digest(plan), "00" * 70),
-        "signature of a seat": check(pem, digest(plan), b.seat(plan, 0, new_party()).signature),
+        "signature of a proof": check(pem, digest(plan), b.proof(plan, 0, new_party()).signature),
         "signature of rules": check(pem, digest(plan), b.rules(plan).signature),
     }
     assert valid(cases) == ["as signed"]
 
 
-def test_seat_needs_the_signatures_of_both_its_vertex_and_its_party(scene: Scene) -> None:
+def test_proof_needs_the_signatures_of_both_its_vertex_and_its_party(scene: Scene) -> None:
     plan, b, c, party = scene.content("key", "", "abc"), scene.others["b"], scene.others["c"], new_party()
-    seat, of_c, further = b.seat(plan, 0, party), c.seat(plan, 0, party), b.seat(plan, 0, new_party())
+    proof, of_c, further = b.proof(plan, 0, party), c.proof(plan, 0, party), b.proof(plan, 0, new_party())
 
     def check(**changes: Any) -> bool:
-        return signatures.is_seat_of(
-            **{"pem": b.peer.identity_key, "digest": digest(plan), "index": 0, "seat": seat} | changes
+        return signatures.is_proof_of(
+            **{"pem": b.peer.identity_key, "digest": digest(plan), "index": 0, "proof": proof} | changes
         )
 
     cases = {
@@ -46,9 +46,9 @@ def test_seat_needs_the_signatures_of_both_its_vertex_and_its_party(scene: Scene
         "other key of the plan": check(index=1),
         "other vertex": check(pem=c.peer.identity_key),
         "vertex that is not active": check(pem=None),
-        "party that only claims the vertex": check(seat=replace(further, signature=seat.signature)),
-        "signed by another vertex": check(seat=replace(seat, signature=of_c.signature)),
-        "party that names another vertex": check(seat=replace(seat, membership=of_c.membership)),
+        "party that only claims the vertex": check(proof=replace(further, signature=proof.signature)),
+        "signed by another vertex": check(proof=replace(proof, signature=of_c.signature)),
+        "party that names another vertex": check(proof=replace(proof, membership=of_c.membership)),
     }
     assert valid(cases) == ["as signed"]
 
@@ -70,9 +70,9 @@ def test_rules_are_bound_to_their_plan_their_vertex_and_each_key(scene: Scene) -
         "other plan": check({}, digest=bytes(32)),
         "other vertex": check({}, pem=scene.others["b"].peer.identity_key),
         "plan with more keys": check({}, keys=4),
-        "rule dropped": check({"policies": [Policy("treasury", [])]}),
+        "rule dropped": check({"policies": [PassedPolicy("treasury", [])]}),
         "policy given to another key": check({"by_key": [[], [0], [0]]}),
         "policy that is not listed": check({"by_key": [[1], [], [0]]}),
-        "parameters that have no hash": check({"policies": [Policy("p", [Rule("r", "k", deep)])]}),
+        "parameters that have no hash": check({"policies": [PassedPolicy("p", [PassedRule("r", "k", deep)])]}),
     }
     assert valid(cases) == ["as signed"]

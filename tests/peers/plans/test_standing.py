@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from audit.models import Decision
 from keys.models import ApiUser, KeyShare, Policy
 from peers.models import Peer, Plan, StandingApproval
-from peers.plans.content import Key
+from peers.plans.content import KeyInPlan
 from peers.plans.decisions import terms_set
 from peers.services.accepting import peer_accept
 from peers.services.suspending import peer_remove
@@ -45,7 +45,7 @@ def is_covered(scene: Scene, new: str = "abc", by: str = "b", **changes: Any) ->
 def test_only_the_same_peer_scheme_parties_and_threshold_are_covered(scene: Scene) -> None:
     covered = {
         "other initiator": is_covered(scene, by="c"),
-        "other scheme": is_covered(scene, keys=[Key("bip340")]),
+        "other scheme": is_covered(scene, keys=[KeyInPlan("bip340")]),
         "other threshold": is_covered(scene, new_threshold=3),
         "other party": is_covered(scene, "abd"),
         "further party": is_covered(scene, "abcd"),

@@ -45,7 +45,7 @@ def stored(scene, settings, new_operator):
         settings.VERTEX_TWO_PERSON = True
         decision = scene.approve(plan, "operator:olga")
         Plan.objects.update(callers={})
-        if kind == "key":  # a move's outlook is among its stored facts
+        if kind == "key":  # a move's forecast is among its stored facts
             del decision.statement["plan"]["outlook"]
         decision.statement["terms"] = SHOWN | {"default_policy": decision.statement["terms"]["default_policy"]} | shown
         decision.statement_hash = audit.statement_hash(decision.statement)

@@ -21,7 +21,7 @@ from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
 from reshare.engine.executor import advance
 from reshare.evidence.preimages import stored_preimage
-from reshare.ledger.entries import Entry
+from reshare.ledger.entries import LedgerEntry
 from reshare.ledger.intake import take
 from reshare.ledger.selectors import ledgers_of_keys
 from reshare.models import Reshare
@@ -47,7 +47,7 @@ class Reader:
         return declarations.issue(self.identity, Declaration(**about | {"serial": int(time.time() * 1e3) - 1} | fields))
 
     def declare(self, names, **fields):
-        self.send(names, Entry(self.gid, declarations=[self.declaration(**fields)]))
+        self.send(names, LedgerEntry(self.gid, declarations=[self.declaration(**fields)]))
 
     def sign(self, names, *kinds, signer=None, **body):
         """Send receipts about the last attempt that b knows."""
@@ -55,7 +55,7 @@ class Reader:
         row = Reshare.objects.latest("created_at")
         about = {"subject": row.rid, "gid": row.gid, "k": row.k, "digest": row.digest, "body": body}
         signed = [vertex_signatures.issue(self.identity, signer, kind=kind, **about) for kind in kinds]
-        self.send(names, Entry(row.gid, stored_preimage(row.rid), signed))
+        self.send(names, LedgerEntry(row.gid, stored_preimage(row.rid), signed))
 
     def send(self, names, entry):
         for name in names:
@@ -261,7 +261,7 @@ def test_vertex_starts_with_a_journal_that_an_earlier_release_has_spoiled(sites)
     before = sites.copy_database("a")
     reader = Reader(sites)
     name = copies.record_name(reader.identity.public, reader.gid, "backup", reader.identity.public)
-    spoiled = copies.Record(reader.declaration(count=MAX_COUNT + 1), 2)
+    spoiled = copies.DeclarationRecord(reader.declaration(count=MAX_COUNT + 1), 2)
     keystore().journal.replace(name, msgspec.msgpack.encode(spoiled))
     sites.restore_database("a", before)
     sites.back_up("a")

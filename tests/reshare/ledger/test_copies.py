@@ -18,9 +18,9 @@ from keystore import keystore
 from mpc.identity import Identity, decode_keygen_id
 from mpc.importing import ImportedKey
 from mpc.secret import Secret
-from reshare.engine import deletion_ledger
+from reshare.engine import deletions
 from reshare.ledger.decisions import declare_task
-from reshare.ledger.entries import Entry
+from reshare.ledger.entries import LedgerEntry
 from reshare.ledger.intake import take
 from reshare.ledger.selectors import ledgers_of, ledgers_of_keys, to_data
 from reshare.models import Reshare
@@ -64,7 +64,7 @@ def test_backups_of_parties_that_did_not_vote_count_after_a_clean_reshare(sites)
     with pytest.raises(ApiError, match="no copy of this vertex"):
         sites.state_destroyed("a", sites.holding("a", "c", "backup"))
     standing = sites.holding("c", "c", "backup")
-    earlier = Entry(standing.gid, declarations=[standing.declaration])
+    earlier = LedgerEntry(standing.gid, declarations=[standing.declaration])
     sites.state_destroyed("c", standing)
     sites.write_letters()
     assert (take([earlier], actor="admin"), sites.ledgers("abcd")) == (0, [])
@@ -124,7 +124,7 @@ def test_only_the_holder_can_end_its_copy_and_only_parties_can_declare_one(sites
 
     def send(signer, **fields):
         declared = Declaration(**{"gid": share.gid, "kind": "import", "since": 1, "serial": 1 << 41} | fields)
-        return take([Entry(share.gid, declarations=[declarations.issue(signer, declared)])], actor="admin")
+        return take([LedgerEntry(share.gid, declarations=[declarations.issue(signer, declared)])], actor="admin")
 
     with pytest.raises(ApiError, match="not signed by the party that it names"):
         send(b, party=a.identity, destroyed_at=2)
@@ -142,7 +142,7 @@ def forget_the_ledger():
 
 
 def test_upgrade_finds_what_an_earlier_release_has_left(sites, monkeypatch):
-    monkeypatch.setattr(deletion_ledger, "declarations_about", lambda key_id, gid: [])
+    monkeypatch.setattr(deletions, "declarations_about", lambda key_id, gid: [])
     sites.generate("ab", imported=IMPORTED)
     sites.vote(sites.deal("ab"), "ab", abort)
     sites.reshare("ab", confirming="a")
@@ -215,7 +215,7 @@ def test_reader_of_a_backup_cannot_end_it_at_its_vertex_or_use_up_its_serials(si
     def send(*changes):
         fields = {"party": share.identity, "gid": share.gid, "kind": "backup", "since": 1}
         signed = [declarations.issue(Identity(content.identity), Declaration(**fields | each)) for each in changes]
-        return take([Entry(share.gid, declarations=[each]) for each in signed], actor="admin")
+        return take([LedgerEntry(share.gid, declarations=[each]) for each in signed], actor="admin")
 
     assert (send({"serial": serial + 1, "destroyed_at": 2}), send({"serial": (1 << 62) - 1})) == (0, 0)
     assert send(*({"serial": serial + each} for each in range(1, 9))) == 1, "only the last one is stored"

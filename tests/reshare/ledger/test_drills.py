@@ -16,7 +16,7 @@ from mpc.hashing import TH
 from mpc.kit.recovery import DatedDrill, Drill
 from mpc.wire import decode, encode
 from reshare.ledger import kits
-from reshare.ledger.entries import Account, Entry
+from reshare.ledger.entries import GenerationEvidence, LedgerEntry
 from reshare.ledger.intake import take
 from tests.audit.console import client_of
 from tests.console.cases import GID, learn_peers, new_key
@@ -55,7 +55,7 @@ def blocks(*numbers, age=None):
 
 
 def receive(**fields):
-    return take([Entry(GID, kits=[certificate(kit())], **fields)], actor="admin")
+    return take([LedgerEntry(GID, kits=[certificate(kit())], **fields)], actor="admin")
 
 
 def invented(number, secret):
@@ -133,6 +133,6 @@ def test_release_0_3_0_reads_the_drills_of_an_entry(key):
         drills: list[bytes]
 
     add(1, 2, age=0)
-    [entry] = (each for each in Account(key.identity_id, bytes(key.gid)).entries() if each.kits)
+    [entry] = (each for each in GenerationEvidence(key.identity_id, bytes(key.gid)).entries() if each.kits)
     read = msgspec.json.decode(msgspec.json.encode(entry), type=EarlierEntry)
     assert sorted(decode(Drill, each).number for each in read.drills) == [1, 2]

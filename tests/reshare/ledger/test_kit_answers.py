@@ -13,10 +13,10 @@ from mpc.kit.recovery import Drill
 from mpc.wire import decode, encode
 from peers.models import KitFile, Peer, PeerParty
 from reshare.ledger import kits as intake
-from reshare.ledger.entries import Entry
+from reshare.ledger.entries import LedgerEntry
 from reshare.ledger.intake import take
 from reshare.models import Move, MovedKey
-from reshare.orders.kits import Outlook, verified_kits
+from reshare.orders.kits import KitRisk, verified_kits
 from reshare.orders.moves import CHANGED
 from tests.audit.console import client_of
 from tests.console.cases import GID, MAKERS, holding, learn_peers, move, new_key
@@ -53,8 +53,8 @@ def key(operators, worker):
 )
 def test_risks_of_a_kit_for_two_custodians(owners, quorum, threshold, risks):
     header = replace(kit().header, custodians=request_for(2, owners).custodians)
-    outlook = Outlook(header, [identity(name).public for name in quorum], threshold)
-    assert [each.split()[0] for each in outlook.risks()] == risks
+    risk = KitRisk(header, [identity(name).public for name in quorum], threshold)
+    assert [each.split()[0] for each in risk.risks()] == risks
 
 
 def test_key_survives_all_losses_only_with_enough_present_backups_or_drills(key, admin):
@@ -100,7 +100,7 @@ def test_bad_drills_and_certificates_are_refused_with_the_cause(key, admin, monk
     assert "custodian 3 is wrong" in error(good + files.block(files.DRILL, forged))
     assert "cut off" in error(good[:-40])
     for cause, act in {
-        "custodian 3 is wrong": lambda: take([Entry(GID, kits=[own], drills=[*blocks, forged])], actor="admin"),
+        "custodian 3 is wrong": lambda: take([LedgerEntry(GID, kits=[own], drills=[*blocks, forged])], actor="admin"),
         "is invalid": lambda: verified_kits([own[:-1]], key.public_key.hex()),
         "another key": lambda: verified_kits([own], "11" * 32),
     }.items():
@@ -108,7 +108,10 @@ def test_bad_drills_and_certificates_are_refused_with_the_cause(key, admin, monk
             act()
     assert not KitDrill.objects.exists()
     monkeypatch.setattr(intake, "MAX_RECEIVED_DRILLS", 0)
-    assert [take([Entry(GID, kits=[own], drills=each)], actor="admin") for each in (blocks[:1] * 2, blocks)] == [0, 2]
+    assert [take([LedgerEntry(GID, kits=[own], drills=each)], actor="admin") for each in (blocks[:1] * 2, blocks)] == [
+        0,
+        2,
+    ]
 
 
 @pytest.mark.parametrize("way", ["decisions", "moves", "console"])

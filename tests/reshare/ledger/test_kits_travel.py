@@ -14,7 +14,7 @@ from peers import ledger
 from peers.models import Peer
 from reshare import verify_moves
 from reshare.ledger import files
-from reshare.ledger.entries import Account
+from reshare.ledger.entries import GenerationEvidence
 from reshare.ledger.intake import take
 from reshare.ledger.kits import add_drills
 from reshare.models import MovedKey, Reshare
@@ -165,7 +165,7 @@ def test_letters_bring_the_days_of_drills_and_then_rest(sites):
 
     def answers(**changes):
         """Return the number of letters with which b answers a's digests."""
-        account = Account(sites.key_ids["a"], gid := sites.at("a").share.gid)
+        account = GenerationEvidence(sites.key_ids["a"], gid := sites.at("a").share.gid)
         asked = {"digests": {gid.hex(): account.digest}, "drill_days": {gid.hex(): account.drill_days}}
         sites.become("b")
         ledger.compare(received := Mock(peer=Peer.objects.get(name="a")), **asked | changes)

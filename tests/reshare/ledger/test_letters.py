@@ -11,7 +11,7 @@ from audit.models import Deletion, Holding
 from keys.receipts import receipts
 from keys.shares.identities import identity_open
 from peers import ledger
-from peers.letters.kinds import Accounts
+from peers.letters.kinds import LedgerEvidence
 from peers.models import Peer
 from reshare.models import Reshare
 from tests.console.cases import holding, new_key
@@ -92,7 +92,7 @@ def test_letters_reveal_nothing_to_an_outsider_and_involve_nobody_in_an_open_res
         ledger.compare(SimpleNamespace(peer=Peer.objects.get(name=name), answer=sent.append), {gid: "other"})
         return sent
 
-    assert answers_to("d") == [Accounts(1, {gid: ""})]
+    assert answers_to("d") == [LedgerEvidence(1, {gid: ""})]
     assert [len(entry.declarations) for entry in answers_to("b")[0].entries] == [1]
     monkeypatch.setattr(ledger, "_A_MINUTE", 0)
     assert answers_to("b") == []

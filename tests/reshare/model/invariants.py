@@ -188,11 +188,11 @@ class Judge:
         return False
 
     def _knowledge(self, parties: list[Local], joiners: list[Local], only: bytes | None = None) -> Knowledge:
-        seats, first = self.world.names, self.world.size.leaving + self.world.size.staying
-        senders = [(seats[index], party) for index, party in enumerate(parties)]
-        senders += [(seats[first + index], party) for index, party in enumerate(joiners)]
+        proofs, first = self.world.names, self.world.size.leaving + self.world.size.staying
+        senders = [(proofs[index], party) for index, party in enumerate(parties)]
+        senders += [(proofs[first + index], party) for index, party in enumerate(joiners)]
         received = frozenset(
-            r._replace(party=seat) for seat, party in senders for r in party.sent if only in (None, r.rid)
+            r._replace(party=proof) for proof, party in senders for r in party.sent if only in (None, r.rid)
         )
         facts = count([each for each in self.world.attempts if only in (None, each.rid)], received)
         certified = frozenset(p.acceptor.accepted.rid for p in parties if p.acceptor.accepted is not None)

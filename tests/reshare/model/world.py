@@ -21,7 +21,7 @@ from typing import NamedTuple
 
 from reshare.rule.facts import Facts
 from reshare.rule.steps import Database, Drop, Erase, Journal, Seal, Send, Step
-from reshare.rule.table import TABLE, Move, Transition, enabled
+from reshare.rule.table import TABLE, EnabledTransition, Transition, enabled
 from reshare.rule.types import Acceptor, Attempt, Ballot, Deadline, Kind, Mode, New, Old, Order, OrderKind, Receipt, Run
 from reshare.rule.view import View
 from tests.reshare.model.knowledge import ME, Knowledge, PossibleKnowledge, split_receipts
@@ -82,7 +82,7 @@ class Size(NamedTuple):
 class Db(NamedTuple):
     """The part of a party's database that the conditions of transitions depend on.
 
-    The deletion ledger is left out, because it only follows the other rows.
+    The deletion table is left out, because it only follows the other rows.
     """
 
     old: Old | None
@@ -133,7 +133,7 @@ class World:
             for k, rid in size.attempts
         )
         self.mine = tuple(
-            tuple(a._replace(old=self._seat(old, role < 2), new=self._seat(new, role > 0)) for a in self.attempts)
+            tuple(a._replace(old=self._proof(old, role < 2), new=self._proof(new, role > 0)) for a in self.attempts)
             for role in range(3)
         )
         self.rids = tuple(attempt.rid for attempt in self.attempts)
@@ -169,7 +169,7 @@ class World:
         self.overdue = frozenset((deadline, rid) for deadline in Deadline for rid in self.rids)
 
     @staticmethod
-    def _seat(quorum: tuple[bytes, ...], sits: bool) -> tuple[bytes, ...]:
+    def _proof(quorum: tuple[bytes, ...], sits: bool) -> tuple[bytes, ...]:
         return (ME, *quorum[1:]) if sits else quorum
 
     def _fresh(self, role: int) -> Local:
@@ -340,7 +340,7 @@ class World:
             found = self._moves[key] = tuple((name, result) for result, name in after.items())
         return found
 
-    def possible_moves(self) -> Iterator[tuple[int, Knowledge, View, Move]]:
+    def possible_moves(self) -> Iterator[tuple[int, Knowledge, View, EnabledTransition]]:
         """Yield every move that was possible so far, with the party that can make it, its knowledge and its view."""
         for identifier, known in tuple(self._moves):
             for view in self.views(self.locals[identifier], known):
@@ -384,5 +384,5 @@ class World:
                     yield name, self.canonical((*state[:position], result, *state[position + 1 :]))
 
 
-def _label(move: Move) -> str:
+def _label(move: EnabledTransition) -> str:
     return move.transition.name if move.attempt is None else f"{move.transition.name} {move.attempt.rid.decode()}"

@@ -19,7 +19,7 @@ from tests.reshare.attempts import public, simulated_reshare
 NOW = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 VERTICES = {name: ec.derive_private_key(ord(name), ec.SECP256R1()) for name in "abcdx"}
 CARDS = {parse_card(OwnKeys.of(VERTICES[name]).card(name)).digits: name for name in "abcd"}
-RECORD = outcomes.Record("salt", "move", True, "operator:ann", "operator:bob", NOW, "11" * 32)
+RECORD = outcomes.DecisionRecord("salt", "move", True, "operator:ann", "operator:bob", NOW, "11" * 32)
 
 
 class Made:

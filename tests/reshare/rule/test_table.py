@@ -6,8 +6,8 @@ import pytest
 
 from mpc.wire import MAX_K, MAX_K_STEP
 from reshare.rule.steps import Database, Erase, Journal, Prove, Seal, Send, Verify
-from reshare.rule.table import TABLE, Move, enabled
-from reshare.rule.types import Acceptor, Ballot, Deadline, Kind, Ledger, New, Old, Order, OrderKind, Receipt, Run
+from reshare.rule.table import TABLE, EnabledTransition, enabled
+from reshare.rule.types import Acceptor, Ballot, Deadline, DeletionState, Kind, New, Old, Order, OrderKind, Receipt, Run
 from reshare.rule.view import View
 from tests.reshare.rule.test_facts import ATTEMPT, DIGEST, OTHER, RID, A, B, C, D, carry_promise, receipts_of
 
@@ -27,7 +27,7 @@ SECOND_COMPLETED: dict[str, Any] = {
     "attempts": (ATTEMPT, SECOND),
     "old": Old.ERASED,
     "old_key": False,
-    "ledger": {RID: Ledger.ERASED, OTHER: Ledger.ERASED},
+    "deletions": {RID: DeletionState.ERASED, OTHER: DeletionState.ERASED},
 }
 
 
@@ -37,7 +37,7 @@ def view(me: bytes = A, receipts: set[Receipt] | frozenset[Receipt] = frozenset(
         "attempts": (ATTEMPT,),
         "old": Old.RETIRING if me in ATTEMPT.old else None,
         "old_key": me in ATTEMPT.old,
-        "ledger": {RID: Ledger.PENDING},
+        "deletions": {RID: DeletionState.PENDING},
     }
     return View(me, ATTEMPT.gid, receipts=frozenset(receipts), **{**known, **changes})
 
@@ -51,7 +51,7 @@ def names(seen: View) -> list[str]:
     return [move.transition.name for move in enabled(seen)]
 
 
-def move(seen: View, name: str) -> Move:
+def move(seen: View, name: str) -> EnabledTransition:
     return next(found for found in enabled(seen) if found.transition.name == name)
 
 
@@ -117,12 +117,12 @@ CASES: list[tuple[str, View, set[str]]] = [
     ("erases after accepting and a restore", view(acceptor=ACCEPTED, old=Old.ACTIVE), {"erase", "book"}),
     (
         "attests the deletion after erasing",
-        view(acceptor=ACCEPTED, old=Old.ERASED, old_key=False, ledger={RID: "erased"}),
+        view(acceptor=ACCEPTED, old=Old.ERASED, old_key=False, deletions={RID: "erased"}),
         {"attest"},
     ),
     (
         "does not attest while a session's key exists",
-        view(acceptor=ACCEPTED, old=Old.ERASED, old_key=False, session_keys_left=True, ledger={RID: "erased"}),
+        view(acceptor=ACCEPTED, old=Old.ERASED, old_key=False, session_keys_left=True, deletions={RID: "erased"}),
         set(),
     ),
     ("activates the new share on completion", view(D, receipts=COMPLETE, **QUARANTINED), {"activate", "announce"}),
@@ -151,7 +151,7 @@ CASES: list[tuple[str, View, set[str]]] = [
     ),
     (
         "resumes the old share if all attempts are aborted",
-        view(receipts=receipts_of(Kind.ABORTED, B, C), ledger={RID: "aborted"}),
+        view(receipts=receipts_of(Kind.ABORTED, B, C), deletions={RID: "aborted"}),
         {"resume"},
     ),
     ("answers a proposal to carry", view(C, receipts=COMMITTED | {carry_promise(A, 2)}), {"answer"}),
@@ -212,7 +212,7 @@ CASES: list[tuple[str, View, set[str]]] = [
         {"give up"},
     ),
     ("does not give up a retiring share", view(orders=orders(OrderKind.DELETE)), set()),
-    ("retires its share if it learns of an attempt", view(old=Old.ACTIVE, ledger={}), {"retire", "book"}),
+    ("retires its share if it learns of an attempt", view(old=Old.ACTIVE, deletions={}), {"retire", "book"}),
     ("does not erase if a party equivocates", view(C, receipts=COMPLETE | receipts_of(Kind.ABORTED, A)), set()),
     (
         "erases despite equivocation once an operator agrees",

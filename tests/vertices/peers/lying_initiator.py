@@ -16,9 +16,9 @@ from keys.cards.signed import der_of
 from mpc.hashing import TH
 from mpc.identity import Identity
 from peers.cards import read_card
-from peers.letters.plan_kinds import Ask, Attempt, Cause, End, Position, Rules, Seat, Stage, Start
+from peers.letters.plan_kinds import Ask, AttemptRoom, Cause, End, PartyProof, Position, Rules, Stage, Start
 from peers.plans import signatures
-from peers.plans.content import Content, Key, digest_of
+from peers.plans.content import KeyInPlan, PlanContent, digest_of
 from peers.plans.members import fingerprint
 from tests.vertices.outside import until
 from tests.vertices.peers.companies import NAMES
@@ -28,7 +28,7 @@ from tests.vertices.peers.taken_over import LIAR, VICTIM, TakenOver, party_of
 JOINER, OUTSIDER = "a", "c"
 LIFE = 300  # seconds until a plan's deadline. A clock can pass it, and still find the liar's letters timely.
 NOTHING = {"attempts": 0, "sessions": 0, "reshares": 0}
-Seats = dict[str, Seat]  # by the names of vertices
+Proofs = dict[str, PartyProof]  # by the names of vertices
 
 
 @dataclass
@@ -55,77 +55,79 @@ class Initiator:
 
     def plan(self, new: str = JOINER + VICTIM + LIAR, **changed: Any) -> "LiarsPlan":
         """Return a plan for a quorum of these vertices with threshold 2, and with changed fields. It is not sent."""
-        key, old, old_threshold = Key("ed25519"), [], 0
+        key, old, old_threshold = KeyInPlan("ed25519"), [], 0
         if self.kind == "move":
             wallet = self.liar.wallet
             parties = sorted(party_of(wallet, name) for name in wallet.parties)
-            key = Key("ed25519", "", wallet.public_key, self.liar.gid, parties)
+            key = KeyInPlan("ed25519", "", wallet.public_key, self.liar.gid, parties)
             old, old_threshold = list(map(self.vertex, wallet.parties)), 2
         quorums = old, old_threshold, list(map(self.vertex, new)), 2
-        content = Content(uuid4(), self.kind, self.vertex(LIAR), *quorums, [key], int(time.time()) + LIFE)
+        content = PlanContent(uuid4(), self.kind, self.vertex(LIAR), *quorums, [key], int(time.time()) + LIFE)
         self.plans.append(LiarsPlan(self, msgspec.structs.replace(content, **changed)))
         return self.plans[-1]
 
 
 class LiarsPlan(Plan):
-    """A plan of the liar. `seats` and `rules` are the liar's own, and those that other vertices have answered."""
+    """A plan of the liar. `proofs` and `rules` are the liar's own, and those that other vertices have answered."""
 
-    def __init__(self, initiator: Initiator, content: Content) -> None:
+    def __init__(self, initiator: Initiator, content: PlanContent) -> None:
         super().__init__(initiator.cluster, str(content.id))
         self.initiator, self.liar, self.content = initiator, initiator.liar, content
         self.text = content.encode()
         self.digest, self.room, self.asked = digest_of(self.text), uuid4(), set[str]()
-        own = self.new_seat() if content.kind == "key" else self._seat(*self._old_party())
-        self.seats: Seats = {LIAR: own}
+        own = self.new_proof() if content.kind == "key" else self._proof(*self._old_party())
+        self.proofs: Proofs = {LIAR: own}
         no_rules = initiator.sign("plan rules", self.digest, signatures._encoded([], [[]]))
         self.rules = {LIAR: Rules([], [[]], no_rules)}
 
     def _old_party(self) -> tuple[bytes, str]:
         return bytes.fromhex(party_of(self.liar.wallet, LIAR)), self.liar.membership
 
-    def _seat(self, party: bytes, membership: str) -> Seat:
-        return Seat(party.hex(), membership, self.initiator.sign("plan seat", self.digest, b"0", party))
+    def _proof(self, party: bytes, membership: str) -> PartyProof:
+        return PartyProof(party.hex(), membership, self.initiator.sign("plan seat", self.digest, b"0", party))
 
-    def new_seat(self, claims: str = LIAR) -> Seat:
-        """Return a seat that the liar has signed for a new party of its own, which claims to belong to this vertex."""
+    def new_proof(self, claims: str = LIAR) -> PartyProof:
+        """Return a proof that the liar has signed for a new party of its own, which claims to belong to this vertex."""
         party = Identity(secrets.token_bytes(32))
         membership = party.sign(party_lists._TAG, der_of(self.initiator.pems[claims]))
-        return self._seat(party.public, membership.hex())
+        return self._proof(party.public, membership.hex())
 
     def _by_vertex(self, by_name: dict[str, Any]) -> dict[str, Any]:
         return {self.initiator.vertex(name): value for name, value in by_name.items()}
 
-    def _ask(self, seats: Seats, **fields: Any) -> Ask:
-        old = {vertex: {0: seat} for vertex, seat in self._by_vertex(seats).items() if vertex in self.content.old}
-        return Ask(self.content.id, 0, seats=old, wants_seats=True, **fields)
+    def _ask(self, proofs: Proofs, **fields: Any) -> Ask:
+        old = {vertex: {0: proof} for vertex, proof in self._by_vertex(proofs).items() if vertex in self.content.old}
+        return Ask(self.content.id, 0, proofs=old, wants_proofs=True, **fields)
 
     def first_letter(self) -> Ask:
         """Return the letter that brings the plan."""
         signature = self.initiator.sign("plan initiator", self.digest)
-        return self._ask({LIAR: self.seats[LIAR]}, text=self.text, signature=signature)
+        return self._ask({LIAR: self.proofs[LIAR]}, text=self.text, signature=signature)
 
-    def opening(self, to: str, seats: Seats | None = None, rules: dict[str, Rules] | None = None) -> Ask:
-        """Return the letter after which a vertex asks its operators. By default it has the true seats and rules."""
-        others = {name: seat for name, seat in (self.seats if seats is None else seats).items() if name != to}
+    def opening(self, to: str, proofs: Proofs | None = None, rules: dict[str, Rules] | None = None) -> Ask:
+        """Return the letter after which a vertex asks its operators. By default it has the true proofs and rules."""
+        others = {name: proof for name, proof in (self.proofs if proofs is None else proofs).items() if name != to}
         return self._ask(others, open=True, rules=self._by_vertex(self.rules if rules is None else rules))
 
-    def start(self, seats: Seats | None = None, absent: str = "") -> Start:
-        """Return the call to the plan's room. By default it has the true seats of those that get their first share."""
-        attempt = Attempt(0, self.room, self._by_vertex(self.joining_seats() if seats is None else seats))
+    def start(self, proofs: Proofs | None = None, absent: str = "") -> Start:
+        """Return the call to the plan's room. By default it has the true proofs of those that get their first share."""
+        attempt = AttemptRoom(0, self.room, self._by_vertex(self.joining_proofs() if proofs is None else proofs))
         return Start(self.content.id, 0, [attempt], list(map(self.initiator.vertex, absent)))
 
-    def joining_seats(self) -> Seats:
-        return {name: seat for name, seat in self.seats.items() if self.initiator.vertex(name) in self.content.joining}
+    def joining_proofs(self) -> Proofs:
+        return {
+            name: proof for name, proof in self.proofs.items() if self.initiator.vertex(name) in self.content.joining
+        }
 
-    def _receive(self, name: str, stage: Stage, *, seated: bool = False) -> None:
-        """Wait for a vertex's position, and keep its seat and its rules."""
+    def _receive(self, name: str, stage: Stage, *, proven: bool = False) -> None:
+        """Wait for a vertex's position, and keep its proof and its rules."""
 
         def wanted(each: Position) -> bool:
-            return each.plan == self.content.id and each.stage == stage and (bool(each.seats) or not seated)
+            return each.plan == self.content.id and each.stage == stage and (bool(each.proofs) or not proven)
 
         position = self.liar.receive(Position, wanted, sender=name)
-        if position.seats:
-            self.seats[name] = position.seats[0]
+        if position.proofs:
+            self.proofs[name] = position.proofs[0]
         if position.rules is not None:
             self.rules[name] = position.rules
 
@@ -145,10 +147,10 @@ class LiarsPlan(Plan):
             self._receive(name, "approval")
 
     def approve(self, names: str) -> None:
-        """Let the operators of these vertices approve, and wait for the seats of new parties."""
+        """Let the operators of these vertices approve, and wait for the proofs of new parties."""
         self.decide(names)
         for name in names:
-            self._receive(name, "ready", seated=name not in self.seats)
+            self._receive(name, "ready", proven=name not in self.proofs)
 
     def agreed_by(self, names: str) -> "LiarsPlan":
         """Bring the plan truthfully to the point where only `Start` is missing at these vertices."""

@@ -23,7 +23,7 @@ from mpc.hashing import TH
 from mpc.identity import decode_keygen_id
 from peers.cards import read_card
 from peers.letters.envelope import Channel, channel
-from peers.letters.kinds import Answer, Asked, Content, Invitation, Parties, Reply, WhichParties
+from peers.letters.kinds import Answer, Content, Invitation, Parties, Reply, RequestedSignature, WhichParties
 from peers.letters.plan_kinds import Position
 from peers.own_keys import OwnKeys
 from relay.client import NOBODY, Letter, Relay
@@ -63,9 +63,9 @@ def party_of(wallet: Wallet, name: str) -> str:
     return decode_keygen_id(wallet[name].keygen_id).hex()
 
 
-def asked(msg: str | None = None, **changed: Any) -> Asked:
+def asked(msg: str | None = None, **changed: Any) -> RequestedSignature:
     """Return a request for this message (hex), or for a new one."""
-    request = Asked(uuid4(), {"msg": msg or secrets.token_hex(16)}, int(time.time()) + 600, may_wait=True)
+    request = RequestedSignature(uuid4(), {"msg": msg or secrets.token_hex(16)}, int(time.time()) + 600, may_wait=True)
     return msgspec.structs.replace(request, **changed)
 
 
@@ -98,7 +98,7 @@ class TakenOver:
         """Let the relay deliver the liar's letters to this inbox."""
         self.relay.put_letterboxes(inbox, list(self.writers))
 
-    def invitation(self, *requests: Asked, **changed: Any) -> Invitation:
+    def invitation(self, *requests: RequestedSignature, **changed: Any) -> Invitation:
         """Return a valid invitation to a room of two, with these requests or a new one, and with changed fields."""
         signers = [party_of(self.wallet, name) for name in (LIAR, VICTIM)]
         valid = Invitation(uuid4(), True, self.gid, signers[1], signers, self.membership, list(requests or [asked()]))

@@ -10,7 +10,7 @@ import pytest
 from vertex_client import Vertex
 
 from cluster import kits
-from cluster.peers import Share, approve_plan, listed, make_key, new_user, wait_for_names
+from cluster.peers import VertexShare, approve_plan, listed, make_key, new_user, wait_for_names
 from keys.kits.custodians import fingerprint, public_text
 from keys.kits.files import KIT, blocks_at, blocks_in
 from mpc.kit.parts import verified
@@ -41,7 +41,7 @@ class Owner(Caller):
         tokens = [new_user(vertex) for vertex in cluster.vertices[:3]]
         super().__init__(cluster.vertices[0].url, tokens[0])
         self.cluster = cluster
-        self.shares: list[Share] = [make_key(cluster.vertices[:3], each, api_keys=tokens)[0] for each in schemes]
+        self.shares: list[VertexShare] = [make_key(cluster.vertices[:3], each, api_keys=tokens)[0] for each in schemes]
         for share in self.shares:
             wait_for_names(share)
 

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from peers.letters.plan_kinds import Ask, Start
-from peers.plans.content import Key
+from peers.plans.content import KeyInPlan
 from tests.vertices.outside import until
 from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.lying_initiator import JOINER, LIFE, NOTHING, OUTSIDER, Initiator, LiarsPlan
@@ -20,7 +20,7 @@ pytestmark = pytest.mark.long
 BOTH = JOINER + VICTIM
 STRANGER = "x"
 KINDS = ("key", "move")
-NEW_KEY = {"kind": "key", "old": [], "old_threshold": 0, "keys": [Key("ed25519")]}
+NEW_KEY = {"kind": "key", "old": [], "old_threshold": 0, "keys": [KeyInPlan("ed25519")]}
 
 
 @pytest.fixture(scope="module")
@@ -87,12 +87,14 @@ def test_other_list_in_the_second_letter_reaches_no_operator(initiator: Initiato
 
 
 def with_victim(plan: LiarsPlan, **changed: Any) -> Ask:
-    return plan.opening(JOINER, seats=plan.seats | {VICTIM: replace(plan.seats[VICTIM], **changed)})
+    return plan.opening(JOINER, proofs=plan.proofs | {VICTIM: replace(plan.proofs[VICTIM], **changed)})
 
 
 BAD_OPENINGS: dict[str, Callable[[LiarsPlan], Ask]] = {
-    "its own party as the victim's": lambda plan: plan.opening(JOINER, seats=plan.seats | {VICTIM: plan.seats[LIAR]}),
-    "a seat that the victim has not signed": lambda plan: with_victim(plan, signature=plan.seats[LIAR].signature),
+    "its own party as the victim's": lambda plan: plan.opening(
+        JOINER, proofs=plan.proofs | {VICTIM: plan.proofs[LIAR]}
+    ),
+    "a proof that the victim has not signed": lambda plan: with_victim(plan, signature=plan.proofs[LIAR].signature),
     "its own rules as the victim's": lambda plan: plan.opening(JOINER, rules=plan.rules | {VICTIM: plan.rules[LIAR]}),
     "the victim's rules dropped": lambda plan: plan.opening(JOINER, rules={LIAR: plan.rules[LIAR]}),
 }
@@ -107,39 +109,39 @@ def test_forged_answer_of_the_old_quorum_reaches_no_operator_of_the_joiner(initi
     assert (plan.decisions(JOINER), plan.shares(JOINER)) == ([], [])
 
 
-def in_place_of_the_joiner(plan: LiarsPlan, **seat: Any) -> Start:
-    """Return a start in which the joiner's seat has these fields."""
-    return plan.start(plan.joining_seats() | {JOINER: replace(plan.seats[JOINER], **seat)})
+def in_place_of_the_joiner(plan: LiarsPlan, **proof: Any) -> Start:
+    """Return a start in which the joiner's party proof has these fields."""
+    return plan.start(plan.joining_proofs() | {JOINER: replace(plan.proofs[JOINER], **proof)})
 
 
 def second_party(plan: LiarsPlan, claims: str, *, signed: bool = True) -> Start:
     """Return a start with a new party of the liar as the joiner's. Unless `signed`, the joiner's signature stays."""
-    seat = plan.new_seat(claims)
-    signature = seat.signature if signed else plan.seats[JOINER].signature
-    return in_place_of_the_joiner(plan, party=seat.party, membership=seat.membership, signature=signature)
+    proof = plan.new_proof(claims)
+    signature = proof.signature if signed else plan.proofs[JOINER].signature
+    return in_place_of_the_joiner(plan, party=proof.party, membership=proof.membership, signature=signature)
 
 
 def swapped(plan: LiarsPlan, under: str) -> Start:
     """Return a start with the outsider in place of the joiner. It has approved another list under the same id."""
     other = plan.initiator.plan(OUTSIDER + LIAR, id=plan.content.id, **NEW_KEY)
-    return plan.start(without_joiner(plan) | {under: other.agreed_by(OUTSIDER).seats[OUTSIDER]})
+    return plan.start(without_joiner(plan) | {under: other.agreed_by(OUTSIDER).proofs[OUTSIDER]})
 
 
 def from_another_plan(plan: LiarsPlan) -> Start:
     other = plan.initiator.plan(JOINER + LIAR, **NEW_KEY)
-    return plan.start(plan.joining_seats() | {JOINER: other.agreed_by(JOINER).seats[JOINER]})
+    return plan.start(plan.joining_proofs() | {JOINER: other.agreed_by(JOINER).proofs[JOINER]})
 
 
 def without_joiner(plan: LiarsPlan) -> dict[str, Any]:
-    return {name: seat for name, seat in plan.joining_seats().items() if name != JOINER}
+    return {name: proof for name, proof in plan.joining_proofs().items() if name != JOINER}
 
 
 BAD_STARTS: dict[str, Callable[[LiarsPlan], Start]] = {
-    "its party twice": lambda plan: plan.start(plan.joining_seats() | {JOINER: plan.seats[LIAR]}),
+    "its party twice": lambda plan: plan.start(plan.joining_proofs() | {JOINER: plan.proofs[LIAR]}),
     "a second party as the joiner's": lambda plan: second_party(plan, LIAR),
     "a party that claims to be the joiner's": lambda plan: second_party(plan, JOINER),
     "such a party with the joiner's signature": lambda plan: second_party(plan, JOINER, signed=False),
-    "a further party": lambda plan: plan.start(plan.joining_seats() | {STRANGER: plan.new_seat()}),
+    "a further party": lambda plan: plan.start(plan.joining_proofs() | {STRANGER: plan.new_proof()}),
     "another joiner": lambda plan: swapped(plan, OUTSIDER),
     "another joiner under the joiner's name": lambda plan: swapped(plan, JOINER),
     "the joiner's party of another plan": from_another_plan,
@@ -220,8 +222,8 @@ def test_start_without_a_valid_approval_opens_no_session(
     plan.open(JOINER)
     plan.approve(JOINER)
     prepare(plan)
-    seats = plan.joining_seats()
+    proofs = plan.joining_proofs()
     if initiator.kind == "key":
-        seats.setdefault(VICTIM, plan.new_seat(VICTIM))  # the victim makes its party only after the approval
-    assert plan.answer_to(plan.start(seats)) == "not_approved"
+        proofs.setdefault(VICTIM, plan.new_proof(VICTIM))  # the victim makes its party only after the approval
+    assert plan.answer_to(plan.start(proofs)) == "not_approved"
     assert plan.begun(VICTIM) == NOTHING

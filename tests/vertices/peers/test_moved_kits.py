@@ -4,7 +4,7 @@ import pytest
 from vertex_client import Quorum, Vertex
 
 from cluster import kits
-from cluster.peers import Share
+from cluster.peers import VertexShare
 from keys.kits.files import KIT, blocks_in
 from mpc.kit.parts import verified
 from tests.mpc.kits import custodian_key
@@ -22,7 +22,7 @@ def test_joiners_see_the_kit_and_its_risk_before_they_approve(cluster, users):
     key, old = users.make_key("ab"), cluster.vertices[:2]
     for number, name in enumerate("ab", 1):
         kits.enrol(old, f"safe-{name}", name, custodian_key(number))
-    text = kits.make_kits([Share(old[0], key["a"].key_id, key.public_key, users.api_keys["a"])], old)
+    text = kits.make_kits([VertexShare(old[0], key["a"].key_id, key.public_key, users.api_keys["a"])], old)
     for name, owner in ("aa", "ab", "ba", "bb"):
         cluster.admins[name].ok(f"DELETE /custodians/safe-{owner}")
     [kit] = map(verified, blocks_in(text, KIT, "the kit"))

@@ -3,7 +3,7 @@
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 
-from wallets.ethereum.chain import Chain, block_number
+from wallets.ethereum.chain import ChainClient, block_number
 from wallets.ethereum.node import NodeRefused, NodeUnavailable
 from wallets.models import FinalizingChain, Payment
 from wallets.steps import Steps
@@ -25,7 +25,7 @@ class Finality:
         return self.block is not None and version.used_block is not None and version.used_block <= self.block
 
 
-def finality_of(chain: Chain) -> Steps[Finality]:
+def finality_of(chain: ChainClient) -> Steps[Finality]:
     """Return what the node reports as final. The question needs no state, which nodes soon delete."""
     try:
         block = (yield from chain.answered("eth_getBlockByNumber", "finalized", False)).answer()

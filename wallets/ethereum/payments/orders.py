@@ -16,7 +16,7 @@ from keys.effects import stored_effects
 from transactions.effects import Unreadable
 from transactions.ethereum import read
 from vertex.errors import ApiError, get_or_refuse
-from wallets.ethereum.chain import Chain
+from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.payments import nonces, replacing
 from wallets.ethereum.payments.errors import reason_in
 from wallets.ethereum.payments.rivals import fee_ceiling
@@ -73,13 +73,13 @@ class PaymentOrder(DecisionKind):
         Payment.objects.filter(id=decision.subject).update(**ordered)
 
 
-class SpeedUp(PaymentOrder):
+class SpeedUpPayment(PaymentOrder):
     name, order = "speed_up_payment", Order.SPEED_UP
     title = "Speed up"
     meaning = "The vertex signs this transaction again, with the same nonce and a higher fee. Only one can be mined."
 
 
-class Cancel(PaymentOrder):
+class CancelPayment(PaymentOrder):
     name, order = "cancel_payment", Order.CANCEL
     title = "Cancel the payment"
     meaning = (
@@ -88,7 +88,7 @@ class Cancel(PaymentOrder):
     )
 
 
-KINDS = (SpeedUp(), Cancel())
+KINDS = (SpeedUpPayment(), CancelPayment())
 
 
 def is_pursued(first: Payment, now: datetime) -> bool:
@@ -96,7 +96,7 @@ def is_pursued(first: Payment, now: datetime) -> bool:
     return bool(first.order) and now - (first.ordered_at or now) <= ORDER_LIFE
 
 
-def obey(chain: Chain, first: Payment) -> Steps[None]:
+def obey(chain: ChainClient, first: Payment) -> Steps[None]:
     """Try to carry out the order of a payment's first version. End the order once its version is signed."""
     rows = Payment.objects.filter(id=first.id, ordered_at=first.ordered_at)
     try:

@@ -11,7 +11,7 @@ from django.db.models.functions import Now
 from keys import clock
 from mpc.group import SECP256K1
 from transactions.ethereum import Unsigned, keccak256, recover_address
-from wallets.ethereum.chain import Chain, NodeFailed, block_number
+from wallets.ethereum.chain import ChainClient, NodeFailed, block_number
 from wallets.ethereum.node import NodeBusy, NodeError, NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction, quantity
 from wallets.ethereum.payments import approvals, nonces
@@ -40,7 +40,7 @@ class _Mined(NamedTuple):
     time: int = 0  # of its block, in Unix seconds. It is read only for a transaction from elsewhere
 
 
-def mined_hash(chain: Chain, payment: Payment) -> Steps[str | None]:
+def mined_hash(chain: ChainClient, payment: Payment) -> Steps[str | None]:
     """Return the hash with which a version or its equal was mined, or None if that is unknown. Update `payment`.
 
     Raise PaymentError if another transaction has its nonce.
@@ -59,7 +59,7 @@ def mined_hash(chain: Chain, payment: Payment) -> Steps[str | None]:
     return payment.mined_hash if is_known else None
 
 
-def settle(chain: Chain, versions: Versions) -> Steps[bool]:
+def settle(chain: ChainClient, versions: Versions) -> Steps[bool]:
     """Store what the node shows about the payment's nonce. Return whether it is used. Raise NodeError."""
     first = versions.first
     if (yield from chain.count(first.sender)) <= (first.nonce or 0) or not versions.fixed:
@@ -129,7 +129,7 @@ def _outcome(version: Payment, fixed: list[Payment], mined: _Mined) -> Outcome:
     return Outcome.REVERTED if mined.has_reverted else Outcome.PAID
 
 
-def _find(chain: Chain, versions: Versions) -> Steps[_Mined]:
+def _find(chain: ChainClient, versions: Versions) -> Steps[_Mined]:
     """Return the transaction that has used the nonce. Raise NodeError if the node doesn't show it.
 
     A peer that has withheld its last message has a signature that this vertex never saw, with another hash.
@@ -140,7 +140,7 @@ def _find(chain: Chain, versions: Versions) -> Steps[_Mined]:
     return (yield from _find_in_blocks(chain, versions.first))
 
 
-def forgotten_hash(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[str | None]:
+def forgotten_hash(chain: ChainClient, payment: Payment, request: TransactionRequest) -> Steps[str | None]:
     """Return the hash of an equal transaction with a request's named nonce. A restored database lacks its row."""
     try:
         if request.nonce is not None and (yield from chain.count(request.sender)) > request.nonce:
@@ -152,7 +152,7 @@ def forgotten_hash(chain: Chain, payment: Payment, request: TransactionRequest) 
     return None
 
 
-def _find_in_blocks(chain: Chain, payment: Payment) -> Steps[_Mined]:
+def _find_in_blocks(chain: ChainClient, payment: Payment) -> Steps[_Mined]:
     shown = yield from _mined_with_nonce(chain, payment)
     try:
         found = mined_transaction(shown, chain.id)
@@ -172,7 +172,7 @@ def _find_in_blocks(chain: Chain, payment: Payment) -> Steps[_Mined]:
     return mined._replace(time=time)
 
 
-def _if_mined(chain: Chain, transaction: Unsigned, signed: bytes) -> Steps[_Mined | None]:
+def _if_mined(chain: ChainClient, transaction: Unsigned, signed: bytes) -> Steps[_Mined | None]:
     wanted = f"0x{keccak256(signed).hex()}"
     receipt = (yield from chain.answered("eth_getTransactionReceipt", wanted)).answer()
     if (
@@ -184,7 +184,7 @@ def _if_mined(chain: Chain, transaction: Unsigned, signed: bytes) -> Steps[_Mine
     return None
 
 
-def _mined_with_nonce(chain: Chain, payment: Payment) -> Steps[dict[str, Any]]:
+def _mined_with_nonce(chain: ChainClient, payment: Payment) -> Steps[dict[str, Any]]:
     """Return the account's transaction with this payment's nonce, or an empty dict. Raise NodeError."""
     if payment.used_block is not None and (shown := (yield from _in_block(chain, payment, payment.used_block))):
         return shown
@@ -201,9 +201,9 @@ def _mined_with_nonce(chain: Chain, payment: Payment) -> Steps[dict[str, Any]]:
     return (yield from _in_block(chain, payment, high))
 
 
-def _latest_block(chain: Chain) -> Steps[int]:
+def _latest_block(chain: ChainClient) -> Steps[int]:
     return block_number((yield from chain.answered("eth_blockNumber")).answer())
 
 
-def _in_block(chain: Chain, payment: Payment, number: int) -> Steps[dict[str, Any]]:
+def _in_block(chain: ChainClient, payment: Payment, number: int) -> Steps[dict[str, Any]]:
     return (yield from chain.transaction_in(hex(number), payment.sender, payment.nonce or 0))

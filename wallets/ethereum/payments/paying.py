@@ -8,7 +8,7 @@ from keys.safeguards.stopping import check_running
 from vertex.errors import ApiError, as_api_error
 from vertex.outages import despite_outages, is_backend_down
 from wallets.ethereum.accounts import signer_of
-from wallets.ethereum.chain import Chain
+from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.params import BadParams, TransactionRequest
 from wallets.ethereum.payments import outcomes, replacing, sending, signing
 from wallets.ethereum.payments.errors import PaymentError, Unconfirmed, not_replaced, other_key, reason_in
@@ -19,7 +19,7 @@ from wallets.steps import Steps
 log = structlog.get_logger(__name__)
 
 
-def pay(chain: Chain, payer: Payer, request: TransactionRequest, position: int) -> Steps[str]:
+def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, position: int) -> Steps[str]:
     """Return the hash of a request's transaction once the node has it. Raise ApiError, after which it is open."""
     if request.type == 3:
         raise BadParams("a vertex sends no blobs: use eth_signTransaction, and send the transaction with its blobs")
@@ -43,7 +43,7 @@ def pay(chain: Chain, payer: Payer, request: TransactionRequest, position: int) 
 
 
 def _despite_outage(
-    chain: Chain, payer: Payer, payment: Payment, request: TransactionRequest, position: int
+    chain: ChainClient, payer: Payer, payment: Payment, request: TransactionRequest, position: int
 ) -> Steps[str]:
     """Do `_continue`. After an outage of this vertex's stores, do it once more, as the wallet's repetition would."""
     try:
@@ -55,7 +55,9 @@ def _despite_outage(
     return (yield from _continue(chain.afresh(), payer, stored, request, position))
 
 
-def _continue(chain: Chain, payer: Payer, payment: Payment, request: TransactionRequest, position: int) -> Steps[str]:
+def _continue(
+    chain: ChainClient, payer: Payer, payment: Payment, request: TransactionRequest, position: int
+) -> Steps[str]:
     check_running()
     payment = yield from signing.continue_earlier(chain.asker, payment)
     if payment.is_fixed:
@@ -63,7 +65,7 @@ def _continue(chain: Chain, payer: Payer, payment: Payment, request: Transaction
     return (yield from _begin(chain, payment, request))
 
 
-def _begin(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[str]:
+def _begin(chain: ChainClient, payment: Payment, request: TransactionRequest) -> Steps[str]:
     if payment.message is None:
         if payment.nonce != request.nonce:
             text = (
@@ -76,7 +78,9 @@ def _begin(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps
     return (yield from sending.deliver(chain, payment))
 
 
-def _repeat(chain: Chain, payer: Payer, payment: Payment, request: TransactionRequest, position: int) -> Steps[str]:
+def _repeat(
+    chain: ChainClient, payer: Payer, payment: Payment, request: TransactionRequest, position: int
+) -> Steps[str]:
     """Answer a request about a payment that may be signed. Sign a new version if it asks for other fees."""
     if (mined := (yield from outcomes.mined_hash(chain, payment))) is not None:
         if payer.has_other_key(payment):

@@ -8,7 +8,7 @@ from keys.safeguards.stopping import check_running
 from mpc.hashing import TH
 from transactions.ethereum import parse_address
 from vertex.errors import ApiError
-from wallets.ethereum.chain import Chain, before_signing
+from wallets.ethereum.chain import ChainClient, before_signing
 from wallets.ethereum.node import NodeError
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import nonces, outcomes, sending, signing
@@ -22,7 +22,7 @@ MAX_FILLED = 10  # unused nonces before a payment that its speed-up or cancellat
 Order = Payment.Order
 
 
-def new_version(chain: Chain, payment: Payment, request: TransactionRequest) -> Payment:
+def new_version(chain: ChainClient, payment: Payment, request: TransactionRequest) -> Payment:
     """Return the row for a further version. An equal one that was not signed is used again, with its approvals."""
     asker = chain.asker
     same = {"user": asker.user, "original": payment.payment_id, "fingerprint": request.fingerprint}
@@ -33,7 +33,7 @@ def new_version(chain: Chain, payment: Payment, request: TransactionRequest) -> 
         return unsigned.first() or Payment.objects.create(**same, **account, names_nonce=True)
 
 
-def sign_and_send(chain: Chain, version: Payment, request: TransactionRequest) -> Steps[str]:
+def sign_and_send(chain: ChainClient, version: Payment, request: TransactionRequest) -> Steps[str]:
     """Return the hash of a new version once the node has it. Raise ApiError."""
     if version.message is None:
         version = yield from signing.sign_new(chain, version, request)
@@ -41,7 +41,7 @@ def sign_and_send(chain: Chain, version: Payment, request: TransactionRequest) -
 
 
 def carry_out(
-    chain: Chain, payment: Payment, order: str, idempotency_key: str | None = None, **fees: int | None
+    chain: ChainClient, payment: Payment, order: str, idempotency_key: str | None = None, **fees: int | None
 ) -> Steps[None]:
     """Speed up or cancel a payment, and return once the node has that version. Raise ApiError.
 
@@ -127,7 +127,7 @@ def _is_repetition(versions: Versions, request: TransactionRequest, order: str) 
     return not status_of(versions).needs_new_version and (order == Order.CANCEL or not leader.is_accepted)
 
 
-def _fill_before(chain: Chain, payment: Payment) -> Steps[None]:
+def _fill_before(chain: ChainClient, payment: Payment) -> Steps[None]:
     """Have workers fill the unused nonces before a payment, because no fee gets it mined without them."""
     try:
         free = yield from chain.count(payment.sender, "pending")

@@ -7,7 +7,7 @@ from django.conf import settings
 
 from transactions.ethereum import Unsigned
 from vertex.errors import ApiError
-from wallets.ethereum.chain import Chain, before_signing
+from wallets.ethereum.chain import ChainClient, before_signing
 from wallets.ethereum.fees import Rivals
 from wallets.ethereum.node import NodeError, NodeRefused
 from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction
@@ -18,7 +18,7 @@ from wallets.steps import Steps
 MAX_VERSIONS = 50  # besides cancellations. Prices rise more than a hundredfold with so many
 
 
-def is_known(chain: Chain, version: Payment) -> Steps[bool]:
+def is_known(chain: ChainClient, version: Payment) -> Steps[bool]:
     """Return whether the node has a signed version, in its pool or in a block. Raise NodeUnavailable."""
     try:
         found = yield from chain.ask("eth_getTransactionByHash", version.hash, part=0.6)
@@ -32,7 +32,7 @@ def means_to_replace(request: TransactionRequest, earlier: Sequence[Payment]) ->
     return any(is_cancellation(request, each.sender) or pays_the_same(request, each.unsigned) for each in earlier)
 
 
-def rivals_of(chain: Chain, request: TransactionRequest, earlier: Sequence[Payment]) -> Steps[Rivals]:
+def rivals_of(chain: ChainClient, request: TransactionRequest, earlier: Sequence[Payment]) -> Steps[Rivals]:
     """Return the prices that a new version competes with. Raise ApiError.
 
     Any price replaces a version that the node refuses, because its price may be the cause.
@@ -56,7 +56,7 @@ def rivals_of(chain: Chain, request: TransactionRequest, earlier: Sequence[Payme
     return Rivals([each.unsigned for each in held], sent, untaken, fee_ceiling(earlier), is_meant)
 
 
-def _unknown_rivals(chain: Chain, request: TransactionRequest) -> Steps[list[Unsigned]]:
+def _unknown_rivals(chain: ChainClient, request: TransactionRequest) -> Steps[list[Unsigned]]:
     """Return the transaction in the node's pending block that a request replaces. A restored vertex may not know it."""
     with suppress(NodeError, BadParams):
         shown = yield from chain.transaction_in("pending", request.sender, request.nonce or 0)

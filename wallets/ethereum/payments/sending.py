@@ -7,7 +7,7 @@ from django.db.models.functions import Now
 from keys import clock
 from keys.safeguards.stopping import check_running
 from vertex.errors import ApiError
-from wallets.ethereum.chain import Chain, reason_of
+from wallets.ethereum.chain import ChainClient, reason_of
 from wallets.ethereum.node import NodeError, NodeRefused, NodeUnavailable
 from wallets.ethereum.payments import nonces, outcomes, signing
 from wallets.ethereum.payments.errors import Advice, Unconfirmed
@@ -21,7 +21,7 @@ from wallets.steps import Steps
 _HAS_IT = re.compile(r"already ?(known|imported)|\bknown transaction", re.IGNORECASE)  # nodes have no code for this
 
 
-def send(chain: Chain, version: Payment) -> Steps[None]:
+def send(chain: ChainClient, version: Payment) -> Steps[None]:
     """Give the node a signed version. Raise NodeError unless it then has it, and ApiError if the vertex is stopped."""
     check_running()
     yield from chain.check()
@@ -44,7 +44,7 @@ def send(chain: Chain, version: Payment) -> Steps[None]:
         rows.update(is_accepted=True, refusal="")
 
 
-def _submit(chain: Chain, version: Payment) -> Steps[None]:
+def _submit(chain: ChainClient, version: Payment) -> Steps[None]:
     try:
         answer = yield from chain.ask("eth_sendRawTransaction", f"0x{bytes(version.signed or b'').hex()}", part=0.6)
         if str(answer).lower() != version.hash:
@@ -54,11 +54,11 @@ def _submit(chain: Chain, version: Payment) -> Steps[None]:
             raise
 
 
-def _is_early(chain: Chain, version: Payment) -> Steps[bool]:
+def _is_early(chain: ChainClient, version: Payment) -> Steps[bool]:
     return (yield from chain.afresh().count(version.sender, "pending")) < (version.nonce or 0)
 
 
-def deliver(chain: Chain, wanted: Payment, *, signs_again: bool = False) -> Steps[str]:
+def deliver(chain: ChainClient, wanted: Payment, *, signs_again: bool = False) -> Steps[str]:
     """Return the hash of a version or of its speed-up, once the node has that transaction. Raise ApiError otherwise."""
     if not wanted.is_fixed:
         raise _unsigned(wanted)
@@ -82,7 +82,7 @@ def deliver(chain: Chain, wanted: Payment, *, signs_again: bool = False) -> Step
     raise Unconfirmed(wanted, why, "replace" if needs_more else "repeat")
 
 
-def _deliver_one(chain: Chain, version: Payment, *, signs_again: bool) -> Steps[str]:
+def _deliver_one(chain: ChainClient, version: Payment, *, signs_again: bool) -> Steps[str]:
     if signs_again and version.signed is None and version.operation is None:
         version = yield from signing.sign_again(chain.asker, version)
     if version.hash is None:

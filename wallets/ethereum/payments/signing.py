@@ -14,7 +14,7 @@ from vertex.errors import ApiError
 from vertex.outages import cause_of_outage, despite_outages
 from wallets.ethereum import admission, proposals
 from wallets.ethereum.accounts import Signer, signer_of
-from wallets.ethereum.chain import Chain, before_signing
+from wallets.ethereum.chain import ChainClient, before_signing
 from wallets.ethereum.fees import Rivals
 from wallets.ethereum.node import NodeRefused
 from wallets.ethereum.params import TransactionRequest
@@ -31,7 +31,7 @@ NO_NONCE = 2**64 - 1  # in a transaction that is only asked about. No chain exec
 _BEGINS_WITHIN = timedelta(seconds=3)  # the time after which a stored call that has not begun counts as abandoned
 
 
-def sign_new(chain: Chain, payment: Payment, request: TransactionRequest) -> Steps[Payment]:
+def sign_new(chain: ChainClient, payment: Payment, request: TransactionRequest) -> Steps[Payment]:
     """Sign a payment that has no message. Return its row when the call has ended, or the time is over.
 
     Raise ApiError if the payment is refused, or waits for operators, before it takes a nonce.
@@ -50,7 +50,9 @@ def sign_new(chain: Chain, payment: Payment, request: TransactionRequest) -> Ste
     return (yield from _sign(asker, signer, payment, operation))
 
 
-def _propose(chain: Chain, payment: Payment, request: TransactionRequest, earlier: list[Payment]) -> Steps[Proposal]:
+def _propose(
+    chain: ChainClient, payment: Payment, request: TransactionRequest, earlier: list[Payment]
+) -> Steps[Proposal]:
     """Return the transaction for a version, and choose the approval that it needs."""
     same = [each for each in earlier if pays_the_same(each.unsigned, request) and each.user_id == payment.user_id]
     asked = request
@@ -74,7 +76,7 @@ def _propose(chain: Chain, payment: Payment, request: TransactionRequest, earlie
     return proposal
 
 
-def _gas_of_speed_up(chain: Chain, request: TransactionRequest, earlier: int) -> Steps[int | None]:
+def _gas_of_speed_up(chain: ChainClient, request: TransactionRequest, earlier: int) -> Steps[int | None]:
     """Return the gas for a speed-up, or None for a new estimate. Raise ApiError if the request lowers it too far.
 
     The `earlier` gas stays while it suffices, because a node may estimate as if that version had run already.

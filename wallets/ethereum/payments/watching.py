@@ -14,8 +14,8 @@ from keys import clock
 from transactions.ethereum import parse_address
 from vertex.celery import app
 from vertex.errors import ApiError
-from wallets.ethereum.chain import Chain
-from wallets.ethereum.node import NodeError, NodeUnavailable, Question
+from wallets.ethereum.chain import ChainClient
+from wallets.ethereum.node import NodeError, NodeUnavailable, PendingCall
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, nonces, orders, outcomes, queries, sending, signing
 from wallets.ethereum.payments.finality import finality_of
@@ -50,7 +50,7 @@ def watch_task(ids: list[str]) -> None:
     """Take the next step of these payments of one chain. It may run twice, or be lost."""
     watched = Payment.objects.filter(due_at__isnull=False)
     payments, now = list(watched.filter(id__in=ids).select_related("user").order_by("nonce")), clock.now()
-    asked: dict[bytes, Question] = {}
+    asked: dict[bytes, PendingCall] = {}
     senders = {payment.sender: payment for payment in payments}
     counting = [_chain_for(payment, now, asked).count(sender) for sender, payment in senders.items()]
     counts = dict(zip(senders, run_together(counting), strict=True))
@@ -77,11 +77,11 @@ def _pause(payment: Payment, now: datetime) -> timedelta:
     return min(LONGEST_PAUSE / 5 if is_urgent else LONGEST_PAUSE, max(nonces.SOON, (now - since) / 4))
 
 
-def _chain_for(payment: Payment, now: datetime, asked: dict[bytes, Question]) -> Chain:
-    return Chain(payment.chain, Asker(payment.user, payment.token, now), asked)
+def _chain_for(payment: Payment, now: datetime, asked: dict[bytes, PendingCall]) -> ChainClient:
+    return ChainClient(payment.chain, Asker(payment.user, payment.token, now), asked)
 
 
-def _advance(chain: Chain, payment: Payment, count: int | Exception) -> Steps[None]:
+def _advance(chain: ChainClient, payment: Payment, count: int | Exception) -> Steps[None]:
     """Take a version one step further. `count` is the number of its account's mined transactions."""
     now = chain.asker.time
     payment = yield from signing.continue_earlier(chain.asker, payment)
@@ -113,7 +113,7 @@ def _advance(chain: Chain, payment: Payment, count: int | Exception) -> Steps[No
         raise NodeUnavailable("the node has it and doesn't mine it: speed it up, or cancel it")
 
 
-def _record_use(chain: Chain, payment: Payment, now: datetime) -> Steps[None]:
+def _record_use(chain: ChainClient, payment: Payment, now: datetime) -> Steps[None]:
     """Store the outcome, while the node has the state of that block. Stop watching once it is final and quiet."""
     if payment.original is None:
         orders.withdraw_proposals(payment)
@@ -146,7 +146,7 @@ def _holds_up_others(payment: Payment) -> bool:
     return nonces.holders(payment.chain, payment.sender).filter(nonce__gt=payment.nonce or 0).exists()
 
 
-def _sign_again(chain: Chain, payment: Payment, now: datetime) -> Steps[Payment]:
+def _sign_again(chain: ChainClient, payment: Payment, now: datetime) -> Steps[Payment]:
     """Sign a released payment again. If it can never be signed, and later payments wait, have its nonce filled."""
     payment = yield from signing.sign_again(chain.asker, payment)
     if payment.signed is None and _is_hopeless(payment, now) and _holds_up_others(payment):
@@ -167,7 +167,7 @@ def _is_hopeless(payment: Payment, now: datetime) -> bool:
     return error.err_type not in _PASSING or "policy_validation_failed" in refusals
 
 
-def _fill(chain: Chain, gap: Payment, *, is_used: bool) -> Steps[Payment]:
+def _fill(chain: ChainClient, gap: Payment, *, is_used: bool) -> Steps[Payment]:
     """Sign a transfer of nothing to the account itself with a gap's nonce. Delete a gap that needs none."""
     with nonces.locked(gap) as stored:
         signed = nonces.holders(gap.chain, gap.sender).filter(signed__isnull=False)

@@ -1,4 +1,4 @@
-"""Tests of crews: sessions share their steps, and none can stop another."""
+"""Tests of batches: sessions share their steps, and none can stop another."""
 
 import os
 import stat
@@ -18,8 +18,8 @@ from keys.shares.session_keys import SessionRecord, record_write
 from keystore import KeystoreUnavailable, keystore
 from relay.client import RelayRefused
 from relay.wire import MAX_ROOMS
-from tests.crews import in_crew
 from tests.life import Vertex
+from tests.move_batches import in_batch
 from vertex.postgres.rows import fetch
 
 
@@ -28,21 +28,21 @@ def count_parts(items: list[int]) -> list[tuple[int, int]]:
 
 
 def test_each_session_gets_its_own_result_and_a_step_has_a_limit() -> None:
-    move_batches._crews.clear()  # the errors of earlier tests may still refer to their crews
-    results = in_crew(*(partial(together, count_parts, number) for number in range(MAX_ROOMS + 2)))
+    move_batches._batches.clear()  # the errors of earlier tests may still refer to their batches
+    results = in_batch(*(partial(together, count_parts, number) for number in range(MAX_ROOMS + 2)))
     assert results == list(enumerate([MAX_ROOMS] * MAX_ROOMS + [2, 2]))
-    assert not move_batches._crews
+    assert not move_batches._batches
 
 
 def test_request_waits_for_sessions_that_are_a_step_behind() -> None:
     ask = partial(together, count_parts, 0, remote=True)
-    assert in_crew(ask, lambda: together(list, 1) and ask()) == [(0, 2), (0, 2)]
+    assert in_batch(ask, lambda: together(list, 1) and ask()) == [(0, 2), (0, 2)]
 
 
 def test_session_that_hangs_stops_no_other(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(move_batches, "PATIENCE", 0.2)
     ended = threading.Event()
-    assert in_crew(partial(ended.wait, 10), lambda: (together(list, 1), ended.set())) == [True, (1, None)]
+    assert in_batch(partial(ended.wait, 10), lambda: (together(list, 1), ended.set())) == [True, (1, None)]
 
 
 def test_session_that_hurries_goes_first() -> None:
@@ -54,7 +54,7 @@ def test_session_that_hurries_goes_first() -> None:
         for _ in range(3):
             order.append(together(list, name))
 
-    in_crew(partial(run, "calm"), partial(run, "urgent"))
+    in_batch(partial(run, "calm"), partial(run, "urgent"))
     assert order == ["calm", "urgent", "urgent", "urgent", "calm", "calm"]
 
 
@@ -72,12 +72,12 @@ def written() -> list[str]:
 
 
 def test_sessions_share_a_commit(vertex: Vertex) -> None:
-    first, second = in_crew(*(partial(together, commit_all, partial(write, name)) for name in "ab"))
+    first, second = in_batch(*(partial(together, commit_all, partial(write, name)) for name in "ab"))
     assert (first, written()) == (second, ["a", "b"])
 
 
 def test_failed_write_costs_only_its_own_session(vertex: Vertex) -> None:
-    results = in_crew(*(partial(together, commit_all, partial(write, name)) for name in ("a", "bad", "c")))
+    results = in_batch(*(partial(together, commit_all, partial(write, name)) for name in ("a", "bad", "c")))
     assert ([type(each) for each in results], written()) == ([int, ValueError, int], ["a", "c"])
 
 
@@ -99,7 +99,7 @@ def test_sessions_share_the_flush_of_the_journal_and_go_on_only_after_it(
     monkeypatch.setattr(
         os, "fsync", lambda fd: seen.append("directory" if stat.S_ISDIR(os.fstat(fd).st_mode) else "file")
     )
-    in_crew(partial(swap, "a"), partial(swap, "b"))
+    in_batch(partial(swap, "a"), partial(swap, "b"))
     assert seen == ["file", "file", "directory", "goes on", "goes on"]
 
 
@@ -111,13 +111,13 @@ def test_no_session_goes_on_if_the_flush_fails(vertex: Vertex, monkeypatch: pyte
     writes = [partial(record_write, uuid4(), SessionRecord("key", 1), known=None) for _ in range(2)]
     keystore()
     monkeypatch.setattr(os, "fsync", fsync)
-    results = in_crew(*(partial(together, flush_all, each) for each in writes))
+    results = in_batch(*(partial(together, flush_all, each) for each in writes))
     assert [type(each) for each in results] == [KeystoreUnavailable] * 2
 
 
 def test_step_whose_commit_is_uncertain_is_not_repeated() -> None:
     step = Mock(side_effect=OperationalError("the connection is lost"), __name__="step")
-    assert in_crew(*[partial(together, step, 0)] * 2) == [step.side_effect] * 2
+    assert in_batch(*[partial(together, step, 0)] * 2) == [step.side_effect] * 2
     assert step.call_count == 1
 
 
@@ -132,5 +132,5 @@ def test_sessions_ask_alone_if_the_relay_does_not_serve_them_together(
     monkeypatch.setattr(relays, "relay", lambda url: client)
     ask = partial(relays.exchange, session, [], after="", wait=0, want=1)
     client.exchange.return_value = "alone"  # two threads could each create the default
-    assert in_crew(ask, ask) == ["alone"] * 2
+    assert in_batch(ask, ask) == ["alone"] * 2
     assert client.exchange_all.call_count == 1

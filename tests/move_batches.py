@@ -1,4 +1,4 @@
-"""Crews for tests, in which all members are there before the first one begins."""
+"""Batches for tests, in which all members are there before the first one begins."""
 
 import time
 from collections.abc import Callable
@@ -11,8 +11,8 @@ from django.db import connections
 from keys.sessions import move_batches
 
 
-def in_crew(*calls: Callable[[], Any]) -> list[Any]:
-    """Make each call as a session of one crew, in this order. Return their results or errors."""
+def in_batch(*calls: Callable[[], Any]) -> list[Any]:
+    """Make each call as a session of one batch, in this order. Return their results or errors."""
 
     def run(number: int) -> Any:
         try:
@@ -26,6 +26,6 @@ def in_crew(*calls: Callable[[], Any]) -> list[Any]:
         for number in range(len(calls)):
             made.append(pool.submit(run, number))
             deadline = time.monotonic() + 1
-            while len(move_batches._crews["test"]._queue) <= number and time.monotonic() < deadline:
+            while len(move_batches._batches["test"]._queue) <= number and time.monotonic() < deadline:
                 time.sleep(0.001)
     return [each.exception() or each.result() for each in made]

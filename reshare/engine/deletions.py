@@ -1,4 +1,4 @@
-"""Rows of the deletion ledger, which shows whether each old party of a reshare has deleted its share.
+"""Rows of the deletion table, which shows whether each old party of a reshare has deleted its share.
 
 Each row also has the statement that operators read before they confirm the deletion.
 """
@@ -21,7 +21,7 @@ from reshare import webhook_events
 from reshare.engine import queries
 from reshare.models import Reshare
 from reshare.rule.facts import counts_for
-from reshare.rule.types import Attempt, Kind, Ledger, OrderKind, Receipt
+from reshare.rule.types import Attempt, DeletionState, Kind, OrderKind, Receipt
 from reshare.rule.view import View
 
 
@@ -71,18 +71,18 @@ def _quorum(parties: list[str], threshold: int, generation: int, share: KeyShare
 
 
 def _rows_of(row: Reshare) -> dict[bytes, Deletion]:
-    """Return an attempt's rows in the deletion ledger, by party."""
+    """Return an attempt's rows in the deletion table, by party."""
     return {bytes(each.party): each for each in queries.deletions_of(row.attempt)}
 
 
 def own_row(row: Reshare, share: KeyShare) -> Deletion:
-    """Return the row of this party's old share in the deletion ledger. Create the row if it is missing."""
+    """Return the row of this party's old share in the deletion table. Create the row if it is missing."""
     party = bytes(row.identity.public)
     return _rows_of(row).get(party) or open_row(row, party, share)
 
 
 def open_row(row: Reshare, party: bytes, share: KeyShare | None, stored: Iterable[bytes] = ()) -> Deletion:
-    """Create the row of an old party's share in the deletion ledger, unless another worker has just done so."""
+    """Create the row of an old party's share in the deletion table, unless another worker has just done so."""
     asker = share or row
     if not type(asker).user.is_cached(asker):
         asker.user = queries.user_by_id(asker.user_id)
@@ -101,7 +101,7 @@ def open_row(row: Reshare, party: bytes, share: KeyShare | None, stored: Iterabl
 
 
 def update_from_receipts(row: Reshare, attempt: Attempt, view: View) -> None:
-    """Update an attempt's rows in the deletion ledger from the parties' receipts. Create missing rows.
+    """Update an attempt's rows in the deletion table from the parties' receipts. Create missing rows.
 
     Receipts decide the states of rows only for parties on other vertices. For parties on this vertex, the commit rule
     sets the states, and this function only records this party's vote to abort.
@@ -118,8 +118,8 @@ def update_from_receipts(row: Reshare, attempt: Attempt, view: View) -> None:
         deletion = opened.get(party) or open_row(row, party, shares.get(party), stored)
         if complete and deletion.ready_at is None:
             audit.deletion_ready(deletion=deletion, statement=statement_of(row, party, shares.get(party), stored))
-            if deletion.state == Ledger.PENDING:
-                webhook_events.deletion_changed(row, deletion, Ledger.PENDING)
+            if deletion.state == DeletionState.PENDING:
+                webhook_events.deletion_changed(row, deletion, DeletionState.PENDING)
         state = _own_abort(row, deletion, attempt, view) if party == view.me else _state_from_receipts(party, counted)
         if (deletion.own and party != view.me) or state in (None, deletion.state):
             continue
@@ -127,26 +127,26 @@ def update_from_receipts(row: Reshare, attempt: Attempt, view: View) -> None:
             webhook_events.deletion_changed(row, deletion, state)
 
 
-def _own_abort(row: Reshare, deletion: Deletion, attempt: Attempt, view: View) -> Ledger | None:
-    """Return `ABORTED` if this party has voted to abort and its ledger row must show that, else None.
+def _own_abort(row: Reshare, deletion: Deletion, attempt: Attempt, view: View) -> DeletionState | None:
+    """Return `ABORTED` if this party has voted to abort and its `Deletion` must show that, else None.
 
     If an operator has since ordered this party to erase its share, the row stays `confirmed`. The row is locked, so
     that no such order can arrive during this check.
     """
     vote = view.acceptor.vote(attempt.rid)
-    if vote is None or vote.kind != Kind.ABORTED or deletion.state == Ledger.ABORTED:
+    if vote is None or vote.kind != Kind.ABORTED or deletion.state == DeletionState.ABORTED:
         return None
     Deletion.objects.select_for_update().get(pk=deletion.pk)
     ordered = Reshare.objects.filter(id=row.id, orders__has_key=str(OrderKind.ERASE)).exists()
-    return None if ordered else Ledger.ABORTED
+    return None if ordered else DeletionState.ABORTED
 
 
-def _state_from_receipts(party: bytes, receipts: Iterable[Receipt]) -> Ledger | None:
+def _state_from_receipts(party: bytes, receipts: Iterable[Receipt]) -> DeletionState | None:
     kinds = {receipt.kind for receipt in receipts if receipt.party == party}
     for kind, state in (
-        (Kind.DELETED, Ledger.ERASED),
-        (Kind.CONFIRMED, Ledger.CONFIRMED),
-        (Kind.ABORTED, Ledger.ABORTED),
+        (Kind.DELETED, DeletionState.ERASED),
+        (Kind.CONFIRMED, DeletionState.CONFIRMED),
+        (Kind.ABORTED, DeletionState.ABORTED),
     ):
         if kind in kinds:
             return state

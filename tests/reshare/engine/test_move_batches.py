@@ -17,8 +17,8 @@ from keystore import KeystoreUnavailable
 from reshare.engine.lock import exclusively
 from reshare.engine.step_runner import StepRunner
 from reshare.models import Reshare
-from tests.crews import in_crew
 from tests.life import Vertex
+from tests.move_batches import in_batch
 from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public
 from tests.reshare.engine.test_executor import ALL_KINDS
 from vertex.postgres.rows import fetch
@@ -40,7 +40,7 @@ def advance_together(attempt: Attempt, names: str = "abcd") -> list[Any]:
         with bound_request_id(name):
             attempt.advance(name)
 
-    return in_crew(*(partial(advance, name) for name in names))
+    return in_batch(*(partial(advance, name) for name in names))
 
 
 def test_shares_have_one_commit_and_each_its_own_receipt_and_event(attempt: Attempt) -> None:
@@ -109,7 +109,7 @@ def test_busy_share_stops_no_other(attempt: Attempt, locked: str, is_ahead: bool
 
     def advance() -> None:
         is_held.wait(20)
-        in_crew(
+        in_batch(
             partial(attempt.advance, "a"), lambda: [each() for each in (partial(attempt.advance, "b"), has_ended.set)]
         )
 
