@@ -1,4 +1,4 @@
-"""The relay's ASGI application, which `python -m server relay` runs."""
+"""The relay's ASGI application, which `vertex relay` runs."""
 
 import asyncio
 import logging

@@ -1,7 +1,8 @@
-"""`python -m server web|relay`: serve the API and the console of a vertex, or a relay."""
+"""The commands `vertex web` and `vertex relay`, which also run as `python -m server web|relay`."""
 
 import argparse
 import resource
+from functools import partial
 from socket import socket
 from typing import Any
 
@@ -15,21 +16,23 @@ PROGRAMS: dict[str, dict[str, Any]] = {
 }
 
 
-def main() -> None:
-    """Run the program that the command line names, `web` or `relay`, until SIGTERM."""
-    parser = argparse.ArgumentParser(prog="python -m server", description=__doc__)
-    parser.add_argument("program", choices=PROGRAMS)
-    parser.add_argument("--host", default="127.0.0.1")
+def main(arguments: list[str] | None = None, prog: str = "python -m server", program: str | None = None) -> int:
+    """Run `web` or `relay` until SIGTERM. Without `program`, the arguments name it."""
+    description = "Run an HTTP server: `web` for a vertex's API and console, `relay` for a relay."
+    parser = argparse.ArgumentParser(prog=prog, description=description, epilog="Settings are environment variables.")
+    if program is None:
+        parser.add_argument("program", choices=PROGRAMS)
+    parser.add_argument("--host", default="127.0.0.1", help="by default %(default)s")
     parser.add_argument("--port", type=int, help="by default 8000 for web, 8900 for relay")
     parser.add_argument("--fd", type=int, help="an inherited socket that listens already, instead of host and port")
     parser.add_argument("--patience", type=int, default=30, help="seconds for running calls after SIGTERM")
-    given = parser.parse_args()
+    given = parser.parse_args(arguments)
     if not 0 <= (given.port or 0) < 65_536:
         parser.error("--port must be from 1 to 65535")
     # Raise the limit on open files, because each connection needs a file descriptor.
     most = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
-    options = PROGRAMS[given.program] | {"host": given.host} | ({"port": given.port} if given.port else {})
+    options = PROGRAMS[program or given.program] | {"host": given.host} | ({"port": given.port} if given.port else {})
     config = uvicorn.Config(
         **options,
         http=Connection,
@@ -41,7 +44,11 @@ def main() -> None:
         access_log=False,
     )
     uvicorn.Server(config).run(sockets=None if given.fd is None else [socket(fileno=given.fd)])
+    return 0
 
+
+web = partial(main, program="web")
+relay = partial(main, program="relay")
 
 if __name__ == "__main__":
     main()

@@ -1,4 +1,4 @@
-"""The command `vertex`, with Django's commands, those of the apps, and those that need no settings."""
+"""The command `vertex`, with Django's commands, those of the apps, the servers, and those that need no settings."""
 
 import os
 import shlex
@@ -22,11 +22,13 @@ from vertex_input.environment import mistyped
 
 
 class Standalone(NamedTuple):
-    """A command that needs no settings. Its module has a function `main(arguments, prog)` that returns an exit code."""
+    """A command that Django doesn't run. Its module's `function(arguments, prog)` returns an exit code."""
 
     module: str
     summary: str
     starts_servers: bool = False
+    function: str = "main"
+    reads_settings: bool = False
 
 
 STANDALONE = {
@@ -37,6 +39,8 @@ STANDALONE = {
     "kit": Standalone("keys.kits.command", "Check recovery kits and backups of shares, and recover keys offline."),
     "demo": Standalone("cluster.demo.__main__", "Show a quorum change on real vertices.", starts_servers=True),
     "cluster": Standalone("cluster.__main__", "Run vertices and a relay on this machine.", starts_servers=True),
+    "relay": Standalone("server.__main__", "Run a relay. It reads the variables RELAY_*.", function="relay"),
+    "web": Standalone("server.__main__", "Serve the API and the console.", function="web", reads_settings=True),
 }
 # These commands of Django bypass the roles of operators and the event log.
 DISABLED = ("createsuperuser", "changepassword")
@@ -111,7 +115,8 @@ def _run_standalone(name: str, arguments: list[str], prog: str, *, wants_help: b
             f"  {shlex.join([sys.executable, '-m', 'pip', 'install', *extra])}\n"
             "To use servers of your own instead, set VERTEX_SERVERS=installed, or DATABASE_URL and REDIS_URL."
         )
-    code: int = import_module(command.module).main(arguments=arguments, prog=f"{prog} {name}")
+    run = getattr(import_module(command.module), command.function)
+    code: int = run(arguments=arguments, prog=f"{prog} {name}")
     return code
 
 
@@ -152,10 +157,11 @@ class Commands(ManagementUtility):
             [
                 f"usage: {self.prog_name} COMMAND [OPTIONS]",
                 f"\nVertex {VERSION}, a self-hosted MPC node. `{self.prog_name} help COMMAND` describes a command.",
-                "\nCommands that need no settings:",
-                *(_entry(name, command.summary) for name, command in STANDALONE.items()),
+                "\nCommands that need none of a vertex's settings:",
+                *(_entry(name, command.summary) for name, command in STANDALONE.items() if not command.reads_settings),
                 "\nCommands of a vertex, which read its settings from the environment:",
                 _entry("migrate", "Create or update the tables."),
+                *(_entry(name, command.summary) for name, command in STANDALONE.items() if command.reads_settings),
                 *(_entry(name, summary) for name, summary in summaries.items()),
                 "\nFurther commands of Django:",
                 fill(

@@ -34,7 +34,7 @@ def empty_database() -> Iterator[dict[str, str]]:
 def test_help_lists_the_commands_without_settings(installed: Installed) -> None:
     text = installed.ok("vertex")
     described = re.findall(r"^  (\w+)  +\w", text, re.MULTILINE)
-    assert {"init", "image", "demo", "cluster", "migrate", "doctor", "listen"} <= set(described)
+    assert {"init", "image", "demo", "cluster", "migrate", "doctor", "listen", "web", "relay"} <= set(described)
     assert "collectstatic" in text
     assert "createsuperuser" not in text
     assert installed.ok("vertex --help", {"VERTEX_SECRET_KEY": "too short"}) == text
@@ -49,6 +49,7 @@ def test_help_lists_the_commands_without_settings(installed: Installed) -> None:
         ("vertex init --help", "usage: vertex init"),
         ("vertex help demo", "usage: vertex demo"),
         ("vertex cluster --help", "usage: vertex cluster"),
+        ("vertex help web", "usage: vertex web [-h] [--host HOST]"),
     ],
 )
 def test_command_describes_itself_without_settings(installed: Installed, line: str, beginning: str) -> None:
@@ -72,6 +73,13 @@ def test_command_that_can_not_run_gives_the_reason(installed: Installed, line: s
     assert done.returncode == 1
     assert message in done.stderr
     assert "Traceback" not in done.stderr
+
+
+@pytest.mark.parametrize(("name", "code", "missing"), [("web", 1, "VERTEX_SECRET_KEY"), ("relay", 3, "RELAY_API_KEYS")])
+def test_server_needs_only_its_own_settings(installed: Installed, name: str, code: int, missing: str) -> None:
+    done = installed.run(f"vertex {name}")
+    assert done.returncode == code
+    assert set(re.findall("VERTEX_SECRET_KEY|RELAY_API_KEYS|Traceback", done.stderr)) == {missing}
 
 
 def test_command_of_the_client_is_installed_too(installed: Installed) -> None:

@@ -38,7 +38,7 @@ def web(log: Path) -> Iterator[tuple[tuple[str, int], Child]]:
         "VERTEX_MAX_BODY": str(LIMIT),
     }
     with socket.create_server(("127.0.0.1", 0)) as listener:
-        argv = python("-m", "server", "web", "--fd", str(listener.fileno()))
+        argv = python("-m", "vertex", "web", "--fd", str(listener.fileno()))
         child = spawn("web", argv, log=log, env=env, cwd=CHECKOUT, pass_fds=[listener.fileno()])
         address = listener.getsockname()
     yield address, child
