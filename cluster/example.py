@@ -9,7 +9,7 @@ from typing import Any
 
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.peers import VertexShare, allow, call, make_key, new_user, wait_for_names
-from cluster.transfers import ETHER, transfer
+from cluster.transfers import ETHER, daily_limit, transfer
 from cluster.vertex import Vertex
 from transactions.ethereum import address_of
 
@@ -19,7 +19,7 @@ CHAIN_ID = 31337  # that of Anvil and Hardhat
 ETHEREUM_NODES = f"{CHAIN_ID}=http://127.0.0.1:8545"  # where both listen by default
 # The rules of each key. A key without rules gets the waiver, and signs any message.
 RULES: dict[str, dict[str, Any]] = {
-    "ecdsa": {"ethereum": {"chain_ids": [CHAIN_ID], "max_value_per_day": str(10 * ETHER)}},
+    "ecdsa": {"transfers": daily_limit(10 * ETHER, CHAIN_ID)},
     "ed25519": {},
     "bip340": {},
 }
@@ -38,7 +38,7 @@ def make_example(cluster: Cluster) -> dict[str, str]:
     example = {"api_key": api_keys[0]}
     made: list[VertexShare] = []
     for scheme, rules in RULES.items():
-        shares = make_key(holders, scheme, api_keys=api_keys)
+        shares = make_key(holders, scheme, api_keys=api_keys, name="Treasury" if scheme == "ecdsa" else "")
         for share in shares:
             allow(share, callers, rules, sign_anything=not rules)
         _sign(shares[0], scheme)

@@ -83,15 +83,25 @@ def wait_for_letterboxes(cluster: Cluster, vertices: Sequence[Vertex]) -> None:
 
 def new_user(vertex: Vertex, name: str = "") -> str:
     """Create an API user, and return its API key. By default its id is its name."""
-    return str(call(vertex, "GET /admin/create-user" + (f"?{urlencode({'name': name})}" if name else ""))["api_key"])
+    return str(call(vertex, _with_name("GET /admin/create-user", name))["api_key"])
+
+
+def _with_name(route: str, name: str) -> str:
+    return f"{route}?{urlencode({'name': name})}" if name else route
 
 
 def make_key(
-    vertices: Sequence[Vertex], scheme: str = "ecdsa", threshold: int = 2, *, api_keys: Sequence[str] = ()
+    vertices: Sequence[Vertex],
+    scheme: str = "ecdsa",
+    threshold: int = 2,
+    *,
+    api_keys: Sequence[str] = (),
+    name: str = "",
 ) -> list[VertexShare]:
     """Generate a key with a room, and return each vertex's share. `api_keys` are its owners' (default: new users)."""
     tokens = api_keys or [new_user(vertex) for vertex in vertices]
-    made = [call(vertex, f"GET /{scheme}/create", token=token) for vertex, token in zip(vertices, tokens, strict=True)]
+    create = _with_name(f"GET /{scheme}/create", name)
+    made = [call(vertex, create, token=token) for vertex, token in zip(vertices, tokens, strict=True)]
     body = {"num_parties": len(made), "threshold": threshold, "others_keygen_ids": [each["keygen_id"] for each in made]}
     body |= new_room(len(made))
 

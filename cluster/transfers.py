@@ -1,4 +1,4 @@
-"""Transfers of ether, which the demo, the example keys and the benchmarks sign."""
+"""Transfers of ether, which the demo, the example keys and the benchmarks sign, and a rule that limits them."""
 
 from collections.abc import Mapping
 from typing import Any
@@ -25,6 +25,11 @@ def transfer(
         max_fee_per_gas=price,
         max_priority_fee_per_gas=tip,
     )
+
+
+def daily_limit(wei: int, chain_id: int) -> dict[str, Any]:
+    """Return the parameters of a rule `transfers` that only pays ether. Values and fees share one limit a day."""
+    return {"assets": [{"chain": chain_id, "max_per_day": str(wei), "max_fee": str(wei)}], "texts": "none"}
 
 
 def numbers_of(signature: Mapping[str, Any]) -> tuple[int, int, int]:

@@ -21,11 +21,11 @@ from cluster.demo.console import Operator
 from cluster.demo.story import Story, check
 from cluster.peers import introduce
 from cluster.steady import steadily
-from cluster.transfers import ETHER, transfer
+from cluster.transfers import ETHER, daily_limit, transfer
 
 OLD, NEW = ["a", "b", "c"], ["a", "b", "d"]
 CONFIRMATIONS = 2  # n − t + 1
-RULE = {"chain_ids": [CHAIN_ID], "max_value_per_day": str(ETHER)}
+RULE = daily_limit(ETHER, CHAIN_ID)
 # The event with which an old share's row in the ledger gets each state.
 LEDGER = {"pending": "reshare.began", "confirmed": "deletion.confirmed", "erased": "reshare.deleted"}
 
@@ -102,7 +102,7 @@ def _user_with_rule(vertex: processes.Vertex) -> str:
     """Return the API key of a new user, whose keys pay one ether a day at most. Other vertices take over the rule."""
     with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
         user = admin.create_user("treasury")
-        rule = admin.add_built_in_rule(name="one ether a day", kind="ethereum", parameters=RULE)
+        rule = admin.add_built_in_rule(name="one ether a day", kind="transfers", parameters=RULE)
         admin.set_default_user_policy(user.user_id, admin.create_policy("payments", [rule.rule_id]).policy_id)
         return str(user.api_key)
 

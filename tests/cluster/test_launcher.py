@@ -292,12 +292,20 @@ class TestExampleKeys:
     def test_ecdsa_key_pays_ten_ether_a_day_on_one_chain(self, four: Launched) -> None:
         key = {"key_id": four.description["example"]["ecdsa"]}
         text = {"msg": b"hello".hex(), "hash_algo": "keccak256"}
-        for fields in (payment(ETHER, chain_id=1), payment(10 * ETHER + 1), text):
+        personal = text | {"msg": b"\x19Ethereum Signed Message:\n5hello".hex()}
+        for fields in (payment(ETHER, chain_id=1), payment(10 * ETHER + 1), text, personal):
             assert four.owner.refused("POST /ecdsa/sign", key | fields) == "policy_validation_failed"
         der = four.owner.ok("POST /ecdsa/sign", key | payment(10 * ETHER))["der"]
         message = bytes.fromhex(payment(10 * ETHER)["msg"])
         assert PublicKey(bytes.fromhex(key["key_id"])).verify(bytes.fromhex(der), message, hasher=keccak256)
         assert four.owner.refused("POST /ecdsa/sign", key | payment(1, nonce=1, fee=0)) == "policy_validation_failed"
+
+    def test_ecdsa_key_is_called_treasury_and_has_the_rule_transfers(self, four: Launched) -> None:
+        names = {key["public_key"]: key["name"] for key in four.owner.ok("GET /keys")["results"]}
+        assert [key for key, name in names.items() if name == "Treasury"] == [four.description["example"]["ecdsa"]]
+        for index in range(3):
+            rules = four.admin(index).ok("GET /admin/policies/list-all-rules")["rules"]
+            assert [rule["kind"] for rule in rules] == ["transfers"]
 
     def test_all_vertices_are_peers_and_may_ask_each_holder(self, four: Launched) -> None:
         assert four.description["example"].keys() == {"api_key", "ecdsa", "ed25519", "bip340", "address", "wallet_url"}

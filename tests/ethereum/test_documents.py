@@ -39,6 +39,7 @@ def test_readme_pays_with_the_example_key_up_to_its_limit(cluster: Cluster, chai
     assert chain.balance(RECIPIENT) - before == 6 * ETHER, done.stderr
     assert chain.receipt(done.stdout.split()[-1])["from"] == example["address"].lower()
     assert "policy_validation_failed" in done.stderr
+    assert "the limit of 10 test ETH a day" in done.stderr
 
 
 @pytest.mark.check

@@ -47,6 +47,7 @@ def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, tmp_path):
         der = bytes.fromhex(dict(line.split() for line in output.splitlines())["der"])
         assert PublicKey(bytes.fromhex(example["ecdsa"])).verify(der, bytes.fromhex(transaction), keccak256)
     assert "1 of 1 keys have moved, and all their old shares are erased" in report
+    assert "key [Treasury]" in report
     assert "Left: c. Joined: d." in report
 
 
