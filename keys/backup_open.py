@@ -13,6 +13,7 @@ from typing import Any
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from keys.kits.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
+from keys.kits.files import SECRET_KEY
 from keys.kits.writing import write_new
 from mpc.errors import Malformed
 from mpc.sealing import SealError, seal, unseal
@@ -69,7 +70,11 @@ def _reseal(backup: Path, key: Path, vertex: str | None) -> str:
 
 def read_backup_key(path: Path) -> X25519PrivateKey:
     """Return the key that `--new` has written. Raise InputError."""
-    return X25519PrivateKey.from_private_bytes(_key_in(read_input(path), name_of(path)))
+    text, name = read_input(path), name_of(path)
+    if f"VERTEX {SECRET_KEY}" in text:
+        advice = "give the backup key, which `vertex backup_open --new` has written"
+        raise InputError(f"{name} is a custodian's or a recovering machine's key: {advice}")
+    return X25519PrivateKey.from_private_bytes(_key_in(text, name))
 
 
 def _key_in(text: str, name: str) -> bytes:

@@ -26,16 +26,15 @@ from vertex.errors import ApiError
 class BackupPage(DecisionPage):
     """The decision's page. For an operator with an unused approval, the download replaces the form."""
 
-    above_form = "console/parts/backup.html"
-
     def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
         self.share = KeyShare.objects.defer("sealed_share").get(id__in=uuids_in([subject]))
         super().__init__(request, kind=kind, subject=subject)
 
     def context(self) -> dict[str, Any]:
+        context = super().context() | {"above_facts": "console/parts/backup.html"}
         if self.question is not None and may_download(self.share, actor_of(self.request)):
-            return super().context() | {"file_name": self._file_name, "question": None}
-        return super().context()
+            return context | {"file_name": self._file_name, "question": None, "heading": "The backup is approved."}
+        return context
 
     def handle_post(self) -> HttpResponse | None:
         if "download" not in self.request.POST:

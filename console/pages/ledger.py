@@ -23,10 +23,11 @@ from console.pages.decisions import decision_url
 from console.summaries.reshares import party_names
 from console.toolkit.wording.parties import UNVERIFIED, vertex_label
 from console.toolkit.wording.survival import further_losses, state_of, survival_note, tone_of
+from keys.kits.custodians import fingerprint
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
 from peers.kits.files import stored_kits
-from peers.models import KitFile
+from peers.models import Custodian, KitFile
 from reshare.ledger.decisions import DESTROYED, HOLDER
 from reshare.ledger.kits import NOTICE, lapsing_kits, shares_with_kits
 from reshare.ledger.losses import FOUND, LOST
@@ -96,15 +97,19 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
     names |= ledgers[0].names if ledgers else {}
     kit_ids = [each.kit.id for ledger in ledgers for each in ledger.kits]
     unfinished = set(KitFile.objects.filter(id__in=kit_ids, data=None).values_list("id", flat=True))
-    urls = download_urls(kit_ids) if kit_ids and request.user.has_perm(PROPOSE) else {}
+    urls = download_urls(kit_ids)
+    enrolled = {fingerprint(bytes(row.key)): row.name for row in Custodian.objects.all()} if kit_ids else {}
     return [
         {
             "share": ledger.share,
             "verdict": verdict_of(ledger),
             "survival": survival_note(ledger),
             "lost": set(map(encode_keygen_id, lost_among(ledger.present))),
+            "may_download": bool(urls) and request.user.has_perm(PROPOSE),
             "kits": [
-                kit | {"url": urls.get(kit["kit_id"]), "unfinished": kit["kit_id"] in unfinished}
+                kit
+                | {"url": urls.get(kit["kit_id"]), "unfinished": kit["kit_id"] in unfinished}
+                | {"custodians": [each | {"name": enrolled.get(each["fingerprint"])} for each in kit["custodians"]]}
                 for kit in kits_of(ledger)
             ],
             "generations": [

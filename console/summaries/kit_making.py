@@ -32,7 +32,7 @@ def kit_summary(case: Case) -> Summary:
         owners = counted(about["fewest_owners"], "owner")
         warnings.append(f"{owners} alone can take the funds, although {about['key_threshold']} companies must sign.")
     if earlier := sum(len(key["kits"]) for key in about["keys"]):
-        warnings.append(f"A new kit doesn't revoke the {counted(earlier, 'earlier kit')}.")
+        warnings.append(f"A new kit doesn't revoke the {'earlier kit' if earlier == 1 else f'{earlier} earlier kits'}.")
     return Summary(
         format_html("make a recovery kit {}", text),
         about["cost"],

@@ -12,6 +12,7 @@ from vertex_input.errors import InputError
 from vertex_input.values import unquoted
 
 PREFIX = "vertex-custodian-"
+NO_FINGERPRINT = "is incomplete or mistyped. Type all eight groups of four hex digits"
 _PURPOSE = "enrolment of a custodian"
 
 

@@ -33,7 +33,7 @@ def encrypt(options: Namespace) -> Iterator[str]:
     """Write a copy of a key with a new passphrase."""
     check_new(options.out)
     key = read_key(options.key, options.passphrase_file)
-    if (passphrase := passphrases.choose(options.new_passphrase_file)) is None:
+    if (passphrase := passphrases.choose(options.new_passphrase_file, required=True)) is None:
         raise InputError("a passphrase is needed: type it at a terminal, or use --new-passphrase-file")
     write_new(options.out, secret_text(key, passphrase))
     yield f"Wrote {options.out}. Drill with it, and then destroy {options.key} and its copies."
@@ -95,7 +95,9 @@ def confirmed_machine(options: Namespace) -> bytes:
     if not (options.to and options.fingerprint):
         raise InputError("--to and --fingerprint are needed: `vertex kit new` prints both on the recovering machine")
     public = read_public(options.to, "--to")
-    if custodians.digits(options.fingerprint) != custodians.digits(custodians.fingerprint(public)):
+    if (typed := custodians.parse_fingerprint(options.fingerprint)) is None:
+        raise InputError(f"--fingerprint {custodians.NO_FINGERPRINT}")
+    if typed != custodians.fingerprint(public):
         raise InputError(
             "the key in --to does not have this fingerprint, so nothing was opened. "
             "Have the fingerprint read to you again. If it still differs, the key was replaced on its way"

@@ -11,6 +11,7 @@ import os
 import sys
 import unicodedata
 import warnings
+from contextlib import suppress
 from pathlib import Path
 
 from cryptography.exceptions import InvalidTag
@@ -25,7 +26,7 @@ _LENGTH = 1 + _SALT + 48 + _CHECKSUM
 _NONCE = bytes(12)  # each salt gives a new key
 
 
-def choose(file: Path | None) -> Secret | None:
+def choose(file: Path | None, *, required: bool = False) -> Secret | None:
     """Return the passphrase for a new key: that in a file, one typed at a terminal, or None. Raises InputError."""
     if file is not None:
         return _in_file(file)
@@ -34,10 +35,15 @@ def choose(file: Path | None) -> Secret | None:
     if not sys.stdout.isatty():  # a script that was started at a terminal must not wait for an answer
         sys.stderr.write("No passphrase is asked for, because the output is redirected. See `vertex kit encrypt`.\n")
         return None
-    typed = _ask("New passphrase, without which the key is lost (empty for none): ")
+    typed = _ask(f"New passphrase, without which the key is lost{'' if required else ' (empty for none)'}: ")
     if _ask("The same again: ") != typed:
         raise InputError("the two passphrases differ, so nothing was written: repeat the command")
-    return Secret(typed) if typed else None
+    if typed:
+        return Secret(typed)
+    if required:
+        raise InputError("the passphrase is empty, so nothing was written: repeat the command, and type one")
+    sys.stderr.write("Warning: this key has no passphrase, so any copy of its file works. See `vertex kit encrypt`.\n")
+    return None
 
 
 def encrypt(secret: bytes, passphrase: Secret) -> bytes:
@@ -53,11 +59,11 @@ def is_encrypted(data: bytes) -> bool:
 
 def decrypt(data: bytes, name: str, file: Path | None) -> bytes:
     """Return the secret in intact data, with the passphrase from a file or the terminal. Raises InputError."""
-    passphrase = Secret(_ask(f"Passphrase of {name}: ")) if file is None else _in_file(file)
-    try:
-        return _cipher(passphrase, data[1 : 1 + _SALT]).decrypt(_NONCE, data[1 + _SALT : -_CHECKSUM], None)
-    except InvalidTag:
-        raise InputError(f"the passphrase of {name} is wrong. The file is intact, so try again") from None
+    prompts = f"Passphrase of {name}: ", "That is wrong. Try again: ", "That is wrong. Try once more: "
+    for passphrase in (Secret(_ask(prompt)) for prompt in prompts) if file is None else [_in_file(file)]:
+        with suppress(InvalidTag):
+            return _cipher(passphrase, data[1 : 1 + _SALT]).decrypt(_NONCE, data[1 + _SALT : -_CHECKSUM], None)
+    raise InputError(f"the passphrase of {name} is wrong. The file is intact, so repeat the command with another one")
 
 
 def _cipher(passphrase: Secret, salt: bytes) -> AESGCM:

@@ -94,6 +94,8 @@ def _checked(
     check_permission(actor, PROPOSE)
     key = parse_key(public_key)
     _lock_and_check(name, key)
+    if offline.parse_fingerprint(fingerprint) is None:
+        raise ApiError(_BAD, f"fingerprint: it {offline.NO_FINGERPRINT}")
     if not _is_same(fingerprint, offline.fingerprint(key)):
         raise ApiError(_BAD, "fingerprint: this public key has another one. Ask the custodian for both again")
     sent = CustodianChallenge.objects.filter(key=key, created_at__gt=Now() - CHALLENGE_LIFE).first()

@@ -11,7 +11,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer, Question
 from audit.services.decisions import ConfirmedCustodian
-from keys.kits.custodians import digits, fingerprint, parse_public, public_text
+from keys.kits.custodians import NO_FINGERPRINT, fingerprint, parse_fingerprint, parse_public, public_text
 from keys.models import KeyShare
 from keys.shares.kits import read_kits
 from peers.kits.checks import custodian_refusal
@@ -119,10 +119,10 @@ def _stated(custodian: KitCustodian, members: Members) -> dict[str, Any]:
 
 def check_confirmed(confirmed: ConfirmedCustodian, custodians: list[dict[str, Any]]) -> None:
     """Raise ApiError unless the kit has this custodian. An enrolled one can have another name at this vertex."""
+    if (typed := parse_fingerprint(confirmed.fingerprint)) is None:
+        raise ApiError("bad_request_params", f"custodians: the fingerprint of {confirmed.name} {NO_FINGERPRINT}")
     named = [stated for stated in custodians if stated["name"].lower() == confirmed.name.lower()]
-    matching = [
-        stated for stated in named or custodians if digits(fingerprint_of(stated)) == digits(confirmed.fingerprint)
-    ]
+    matching = [stated for stated in named or custodians if fingerprint_of(stated) == typed]
     if not matching:
         text = f"custodians: the kit has no {confirmed.name} with this fingerprint"
         advice = "Have it read to you again. If it still differs, the key was replaced on its way: reject the kit"

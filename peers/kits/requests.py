@@ -21,7 +21,6 @@ from vertex.errors import ApiError
 _BAD = "bad_request_params"
 _CONFLICTS = {
     "custodian": "operators have removed this key. If it is still safe, they must enrol it again with a challenge",
-    "custodian_owner": "this key is enrolled here with another owner. State that one",
     "custodian_name": "another custodian here has this name. Choose another one",
 }
 
@@ -94,11 +93,18 @@ def _brought(new_custodians: Sequence[NewCustodian], members: Members) -> list[C
             key = parse_key(new["public_key"])
             owner = None if new["owner"] is None else members.named(new["owner"], "owner")
             if code := conflict_of(KitCustodian(key.hex(), owner, new["name"]), may_enrol=True):
-                raise ApiError(_BAD, _CONFLICTS[code])
+                raise ApiError(_BAD, _conflict_text(code, key, members))
         except ApiError as error:
             raise ApiError(_BAD, f"new_custodians: {new['name']}: {error.message}") from error
         brought.append(Custodian(name=new["name"], key=key, owner=owner))
     return brought
+
+
+def _conflict_text(code: str, key: bytes, members: Members) -> str:
+    if (enrolled := Custodian.objects.filter(key=key).first()) is None:
+        return _CONFLICTS.get(code, _CONFLICTS["custodian"])
+    owner = members.name(enrolled.owner) if enrolled.owner else "- (outside)"
+    return f"this key is enrolled here as {enrolled.name}, with the owner {owner}. State that one"
 
 
 def _named(names: Sequence[str] | None, brought: Sequence[Custodian]) -> list[Custodian]:
@@ -146,9 +152,8 @@ def _kit(
             raise ApiError(_BAD, f"{text}. Choose another one")
     fewest = fewest_owners(needed, [each.owner or "" for each in chosen])
     if fewest < quorum.old_threshold and not accept_kit_risk:
-        text = (
-            f"the custodians of {fewest} of the owners could recover a key that {quorum.old_threshold} companies guard"
-        )
+        owners = "a single owner" if fewest == 1 else f"only {fewest} owners"
+        text = f"the custodians of {owners} could recover a key that {quorum.old_threshold} companies guard"
         advice = "Raise the threshold, choose other custodians, or set accept_kit_risk"
         raise ApiError(_BAD, f"{text}. All custodians outside count as one owner. {advice}")
     listed = [

@@ -15,7 +15,7 @@ from peers.letters.opening import MAX_SKEW, ReceivedLetter
 from peers.letters.plan_kinds import Ask, Cause, End, Position, Start
 from peers.models import Peer, Plan
 from peers.plans import attempts, driving, ending, grants, own_part, party_proofs, relay_choice, signatures
-from peers.plans.causes import LetterRefused, worded
+from peers.plans.causes import LetterRefused
 from peers.plans.content import LIFE, PlanContent, digest_of, is_sound, parse, works_without
 from peers.plans.members import Members, fingerprint
 from peers.plans.state import PlanState
@@ -197,7 +197,7 @@ def _on_question(received: ReceivedLetter, sender: str, letter: Ask, state: Plan
             state.heard[vertex].stage, state.heard[vertex].decision = stage, None
     for key in state.in_stage("idle"):
         if key.index in letter.left_out:
-            state.leave_out(key, worded(letter.left_out[key.index], state.members))
+            state.leave_out(key, state.worded(letter.left_out[key.index]))
     if letter.open and state.plan.opened_at is None and state.plan.stop is None:
         _open(state, letter)
 
@@ -270,4 +270,4 @@ def _on_end(sender: str, letter: End, state: PlanState) -> None:
         if (heard := state.heard.get(letter.cause.vertex)) is not None and letter.cause.code == "rejected":
             heard.stage = "rejected"
         if state.in_stage("idle", "starting", "joining"):
-            state.halt(worded(letter.cause, state.members))
+            state.halt(state.worded(letter.cause))

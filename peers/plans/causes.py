@@ -1,10 +1,13 @@
 """The reasons why a plan or one of its keys doesn't go on. Peers learn a code, and each vertex words it itself."""
 
+from collections.abc import Iterable
+
 from msgspec import Struct
 
 from keys.kits.custodians import fingerprint
 from peers.letters.opening import MAX_SKEW
 from peers.letters.plan_kinds import Cause
+from peers.plans.content import KitCustodian
 from peers.plans.members import Members
 
 _POLICY, _CONFLICT, _BAD, _FAILED = (
@@ -29,10 +32,10 @@ _CODES = {
     "changed": (_CONFLICT, "{vertex} has left the key out, because it has changed there: ask again"),
     "custodian": (
         _BAD,
-        "{vertex} has not enrolled the custodian {custodian}, or has removed it: enrol it there. "
-        "A request can't bring a removed custodian, nor any to a vertex of 0.3.0",
+        "{vertex} has not enrolled the custodian {custodian}, or has removed it: enrol it there, beginning with "
+        "`vertex-client custodians challenge`. If {vertex} runs 0.3.0, all new custodians must be enrolled there first",
     ),
-    "custodian_name": (_BAD, "another custodian at {vertex} has the name of {custodian}: choose another name"),
+    "custodian_name": (_BAD, "another custodian at {vertex} has the name {custodian}: choose another name"),
     "custodian_owner": (_BAD, "{vertex} has enrolled the custodian {custodian} with another owner: agree on one"),
     "old_release": (_BAD, "{vertex} runs release 0.2.0, which can't make recovery kits: upgrade it, and ask again"),
     "old_form": (
@@ -75,8 +78,11 @@ class LetterRefused(Exception):
         self.code, self.about = code, about
 
 
-def worded(cause: Cause, members: Members) -> PlanRefusal:
+def worded(cause: Cause, members: Members, custodians: Iterable[KitCustodian]) -> PlanRefusal:
     """Return a cause with this vertex's sentence for it. An unknown code comes from a later release."""
     sentence = _CODES.get(cause.code, _CODES["ended"])[1]
     names = {"vertex": members.name(cause.vertex), "about": members.name(cause.about or "")}
-    return PlanRefusal(cause, sentence.format(**names, custodian=fingerprint(bytes.fromhex(cause.about or ""))))
+    # Operators must get a brought custodian's fingerprint from that custodian, so no sentence shows it.
+    brought = next((custodian.name for custodian in custodians if custodian.key == cause.about), "")
+    names["custodian"] = brought or fingerprint(bytes.fromhex(cause.about or ""))
+    return PlanRefusal(cause, sentence.format(**names))

@@ -11,7 +11,7 @@ from mpc.hello import HELLO_ROUND
 from peers.letters.plan_kinds import Ask, AttemptRoom, Cause, PartyProof, Position, Stage, Start
 from peers.models import Activity
 from peers.plans import attempts, grants, own_part, party_proofs, relay_choice
-from peers.plans.causes import LetterRefused, worded
+from peers.plans.causes import LetterRefused
 from peers.plans.state import IN_FLIGHT, Heard, KeyState, PlanState
 
 AT_ONCE = 10  # keys whose shares are made at the same time
@@ -41,10 +41,10 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
     heard.busy, heard.done, heard.at = position.busy, position.done, state.now.timestamp()
     for index, cause in position.left_out.items():
         if index < count and state.keys[index].stage == "idle":
-            state.leave_out(state.keys[index], worded(msgspec.structs.replace(cause, vertex=vertex), state.members))
+            state.leave_out(state.keys[index], state.worded(msgspec.structs.replace(cause, vertex=vertex)))
     for key in state.in_stage("idle"):
         if key.index in position.done and not key.row.room:  # a restore of this database has lost the attempt
-            state.leave_out(key, finished := worded(Cause(vertex, "finished"), state.members))
+            state.leave_out(key, finished := state.worded(Cause(vertex, "finished")))
             if not state.in_stage("idle", *IN_FLIGHT):
                 state.halt(finished)
     if position.stage in ("refused", "rejected"):
@@ -53,7 +53,7 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
         if (state.plan.kind, cause.code) == ("kit", "invalid") and of_old_release.exists():
             cause = Cause(vertex, "old_release")
         if state.in_stage("idle", "starting", "joining"):
-            state.halt(worded(cause, state.members))
+            state.halt(state.worded(cause))
         return
     try:
         for index, proof in position.proofs.items():

@@ -39,6 +39,8 @@ def outcomes_of(state: PlanState) -> list[dict[str, str]]:
 
 def _outcomes(state: PlanState) -> dict[str, dict[str, str]]:
     found, stop = {}, state.stop.cause if state.stop is not None else None
+    refusal = state.stop or (refusal_of(state) if state.plan.ended_at and not state.in_stage("done") else None)
+    ended_early = refusal is not None and refusal.cause.code != "late"
     for vertex in state.content.members:
         heard = state.heard.get(vertex)
         stage, decision = (heard.stage, heard.decision) if heard else (_own_stage(state), state.plan.decision)
@@ -47,12 +49,14 @@ def _outcomes(state: PlanState) -> dict[str, dict[str, str]]:
             outcome = "absent"
         elif stop is not None and (stop.code, stop.vertex) == ("cancelled", vertex):
             outcome = "cancelled"
-        elif stop is not None and stop.code != "late" and stage == "approval":
+        elif ended_early and stage == "approval":
             outcome = "withdrawn"
         elif heard is not None and state.plan.ended_at is None and not state.members.is_active(vertex):
             outcome = "suspended"
         elif heard is not None and heard.unreachable:
             outcome = "unreachable"
+        elif outcome == "silent" and ended_early:
+            outcome = "withdrawn"
         elif outcome == "silent" and driving.is_behind(state, vertex):
             outcome = "not_asked"
         waiting = {"decision_id": str(decision)} if outcome == "approval" and decision else {}

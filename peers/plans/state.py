@@ -202,9 +202,13 @@ class PlanState:
         """Return the keys that are in one of these stages."""
         return [key for key in self.keys if key.stage in stages]
 
+    def worded(self, cause: Cause) -> PlanRefusal:
+        """Return a cause with its sentence, which has the names of this plan's vertices and custodians."""
+        return worded(cause, self.members, self.content.custodians)
+
     def own_refusal(self, code: str, text: str = "", about: str | None = None) -> PlanRefusal:
         """Return a refusal by this vertex. `text` replaces the code's sentence here."""
-        refusal = worded(Cause(self.own, code, about), self.members)
+        refusal = self.worded(Cause(self.own, code, about))
         return PlanRefusal(refusal.cause, text) if text else refusal
 
     def lock_peers(self, further: Iterable[str] = ()) -> None:

@@ -2,10 +2,12 @@
 
 import json
 
+import httpx
 import pytest
 
+from keys.kits.files import KIT, block
 from tests.client.test_cli_decisions import ROUTES
-from tests.client.vertices import Cluster
+from tests.client.vertices import DECISION, Cluster, refusal
 from tests.keys.kits.offline import CORPUS, MACHINE, shown
 
 PUBLIC, FINGERPRINT = shown(MACHINE)
@@ -39,6 +41,7 @@ def test_approval_sends_fingerprints_and_owners(run, cluster):
     [
         ((*MAKE, f"ann:a:{MACHINE}"), "The secret key must stay offline"),
         ((*MAKE, f"ann:a:{FINGERPRINT}"), "exactly one public key"),
+        ((*MAKE, "dan:a:nofile.txt"), "there is no such file"),
         ((*MAKE, f"ann::{PUBLIC}"), "a part is missing"),
         ((*MAKE, f"ann:{PUBLIC}"), "a part is missing"),
         (("kits", "add-drills", CORPUS / "drill-dated.txt", MACHINE), "no file of drills"),
@@ -48,3 +51,46 @@ def test_approval_sends_fingerprints_and_owners(run, cluster):
 def test_wrong_input_is_not_sent(run, cluster, words, error):
     assert error in " ".join(run(cluster, *map(str, words)).output.split())
     assert sent(cluster) == []
+
+
+@pytest.mark.parametrize(("owner_is_right", "requests"), [("y", 1), ("n", 0)])
+def test_approval_asks_for_the_new_custodians_that_no_option_names(run, owner_is_right, requests):
+    stated = [{"name": name, "owner": None, "new": name != "eve"} for name in ("Ann", "bob", "eve")]
+    cluster = Cluster(a=ROUTES | {"/decisions/own": DECISION | {"kind": "kit", "statement": {"custodians": stated}}})
+    run(cluster, "decisions", "approve", "own", "--custodian", "ANN:-:12", input=f"34\n{owner_is_right}\ny\n")
+    typed = [{"name": "ANN", "owner": None, "fingerprint": "12"}, {"name": "bob", "owner": None, "fingerprint": "34"}]
+    assert sent(cluster) == [{"statement_hash": "ab12", "custodians": typed}] * requests
+
+
+@pytest.mark.parametrize(
+    ("words", "message", "advice"),
+    [
+        ((*MAKE, f"ann:a:{PUBLIC}"), 'custodians: "ann" is not enrolled here', "too old for --new-custodian"),
+        ((*MAKE, f"ann:a:{PUBLIC}"), 'custodians: "bob" is not enrolled here', ""),
+        (("kits", "add-drills", CORPUS / "drill-dated.txt"), "a drill is not valid here: not a Drill", "--undated"),
+    ],
+)
+def test_advice_fits_the_refusal(run, words, message, advice):
+    answer = httpx.Response(400, json={"err_type": "bad_request_params", "err_msg": message})
+    names = {"/card": {"card": "", "name": "a", "digits": ""}, "/peers": {"results": []}}
+    ran = run(Cluster(a=names | {"/kits": answer, "/ledger/drills": answer}), *map(str, words))
+    assert (ran.exit_code, advice in ran.stderr, "→" in ran.stderr) == (1, True, bool(advice))
+
+
+def ledger(*kit_ids):
+    kit = {"threshold": 2, "protects": False, "custodians": []}
+    kits = [kit | {"kit_id": kit_id, "since": f"2026-01-0{day}T00:00:00Z"} for day, kit_id in enumerate(kit_ids, 1)]
+    key = {"key_id": "k", "name": "", "public_key": "02", "since": None, "generations": [], "kits": kits}
+    return key | dict.fromkeys(("could_sign", "old_quorum", "whole_key"), False)
+
+
+@pytest.mark.parametrize(
+    ("listed", "warning"),
+    [(ledger("aa", "bb"), ""), (ledger("bb", "cc"), "--kit cc"), (refusal(404, "not_found"), "may have a newer kit")],
+)
+def test_download_names_its_kit_and_warns_of_a_newer_one(run, tmp_path, listed, warning):
+    text, file = block(KIT, b"kit", Key="02", Kit="bb"), tmp_path / "kit"
+    cluster = Cluster(a={"/kit-files/download": httpx.Response(200, text=text), "/keys/02/ledger": listed})
+    ran = run(cluster, "kits", "download", str(file), "--key", "02")
+    assert (ran.exit_code, ran.stdout.splitlines()[1:], file.read_text()) == (0, ["kit bb"], text)
+    assert (warning in ran.stderr, bool(ran.stderr)) == (True, bool(warning))

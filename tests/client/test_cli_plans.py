@@ -98,7 +98,10 @@ def test_clumsy_command_sends_no_request(names: str, command: str, message: str,
 LOST = "the vertex may have the request: repeat the command with --idempotency-key k"
 # For each case: the answer to the request, and the advice.
 REFUSALS = {
-    "an unknown peer": (error("bad_request_params"), "this vertex is named alpha, and its peers are b"),
+    "an unknown peer": (
+        httpx.Response(400, json={"err_type": "bad_request_params", "err_msg": 'parties: there is no peer "d"'}),
+        "this vertex is named alpha, and its peers are b",
+    ),
     "a reshare in flight": (error("reshare_conflict"), "`vertex-client moves`"),
     "an older vertex": (NO_SUCH, "this vertex is too old"),
     "a broken connection": (httpx.ReadError("reset"), LOST),
@@ -186,7 +189,7 @@ def test_interrupted_request_prints_its_idempotency_key(run: Any) -> None:
 # For each case: the outcome of b, the stage of the key, the exit code, and a line of the error.
 ENDS = {
     "rejected": ("rejected", "waiting", failures.REJECTED, "  b has rejected the request: ask its operators"),
-    "refused": ("refused", "waiting", failures.FAILED, "  b refused: ask its operators"),
+    "refused": ("refused", "waiting", failures.FAILED, "  b refused\n"),
     "the reshare failed": ("ready", "failed", failures.ENDED, "it went wrong"),
 }
 

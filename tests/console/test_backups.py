@@ -70,6 +70,8 @@ def test_one_decision_gives_one_encrypted_backup_to_one_of_its_operators(share, 
     assert "approved already" in repeated.text
     assert ("Download the backup" in visible(shown), buttons(shown)) == (True, set())
     assert "Download the backup" in visible(client_of("operator").get(key_page))
+    assert visible(shown, "h1") == "The backup is approved."
+    assert shown.text.index('id="download"') < shown.text.index("<h2>Facts")
     third = Operator.objects.create_user(username="third", password=PASSWORD, is_staff=True)
     third.groups.add(Group.objects.get(name="approver"))
     assert "you have no approval" in download(share, "third").text

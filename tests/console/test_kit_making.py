@@ -69,7 +69,9 @@ def test_form_brings_custodians(operator, scene):
     form = filled(operator.get(url))
     for line, error in ((f"ann {keys[0]}", "Line 1 is incomplete"), (f"ann z {keys[0]}", "there is no peer")):
         assert error in error_at(operator.post(url, form | {"new_custodians": line}), "new_custodians")
-    operator.post(url, form | {"new_custodians": f"ann, B, Public key:  {keys[0]}\r\n\r\nnotary - {keys[1]}"})
+    operator.post(
+        url, form | {"new_custodians": f"ann, B, Public key:  {keys[0]}\r\nFingerprint: 12\r\n\r\nnotary - {keys[1]}"}
+    )
     stated = parse(Plan.objects.get().text).custodians
     assert [(custodian.name, custodian.owner) for custodian in stated] == [("ann", scene.ids["b"]), ("notary", None)]
 
@@ -92,8 +94,11 @@ def test_decision_shows_the_cost_and_earlier_kits_and_operators_download_the_fil
     confirm(client_of("approver"), plan := scene.asked(content(scene, made)))
     run = Run(scene, plan).release()
     assert download_urls([run.header.id.hex()]) == {}
-    data, [url] = run.finish(), download_urls([run.header.id.hex()]).values()
     page = reverse("admin:keys_keyshare_change", args=[made.share.id])
+    for part in ("This vertex has no file of this kit", f"{fingerprint(public(3))} (safe3)"):
+        assert part in visible(operator.get(page))
+    data, [url] = run.finish(), download_urls([run.header.id.hex()]).values()
+    assert "has no file of" not in visible(client_of("viewer").get(page))
     assert [url in each.get(page).content.decode() for each in (operator, client_of("viewer"))] == [True, False]
     for each in (url, reverse("admin:kits_download", args=[plan.id])):
         assert list(blocks_in(operator.get(each).getvalue().decode(), KIT, "it")) == [data]
@@ -108,7 +113,7 @@ def test_decision_shows_the_cost_and_earlier_kits_and_operators_download_the_fil
         "for 1 of 3 custodians",
         "without any vertex, policy or approval",
         "1 owner alone can take the funds",
-        "doesn't revoke the 1 earlier kit",
+        "doesn't revoke the earlier kit",
         "owned by c",
         fingerprint(public(3)),
     ):

@@ -24,7 +24,7 @@ OPEN_STAGES = frozenset({"waiting", "moving", "stored", "committed"})
 # What is missing from the vertices with each outcome.
 MISSING = {
     "silent": "an answer of {}",
-    "not_asked": "its own question to {}",
+    "not_asked": "this vertex to ask {}",
     "unreachable": "{}, which can't be reached",
     "suspended": "{}, which is suspended here",
     "approval": "the approval of the operators of {}",

@@ -121,6 +121,8 @@ class KitForm(RequestForm):
     def clean_new_custodians(self) -> list[NewCustodian]:
         brought = []
         for number, line in enumerate(self.cleaned_data["new_custodians"], 1):
+            if line.lower().startswith("fingerprint:") and PREFIX not in line.lower():  # `vertex kit new` prints it too
+                continue
             if not (found := _NEW_CUSTODIAN.fullmatch(line)):
                 raise forms.ValidationError(f"Line {number} is incomplete. Write a name, a vertex and a public key.")
             name, owner, public_key = found.groups()

@@ -74,6 +74,7 @@ def test_refusal_of_backups_names_the_cause(vertex, back_up):
         "cut": "cut: not a backup",
         "c": "c is encrypted: name its key",
         "c --backup-key=b.key": "another backup key",
+        f"c --backup-key={MACHINE}": "is a custodian's",
         "sealed": "machine's key with --key",
     }.items():
         assert cause in refusal("recover-backups", "a", *given.split(), "--out=out"), given

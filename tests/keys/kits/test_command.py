@@ -159,6 +159,7 @@ REFUSED = {
     "standard output": ("new --key -", "never written to standard output", ""),
     "piece as challenge": ("answer bad --key machine.txt", "the challenge is damaged", block(CHALLENGE, SEALED)),
     "no fingerprint": (f"{OPEN} --to {to()[1]} --out out", "--fingerprint are needed", ""),
+    "short fingerprint": (f"{OPEN} {TO.replace(THIRD, THIRD[:9])} --out out", "eight groups", ""),
     "other fingerprint": (f"{OPEN} {TO.replace(THIRD, ONE)} --out out", "does not have this fingerprint", ""),
     "mistyped machine": (f"{OPEN} {TO} --to bad --out out", "mistyped", to()[1][:-8] + "0" * 8),
     "secret as machine": (f"{OPEN} {TO} --to machine.txt --out out", "must stay offline", ""),

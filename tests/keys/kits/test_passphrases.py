@@ -68,3 +68,17 @@ def test_existing_key_gets_a_passphrase(tmp_path):
     assert "has no passphrase" in refusal("show", "--key", CUSTODIANS[0], "--passphrase-file", passphrase)
     run("encrypt", "--key", CUSTODIANS[0], "--out", copy, "--new-passphrase-file", passphrase)
     assert run("show", "--key", copy, "--passphrase-file", passphrase) == run("show", "--key", CUSTODIANS[0])
+
+
+def test_empty_passphrase_is_warned_of_or_refused(tmp_path):
+    key = ("--key", tmp_path / "key")
+    status, said = at_terminal("new", *key, typed=["", ""])
+    assert (status, "has no passphrase" in said) == (0, True)
+    status, said = at_terminal("encrypt", *key, "--out", tmp_path / "copy", typed=["", ""])
+    assert (status, "the passphrase is empty" in said) == (1, True)
+
+
+def test_wrong_passphrase_is_asked_for_again(monkeypatch):
+    typed = iter(["wrong", PASSWORD])
+    monkeypatch.setattr("getpass.getpass", lambda prompt: next(typed))
+    assert run("show", "--key", ENCRYPTED) == run("show", "--key", CUSTODIANS[0])

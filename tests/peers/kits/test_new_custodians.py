@@ -9,8 +9,11 @@ from msgspec.structs import replace
 from audit.models import Decision, Event
 from keys.kits.custodians import fingerprint, public_text
 from peers.kits.custodians import custodian_remove
+from peers.letters.plan_kinds import Cause, Position
 from peers.models import Custodian, Plan, RemovedCustodian
+from peers.plans import driving, progress
 from peers.plans.content import parse
+from peers.plans.state import read
 from tests.peers.kits.made import Run, brought, enrol, enrolment, public, with_new_custodians
 
 NAMES = ("ann", "bob", "eve")
@@ -35,8 +38,8 @@ def test_one_decision_enrols_the_custodians_whose_fingerprints_and_owners_were_t
         ("this kit enrols ann, bob, eve.", []),
         ("this kit enrols eve.", [ANN, BOB, BOB]),
         ("this kit enrols eve.", [ANN, BOB, EVE | {"name": "other"}]),
-        ("no eve with this fingerprint", [ANN, BOB, EVE | {"fingerprint": EVE["fingerprint"][:-1]}]),
-        ("no eve with this fingerprint", [ANN, BOB, EVE | {"fingerprint": "-"}]),
+        ("eight groups", [ANN, BOB, EVE | {"fingerprint": EVE["fingerprint"][:-1]}]),
+        ("eight groups", [ANN, BOB, EVE | {"fingerprint": "-"}]),
         ("no eve with this fingerprint", [ANN, BOB, BOB | {"name": "eve"}]),
         ("no dan with this fingerprint", [ANN, BOB, EVE, ANN | {"name": "dan", "fingerprint": fingerprint(public(4))}]),
         ("eve belongs to c.", [ANN, BOB, EVE | {"owner": "b"}]),
@@ -74,7 +77,7 @@ def test_enrolled_custodians_keep_their_names_and_need_no_typing(scene, admin):
 def test_name_that_is_taken_meanwhile_ends_the_request(scene, admin):
     plan = scene.asked(with_new_custodians(scene))
     admin.call("POST /custodians", enrolment(4) | {"name": "Bob"})
-    assert "another custodian at a has the name" in approve(admin, scene, plan, ANN, BOB, EVE)["err_msg"]
+    assert "another custodian at a has the name bob:" in approve(admin, scene, plan, ANN, BOB, EVE)["err_msg"]
     assert scene.step(plan).stop.cause.code == "custodian_name"
 
 
@@ -103,7 +106,7 @@ def test_request_brings_only_custodians_that_this_vertex_could_enrol(scene, alic
     eve = new(3, "eve", "c")
     for error, other in [
         ("bob: operators have removed this key", new(2, "bob", "b")),
-        ("enrolled here with another owner", new(1, "ann", "b")),
+        ("enrolled here as safe1, with the owner a.", new(1, "ann", "b")),
         ("another custodian here has this name", new(4, "Safe1", "b")),
         ("eve is named twice", new(4, "EVE", "b")),
         ("eve and dan have the same key", new(3, "dan", "b")),
@@ -120,6 +123,16 @@ def test_request_brings_only_custodians_that_this_vertex_could_enrol(scene, alic
     stated = [(custodian.name, custodian.owner) for custodian in parse(Plan.objects.get().text).custodians]
     assert stated == [("eve", scene.ids["c"]), ("notary", None), ("", scene.ids["a"])]
     assert Custodian.objects.count() == 1
+
+
+def test_refusal_names_the_brought_custodian_and_blames_no_slower_peer(scene, alice):
+    body = {"key_ids": [scene.key(user=alice.user).stated.public_key]}
+    alice.call("POST /kits", body | {"new_custodians": [new(1, "ann", "a"), new(2, "bob", "b")]})
+    for code in ("custodian", "custodian_name", "custodian_owner"):
+        state, cause = read(Plan.objects.get()), Cause(scene.ids["c"], code, public(2).hex())
+        driving.record(state, scene.ids["c"], Position(state.plan.id, stage="refused", cause=cause))
+        assert (" bob" in state.stop.text, BOB["fingerprint"] in state.stop.text) == (True, False)
+        assert [vertex["outcome"] for vertex in progress.outcomes_of(state)[1:]] == ["withdrawn", "refused"]
 
 
 def test_removal_by_fingerprint_needs_no_enrolment(scene, admin):

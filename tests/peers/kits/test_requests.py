@@ -19,7 +19,8 @@ def test_enrolment_needs_the_fingerprint_and_the_decrypted_code(scene, admin, al
     assert admin.call("POST /custodians", other | {"owner": None}).json()["owner"] is None
     for error, change in {
         "code: it is wrong": {"code": other["code"]},
-        "fingerprint: this public key has another": {"fingerprint": body["fingerprint"][:-5]},
+        "fingerprint: this public key has another": {"fingerprint": other["fingerprint"]},
+        "eight groups": {"fingerprint": body["fingerprint"][:-5]},
         "no open challenge": {"public_key": public_text(public(3)), "fingerprint": fingerprint(public(3))},
         "incomplete or mistyped": {"public_key": body["public_key"][:-1]},
         "enrolled already, as safe2": other | {"name": "again"},

@@ -2,13 +2,16 @@
 
 import os
 import re
+from collections.abc import Iterator, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import Annotated
 
 import typer
 
+from vertex_client.answers import Decision
 from vertex_client.arguments import printable
 from vertex_client.calls import without_none
 from vertex_client.cli import plans
@@ -26,6 +29,7 @@ from vertex_client.cli.session import (
 )
 from vertex_client.cli.show import as_json, text_table, utc
 from vertex_client.cli.through import chosen_keys, vertex_at
+from vertex_client.errors import VertexError
 from vertex_client.routes.custodians import ConfirmedCustodian, NewCustodian
 from vertex_client.vertex import Vertex
 from vertex_input.files import read_text
@@ -38,6 +42,8 @@ Name = Annotated[str, typer.Argument(help="The custodian's name at this vertex")
 PublicKey = Annotated[str, typer.Argument(help="The custodian's public key, which `vertex kit show` prints")]
 STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you_have_to_be_admin")} | {
     "not_found": "check the name or id. A vertex of 0.2.0 has no kits, and needs an upgrade",
+    "a drill is not valid here: not a Drill": "a vertex of 0.3.0 can't read dated drills: add them at a newer peer, "
+    "or let the custodians run `vertex kit drill --undated`",
 }
 
 
@@ -157,7 +163,7 @@ def download(
     context: typer.Context,
     file: Annotated[Path, typer.Argument(help="The new file, which only you can read")],
     *,
-    key: Annotated[str | None, typer.Option(help="The newest kit of the key with this whole public key")] = None,
+    key: Annotated[str | None, typer.Option(help="The newest stored kit of the key with this whole public key")] = None,
     plan: Annotated[str | None, typer.Option(help="All kits of this plan")] = None,
     kit: Annotated[str | None, typer.Option(help="The kit with this id")] = None,
     at: AtOne = None,
@@ -169,10 +175,31 @@ def download(
             raise ValueError("give one of --key, --plan and --kit: `vertex-client kits list` shows them")
         with open(file, "x", encoding="utf-8", opener=partial(os.open, mode=0o600)) as out:
             undo.callback(file.unlink)
-            out.write(vertex.download_kits(**{f"{what}_id": typed_id(f"a {what}", x) for what, x in given.items()}))
+            text = vertex.download_kits(**{f"{what}_id": typed_id(f"a {what}", x) for what, x in given.items()})
+            out.write(text)
         undo.pop_all()
         advice = "give it to each custodian, and let them drill their own copies"
-        session.line(as_json({"file": str(file)}) if session.json else f"wrote {printable(str(file))}: {advice}")
+        kit_ids = re.findall(r"^Kit: ([0-9a-f]+)", text, re.MULTILINE)
+        lines = [f"wrote {printable(str(file))}: {advice}", *(f"kit {kit_id}" for kit_id in kit_ids)]
+        session.line(as_json({"file": str(file), "kit_ids": kit_ids}) if session.json else "\n".join(lines))
+        for warning in _about_newer_kits(vertex, typed_id("a key", key), kit_ids) if key else ():
+            typer.echo(printable(f"warning: {warning}"), err=True)
+
+
+def _about_newer_kits(vertex: Vertex, key_id: str, downloaded: Sequence[str]) -> Iterator[str]:
+    """Yield a warning for each kit that came into the key's ledger after the newest stored one."""
+    try:
+        listed = vertex.send(replace(Vertex.key_ledger(key_id), as_admin=True)).kits
+    except VertexError as error:
+        yield f"the ledger was not read, so this key may have a newer kit ({error})"
+        return
+    for kit in sorted(listed, key=lambda kit: kit.since, reverse=True):
+        if kit.kit_id in downloaded:
+            return
+        yield (
+            f"the ledger lists a newer kit, whose file this vertex lacks. Get it at a peer, with --kit {kit.kit_id}. "
+            "If no peer has it, it may be of a failed attempt"
+        )
 
 
 @kits.command(cls=NameLists)
@@ -203,7 +230,8 @@ def _new_custodian(typed: str) -> NewCustodian:
     text = read_text(Path(file)) if os.path.exists(file) else given
     if len(found := set(re.findall("vertex-custodian-[0-9a-f]{0,72}", _unwrapped(text).lower()))) != 1:
         advice = "give the one that `vertex kit show` prints, or a file with it. The secret key must stay offline"
-        raise ValueError(f"{name} needs exactly one public key: {advice}")
+        cause = "" if found or os.path.exists(file) else ", and there is no such file"
+        raise ValueError(f"{name} needs exactly one public key{cause}: {advice}")
     return {"name": name, "owner": owner, "public_key": found.pop()}
 
 
@@ -211,6 +239,18 @@ def confirmed_custodian(typed: str) -> ConfirmedCustodian:
     """Return the value of --custodian in `decisions approve`. Raises ValueError."""
     name, owner, fingerprint = _split(typed, "--custodian NAME:OWNER:FINGERPRINT")
     return {"name": name, "owner": owner, "fingerprint": fingerprint}
+
+
+def ask_custodians(decision: Decision, given: Sequence[ConfirmedCustodian]) -> Iterator[ConfirmedCustodian]:
+    """Ask for the fingerprint of each new custodian of a kit that is not `given`. Abort if its owner is denied."""
+    named = {custodian["name"].lower() for custodian in given}
+    for stated in decision.statement.get("custodians", ()):
+        if stated.get("new") and stated["name"].lower() not in named:
+            name, owner = stated["name"], stated["owner"]
+            fingerprint = typer.prompt(printable(f"Fingerprint that {name} has read to you"), err=True)
+            whose = "outside all companies" if owner is None else f"owned by {owner}"
+            typer.confirm(printable(f"Is the key of {name} {whose}?"), abort=True, err=True)
+            yield {"name": name, "owner": owner, "fingerprint": fingerprint}
 
 
 def _split(typed: str, form: str) -> tuple[str, str | None, str]:

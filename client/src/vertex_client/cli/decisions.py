@@ -11,7 +11,7 @@ from rich.table import Table
 
 from vertex_client.answers import Decision, StandingApproval
 from vertex_client.arguments import printable
-from vertex_client.cli.custodians import confirmed_custodian
+from vertex_client.cli.custodians import ask_custodians, confirmed_custodian
 from vertex_client.cli.failures import NEXT_STEPS
 from vertex_client.cli.plans import names
 from vertex_client.cli.session import NAMES, AtOne, NameLists, Reason, Session, Yes, typed_id
@@ -110,6 +110,7 @@ def approve(
     with vertex_at(session, at, STEPS) as vertex:
         if no_callers and (callers is not None or callers_sign_anything):
             raise ValueError("--no-callers contradicts --callers and --callers-sign-anything: leave one out")
+        confirmed = [confirmed_custodian(typed) for typed in custodian or ()]
         call = Vertex.approve(
             typed_id("a decision", decision),
             reason=reason,
@@ -122,11 +123,15 @@ def approve(
             keys_a_day=keys_a_day,
             exports_destroyed=exports_destroyed or None,
             accept_kit_risk=accept_kit_risk or None,
-            custodians=[confirmed_custodian(typed) for typed in custodian or ()] or None,
+            custodians=confirmed or None,
         )
         if not yes:  # the vertex then approves only the statement that was shown
-            shown = _ask(vertex, decision, "Approve it?")
-            call = replace(call, body={"statement_hash": shown.statement_hash, **(call.body or {})})
+            shown = _show_open(vertex, decision)
+            body = {"statement_hash": shown.statement_hash, **(call.body or {})}
+            if asked := list(ask_custodians(shown, confirmed)):
+                body["custodians"] = confirmed + asked
+            typer.confirm("Approve it?", abort=True, err=True)
+            call = replace(call, body=body)
         _print_answer(session, vertex.send(call))
 
 
@@ -138,7 +143,8 @@ def reject(
     session: Session = context.obj
     with vertex_at(session, at, STEPS) as vertex:
         if not yes:
-            _ask(vertex, decision, "Reject it?")
+            _show_open(vertex, decision)
+            typer.confirm("Reject it?", abort=True, err=True)
         _print_answer(session, vertex.reject(typed_id("a decision", decision), reason=reason))
 
 
@@ -171,13 +177,12 @@ def _read(vertex: Vertex, typed: str) -> Decision:
     return vertex.send(replace(Vertex.decision(typed_id("a decision", typed)), as_admin=True))
 
 
-def _ask(vertex: Vertex, typed: str, question: str) -> Decision:
-    """Show a decision on standard error, and return it. Abort unless the answer to the question is yes."""
+def _show_open(vertex: Vertex, typed: str) -> Decision:
+    """Show a decision on standard error, and return it. Raise VertexError if it has ended."""
     decision = _read(vertex, typed)
     if decision.state != "proposed":
         raise VertexError("already_voted", f"this decision is {decision.state} already")
     typer.echo(_statement_text(decision), err=True)
-    typer.confirm(question, abort=True, err=True)
     return decision
 
 

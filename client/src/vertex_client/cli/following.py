@@ -18,9 +18,8 @@ from vertex_client.cli.through import INTERRUPTED, ChosenVertex
 from vertex_client.errors import StillPending, VertexError
 from vertex_client.watching import OperationProgress, is_over, missing_steps
 
-# What to do about a vertex with this outcome, once the request has failed.
+# What to do about a vertex with this outcome, once the request has failed. The error has the cause of a refusal.
 PLAN_PEER_STEPS = {
-    "refused": "ask its operators for the reason, and whether all these vertices are peers there",
     "rejected": "ask its operators for the reason",
     "silent": "ask its operators whether it runs. A move in which it leaves goes on with --absent",
 } | {outcome: PEER_STEPS[outcome] for outcome in ("unreachable", "clock", "suspended")}

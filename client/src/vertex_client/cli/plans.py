@@ -27,6 +27,11 @@ STEPS = NEXT_STEPS | {
     "reshare_conflict": "`vertex-client moves` and `vertex-client status` show what is open: wait for it, or end it",
 }
 TOO_OLD = "this vertex is too old to ask peers for this: upgrade it, or add the other vertices to the configuration"
+ENROL_FIRST = (
+    "this vertex is too old for --new-custodian: upgrade it, or enrol all custodians at each vertex first, "
+    "beginning with `vertex-client custodians challenge`"
+)
+_ABOUT_VERTICES = re.compile(r"\b(parties|from|to|absent|callers):|\bno peer\b")
 
 
 @dataclass(frozen=True)
@@ -118,7 +123,7 @@ def _begin(request: Request, call: Call[Any]) -> Any:
         elif isinstance(error, Unreachable | BadAnswer) or error.status >= 500:
             steps = [unknown]
         else:
-            steps = _steps(vertex, error)
+            steps = _steps(vertex, call, error)
         print_failure(error, steps, json, peer_steps=PLAN_PEER_STEPS, at=at)
         raise typer.Exit(FAILED) from error
     except KeyboardInterrupt as stopped:
@@ -128,11 +133,13 @@ def _begin(request: Request, call: Call[Any]) -> Any:
         raise typer.Exit(INTERRUPTED) from stopped
 
 
-def _steps(vertex: Vertex, error: VertexError) -> list[str]:
+def _steps(vertex: Vertex, call: Call[Any], error: VertexError) -> list[str]:
     """Return what to do after the vertex has refused a request at once."""
     if error.err_type == "not_found" or re.search(r"\b(room_uuid|keys)\W+This field is required", error.err_msg):
         return [TOO_OLD]
-    if error.err_type == "bad_request_params":
+    if any(f'"{new["name"]}" is not enrolled' in error.err_msg for new in (call.body or {}).get("new_custodians", ())):
+        return [ENROL_FIRST]
+    if error.err_type == "bad_request_params" and _ABOUT_VERTICES.search(error.err_msg):
         return _known_names(vertex)
     return [STEPS[error.err_type]] if error.err_type in STEPS else []
 

@@ -70,13 +70,17 @@ def chosen_vertex(quorum: Quorum, option: str, typed: str | None) -> ChosenVerte
 
 @contextmanager
 def vertex_at(session: Session, at: str | None, steps: Mapping[str, str]) -> Iterator[Vertex]:
-    """Yield the client of the chosen vertex. If the `with` block fails, print the error with its step, and exit."""
+    """Yield the client of the chosen vertex. If the `with` block fails, print the error with its step, and exit.
+
+    `steps` has the advice by an error's whole message, or by its type.
+    """
     with session.quorum() as quorum:
         chosen = chosen_vertex(quorum, "--at", at)
         try:
             yield chosen.vertex
         except VertexError as error:
-            print_failure(error, [steps[error.err_type]] if error.err_type in steps else [], session.json, at=chosen.at)
+            step = steps.get(error.err_msg) or steps.get(error.err_type)
+            print_failure(error, [step] if step else [], session.json, at=chosen.at)
             raise typer.Exit(FAILED) from error
 
 
