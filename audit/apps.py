@@ -12,11 +12,9 @@ class AuditConfig(AppConfig):
     def ready(self) -> None:
         from prometheus_client import REGISTRY
 
-        from audit import services
         from audit.siem_gauges import SiemCollector
 
         post_migrate.connect(grant_app_role, sender=self)
-        services.register(services.DeleteShare())
         REGISTRY.register(SiemCollector())
 
 

@@ -1,6 +1,6 @@
 """The names of peers for the parties that events, errors and answers mention.
 
-The app `peers` registers the directory. A text or value that mentions no party costs no query.
+`node.apps` registers the directory. A text or value that mentions no party costs no query.
 """
 
 import re

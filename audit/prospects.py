@@ -1,4 +1,4 @@
-"""The ledger's warnings about open decisions. The app `reshare` registers a function for each kind that has some."""
+"""The ledger's warnings about open decisions. `node.apps` registers a function for each kind that has some."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping

@@ -5,7 +5,6 @@ letters outside ASCII, and no database compares composed with decomposed accents
 """
 
 import re
-from collections.abc import Callable, Mapping
 from typing import Any
 from unicodedata import category, normalize
 from uuid import UUID
@@ -18,9 +17,6 @@ from vertex_input.values import items, unquoted
 
 MAX_SEARCH = 1_000  # maximum number of characters in a search
 
-# A function that takes a reshare attempt's id (32 bytes), and returns the ids of its rows by their models' labels.
-AttemptFinder = Callable[[bytes], Mapping[str, list[UUID]]]
-_FINDERS: list[AttemptFinder] = []
 _UUID = re.compile(r"(?:urn:uuid:)?\{?((?:[0-9a-f]{4}-?){7}[0-9a-f]{4})\}?")
 _FORMATS = "[\u180e\u200b-\u200d\U000e0061-\U000e007f]*"  # a name may have these, and `cleaned` removes them
 _HEX = re.compile(r"(?:0x)?([0-9a-f]{16,})")
@@ -110,16 +106,3 @@ def _letter(letter: str) -> str:
         cases.add("\N{GREEK SMALL LETTER FINAL SIGMA}")
     forms = sorted({normalize(form, each) for each in cases for form in ("NFC", "NFD")})
     return r"\s+" if letter == " " else f"(?:{'|'.join(map(re.escape, forms))})"
-
-
-def register(finder: AttemptFinder) -> None:
-    """Add a function that finds the rows of a reshare attempt."""
-    _FINDERS.append(finder)
-
-
-def rows_of_attempt(text: str, label: str) -> list[UUID]:
-    """Return the ids of a model's rows that belong to the reshare attempt whose id (`rid`) is `text`."""
-    rid = bytes_of(text)
-    if rid is None or len(rid) != 32:
-        return []
-    return [each for finder in _FINDERS for each in finder(rid).get(label, ())]

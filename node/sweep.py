@@ -17,7 +17,8 @@ from peers.sweep import sweep as sweep_peers
 from reshare.orders import wake
 from reshare.orders.kept_backups import review_decisions
 from reshare.services import clean_up, restore_backup
-from vertex.celery import app
+from reshare.tasks import reconcile_task
+from vertex.celery import enqueue
 from vertex.liveness import partly_reconciled, reconciled
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.ethereum.payments.watching import sweep as sweep_payments
@@ -32,7 +33,7 @@ def sweep_once() -> None:
     also do what their signatures need.
     """
     if not (complete := reconciled()):
-        app.send_task("reshare.reconcile", queue="life")
+        enqueue(reconcile_task)
         if not partly_reconciled():
             return
     if queries.has_unattended_work():

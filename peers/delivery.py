@@ -6,7 +6,7 @@ from celery.signals import worker_ready, worker_shutting_down
 
 from keys.sessions import signature_queue
 from peers import ledger, revived
-from peers.letters.arrivals import Readers
+from peers.letters.arrivals import LetterReader
 from peers.letters.kinds import Answer, Decided, Invitation, LedgerEvidence, Parties, Reply, Settled, WhichParties
 from peers.letters.opening import ReceivedLetter, open_letter
 from peers.letters.plan_kinds import Ask, End, Position, Start
@@ -67,5 +67,5 @@ def _report_clock(received: ReceivedLetter) -> None:
 def _start_readers(sender: Any, **kwargs: Any) -> None:
     """Start the threads for letters in each worker that runs signatures."""
     if signature_queue.NAME in sender.app.amqp.queues.consume_from:
-        readers = Readers(deliver)
+        readers = LetterReader(deliver)
         worker_shutting_down.connect(lambda **_: readers.end(), weak=False)

@@ -1,7 +1,6 @@
 """The work that follows when a key's share is superseded or becomes active. The periodic sweep repeats what is lost."""
 
 from collections.abc import Collection
-from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -19,17 +18,15 @@ from peers.signing import activation, requests
 from peers.signing.holders import Holders
 from peers.signing.planning import VARIANT, plan_share
 from peers.signing.replies import end_room
-from vertex.celery import app
-
-_TASK = "peers.generation_changed"
+from vertex.celery import enqueue_on_commit
 
 
 def on_generation_changed(*, key_id: UUID, **_: Any) -> None:
     """Have a worker do that work after the commit, so that the reshare doesn't wait for it."""
-    requests.after_commit(partial(app.send_task, _TASK, args=[str(key_id)], queue="life"))
+    enqueue_on_commit(generation_changed_task, str(key_id))
 
 
-@shared_task(name=_TASK)
+@shared_task(name="peers.generation_changed")
 def generation_changed_task(key_id: str) -> None:
     """Continue or end the requests and decisions about a key."""
     share = present_share(UUID(key_id))

@@ -28,10 +28,9 @@ from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.intake import take_in_worker
 from reshare.ledger.queries import take_due_kits
 from vertex import redis_commands
-from vertex.celery import app
+from vertex.celery import enqueue
 from vertex.liveness import reconciled
 
-_TASK = "peers.ledger"
 _AT_ONCE = 40  # holdings of one sweep
 _LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
 _LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once more
@@ -41,10 +40,10 @@ _A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a dig
 def sweep() -> None:
     """Have a worker compare the holdings and kits that are due with the peers."""
     if due := sorted({*take_due(_AT_ONCE), *take_due_kits(_AT_ONCE)}):
-        app.send_task(_TASK, args=[[(str(key_id), gid.hex()) for key_id, gid in due]], queue="life")
+        enqueue(ledger_task, [(str(key_id), gid.hex()) for key_id, gid in due])
 
 
-@shared_task(name=_TASK)
+@shared_task(name="peers.ledger")
 def ledger_task(generations: list[tuple[str, str]]) -> None:
     """Send the digests of these keys' generations to their holders. Ask all peers about parties without a name."""
     digests, unnamed = defaultdict[str, dict[str, str]](dict), dict[bytes, bytes]()

@@ -27,9 +27,8 @@ from peers.models import Peer, Plan, SigningRequest
 from peers.plans.driving import longest_pause
 from peers.signing import awaited, queries, replies
 from vertex import redis_commands
-from vertex.celery import app
+from vertex.celery import enqueue
 
-_TASK = "peers.ask_revived"
 _OF_PEERS = Q(asked_by__startswith="peer:", arguments__action="sign")
 # A function that gets a peer's name and decisions of that peer, and returns those for which something waits here.
 Waiting = Callable[[str, Collection[UUID]], set[UUID]]
@@ -67,7 +66,7 @@ def sweep() -> None:
     own = list(map(str, requests))
     for peer in Peer.objects.filter(suspended_at=None):
         if own or of_peers[peer.actor]:
-            app.send_task(_TASK, args=[peer.name, of_peers[peer.actor], own], queue="life")
+            enqueue(ask_task, peer.name, of_peers[peer.actor], own)
 
 
 def _is_due(age: timedelta) -> bool:
@@ -85,7 +84,7 @@ def _ask_about_plans(decisions: list[Decision]) -> None:
             audit.withdraw([each.id], asked_by=each.asked_by)
 
 
-@shared_task(name=_TASK)
+@shared_task(name="peers.ask_revived")
 def ask_task(peer: str, decisions: list[str], requests: list[str]) -> None:
     """Ask a peer for which of these decisions it still waits, and which of these requests it has signed."""
     for start in range(0, max(len(decisions), len(requests)), MAX_LISTED):

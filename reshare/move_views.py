@@ -12,6 +12,7 @@ from audit import services as audit
 from audit.services.decisions import renewing
 from keys.calls import worker_calls
 from keys.models import Operation
+from keys.party_lists import party_list_task
 from keys.selectors import READERS, key_seen_by, seen_by, with_share_ids
 from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in, user_in
@@ -56,7 +57,7 @@ class PartyList(UserView):
 
         def start(operation: Operation, deadline: datetime) -> None:
             arguments = {"key_ids": [str(each) for each in with_share_ids(principal_in(request), key_ids)]}
-            worker_calls.send_to_worker(operation, task="keys.party_list", arguments=arguments)
+            worker_calls.send_to_worker(operation, task=party_list_task, arguments=arguments)
 
         return perform_call(request, action="party-list", start=start)
 

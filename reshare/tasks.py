@@ -4,7 +4,6 @@ from uuid import UUID
 
 from celery import shared_task
 
-from keys.sessions.dispatch import task_name
 from keys.sessions.tasks import run_protocol
 from reshare.engine.executor import advance
 from reshare.ledger.decisions import declare_task
@@ -29,7 +28,7 @@ __all__ = [
 ]
 
 
-@shared_task(name=task_name("reshare"))
+@shared_task(name="protocol.reshare")
 def reshare_task(session_id: str) -> None:
     """Run a reshare or a refresh until it ends or has to wait."""
     run_protocol("reshare", session_id)

@@ -1,10 +1,10 @@
-"""The Celery application, which the workers run."""
+"""The Celery application, which the workers run, and the one way to send them a task."""
 
 import logging
 import os
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, Generic, Protocol, TypedDict, TypeVarTuple, Unpack
 
 import kombu
 from celery import Celery
@@ -12,10 +12,12 @@ from celery.app.amqp import AMQP
 from celery.signals import after_setup_logger
 from celery.worker import consumer
 from django.conf import settings
+from django.db import transaction
 
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
 
 RECONNECT_AFTER = 1.0  # seconds
+Args = TypeVarTuple("Args")
 
 
 class Connection(kombu.Connection):
@@ -75,6 +77,45 @@ class Consumer(consumer.Consumer):
 app = Celery("vertex", amqp=Broker)
 app.config_from_object("django.conf:settings", namespace="CELERY")
 app.autodiscover_tasks()
+app.set_default()  # or else Celery makes a second application for the threads of `web`
+
+
+class Task(Protocol[*Args]):
+    """A function with `@shared_task`. Its arguments travel as JSON."""
+
+    @property
+    def name(self) -> str: ...
+
+    def __call__(self, *args: *Args) -> object: ...
+
+
+class TaskReference(Generic[*Args]):
+    """A task that its sender can't import, because it is in a higher layer. `node.apps` binds each reference."""
+
+    name: str
+
+    def bind(self, task: Task[*Args]) -> None:
+        """Let this reference stand for a task."""
+        self.name = task.name
+
+
+class TaskTimes(TypedDict, total=False):
+    """The seconds after which a task begins, and after which no worker begins it any more."""
+
+    countdown: float
+    expires: float
+
+
+def enqueue(
+    task: Task[*Args] | TaskReference[*Args], *args: *Args, queue: str = "life", **times: Unpack[TaskTimes]
+) -> None:
+    """Send a task to the workers now."""
+    app.send_task(task.name, args=list(args), queue=queue, **times)
+
+
+def enqueue_on_commit(task: Task[*Args] | TaskReference[*Args], *args: *Args, queue: str = "life") -> None:
+    """Send a task after the commit. An error is only logged, so a sweep or a deadline must make up for a lost task."""
+    transaction.on_commit(lambda: enqueue(task, *args, queue=queue), robust=True)
 
 
 @after_setup_logger.connect

@@ -1,6 +1,6 @@
 """Decisions of operators: one operator proposes a change, and another one confirms it after seeing the same facts.
 
-Each app registers a `DecisionKind` for each kind of decision about its objects. docs/console.md lists all kinds.
+Each app defines a `DecisionKind` for each kind of decision about its objects. docs/console.md lists all kinds.
 If `VERTEX_TWO_PERSON` is off, one operator or the admin token decides.
 """
 
@@ -134,7 +134,7 @@ DECISION_KINDS: dict[str, DecisionKind] = {}
 
 
 def register(decision_kind: DecisionKind) -> None:
-    """Register a kind of decision. Apps call this in `AppConfig.ready`."""
+    """Register a kind of decision. `node.apps` lists them."""
     DECISION_KINDS[decision_kind.name] = decision_kind
 
 

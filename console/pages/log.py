@@ -17,9 +17,9 @@ from unfold.decorators import display
 from audit import selectors
 from audit.models import AuditHead, Event, Segment
 from audit.models.events import BY_PEOPLE
-from audit.searching import bytes_of, cleaned, rows_of_attempt, spellings, whole_pattern
+from audit.searching import bytes_of, cleaned, spellings, whole_pattern
 from audit.services.people import OPERATOR
-from console.toolkit.lists.admins import KnownValuesFilter, ReadOnlyAdmin, names_on
+from console.toolkit.lists.admins import KnownValuesFilter, ReadOnlyAdmin, names_on, rows_of_attempt
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
 from console.toolkit.lists.period import PeriodFilter
 from console.toolkit.wording.events import SENTENCES, ids_of, names_for, sentence, vocabularies_for

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 from typing import Any
-from uuid import UUID
 
 from django import forms
 from django.contrib import admin, messages
@@ -87,21 +86,6 @@ def _bytes_in(line: str, number: int) -> bytes:
     except ValueError as error:
         text = f"Entry {number} is not hex. Copy the receipts as the other vertex shows them: in hex, one per line."
         raise forms.ValidationError(text) from error
-
-
-def _rows_of_attempt(rid: bytes) -> dict[str, list[UUID]]:
-    """Return the ids of an attempt's reshares, keys, sessions and moves, for the searches of their lists."""
-    columns = {
-        "reshare.Reshare": ("id",),
-        "reshare.Move": ("moved__move",),
-        "keys.KeyShare": ("old_share", "new_share"),
-        "keys.ProtocolSession": ("session",),
-    }
-    rows = list(Reshare.objects.filter(rid=rid).values(*(name for names in columns.values() for name in names)))
-    return {label: [row[name] for row in rows for name in names if row[name]] for label, names in columns.items()}
-
-
-searching.register(_rows_of_attempt)
 
 
 def as_text(bundle: Bundle) -> str:

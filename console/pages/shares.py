@@ -15,11 +15,11 @@ from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.names import uuids_in
-from audit.searching import rows_of_attempt, spellings, whole_pattern
+from audit.searching import spellings, whole_pattern
 from audit.services.people import PROPOSE
 from console.pages import key_page, requests
 from console.toolkit.forms.decision import actor_of
-from console.toolkit.lists.admins import GrowingAdmin
+from console.toolkit.lists.admins import GrowingAdmin, rows_of_attempt
 from console.toolkit.wording.labels import badge, short
 from keys.models import ApiUser, KeyShare, PartyName
 from keys.names import party_name

@@ -17,7 +17,7 @@ from keystore import KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.sealing import KEY_BYTES, SealError, seal, unseal
 from mpc.secret import Confidential
-from vertex.celery import app
+from vertex.celery import enqueue
 from vertex.errors import ApiError
 
 
@@ -114,7 +114,7 @@ def request_renewal() -> int:
     """
     if not renewal_due():
         return 0
-    app.send_task("keys.box_renew", queue="life")
+    enqueue(box_renew)
     return 1
 
 

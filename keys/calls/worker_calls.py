@@ -11,10 +11,10 @@ from django.db import transaction
 
 from keys.calls import abandoned, operations
 from keys.models import Operation
-from vertex.celery import app
+from vertex.celery import Task, app
 
 
-def send_to_worker(operation: Operation, *, task: str, arguments: dict[str, Any]) -> None:
+def send_to_worker(operation: Operation, *, task: Task[str], arguments: dict[str, Any]) -> None:
     """Have a worker do the work of a pending call, once the current transaction is committed.
 
     ``arguments`` (JSON) are stored until the call has ended, so a secret in them must be sealed. Raises ApiError
@@ -22,8 +22,8 @@ def send_to_worker(operation: Operation, *, task: str, arguments: dict[str, Any]
     """
     with transaction.atomic():
         abandoned.require_pending(operation)
-        Operation.objects.filter(id=operation.id).update(task=task, arguments=arguments)
-        transaction.on_commit(lambda: queue_task(operation.id, task), robust=True)  # the sweep sends it again
+        Operation.objects.filter(id=operation.id).update(task=task.name, arguments=arguments)
+        transaction.on_commit(lambda: queue_task(operation.id, task.name), robust=True)  # the sweep sends it again
 
 
 def find_pending(operation_id: str) -> Operation | None:
@@ -50,5 +50,5 @@ def requeue_lost_calls() -> int:
 
 
 def queue_task(operation_id: UUID, task: str) -> None:
-    """Send the task that does a call's work to the workers' queue."""
+    """Send the task that does a call's work, by the name that the call's row stores."""
     app.send_task(task, args=[str(operation_id)], queue="life")

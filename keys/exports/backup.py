@@ -80,7 +80,7 @@ def _start(operation: Operation, share: KeyShare, answer_to: bytes, *, api_key: 
         )
     )
     arguments = {"key_id": str(share.id), "answer_to": answer_to.hex(), "permit": permit.to_data()}
-    worker_calls.send_to_worker(operation, task="keys.backup_export", arguments=arguments)
+    worker_calls.send_to_worker(operation, task=backup_export, arguments=arguments)
 
 
 @shared_task(name="keys.backup_export")

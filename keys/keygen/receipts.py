@@ -22,7 +22,7 @@ from keys.shares.storage import share_open
 from keystore import keystore
 from mpc.errors import ProtocolError
 from mpc.keygen import KeygenStatement, verify_preimage
-from vertex.celery import app
+from vertex.celery import enqueue_on_commit
 from vertex.errors import ApiError
 
 State = KeyShare.State
@@ -110,9 +110,7 @@ def _schedule_advance(share: KeyShare, sid: bytes) -> None:
     if session is not None:
         sessions.wake(session)
     else:
-        transaction.on_commit(
-            lambda: app.send_task("keys.keygen_advance", args=[str(share.id)], queue="life"), robust=True
-        )
+        enqueue_on_commit(keygen_advance_task, str(share.id))
 
 
 @shared_task(name="keys.keygen_advance")

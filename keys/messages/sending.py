@@ -24,10 +24,9 @@ from keys.webhooks import signing
 from keys.webhooks.events import sending_queue
 from keys.webhooks.sending import DeliveryResult
 from vertex import outbound
-from vertex.celery import app
+from vertex.celery import enqueue
 
 log = structlog.get_logger()
-SEND = "keys.messages_send"
 QUIET = timedelta(minutes=1)  # the shortest time between two messages to one recipient
 LONGEST_PAUSE = timedelta(minutes=5)  # a decision can't wait for a day, as a webhook's message can
 BURST = 10_000  # maximum number of messages that are sent as one
@@ -57,10 +56,10 @@ def waiting() -> QuerySet[Recipient]:
 def schedule_due_messages() -> None:
     """Queue a task for each format that has a due message."""
     for name in set(waiting().filter(next_at__lte=Now()).values_list("format", flat=True)):
-        app.send_task(SEND, args=[name], queue=sending_queue())
+        enqueue(send_messages_task, name, queue=sending_queue())
 
 
-@shared_task(name=SEND)
+@shared_task(name="keys.messages_send")
 def send_messages_task(format_name: str) -> None:
     """Send the due messages of one format. End at a failure, so that a silent server can't keep a worker running."""
     if _senders[format_name].acquire(blocking=False):

@@ -28,7 +28,7 @@ from keys.calls import wakes
 from keys.models import Rule, RuleRequest
 from keys.policies.request import GuardedCall
 from vertex import certificate_faults, outbound
-from vertex.celery import app
+from vertex.celery import enqueue_on_commit
 from vertex.errors import ApiError
 from vertex.waiting_places import WaitingPlaces
 
@@ -141,9 +141,7 @@ def _wait_for_signature(question: RuleRequest) -> None:
     """Wait until a worker has signed the question."""
     with transaction.atomic():
         question.save(force_insert=True)
-        transaction.on_commit(
-            lambda: app.send_task("keys.rule_question", args=[str(question.id)], queue="sign"), robust=True
-        )
+        enqueue_on_commit(question_task, str(question.id), queue="sign")
     until = time.monotonic() + settings.VERTEX_RULE_TIMEOUT
     while not question.token:
         if (left := until - time.monotonic()) <= 0:

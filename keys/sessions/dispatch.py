@@ -7,14 +7,10 @@ from django.conf import settings
 from keys.sessions import signature_queue
 from keys.sessions.handler import queue_of
 from vertex import redis_commands
-from vertex.celery import app
+from vertex.celery import Task, enqueue
 
 PROTOCOL = "protocol"
-
-
-def task_name(kind: str) -> str:
-    """Return the name of the task that runs sessions of this kind, such as `protocol.reshare`."""
-    return f"{PROTOCOL}.{kind}"
+PROTOCOL_TASKS: dict[str, Task[str]] = {}  # by the kind of session. `node.apps` fills it
 
 
 def dispatch(kind: str, session_id: UUID) -> None:
@@ -22,7 +18,7 @@ def dispatch(kind: str, session_id: UUID) -> None:
     if queue_of(kind) == signature_queue.NAME:
         signature_queue.push(session_id)
     else:
-        app.send_task(task_name(kind), args=[str(session_id)], queue=PROTOCOL)
+        enqueue(PROTOCOL_TASKS[kind], str(session_id), queue=PROTOCOL)
 
 
 def backlog() -> int:

@@ -165,7 +165,7 @@ def session_store(
         action=f"{session.kind}.requested", actor=actor, subject=subject, data=[about | each for each in data]
     )
     if session.woken:
-        enqueue(session)
+        dispatch_on_commit(session)
 
 
 def process_join_answer(session: ProtocolSession, joined: Joined) -> None:
@@ -195,7 +195,7 @@ def room_full(*, room: str, filled: int | None, size: int | None) -> None:
     for session in queries.awaiting_room(room):
         seconds = handler_of(session).time_limit.total_seconds()
         if queries.mark_ready(session.id, filled=filled, room_size=size, seconds=seconds):
-            enqueue(session)
+            dispatch_on_commit(session)
 
 
 def room_messages(*, rooms: Collection[str]) -> None:
@@ -204,7 +204,7 @@ def room_messages(*, rooms: Collection[str]) -> None:
     Skip sessions that earlier news have woken and that no worker has continued yet.
     """
     for session in queries.wake_rooms(rooms):
-        enqueue(session)
+        dispatch_on_commit(session)
 
 
 def room_refused(*, room: str, err_type: str, party: str | None = None) -> None:
@@ -223,10 +223,10 @@ def wake(session: ProtocolSession, *, polled: bool = False) -> None:
     and its worker posts all receipts again.
     """
     for unclaimed in queries.wake(session.id, keep_poll_at=polled):
-        enqueue(unclaimed)
+        dispatch_on_commit(unclaimed)
 
 
-def enqueue(session: ProtocolSession) -> None:
+def dispatch_on_commit(session: ProtocolSession) -> None:
     """Have a worker run this session after the commit. If Redis does not answer, the periodic sweep does it later."""
     transaction.on_commit(lambda: dispatch(session.kind, session.id), robust=True)
 

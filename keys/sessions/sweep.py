@@ -16,8 +16,8 @@ from keys.sessions.handler import handler_of, queue_of
 from keys.sessions.rooms import rejoin
 from keys.sessions.services import (
     UNSTARTED,
+    dispatch_on_commit,
     end_lost_session,
-    enqueue,
     process_join_answer,
     report_failure,
     session_fail,
@@ -52,7 +52,7 @@ def _end_overdue_sessions() -> int:
 def queue_woken_sessions() -> None:
     """Queue the sessions again that workers have put off while the database was compared with the keystore."""
     for session in ProtocolSession.objects.filter(finished_at=None, woken=True, lease_until=None)[:AT_ONCE]:
-        enqueue(session)
+        dispatch_on_commit(session)
 
 
 def sweep() -> int:

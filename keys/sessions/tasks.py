@@ -8,7 +8,7 @@ from celery import shared_task
 from celery.signals import worker_ready, worker_shutting_down
 
 from keys.sessions import signature_queue
-from keys.sessions.dispatch import PROTOCOL, task_name
+from keys.sessions.dispatch import PROTOCOL
 from keys.sessions.turns import Turns
 from keys.sessions.worker import run_next_session
 from vertex.liveness import reconciled
@@ -17,19 +17,19 @@ from vertex.liveness import reconciled
 _turns = {PROTOCOL: Turns(PROTOCOL, threads=1)}
 
 
-@shared_task(name=task_name("keygen"))
+@shared_task(name="protocol.keygen")
 def keygen_task(session_id: str) -> None:
     """Run a key generation until it ends or has to wait."""
     run_protocol("keygen", session_id)
 
 
-@shared_task(name=task_name("import"))
+@shared_task(name="protocol.import")
 def import_task(session_id: str) -> None:
     """Run the import of a key until it ends or has to wait."""
     run_protocol("import", session_id)
 
 
-@shared_task(name=task_name("export"))
+@shared_task(name="protocol.export")
 def export_task(session_id: str) -> None:
     """Run the export of a key until it ends or has to wait for its room."""
     run_protocol("export", session_id)
@@ -60,5 +60,5 @@ def _start_runners(sender: Any, **kwargs: Any) -> None:
     """Start the threads for signatures if the worker's option `-Q` names their queue."""
     if signature_queue.NAME in sender.app.amqp.queues.consume_from:
         turns = Turns(signature_queue.NAME, threads=sender.pool.limit)
-        runners = signature_queue.Runners(partial(turns.run, "sign"), threads=sender.pool.limit)
+        runners = signature_queue.SignatureReader(partial(turns.run, "sign"), threads=sender.pool.limit)
         worker_shutting_down.connect(lambda **_: runners.end(), weak=False)

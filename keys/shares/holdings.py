@@ -21,9 +21,9 @@ from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.shares import queries
-from vertex.celery import app
+from vertex.celery import TaskReference, enqueue
 
-DECLARE_TASK = "reshare.declare"
+DECLARE_TASK = TaskReference[()]()
 # The milliseconds by which another vertex's serial may be ahead of the clock. A destruction from the future would
 # outrank later copies, so it must wait. A copy counts at once, unless it leaves no serials for its destruction.
 _DESTRUCTION_AHEAD, _COPY_AHEAD = 5 * 60_000, 100 * 365 * 86_400_000
@@ -112,7 +112,7 @@ def to_declare() -> QuerySet[Holding]:
 def request_declarations() -> None:
     """Have a worker sign the declarations that are due. The sweep repeats this for a lost task."""
     if to_declare().exists():
-        app.send_task(DECLARE_TASK, queue="life")
+        enqueue(DECLARE_TASK)
 
 
 def _admit(declared: Declaration, row: Holding) -> bool:

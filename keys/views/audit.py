@@ -12,7 +12,7 @@ from rest_framework.response import Response
 from audit import selectors
 from audit.peer_names import parties_in
 from keys import vertex_identity
-from keys.audit_head import head_data
+from keys.audit_head import head_data, head_task
 from keys.calls import worker_calls
 from keys.models import Operation
 from keys.names import verified_names
@@ -69,7 +69,7 @@ class Head(ReaderView):
             return Response(head_data(head))
 
         def start(operation: Operation, deadline: datetime) -> None:
-            worker_calls.send_to_worker(operation, task="keys.audit_head", arguments={})
+            worker_calls.send_to_worker(operation, task=head_task, arguments={})
 
         return perform_call(request, action="audit.head", start=start)
 

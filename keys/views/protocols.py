@@ -7,6 +7,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.calls import worker_calls
+from keys.keygen.create import key_create_task
 from keys.models import Operation
 from keys.policies.admission import check_new_key
 from keys.serializers.answers import (
@@ -55,7 +56,7 @@ class Create(UserView):
 
         def start(operation: Operation, deadline: datetime) -> None:
             check_new_key(user_in(request), self.scheme)
-            worker_calls.send_to_worker(operation, task="keys.key_create", arguments=arguments)
+            worker_calls.send_to_worker(operation, task=key_create_task, arguments=arguments)
 
         return perform_call(request, action=f"{self.scheme}.create", start=start)
 

@@ -9,11 +9,9 @@ import structlog
 from django.conf import settings
 from django.db import connection, transaction
 from django.db.models import F, Q
-from django.dispatch import receiver
 
 from audit.models import Decision
 from audit.peer_names import with_party_names
-from audit.signals import decision_proposed
 from keys import clock
 from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
@@ -21,7 +19,7 @@ from keys.effects import effects_in, effects_to_sign, stored_effects
 from keys.models import Operation, ProtocolSession, WebhookDelivery, WebhookEndpoint
 from transactions.effects import Effect
 from vertex import liveness
-from vertex.celery import app
+from vertex.celery import TaskReference, enqueue
 
 log = structlog.get_logger()
 EVENTS = (
@@ -35,7 +33,8 @@ EVENTS = (
     "decision.proposed",
 )
 TEST = "webhook.test"
-SEND, QUEUE = "keys.webhooks_send", "webhooks"
+QUEUE = "webhooks"
+SEND_TASK = TaskReference[()]()
 
 
 class Signed(NamedTuple):
@@ -90,7 +89,7 @@ def queue_deliveries(event: str, *, endpoints: list[WebhookEndpoint], data: Mapp
 
 def request_sending() -> None:
     """Have a worker send the due messages."""
-    app.send_task(SEND, queue=sending_queue())
+    enqueue(SEND_TASK, queue=sending_queue())
 
 
 def sending_queue() -> str:
@@ -128,8 +127,8 @@ def operation_finished(operation_id: UUID, item: Mapping[str, Any] | None = None
     announce("operation.finished", user_id=operation.user_id, data=data, signed=signed)
 
 
-@receiver(decision_proposed)
-def _decision_proposed(*, decision: Decision, **_: Any) -> None:
+def announce_decision(*, decision: Decision, **_: Any) -> None:
+    """Announce that a decision waits for an operator."""
     data = {
         "decision_id": str(decision.id),
         "kind": decision.kind,

@@ -26,7 +26,7 @@ from audit import services as audit
 from keys import clock
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks import queries, signing
-from keys.webhooks.events import QUEUE, SEND, request_sending
+from keys.webhooks.events import QUEUE, request_sending
 from vertex import certificate_faults, liveness, outbound
 
 log = structlog.get_logger()
@@ -59,7 +59,7 @@ class DeliveryResult:
         return self.status is not None and 200 <= self.status < 300
 
 
-@shared_task(name=SEND)
+@shared_task(name="keys.webhooks_send")
 def send_task() -> None:
     """Send webhook messages until none is due. Do nothing if `SENDERS` threads of this worker send already."""
     if _senders.acquire(blocking=False):

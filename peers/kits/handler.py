@@ -15,7 +15,7 @@ from keys.calls.caller import guard_token_later
 from keys.models import KeyShare, ProtocolSession
 from keys.safeguards.stopping import check_running
 from keys.selectors import public_key_hex
-from keys.sessions.dispatch import PROTOCOL, task_name
+from keys.sessions.dispatch import PROTOCOL
 from keys.sessions.handler import SessionHandler
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
@@ -58,7 +58,7 @@ def releases_of(plan_id: UUID, index: int) -> list[bytes]:
     return [sid for sid in found if sid is not None]
 
 
-@shared_task(name=task_name("kit"))
+@shared_task(name="protocol.kit")
 def kit_task(session_id: str) -> None:
     """Run the making of a recovery kit until it ends or has to wait for its room."""
     run_protocol(KitHandler.name, session_id)

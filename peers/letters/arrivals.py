@@ -7,8 +7,8 @@ import math
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
-from concurrent.futures import ThreadPoolExecutor
-from threading import Event, Lock, Thread
+from threading import Lock
+from typing import Any
 
 import msgspec
 import structlog
@@ -19,11 +19,11 @@ from peers.letters.envelope import MAX_LETTER
 from peers.letters.letterboxes import open_letterboxes
 from peers.letters.refusals import count_refusal
 from vertex import redis_commands
+from vertex.list_reader import ListReader
 
 MAX_WAITING = 100  # letters of one letterbox that wait for a worker
 MAX_A_MINUTE = 12_000  # letters of one letterbox; it bounds the ids that Redis must remember
 THREADS, THREADS_EACH = 16, 4  # threads of a worker for all letterboxes, and for one
-WAIT = 1.0  # seconds for which a worker waits for a letter; less than `redis_commands.TIMEOUT`
 _KEPT = 30  # seconds after which letters that no worker takes are dropped
 _MAX_SIGNALS = 10_000
 log = structlog.get_logger()
@@ -90,31 +90,19 @@ class Arrivals:
         return bool(waiting <= MAX_WAITING)
 
 
-class Readers:
+class LetterReader(ListReader):
     """The threads of a worker that read letters. `read` gets a relay's URL, a letterbox and a letter."""
 
+    name, failure = "letters", "letter_queue_failed"
+
     def __init__(self, read: Callable[[str, str, bytes], None]) -> None:
-        self._read, self._ending, self._lock = read, Event(), Lock()
+        self._read, self._lock = read, Lock()
         self._busy = Counter[str]()  # threads, by letterbox
         self._signalled = set[str]()  # letterboxes that got a letter while all their threads were busy
-        self._threads = ThreadPoolExecutor(THREADS, thread_name_prefix="letters")
-        Thread(target=self._take, name="letters-queue", daemon=True).start()
+        super().__init__(_signals(), threads=THREADS)
 
-    def end(self) -> None:
-        """Take no more letters."""
-        self._ending.set()
-
-    def _take(self) -> None:
-        while not self._ending.is_set():
-            try:
-                entry = redis_commands.send(("BLPOP", _signals(), WAIT))[0]
-                if entry and self._ending.is_set():  # the threads may have ended during the wait
-                    redis_commands.send(("LPUSH", _signals(), entry[1]))
-                elif entry:
-                    self._signal(entry[1].decode())
-            except Exception:
-                log.exception("letter_queue_failed")
-                time.sleep(WAIT)
+    def receive(self, entry: bytes, answers: list[Any]) -> None:
+        self._signal(entry.decode())
 
     def _signal(self, letterbox: str) -> None:
         with self._lock:

@@ -10,14 +10,12 @@ from peers.letters import queries
 from peers.letters.sending import channel_to
 from peers.models import Peer
 from relay.client import MAX_LETTERBOXES, RelayRefused, RelayUnavailable
-from vertex.celery import app
-
-_TASK = "peers.letterboxes"
+from vertex.celery import enqueue
 
 
 def request_letterboxes() -> None:
     """Have a worker compute the addresses, and register the letterboxes that are open now."""
-    app.send_task(_TASK, queue="life")
+    enqueue(letterboxes_task)
 
 
 def check_letterboxes() -> None:
@@ -26,7 +24,7 @@ def check_letterboxes() -> None:
         request_letterboxes()
 
 
-@shared_task(name=_TASK)
+@shared_task(name="peers.letterboxes")
 def letterboxes_task() -> None:
     """Do what `request_letterboxes` asks for. If a relay fails, `listen` registers the letterboxes later."""
     for peer in Peer.objects.defer("card"):

@@ -28,9 +28,8 @@ from peers.models import Peer
 from peers.own_keys import own_keys
 from peers.parties import queries, statements
 from vertex import redis_commands
-from vertex.celery import app
+from vertex.celery import enqueue
 
-_TASK = "peers.which_parties"
 _ANSWERED_WITHIN = 120  # seconds for which the parties of a question are remembered
 
 
@@ -108,7 +107,7 @@ def learn_answer(received: ReceivedLetter, answer: Parties) -> set[str]:
     learned = {party for party, signature in given.items() if learn(peer, *map(bytes.fromhex, (party, signature)))}
     statements.store(received, answer.statements)
     if answer.cursor and any(party.hex() in learned for party in unnamed):
-        app.send_task(_TASK, args=[peer.name], queue="life")  # the question lacked the statements for this holder
+        enqueue(which_parties_task, peer.name)  # the question lacked the statements for this holder
     elif asked and answer.cursor:
         at, _, change_id = answer.cursor.partition(" ")
         with suppress(ValueError, OverflowError):  # a changed cursor only leaves that peer's parties without a name
@@ -121,10 +120,10 @@ def sweep() -> None:
     """Have workers ask the peers about the parties of new keys and reshares, and new peers about those of all keys."""
     queries.date_callers_changes()
     for name in queries.take_peers_to_ask():
-        app.send_task(_TASK, args=[name], queue="life")
+        enqueue(which_parties_task, name)
 
 
-@shared_task(name=_TASK)
+@shared_task(name="peers.which_parties")
 def which_parties_task(peer: str) -> None:
     """Ask a peer about the next parties that have no name or are its own, and state this vertex's callers."""
     changes = queries.changes_for(peer, limit=MAX_LISTED)

@@ -29,7 +29,7 @@ from vertex.liveness import reconciled
 from vertex.requests import bound_request_id
 
 
-@shared_task(name=waking.TASK)
+@shared_task(name="peers.plan_step")
 def step_task(plan_id: str, after: int | None = None) -> None:
     """Take a plan's next step. With `after`, do that only if the plan has taken exactly so many steps."""
     open_plan = Plan.objects.filter(id=UUID(plan_id), ended_at=None)

@@ -1,6 +1,5 @@
 """The tasks that make workers continue plans."""
 
-from functools import partial
 from uuid import UUID
 
 from django.conf import settings
@@ -8,20 +7,20 @@ from django.db.models.functions import Now
 
 from peers.models import Plan
 from peers.plans import queries
-from peers.signing.requests import after_commit
-from vertex.celery import app
+from vertex.celery import TaskReference, enqueue, enqueue_on_commit
 
-TASK = "peers.plan_step"
+STEP_TASK = TaskReference[str]()
+LATER_STEP_TASK = TaskReference[str, int]()
 
 
 def wake(plan_id: UUID) -> None:
     """Have a worker take a plan's next step, after the commit. If the task is lost, the step comes when it is due."""
-    after_commit(partial(app.send_task, TASK, args=[str(plan_id)], queue="life"))
+    enqueue_on_commit(STEP_TASK, str(plan_id))
 
 
 def wake_later(plan: Plan, seconds: float) -> None:
     """Have a worker take a plan's next step after this time, unless another step comes first."""
-    app.send_task(TASK, args=[str(plan.id), plan.steps], queue="life", countdown=seconds)
+    enqueue(LATER_STEP_TASK, str(plan.id), plan.steps, countdown=seconds)
 
 
 def wake_all() -> None:

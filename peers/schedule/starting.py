@@ -22,11 +22,10 @@ from peers.plans.requests import SCHEDULE, Requester, refresh_request
 from peers.schedule import queries
 from peers.schedule.status import Cause, Obstacle, last_failure, obstacle_of
 from vertex import redis_commands
-from vertex.celery import app
+from vertex.celery import enqueue
 from vertex.errors import ApiError
 from vertex.liveness import reconciled
 
-TASK = "peers.scheduled_refreshes"
 AT_ONCE = 2  # plans that run. One that is older than `RUNS_FOR` waits for a vertex or an operator.
 RUNS_FOR = timedelta(seconds=30)
 MAX_OF_QUORUM = 10  # open plans with the same vertices, so that one absent vertex doesn't hold up other quorums
@@ -43,10 +42,10 @@ def sweep() -> None:
         return
     [is_first] = redis_commands.send(("SET", _rest_key(), 1, "NX", "PX", int(1000 * _REST * settings.VERTEX_SWEEP)))
     if is_first:
-        app.send_task(TASK, queue="life")
+        enqueue(scheduled_refreshes_task)
 
 
-@shared_task(name=TASK)
+@shared_task(name="peers.scheduled_refreshes")
 def scheduled_refreshes_task() -> None:
     """Start the refreshes that are due. While there may be more, let the next sweep send this task again."""
     if reconciled() and start_due():

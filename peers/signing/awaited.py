@@ -13,9 +13,8 @@ from peers.letters.kinds import MAX_LISTED, Decided
 from peers.letters.sending import send_if_possible
 from peers.models import AwaitedDecision, Peer
 from peers.signing import queries
-from vertex.celery import app
+from vertex.celery import enqueue
 
-_TASK = "peers.decided"
 LONGEST_PAUSE = 600  # seconds between two letters about a decision, if the peer doesn't answer
 
 
@@ -36,10 +35,10 @@ def sweep() -> None:
         due[peer, relay].append(str(decision))
     for (peer, relay), decisions in due.items():
         for start in range(0, len(decisions), MAX_LISTED):
-            app.send_task(_TASK, args=[peer, relay, decisions[start : start + MAX_LISTED]], queue="life")
+            enqueue(decided_task, peer, relay, decisions[start : start + MAX_LISTED])
 
 
-@shared_task(name=_TASK)
+@shared_task(name="peers.decided")
 def decided_task(peer: str, _relay: str, decisions: list[str]) -> None:
     """Inform a peer through all relays that these decisions no longer wait. Earlier releases use only `_relay`."""
     send_if_possible(peer, Decided(list(map(UUID, decisions))))

@@ -25,7 +25,7 @@ from vertex.errors import ApiError
 _REFUSALS = ("policy_validation_failed", "access_denied", "vertex_stopped")
 
 
-class InvitedHandler(SignHandler):
+class CosignerHandler(SignHandler):
     variant: ClassVar[str] = VARIANT
 
     def begin(self, session: ProtocolSession) -> bool:

@@ -24,12 +24,13 @@ from peers.signing.history import ROOM_RETRIES, Candidates, PeerStatus, RequestS
 from peers.signing.holders import Holders
 from peers.signing.outcomes import cancelled, left_error, no_signature
 from peers.signing.requests import Changes, Request, after_commit, changing, withdraw_decisions
-from vertex.celery import app
+from vertex.celery import TaskReference, enqueue_on_commit
 from vertex.errors import ApiError
 from vertex.requests import common_request_id
 
 log = structlog.get_logger()
-ASK_TASK, VARIANT = "peers.ask", "initiator"
+VARIANT = "initiator"
+ASK_TASK = TaskReference[str]()
 # A share signs in at most MAX_ROOMS rooms at a time. While MAX_YOUNG of them are younger than YOUNG seconds, further
 # requests wait, and then share the next room. Older rooms probably wait for a peer, and must not hold up others.
 MAX_ROOMS, MAX_YOUNG, YOUNG = 8, 2, 1.0
@@ -231,7 +232,7 @@ class _Plan:
 
     def _ask(self, step: RequestStep, peers: Sequence[str], relay: str, requests: list[Request]) -> None:
         attempt = self._begin(step, peers, relay, requests, self._now + self._patience)
-        after_commit(partial(app.send_task, ASK_TASK, args=[str(attempt)], queue="life"))
+        enqueue_on_commit(ASK_TASK, str(attempt))
 
     def _sign(self, peers: Sequence[str], relay: str, requests: list[Request]) -> None:
         share, size = self._share, len(peers) + 1

@@ -4,7 +4,6 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import dataclass
-from functools import partial
 from typing import Any
 from uuid import UUID
 
@@ -22,11 +21,11 @@ from peers.signing import queries
 from peers.signing.counting import initiator_ending
 from peers.signing.history import History, RequestStep
 from vertex import liveness
-from vertex.celery import app
+from vertex.celery import TaskReference, enqueue_on_commit
 from vertex.errors import ApiError
 from vertex.locks import queued
 
-SETTLE_TASK = "peers.settle"
+SETTLE_TASK = TaskReference[str, list[str]]()
 _CHANGING = ("share_id", "decision", "history", "attempt", "due_at", "began_at")
 
 
@@ -150,7 +149,7 @@ def withdraw_decisions(decisions: Mapping[str, list[str]], *, asked_by: str) -> 
     """End decisions that a user's requests no longer need. They are listed by peer, and under "" for this vertex."""
     for peer, ids in decisions.items():
         if ids and peer:
-            after_commit(partial(app.send_task, SETTLE_TASK, args=[peer, ids], queue="life"))
+            enqueue_on_commit(SETTLE_TASK, peer, ids)
         elif ids:
             audit.withdraw(list(map(UUID, ids)), asked_by=asked_by)
 

@@ -16,7 +16,6 @@ from peers.signing import queries, requests
 from peers.signing.bodies import body_of
 from peers.signing.history import PeerStatus, RequestStep
 from peers.signing.holders import Holders
-from peers.signing.planning import ASK_TASK
 from peers.signing.replies import record_local_failure, record_status
 from relay.client import RelayRefused, RelayUnavailable
 
@@ -46,7 +45,7 @@ def post(topic: UUID, contents: Mapping[str, Content], relay: str) -> dict[str, 
     return unsent
 
 
-@shared_task(name=ASK_TASK)
+@shared_task(name="peers.ask")
 def ask_task(attempt: str) -> None:
     """Send the letters of an attempt without a room. If this task is lost, the peers count as silent."""
     topic = UUID(attempt)
@@ -70,7 +69,7 @@ def ask_task(attempt: str) -> None:
             lateness.record_missing_peer(name)
 
 
-@shared_task(name=requests.SETTLE_TASK)
+@shared_task(name="peers.settle")
 def settle_task(peer: str, decisions: list[str]) -> None:
     """Inform a peer that its operators need not make these decisions. If the letter is lost, they expire."""
     for start in range(0, len(decisions), MAX_LISTED):

@@ -20,7 +20,7 @@ from audit.models import Decision, Holding
 from audit.services import DecisionKind, Question
 from keys.models import KeyShare, PartyIdentity
 from keys.shares.copies import declare_destroyed, declare_disputed
-from keys.shares.holdings import DECLARE_TASK, to_declare
+from keys.shares.holdings import to_declare
 from keys.shares.storage import ShareUnusable
 from reshare.models import MovedKey
 from reshare.orders import moves
@@ -118,7 +118,7 @@ class CopiesDestroyed(HoldingDecision):
 DESTROYED = CopiesDestroyed()
 
 
-@shared_task(name=DECLARE_TASK)
+@shared_task(name="reshare.declare")
 def declare_task() -> None:
     """Sign the stated destructions, dispute forged ones, and continue the moves that waited for them.
 

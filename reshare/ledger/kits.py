@@ -26,7 +26,7 @@ from mpc.kit.header import Header
 from mpc.kit.recovery import DatedDrill, Drill, check_dated_drill, check_drill
 from mpc.shares import chain_code_hash
 from mpc.wire import decode, encode
-from vertex.celery import app
+from vertex.celery import enqueue_on_commit
 from vertex.errors import ApiError
 from vertex_input.errors import InputError
 
@@ -35,7 +35,6 @@ MAX_RECEIVED_DRILLS = 64
 DRILL_LIFE = timedelta(days=365)
 NOTICE = timedelta(days=30)  # the time before a kit lapses at which operators are warned
 _CLOCKS = timedelta(days=1)  # an offline machine may take its local time for UTC
-_TASK = "reshare.journal_kit"
 
 
 @dataclass(frozen=True)
@@ -136,12 +135,11 @@ def take_kits(certificates: Collection[bytes]) -> int:
     """Store verified certificates, and have a worker journal them. Return the number of new ones."""
     new = [each for each in certificates if store_kit(each)]
     if new:
-        arguments = [[each.hex() for each in new]]
-        transaction.on_commit(lambda: app.send_task(_TASK, args=arguments, queue="life"), robust=True)
+        enqueue_on_commit(journal_kit_task, [certificate.hex() for certificate in new])
     return len(new)
 
 
-@shared_task(name=_TASK)
+@shared_task(name="reshare.journal_kit")
 def journal_kit_task(certificates: list[str]) -> None:
     """Write kits to the journal. If this task is lost, the next start or reshare does so."""
     for each in certificates:

@@ -5,13 +5,11 @@ from uuid import UUID
 
 from django.db import transaction
 from django.db.models import QuerySet
-from django.dispatch import receiver
 from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Deletion
 from audit.services import DeleteShare, OperatorAnswer
-from audit.signals import deletion_confirmed, deletion_rejected
 from keys.models import KeyShare
 from reshare import webhook_events
 from reshare.models import MovedKey, Reshare
@@ -40,7 +38,6 @@ def _locked(deletion: Deletion) -> Reshare:
     return row
 
 
-@receiver(deletion_confirmed)
 def order_deletion(*, deletion: Deletion, actor: str, previous: str, **_: Any) -> None:
     """Store the confirmation of a deletion as an order for the commit rule.
 
@@ -57,7 +54,6 @@ def order_deletion(*, deletion: Deletion, actor: str, previous: str, **_: Any) -
     webhook_events.deletion_changed(row, deletion, Deletion.State.CONFIRMED)
 
 
-@receiver(deletion_rejected)
 def order_abort(*, deletion: Deletion, actor: str, previous: str, **_: Any) -> None:
     """Store an operator's decision to abort the attempt as an order. A move then no longer covers the key."""
     row = _locked(deletion)

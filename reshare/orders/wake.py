@@ -3,14 +3,15 @@
 from datetime import timedelta
 
 from django.conf import settings
-from django.db import transaction
 
 from keys import clock
 from keys.models import ProtocolSession
 from keys.sessions import services as sessions
 from reshare.models import Reshare
 from reshare.orders import queries
-from vertex.celery import app
+from vertex.celery import TaskReference, enqueue_on_commit
+
+ADVANCE_TASK = TaskReference[str]()
 
 
 def wake_worker(row: Reshare) -> None:
@@ -22,7 +23,7 @@ def wake_worker(row: Reshare) -> None:
     if session is not None and session.finished_at is None and session.state == ProtocolSession.State.SETTLING:
         sessions.wake(session)
     else:
-        transaction.on_commit(lambda: app.send_task("reshare.advance", args=[str(row.id)], queue="life"), robust=True)
+        enqueue_on_commit(ADVANCE_TASK, str(row.id))
 
 
 def sweep() -> int:

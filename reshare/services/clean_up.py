@@ -19,7 +19,7 @@ from keys.models import KeyShare, PartyIdentity, ProtocolSession
 from keys.shares.session_keys import session_material_destroy
 from keystore import keystore
 from reshare.models import Reshare
-from vertex.celery import app
+from vertex.celery import enqueue
 
 BATCH = 200  # maximum number of rows of each kind that one call handles
 DISCARDED_FOR = timedelta(days=1)  # a discarded key is still shown for this time
@@ -34,7 +34,7 @@ def request_clean_up() -> bool:
     for key_id in list(_unused().values_list("id", flat=True)[:BATCH]):
         _discard(key_id)
     if found := any(rows.exists() for rows in (*_ended_sessions(), _discarded())):
-        app.send_task("reshare.clean_up", queue="life")
+        enqueue(clean_up_task)
     return found
 
 

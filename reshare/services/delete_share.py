@@ -76,7 +76,7 @@ def _begin(user: ApiUser, operation: Operation, found: KeyShare, permit: Permit 
         )
     audit.record(action="share.deletion_asked", actor=actor, subject=str(share.id), data={"state": share.state})
     if share.state != State.CREATED:
-        worker_calls.send_to_worker(operation, task="reshare.delete", arguments={"key_id": str(share.id)})
+        worker_calls.send_to_worker(operation, task=delete_task, arguments={"key_id": str(share.id)})
 
 
 def _confirm(share: KeyShare, actor: str) -> None:

@@ -11,7 +11,6 @@ from uuid import UUID
 from celery import shared_task
 from django.db import IntegrityError, transaction
 from django.db.models import Exists, OuterRef, QuerySet
-from django.dispatch import receiver
 
 from audit import services as audit
 from audit.models import Decision
@@ -26,7 +25,6 @@ from keys.sessions.worker import EXPECTED, api_error
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_import
 from keys.shares.storage import journal_name, share_row_from_journal, share_store
-from keys.signals import restored_share_agreed
 from keystore import keystore
 from mpc.errors import Malformed
 from mpc.hashing import TH
@@ -37,7 +35,7 @@ from reshare.engine.lock import exclusively
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare, SharingOrder
 from reshare.orders import sharing_orders
-from vertex.celery import app
+from vertex.celery import enqueue
 from vertex.errors import ApiError
 
 State = KeyShare.State
@@ -67,7 +65,7 @@ def restore_request(*, operation: Operation, scheme: str, key_share: str, export
     if container.kind == "plaintext" and mode != "plaintext":
         raise ApiError("server_share_backup_setting_disabled", "this vertex takes encrypted backups only")
     sealed = seal_to_workers(container.body, TO_VERTEX) if container.kind == "plaintext" else container.body
-    worker_calls.send_to_worker(operation, task="reshare.restore", arguments={"scheme": scheme, "sealed": sealed.hex()})
+    worker_calls.send_to_worker(operation, task=restore_task, arguments={"scheme": scheme, "sealed": sealed.hex()})
 
 
 @shared_task(name="reshare.restore")
@@ -220,14 +218,14 @@ def agree(*, operation: Operation, key_id: UUID, answer: OperatorAnswer) -> None
             operations.finish(operation_id=operation.id, result={"agreed": False})
 
 
-@receiver(restored_share_agreed)
-def _order_agreement(*, share: KeyShare, decision: Decision, **_: Any) -> None:
+def order_agreement(*, share: KeyShare, decision: Decision, **_: Any) -> None:
+    """Have a worker lift the suspension of a restored share, to whose use operators have agreed."""
     sharing_orders.agree(decision, identity=share.identity, gid=bytes(share.gid or b""), parties=[], restored=True)
     transaction.on_commit(lambda: _queue_agreed_task(share.id))
 
 
 def _queue_agreed_task(key_id: UUID) -> None:
-    app.send_task("reshare.agreed", args=[str(key_id)], queue="life")
+    enqueue(agreed_task, str(key_id))
 
 
 @shared_task(name="reshare.agreed")

@@ -11,7 +11,7 @@ from django.utils import timezone
 
 from keys.sessions.inboxes import address_at
 from peers.letters import arrivals
-from peers.letters.arrivals import MAX_WAITING, THREADS_EACH, Arrivals, Readers
+from peers.letters.arrivals import MAX_WAITING, THREADS_EACH, Arrivals, LetterReader
 from peers.letters.envelope import MAX_LETTER
 from peers.models import Peer
 from tests.peers.letterbox import RELAY, Sender, beta
@@ -37,8 +37,8 @@ def taken(read: Queue[bytes], count: int) -> list[bytes]:
 @pytest.fixture
 def start(beta: Sender) -> Iterator[Start]:
     """A function that starts a worker's threads for letters. They end with the test."""
-    started: list[Readers] = []
-    yield lambda read: started.append(Readers(read))
+    started: list[LetterReader] = []
+    yield lambda read: started.append(LetterReader(read))
     for readers in started:
         readers.end()
         readers._threads.shutdown()

@@ -72,7 +72,7 @@ def test_decisions_end_with_the_last_call_that_waits_for_them(
     for call in [waiting_call(key, decision=decision.id, **APPROVAL) for _ in range(2)]:
         with django_capture_on_commit_callbacks(execute=True):
             cancel(alice, call)
-        settled = [each.kwargs["args"] for each in send.call_args_list if each.args == (requests.SETTLE_TASK,)]
+        settled = [each.kwargs["args"] for each in send.call_args_list if each.args == (requests.SETTLE_TASK.name,)]
         seen.append((Decision.objects.get().state, settled))
     assert seen == [("proposed", []), ("void", [["beta", [str(AT_BETA)]]])]
 

@@ -8,24 +8,25 @@ import pytest
 
 from keys.sessions import signature_queue
 from peers.letters import arrivals
+from vertex import list_reader
 
 ENTRY = b"0123456789abcdef"
 TAKERS = {
-    "signatures": (signature_queue, lambda run: signature_queue.Runners(run, threads=1)),
-    "letters": (arrivals, arrivals.Readers),
+    "signatures": lambda run: signature_queue.SignatureReader(run, threads=1),
+    "letters": arrivals.LetterReader,
 }
 
 
 @pytest.mark.parametrize("name", TAKERS)
 def test_entry_that_arrives_after_the_end_is_put_back(monkeypatch, name):
-    (module, start), steps, arrives = TAKERS[name], Queue(), Event()
+    start, steps, arrives = TAKERS[name], Queue(), Event()
 
     def send(command, *more):
         steps.put(command)
         arrives.wait()
         return [(command[1], ENTRY) if command[0] == "BLPOP" else None, 0]
 
-    monkeypatch.setattr(module, "redis_commands", SimpleNamespace(send=send))
+    monkeypatch.setattr(list_reader, "redis_commands", SimpleNamespace(send=send))
     taker = start(lambda *arguments: steps.put("run"))
     _, listed, _ = steps.get(timeout=60)
     taker.end()

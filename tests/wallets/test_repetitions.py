@@ -11,7 +11,6 @@ from audit.models import Decision
 from peers import revived
 from peers.letters.kinds import Decided, Settled
 from peers.models import Peer
-from peers.signing import requests
 from tests.keys.policed import decide_waiting_call
 from tests.wallets.cases import (
     BY_PEER,
@@ -27,6 +26,7 @@ from tests.wallets.cases import (
 )
 from tests.wallets.pool import ETHER, GWEI
 from tests.wallets.scene import FRIEND, OTHER, Scene, refusing, scene
+from vertex.celery import app
 from vertex.errors import ApiError
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
@@ -76,7 +76,7 @@ def test_fee_above_the_approved_one_needs_a_new_approval(scene: Scene) -> None:
 
 def test_unused_approvals_of_peers_are_withdrawn(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     sent, decision = [], "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e11"
-    monkeypatch.setattr(requests.app, "send_task", lambda name, args, queue: sent.append((name, args)))
+    monkeypatch.setattr(app, "send_task", lambda name, args, queue: sent.append((name, args)))
     waiting = [{"name": "beta", "outcome": "approval", "decision_id": decision}]
     scene.local_failures = [ApiError(REFUSED, "operators must approve", peers=waiting)]
     assert (scene.pay(), sent) == (REFUSED, [])

@@ -1,9 +1,10 @@
-"""The console pages of the audit app, and the read-only table page that all apps use."""
+"""The base classes of the console's lists, and their search."""
 
 from collections.abc import Collection, Iterable, Mapping
 from functools import reduce
 from operator import or_
 from typing import Any, ClassVar, cast
+from uuid import UUID
 
 from django.contrib.admin import AllValuesFieldListFilter, ShowFacets
 from django.contrib.admin.exceptions import DisallowedModelAdminLookup
@@ -22,9 +23,10 @@ from unfold.admin import ModelAdmin
 from unfold.decorators import display
 
 from audit.names import names_of
-from audit.searching import MAX_SEARCH, bytes_of, cleaned, pattern, rows_of_attempt, spellings
+from audit.searching import MAX_SEARCH, bytes_of, cleaned, pattern, spellings
 from console.toolkit.lists.search_terms import TOO_MANY_KEYS, is_incomplete, terms_of
 from console.toolkit.wording.labels import badge, short
+from reshare.models import Reshare
 
 
 class BadList(Exception):
@@ -231,3 +233,17 @@ def _sorted_without_index(rows: QuerySet[Any]) -> QuerySet[Any]:
         return rows
     name = first.removeprefix("-")
     return rows.order_by(OrderBy(Coalesce(name, name), descending=name != first), *others)
+
+
+def rows_of_attempt(text: str, label: str) -> list[UUID]:
+    """Return the ids of a model's rows that belong to the reshare attempt whose id (`rid`) is `text`."""
+    columns = {
+        "reshare.Reshare": ("id",),
+        "reshare.Move": ("moved__move",),
+        "keys.KeyShare": ("old_share", "new_share"),
+        "keys.ProtocolSession": ("session",),
+    }
+    rid = bytes_of(text)
+    if rid is None or len(rid) != 32 or label not in columns:
+        return []
+    return [row_id for ids in Reshare.objects.filter(rid=rid).values_list(*columns[label]) for row_id in ids if row_id]

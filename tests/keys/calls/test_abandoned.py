@@ -8,6 +8,7 @@ import pytest
 
 from keys import clock
 from keys.calls import abandoned, worker_calls
+from keys.exports.backup import backup_export
 from keys.models import Operation, ProtocolSession
 from keys.sessions.sweep import sweep
 from tests.life import Vertex
@@ -100,5 +101,5 @@ def test_slow_process_begins_nothing_after_its_call_was_ended(vertex: Vertex, mo
     assert (error.value.err_type, error.value.retry_after) == ("not_ready", 1)
     assert not ProtocolSession.objects.exists()
     with pytest.raises(ApiError, match="repeat it"):
-        worker_calls.send_to_worker(ended, task="keys.backup_export", arguments={})
+        worker_calls.send_to_worker(ended, task=backup_export, arguments={})
     assert not Operation.objects.exclude(task="").exists()

@@ -6,7 +6,7 @@ from django.db.models.functions import Now
 from django.test import Client
 
 from keys.accounts.operators import OperatorEntry, operator_ensure
-from keys.messages.sending import SEND, schedule_due_messages
+from keys.messages.sending import schedule_due_messages, send_messages_task
 from keys.models import Message, Recipient
 from node import doctor
 from node.notices.alarms import Alarms
@@ -42,7 +42,7 @@ def deliver(*, after_pause=True):
     with patch.object(app, "send_task") as sent:
         schedule_due_messages()
     for call in sent.call_args_list:
-        app.tasks[SEND](*call.kwargs["args"])
+        send_messages_task(*call.kwargs["args"])
 
 
 def faults():

@@ -406,7 +406,7 @@ def test_few_threads_wait_for_endpoints(monkeypatch: pytest.MonkeyPatch) -> None
 )
 def test_messages_go_to_a_queue_that_a_worker_takes(monkeypatch: pytest.MonkeyPatch, queues: str, used: str) -> None:
     sent: list[str] = []
-    monkeypatch.setattr(app, "send_task", lambda name, queue: sent.append(queue))
+    monkeypatch.setattr(app, "send_task", lambda name, args, queue: sent.append(queue))
     monkeypatch.setattr(liveness, "start_heartbeat", liveness.send_heartbeat)
     liveness.connection().flushdb()
     sending._announce_sender(Mock(**{"app.amqp.queues.consume_from": queues.split(",")}))

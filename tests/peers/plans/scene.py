@@ -255,7 +255,8 @@ class Scene:
         monkeypatch.setattr(opening, "send_if_possible", lambda peer, content, relay: send({peer: content}))
         monkeypatch.setattr(attempts, "send_refusal", lambda room, *_, **__: self.declined.append(room.uuid))
         monkeypatch.setattr(answering, "reconciled", lambda: True)
-        monkeypatch.setattr(waking, "app", Mock())
+        monkeypatch.setattr(waking, "enqueue", Mock())
+        monkeypatch.setattr(waking, "enqueue_on_commit", Mock())
         return self
 
 

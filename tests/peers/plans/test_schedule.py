@@ -166,13 +166,13 @@ def test_refused_plans_stay_below_the_limit_of_the_peers(scene, monkeypatch):
 
 def test_sweep_sends_one_task_at_a_time_and_rests_without_due_keys(scene, monkeypatch, settings):
     settings.VERTEX_NAME, settings.VERTEX_SWEEP = uuid4().hex, 60
-    monkeypatch.setattr(starting, "app", app := Mock())
+    monkeypatch.setattr(starting, "enqueue", enqueue := Mock())
     monkeypatch.setattr(starting, "reconciled", lambda: True)
     sent, task = [], starting.scheduled_refreshes_task
     for happens in (list, lambda: aged(scene), list, task, task):
         happens()
         starting.sweep()
-        sent.append(app.send_task.call_count)
+        sent.append(enqueue.call_count)
     assert (sent, Plan.objects.count()) == ([0, 1, 1, 2, 2], 1)
 
 

@@ -12,7 +12,7 @@ from django.db.models.functions import Now
 
 from keys import clock
 from transactions.ethereum import parse_address
-from vertex.celery import app
+from vertex.celery import enqueue
 from vertex.errors import ApiError
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.node import NodeError, NodeUnavailable, PendingCall
@@ -30,7 +30,7 @@ CLOSES_AFTER = timedelta(hours=1)  # after its nonce was used, and after its las
 LONGEST_WATCH = timedelta(days=30)  # of a mined payment whose block the node never finalizes
 LONGEST_PAUSE = timedelta(minutes=5)
 APPROVAL_PATIENCE = timedelta(minutes=10)  # for which a released payment that waits for operators holds up later ones
-_TASK, _LEASE, _AT_ONCE = "wallets.watch", 15.0, 200
+_LEASE, _AT_ONCE = 15.0, 200
 _PASSING = ("executor_result", "may_be_signed", "not_ready", "internal_problem", "vertex_stopped", "too_many_requests")
 
 
@@ -42,10 +42,10 @@ def sweep() -> None:
     for chain, payment_id in queries.take_due(lease=_LEASE, limit=_AT_ONCE):
         due[chain].append(str(payment_id))
     for ids in due.values():  # one task for each chain, so that a silent node holds few threads
-        app.send_task(_TASK, args=[ids], queue="life", expires=_LEASE)
+        enqueue(watch_task, ids, expires=_LEASE)
 
 
-@shared_task(name=_TASK)
+@shared_task(name="wallets.watch")
 def watch_task(ids: list[str]) -> None:
     """Take the next step of these payments of one chain. It may run twice, or be lost."""
     watched = Payment.objects.filter(due_at__isnull=False)

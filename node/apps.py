@@ -1,0 +1,161 @@
+"""The table of all calls that go upwards. Each line names a place in a lower layer, and the code that answers there."""
+
+from django.apps import AppConfig
+
+
+class NodeConfig(AppConfig):
+    name = "node"
+
+    def ready(self) -> None:
+        _bind_sessions()
+        _bind_tasks()
+        _bind_signals()
+        _bind_questions()
+        _bind_decisions()
+
+
+def _bind_sessions() -> None:
+    """Give each kind of session its handler and its task. Signatures need no task."""
+    from keys.exports.whole_key import ExportHandler
+    from keys.keygen.handler import KeygenHandler
+    from keys.keygen.importing import ImportHandler
+    from keys.sessions.dispatch import PROTOCOL_TASKS
+    from keys.sessions.handler import register
+    from keys.sessions.tasks import export_task, import_task, keygen_task
+    from keys.signing.handler import SignHandler
+    from peers.kits.handler import KitHandler, kit_task
+    from peers.signing.cosigner_handler import CosignerHandler
+    from peers.signing.initiator_handler import InitiatorHandler
+    from reshare.protocol.handler import ReshareHandler
+    from reshare.tasks import reshare_task
+
+    for handler, task in (
+        (KeygenHandler(), keygen_task),
+        (ImportHandler(), import_task),
+        (ExportHandler(), export_task),
+        (ReshareHandler(), reshare_task),
+        (KitHandler(), kit_task),
+    ):
+        register(handler)
+        PROTOCOL_TASKS[handler.name] = task
+    register(SignHandler())
+    register(InitiatorHandler())
+    register(CosignerHandler())
+
+
+def _bind_tasks() -> None:
+    from keys.shares.holdings import DECLARE_TASK
+    from keys.webhooks.events import SEND_TASK
+    from keys.webhooks.sending import send_task
+    from peers.plans.steps import step_task
+    from peers.plans.waking import LATER_STEP_TASK, STEP_TASK
+    from peers.signing.planning import ASK_TASK
+    from peers.signing.requests import SETTLE_TASK
+    from peers.signing.sent_invitations import ask_task, settle_task
+    from reshare.ledger.decisions import declare_task
+    from reshare.orders.wake import ADVANCE_TASK
+    from reshare.tasks import advance_task
+
+    ADVANCE_TASK.bind(advance_task)
+    DECLARE_TASK.bind(declare_task)
+    SEND_TASK.bind(send_task)
+    ASK_TASK.bind(ask_task)
+    SETTLE_TASK.bind(settle_task)
+    STEP_TASK.bind(step_task)
+    LATER_STEP_TASK.bind(step_task)
+
+
+def _bind_signals() -> None:
+    from audit.signals import decision_proposed, deletion_confirmed, deletion_rejected
+    from keys.signals import callers_changed, database_restored, generation_changed, restored_share_agreed
+    from keys.signing.steps import step_taken
+    from keys.webhooks.events import announce_decision
+    from peers import generations, revived, sweep
+    from peers.parties import statements
+    from peers.signals import peer_admitted, peer_barred
+    from reshare.orders.attempt_orders import order_abort, order_deletion
+    from reshare.services.restore_backup import order_agreement
+    from wallets.history.notes import note_step
+
+    deletion_confirmed.connect(order_deletion)
+    deletion_rejected.connect(order_abort)
+    decision_proposed.connect(announce_decision)
+    restored_share_agreed.connect(order_agreement)
+    generation_changed.connect(generations.on_generation_changed)
+    callers_changed.connect(statements.on_callers_changed)
+    database_restored.connect(revived.on_database_restored)
+    step_taken.connect(note_step)
+    peer_admitted.connect(sweep.peer_admitted)
+    peer_barred.connect(sweep.peer_barred)
+
+
+def _bind_questions() -> None:
+    """Register the functions from which a lower layer gets facts, names and warnings."""
+    from audit import names, peer_names, prospects
+    from keys import users
+    from keys.names import names as key_names
+    from keys.policies import callers, statements
+    from peers import as_callers, revived
+    from peers.kits import custodians
+    from peers.names import PeerDirectory
+    from peers.plans import progress, standing
+    from peers.selectors import subject_names
+    from reshare.ledger.prospects import of_calls, of_deletions, of_moves
+    from reshare.ledger.selectors import names as holding_names
+    from reshare.selectors import names as reshare_names
+    from reshare.services import move_keys
+    from wallets.ethereum.payments import approvals, states
+    from wallets.history.notes import has_other_version
+
+    users.register_promise(standing.gets_keys)
+    callers.register(as_callers.lock_named)
+    peer_names.register(PeerDirectory())
+    move_keys.register(progress.plan_of_move)
+    statements.register_history(has_other_version)
+    revived.register(approvals.still_awaited)
+
+    names.register(key_names)
+    names.register(holding_names)
+    names.register(reshare_names)
+    names.register(subject_names)
+    names.register(custodians.subject_names)
+    names.register(progress.plan_names)
+    names.register(states.names)
+
+    prospects.register("deletion", of_deletions)
+    prospects.register("move", of_moves)
+    prospects.register("reshare", of_calls)
+    prospects.register("delete", of_calls)
+
+
+def _bind_decisions() -> None:
+    from audit.services import DeleteShare, register
+    from keys.accounts.operators import OperatorGroups, RemovePasskeys
+    from keys.address_book.decimals import TokenDecimals
+    from keys.exports.backup_decision import ShareBackup
+    from keys.exports.reactivation import LetAct
+    from keys.policies.attaching import PolicyOfKey, PolicyOfUser
+    from keys.policies.call_decisions import CALLS
+    from keys.policies.editing import RemoveRule
+    from keys.policies.schedules import ChangeSchedule
+    from keys.safeguards.stopping import StartDecision
+    from keys.shares.bans import LiftBans
+    from keys.users import NewApiKey
+    from peers.kits.custodians import EnrolCustodian
+    from peers.kits.decision import MakeKit
+    from peers.plans.decisions import NewKey, PlannedMove
+    from peers.services.accepting import AcceptPeer
+    from peers.services.suspending import ResumePeer
+    from reshare.ledger.decisions import DESTROYED
+    from reshare.ledger.losses import FOUND, LOST
+    from reshare.orders.backups_decision import BackupsDestroyed
+    from reshare.orders.decisions import CHOICES
+    from wallets.ethereum.payments import orders
+
+    shares = DeleteShare(), LiftBans(), LetAct(), ShareBackup()
+    access = StartDecision(), NewApiKey(), OperatorGroups(), RemovePasskeys()
+    policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
+    reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed(), DESTROYED, LOST, FOUND
+    peers = AcceptPeer(), ResumePeer(), NewKey(), MakeKit(), EnrolCustodian()
+    for decision_kind in (*shares, *access, *policies, *reshares, *peers, *orders.KINDS):
+        register(decision_kind)
