@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, TypedDict
 
 from keys.chains.ethereum import read_ethereum
 from keys.chains.table import family_for, family_of, is_recognised
@@ -12,6 +12,13 @@ from transactions.effects import Effect, Reading, Unreadable
 _MAX_LABEL = 100  # stored characters of a text that the caller has chosen, so that all effects fit into an event
 _UNLIMITED = (2**256 - 1, 2**160 - 1)  # the largest allowances of ERC-20 and of Permit2
 _UNSTORABLE = re.compile(r"[\0\ud800-\udfff]")
+
+
+class EffectParams(TypedDict, total=False):
+    """The parameters of a signing request that state what its signature would cause."""
+
+    effects: list[dict[str, Any]]
+    recipient_path: list[int]
 
 
 def reading_of(request: Mapping[str, Any], share: KeyShare | None = None) -> Reading | None:
@@ -52,7 +59,7 @@ def effects_in(data: Mapping[str, Any]) -> list[Effect]:
     return list(map(Effect.from_json, stored)) if isinstance(stored, list) else []
 
 
-def effect_params(request: Mapping[str, Any], share: KeyShare | None = None) -> dict[str, Any]:
+def effect_params(request: Mapping[str, Any], share: KeyShare | None = None) -> EffectParams:
     """Return `effects` and `recipient_path` for the parameters of a signing session. Empty if nothing can be read."""
     try:
         reading = reading_of(request, share)
@@ -60,8 +67,10 @@ def effect_params(request: Mapping[str, Any], share: KeyShare | None = None) -> 
         return {}
     if reading is None:
         return {}
-    path = request.get("recipient_path")
-    return {"effects": stored_effects(reading.effects)} | ({} if path is None else {"recipient_path": list(path)})
+    params = EffectParams(effects=stored_effects(reading.effects))
+    if (path := request.get("recipient_path")) is not None:
+        params["recipient_path"] = list(path)
+    return params
 
 
 def effects_for_log(share: KeyShare, params: Mapping[str, Any], path: Iterable[int]) -> dict[str, Any]:

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from keys.keygen.handler import party_list
+from keys.keygen.start import party_list
 from keys.models import KeyShare
 from keys.selectors import key_of
 from mpc.schemes import scheme_of

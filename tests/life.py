@@ -22,10 +22,10 @@ from msgspec.structs import replace
 
 from keys.calls.sealed_secrets import ensure_box
 from keys.exports.whole_key import export_request
-from keys.keygen.handler import keygen_request
 from keys.keygen.importing import import_request
+from keys.keygen.start import keygen_request
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, Receipt
-from keys.sessions import evidence, relays, rooms, runner, services, signature_queue, worker
+from keys.sessions import evidence, relays, replay, rooms, services, signature_queue, worker
 from keys.sessions.handler import queue_of
 from keys.shares.identities import identity_create
 from keys.signing.start import sign_request
@@ -384,7 +384,7 @@ def vertex(transactional_db: None, tmp_path: Path, settings: Any, monkeypatch: p
     for module in (services, relays, evidence, rooms):
         monkeypatch.setattr(module, "relay", lambda url: made.relay)
     monkeypatch.setattr("mpc.setup.base", SHARED_TRANSFERS)
-    monkeypatch.setattr(runner, "PARK_AFTER", 0.0)
+    monkeypatch.setattr(replay, "PARK_AFTER", 0.0)
     monkeypatch.setattr(worker, "SETTLE_WAIT", 0.0)
 
     def record_task(name: str, args: Sequence[Any] = (), **options: Any) -> None:

@@ -1,6 +1,7 @@
 """The last signing calls on a key's page: its payments, its unsigned calls, and its other signatures."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
 
 from audit.models import Event
 from audit.names import uuids_in
@@ -29,6 +30,7 @@ def _other_signatures(share: KeyShare, done: Sequence[Event], events: Sequence[E
     ids = uuids_in([event.data.get("session", "") for event in done])
     sessions = ProtocolSession.objects.filter(pk__in=ids).only("params", "peer")
     callers = {str(each.pk): f"peer:{each.peer}" if each.peer else f"user:{share.user_id}" for each in sessions}
+    requests: dict[tuple[str, str | None], Mapping[str, Any]]
     requests = {(str(each.pk), item.get("digest")): item for each in sessions for item in items_of(each)}
     requests |= {(x.data.get("session", ""), x.data.get("digest")): x.data for x in events if "effects" in x.data}
     for event in done:

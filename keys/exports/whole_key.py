@@ -5,7 +5,7 @@ restore can't remove it.
 """
 
 from datetime import datetime, timedelta
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 
 import msgspec
 from django.conf import settings
@@ -16,11 +16,12 @@ from audit import services as audit
 from keys.calls import answers, operations
 from keys.calls.caller import check_caller
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, ShareExport
+from keys.models.sessions import SessionParams
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.waiting import end_if_refused
 from keys.safeguards.stopping import check_running
 from keys.selectors import key_of, public_key_hex
-from keys.sessions.handler import SessionHandler
+from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.sessions.services import in_flight, leave, session_open
@@ -36,6 +37,20 @@ from mpc.secret import Secret
 from vertex.errors import ApiError
 
 _JOURNAL = "exported/"
+
+
+class ExportParams(SessionParams):
+    """The parameters of an export."""
+
+    recipient: str  # the party (hex) that gets the key
+    answer_to: str  # the key (hex) to which the answer is sealed
+    caller: str
+    permit: dict[str, Any]
+
+
+def _params(session: ProtocolSession) -> ExportParams:
+    """Return the parameters of an export."""
+    return cast("ExportParams", session.params)
 
 
 def export_request(
@@ -72,12 +87,9 @@ def export_request(
         kind="export",
         share=key,
         operation=operation,
-        params={
-            "recipient": recipient,
-            "answer_to": answer_to.hex(),
-            "caller": operation.caller,
-            "permit": permit.to_data(),
-        },
+        params=ExportParams(
+            recipient=recipient, answer_to=answer_to.hex(), caller=operation.caller, permit=permit.to_data()
+        ),
         room=room,
         min_size=key.threshold or 0,
         max_size=len(key.parties),
@@ -86,10 +98,9 @@ def export_request(
     )
 
 
-class ExportHandler(SessionHandler):
+class ExportHandler(OneShotHandler):
     name: ClassVar[str] = "export"
     queue: ClassVar[str] = "protocol"
-    durable: ClassVar[bool] = False
     time_limit: ClassVar[timedelta] = timedelta(seconds=30)
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
@@ -97,14 +108,14 @@ class ExportHandler(SessionHandler):
 
     def begin(self, session: ProtocolSession) -> bool:
         """Ask rule servers to approve the export, now that all parties have joined."""
-        permit = Permit.from_data(session.share, session.params["permit"])
-        session.params["permit"] = ask_rule_servers(permit, by_worker=True).to_data()
+        permit = Permit.from_data(session.share, _params(session)["permit"])
+        _params(session)["permit"] = ask_rule_servers(permit, by_worker=True).to_data()
         return True
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Secret | None]:
         share = session.share
         require(share, "export")
-        recipient = bytes.fromhex(session.params["recipient"])
+        recipient = bytes.fromhex(_params(session)["recipient"])
         request = ExportRequest(room=session.room, size=session.room_size or 0, recipient=recipient)
         return export(identity_open(share.identity), share_open(share), request, rng)
 
@@ -116,7 +127,7 @@ class ExportHandler(SessionHandler):
     def finish(self, session: ProtocolSession, lease: Lease, result: Secret | None) -> None:
         answer: dict[str, Any] = {}
         if result is not None and session.operation_id:
-            public, chain_code = bytes.fromhex(session.params["answer_to"]), session.share.chain_code or b""
+            public, chain_code = bytes.fromhex(_params(session)["answer_to"]), session.share.chain_code or b""
             secret = {"private_key": result.reveal().hex(), "chain_code": chain_code.hex()}
             scheme = session.share.scheme
             secret |= {"scheme": scheme, "public_key": public_key_hex(scheme, session.share.public_key) or ""}
@@ -144,14 +155,14 @@ def mark_exported(session: ProtocolSession, lease: Lease) -> None:
             )
         check_caller(session.operation)
         with audit.recorded_last():
-            use_permits([Permit.from_data(key, session.params["permit"])])
+            use_permits([Permit.from_data(key, _params(session)["permit"])])
             exported_at = key.exported_at or timezone.now()
             keystore().journal.replace(_name(key), msgspec.msgpack.encode(exported_at))
             lease.update(round=2)
             KeyShare.objects.filter(id=key.id).update(exported_at=exported_at)
-            declare_copy(key, "export", at=bytes.fromhex(session.params["recipient"]))
-        ShareExport.objects.create(share=key, caller=session.params["caller"], kind=ShareExport.WHOLE_KEY)
-        data = {"session": str(session.id), "recipient": session.params["recipient"]}
+            declare_copy(key, "export", at=bytes.fromhex(_params(session)["recipient"]))
+        ShareExport.objects.create(share=key, caller=_params(session)["caller"], kind=ShareExport.WHOLE_KEY)
+        data = {"session": str(session.id), "recipient": _params(session)["recipient"]}
         audit.record(action="key.exported", actor="system", subject=str(key.id), data=data)
         check_running()
 

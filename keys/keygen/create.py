@@ -13,10 +13,10 @@ from django.db import transaction
 
 from audit import services as audit
 from keys.calls import operations
+from keys.keygen import queries
 from keys.models import KeyShare
 from keys.selectors import keygen_id
 from keys.shares.identities import identity_create
-from keys.signing import queries
 from keystore import keystore
 from vertex.errors import ApiError
 from vertex.requests import bound_request_id

@@ -1,117 +1,50 @@
-"""Key generation: the request, and what a worker does with the session.
+"""The handler of key generations, in a worker: it stores the share, and activates it when all parties have theirs.
 
 The key is `quarantined` once its share is stored. It becomes `active` when each party has confirmed, by a signed
 `STORED` receipt, that it has stored its share of the same key.
 """
 
 from datetime import timedelta
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 from uuid import UUID
 
 import msgspec
-from django.conf import settings
 from django.db import transaction
 from django.utils import timezone
 
 from audit import services as audit
 from keys.calls import operations
-from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.models import KeyShare, ProtocolSession
+from keys.models.sessions import SessionParams
 from keys.receipts import receipts
 from keys.receipts.storage_proofs import is_keygen_receipt, issue_keygen_receipt, keygen_statement, stored_parties
-from keys.selectors import key_of
-from keys.sessions.handler import SessionHandler
+from keys.sessions.handler import ReplayedHandler
 from keys.sessions.lease import Lease
-from keys.sessions.rooms import Room
-from keys.sessions.services import in_flight, session_open
-from keys.shares import bans
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
-from keys.shares.permissions import require
 from keys.shares.storage import ShareUnusable, share_open, share_row_from_journal, share_store
-from keys.signing.offers import refuse_old_partners
 from keystore import keystore
 from mpc.errors import Abort
-from mpc.identity import decode_keygen_id
 from mpc.keygen import KeygenConfig, KeygenResult, keygen, verify_preimage
 from mpc.protocol import Protocol, Rng
-from vertex.errors import ApiError
 
 State = KeyShare.State
 
 
-def party_list(texts: list[str], *, own: bytes | None) -> list[bytes]:
-    """Return the identities in a list of keygen ids, sorted. This party's own identity is added if it is missing."""
-    try:
-        parties = [decode_keygen_id(text) for text in texts]
-    except ValueError as error:
-        raise ApiError("bad_request_params", f"keygen ids: {error}") from error
-    if len(set(parties)) != len(parties):
-        raise ApiError("bad_request_params", "a keygen id is listed twice")
-    return sorted({*parties} if own is None else {*parties, own})
+class KeygenParams(SessionParams, total=False):
+    """The parameters of a key generation, whose `parties` get shares."""
+
+    threshold: int
 
 
-def keygen_request(**parameters: Any) -> None:
-    """Join the room for a key generation. A worker starts when the room is full."""
-    generation_open(kind="keygen", more={}, **parameters)
+def keygen_params(session: ProtocolSession) -> KeygenParams:
+    """Return the parameters of a key generation or an import."""
+    return cast("KeygenParams", session.params)
 
 
-def generation_open(
-    *,
-    kind: str,
-    more: dict[str, Any],
-    user: ApiUser,
-    operation: Operation | None,
-    key_id: UUID,
-    scheme: str,
-    num_parties: int,
-    threshold: int,
-    keygen_ids: list[str],
-    room: Room,
-    actor: str = "",
-) -> None:
-    """Join the room of a protocol that makes a key's first shares: a key generation or an import.
-
-    ``more``: parameters of an import. ``actor`` asks, by default the user. Raise ApiError if a parameter is invalid.
-    """
-    key = key_of(user=user, key_id=key_id, scheme=scheme)
-    require(key, "keygen")
-    own = bytes(key.identity.public)
-    parties = party_list(keygen_ids, own=own)
-    if not 2 <= threshold <= num_parties <= settings.VERTEX_MAX_PARTIES:
-        limit = settings.VERTEX_MAX_PARTIES
-        raise ApiError("bad_n_and_t_params", f"use numbers with 2 <= threshold <= num_parties <= {limit}")
-    if len(parties) != num_parties:
-        raise ApiError(
-            "bad_request_params",
-            f"this party and the keygen_ids are {len(parties)} parties, but num_parties is {num_parties}",
-        )
-    bans.refuse_banned(key, parties)
-    refuse_old_partners(key, parties)
-
-    def begin(session: ProtocolSession) -> None:
-        locked = KeyShare.objects.select_for_update().get(id=key.id)
-        require(locked, "keygen")
-        if in_flight(locked, besides=session):
-            raise ApiError("already_performed_keygen", "another protocol is making a share for this key")
-
-    session_open(
-        kind=kind,
-        share=key,
-        operation=operation,
-        params={"threshold": threshold, "parties": [party.hex() for party in parties], **more},
-        room=room,
-        min_size=num_parties,
-        max_size=num_parties,
-        actor=actor or f"user:{user.id}",
-        data={"threshold": threshold, "parties": num_parties},
-        begin=begin,
-    )
-
-
-class KeygenHandler(SessionHandler):
+class KeygenHandler(ReplayedHandler):
     name: ClassVar[str] = "keygen"
     queue: ClassVar[str] = "protocol"
-    durable: ClassVar[bool] = True
     time_limit: ClassVar[timedelta] = timedelta(days=1)
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[KeygenResult]:
@@ -122,8 +55,8 @@ class KeygenHandler(SessionHandler):
         return KeygenConfig(
             room=session.room,
             scheme=session.share.scheme,
-            t=session.params["threshold"],
-            identities=tuple(bytes.fromhex(party) for party in session.params["parties"]),
+            t=keygen_params(session)["threshold"],
+            identities=tuple(bytes.fromhex(party) for party in keygen_params(session)["parties"]),
         )
 
     def finish(self, session: ProtocolSession, lease: Lease, result: KeygenResult) -> None:

@@ -6,11 +6,12 @@ The importer keeps the private key, sealed to the workers' key pair, until its o
 import os
 from contextlib import suppress
 from datetime import timedelta
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NotRequired, cast
 from uuid import UUID
 
 from keys.calls.sealed_secrets import open_in_worker, seal_to_workers
-from keys.keygen.handler import KeygenHandler, generation_open
+from keys.keygen.handler import KeygenHandler, KeygenParams
+from keys.keygen.start import generation_open
 from keys.models import ProtocolSession
 from keys.selectors import key_of
 from keys.sessions.lease import Lease
@@ -26,6 +27,19 @@ from mpc.secret import Secret
 from vertex.errors import ApiError
 
 _PURPOSE, _SCALAR = "import", 32
+
+
+class ImportParams(KeygenParams):
+    """The parameters of an import, in hex. A recipient accepts only this `importer` and the `expected` public key."""
+
+    importer: str | None
+    expected: str | None
+    sealed: NotRequired[str]  # the importer's private key and chain code, until the protocol has ended
+
+
+def _params(session: ProtocolSession) -> ImportParams:
+    """Return the parameters of an import."""
+    return cast("ImportParams", session.params)
 
 
 def importer_request(
@@ -76,7 +90,7 @@ def import_request(
     Only the importer gives ``dealt``, the private key. The recipients may give ``importer_keygen_id`` and
     ``expected_pubkey``, to accept only this importer and this key. Raise ApiError if a parameter is invalid.
     """
-    params: dict[str, Any] = {"importer": None, "expected": None}
+    params = ImportParams(importer=None, expected=None)
     if dealt is not None:
         secret = dealt.key.reveal() + dealt.chain_code.reveal()
         params["sealed"] = seal_to_workers(secret, _PURPOSE, key_id.bytes, room.uuid.encode()).hex()
@@ -105,7 +119,7 @@ class ImportHandler(KeygenHandler):
     time_limit: ClassVar[timedelta] = timedelta(hours=1)
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[KeygenResult]:
-        params = session.params
+        params = _params(session)
         expected = ExpectedImport(
             bytes.fromhex(params["importer"]) if params["importer"] else None,
             bytes.fromhex(params["expected"]) if params["expected"] else None,
@@ -123,12 +137,14 @@ class ImportHandler(KeygenHandler):
 
 
 def _dealt(session: ProtocolSession) -> ImportedKey | None:
-    if "sealed" not in session.params:
+    if "sealed" not in _params(session):
         return None
     place = session.share_id.bytes, session.room.encode()
-    secret = open_in_worker(bytes.fromhex(session.params["sealed"]), _PURPOSE, *place)
+    secret = open_in_worker(bytes.fromhex(_params(session)["sealed"]), _PURPOSE, *place)
     return ImportedKey(Secret(secret[:_SCALAR]), Secret(secret[_SCALAR:]))
 
 
-def _without_secret(session: ProtocolSession) -> dict[str, Any]:
-    return {name: value for name, value in session.params.items() if name != "sealed"}
+def _without_secret(session: ProtocolSession) -> ImportParams:
+    params = _params(session).copy()
+    params.pop("sealed", None)
+    return params

@@ -1,6 +1,8 @@
 """Calls and protocol sessions."""
 
 import uuid
+from collections.abc import Mapping
+from typing import Any, TypedDict, cast
 
 from django.db import models
 from django.db.models import Q
@@ -62,6 +64,26 @@ class Operation(models.Model):
         ]
 
 
+class AwaitedParties(TypedDict):
+    """The round in which a session was parked, and the parties that were missing, in words."""
+
+    round: int
+    parties: str
+
+
+class SessionParams(TypedDict, total=False):
+    """The parameters that `keys.sessions` reads. Each kind of session extends them, and has a reader for its own."""
+
+    variant: str  # selects the handler, if the kind has several
+    sizes: list[int]  # the least and the largest number of parties in the room
+    parties: list[str]  # those (hex) that must take part
+    request_id: str  # of a session without an operation
+    batch: str | None  # the id of the move whose sessions share their steps
+    relays: list[str]  # those at which the session has joined its room
+    awaits: AwaitedParties
+    last_round: list[Any]  # this party's last messages, until no party needs them
+
+
 class ProtocolSession(models.Model):
     """One run of a protocol by this party, in one room of a relay.
 
@@ -90,7 +112,7 @@ class ProtocolSession(models.Model):
     operation = models.OneToOneField(Operation, null=True, on_delete=models.SET_NULL, related_name="session")
     share = models.ForeignKey(KeyShare, on_delete=models.PROTECT, related_name="sessions")
     peer = models.CharField(max_length=64, default="", db_default="", blank=True)  # the peer that asked, if one did
-    params = models.JSONField(default=dict)
+    params: "models.JSONField[Mapping[str, object], SessionParams]" = models.JSONField(default=dict)
     relay = models.CharField(max_length=300)
     room = models.CharField(max_length=64)
     room_size = models.SmallIntegerField(null=True)
@@ -155,7 +177,8 @@ class ProtocolSession(models.Model):
     @property
     def request_ids(self) -> list[str]:
         """The X-Request-Ids of all calls that the session serves."""
-        return [self.request_id, *(item.get("request_id", "") for item in self.params.get("items", ()))]
+        items = cast("dict[str, Any]", self.params).get("items", ())  # those of a batch of signatures
+        return [self.request_id, *(item.get("request_id", "") for item in items)]
 
 
 class UsedSid(models.Model):

@@ -9,8 +9,8 @@ from django.db.models import QuerySet
 from keys.calls.caller import check_caller
 from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Denied, Permit, check_again
+from keys.sessions.params import permit_of
 from keys.sessions.services import UNSTARTED, session_fail
-from keys.sessions.signing_requests import is_batch
 from vertex.errors import ApiError
 
 
@@ -24,11 +24,10 @@ def end_refused_sessions(shares: QuerySet[KeyShare]) -> None:
 
     def end() -> None:
         for session in waiting.select_related("share"):
-            # A party that joins a quorum has no permit that could be checked again, so its session goes on.
-            if is_batch(session) or session.params.get("permit") is None:
+            if (permit := permit_of(session)) is None:
                 continue
             try:
-                check_again(Permit.from_data(session.share, session.params["permit"]))
+                check_again(Permit.from_data(session.share, permit))
             except Denied as denied:
                 session_fail(session_id=session.id, error=denied, actor="system")
 
@@ -40,8 +39,8 @@ def end_if_refused(session: ProtocolSession) -> None:
     try:
         with transaction.atomic():
             check_caller(session.operation)
-        if not is_batch(session) and session.params.get("permit") is not None:
-            check_again(Permit.from_data(session.share, session.params["permit"]))
+        if (permit := permit_of(session)) is not None:
+            check_again(Permit.from_data(session.share, permit))
     except ApiError as refused:
         session_fail(session_id=session.id, error=refused, actor="system")
 

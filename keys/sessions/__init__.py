@@ -10,8 +10,9 @@
 | `lease` | ensures that only one worker works on a session |
 | `worker` | runs a session until it ends or has to wait |
 | `runner` | exchanges messages between the protocol and the relay |
+| `replay` | does that for sessions that survive a crash |
 | `message_log` | stores the messages from which a session is replayed |
-| `batches` | lets the sessions of a move share commits, disk flushes and requests |
+| `move_batches` | lets the sessions of a move share commits, disk flushes and requests |
 | `attendance` | finds the parties that have answered and those that are missing, and names them in errors |
 | `timing` | measures the phases of a session, and notes slow parties |
 | `lateness` | records the parties that were slow or missing |

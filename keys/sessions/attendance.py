@@ -10,7 +10,7 @@ from datetime import timedelta
 
 from keys.models import ProtocolSession
 from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, WaitEnded
-from keys.sessions.handler import handler_of
+from keys.sessions.handler import handler_of, is_replayed
 from keys.sessions.lateness import name_parties
 from keys.sessions.rooms import PartyRefused, parties_in_room, refused_error
 
@@ -85,7 +85,7 @@ def missing_parties_error(session: ProtocolSession, *, ask_relay: bool = True) -
     if attendance is None or attendance.is_incomplete:
         size = session.room_size or "?"
         cause, why = TIMED_OUT, f"not all {size} parties joined room {session.room} in time{describe(attendance)}"
-    elif session.state == State.JOINING and handler_of(session).durable:  # it needs no worker to join
+    elif session.state == State.JOINING and is_replayed(session):  # it needs no worker to join
         cause, why = TOO_LATE, f"no answer through relay {session.relay}"
     else:
         cause, why = TOO_LATE, "this vertex did not begin the call in time, so check its workers and `listen`"

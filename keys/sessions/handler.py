@@ -16,7 +16,7 @@ from vertex.errors import ApiError
 
 
 class SessionHandler(ABC):
-    """The code for one kind of session, such as signing.
+    """The code for one kind of session. Each is a `OneShotHandler` or a `ReplayedHandler`.
 
     Its methods run in the worker that holds the session's lease. Only `error`, `handle_failure` and `fail_calls` may
     also run in other processes, if the session fails before a worker has begun it.
@@ -26,13 +26,8 @@ class SessionHandler(ABC):
     #: The value of `params["variant"]` in this handler's sessions, if their kind has several handlers.
     variant: ClassVar[str] = ""
     queue: ClassVar[str]
-    #: True if the session survives a crash, because a worker can replay it from its stored messages.
-    durable: ClassVar[bool]
     #: The time that a session may take once its room is full.
     time_limit: ClassVar[timedelta]
-    #: The maximum age of a session that only waits until the other parties have finished. Up to this age, the worker
-    #: restores the session's room if the relay has lost it.
-    restores_room_for: ClassVar[timedelta] = timedelta(days=1)
 
     def begin(self, session: ProtocolSession) -> bool:
         """Prepare a session before its protocol starts.
@@ -42,19 +37,11 @@ class SessionHandler(ABC):
         """
         return True
 
-    def can_begin(self, session: ProtocolSession) -> bool:
-        """Return whether this party may send its first message before it knows that all parties take part."""
-        return False
-
     def before_join(self, session: ProtocolSession, lease: Lease) -> None:
         """Do what must precede a worker's joining of the room. An ApiError ends the session."""
 
     def join_wait(self, session: ProtocolSession) -> float | None:
         """Return the seconds for which a worker waits until the room is full, or None for the usual time."""
-        return None
-
-    def round_wait(self, session: ProtocolSession, round: int) -> float | None:
-        """Return the seconds after which a round of a signature or export times out, or None for the usual time."""
         return None
 
     def needed_parties(self, session: ProtocolSession) -> Collection[str]:
@@ -104,6 +91,32 @@ class SessionHandler(ABC):
         if session.operation_id:
             operations.finish(operation_id=session.operation_id, error=error)
 
+
+class OneShotHandler(SessionHandler):
+    """A handler whose protocol runs in one worker's memory: signing, an export, or a kit.
+
+    Its randomness and its messages are never stored, so nothing can replay them. A crash ends the session.
+    """
+
+    def can_begin(self, session: ProtocolSession) -> bool:
+        """Return whether this party may send its first message before it knows that all parties take part."""
+        return False
+
+    def round_wait(self, session: ProtocolSession, round: int) -> float | None:
+        """Return the seconds after which a round of a signature or export times out, or None for the usual time."""
+        return None
+
+
+class ReplayedHandler(SessionHandler):
+    """A handler whose protocol makes shares: a key generation, an import, or a reshare.
+
+    Its seed and its messages are stored, so that any worker can replay them. Afterwards the parties exchange receipts.
+    """
+
+    #: The maximum age of a session that only waits until the other parties have finished. Up to this age, the worker
+    #: restores the session's room if the relay has lost it.
+    restores_room_for: ClassVar[timedelta] = timedelta(days=1)
+
     def expected_receipts(self, session: ProtocolSession) -> dict[bytes, set[str]]:
         """Return the identities (hex) of the parties whose receipts this session expects.
 
@@ -149,17 +162,31 @@ class SessionHandler(ABC):
         return True
 
 
-_handlers: dict[tuple[str, str], SessionHandler] = {}  # by kind and variant
+Handler = OneShotHandler | ReplayedHandler
+_handlers: dict[tuple[str, str], Handler] = {}  # by kind and variant
 
 
-def register(handler: SessionHandler) -> None:
-    """Register the handler of one kind of session. Called when the Django app that defines the handler is ready."""
+def register(handler: Handler) -> None:
+    """Register the handler of one kind of session. `node.apps` lists them."""
     _handlers[handler.name, handler.variant] = handler
 
 
-def handler_of(session: ProtocolSession) -> SessionHandler:
+def handler_of(session: ProtocolSession) -> Handler:
     """Return the handler of a session."""
     return _handlers[session.kind, session.params.get("variant", "")]
+
+
+def is_replayed(session: ProtocolSession) -> bool:
+    """Return whether a session survives the crash of its worker."""
+    return isinstance(handler_of(session), ReplayedHandler)
+
+
+def replayed_handler_of(session: ProtocolSession) -> ReplayedHandler:
+    """Return the handler of a session that exchanges receipts."""
+    handler = handler_of(session)
+    if not isinstance(handler, ReplayedHandler):
+        raise TypeError(f"sessions of kind {session.kind} have no receipts")
+    return handler
 
 
 def queue_of(kind: str) -> str:

@@ -9,6 +9,7 @@ from typing import Any
 
 from keys.chains.bitcoin import bitcoin_wallet, spend_of
 from keys.models import KeyShare
+from keys.sessions.params import SignatureParams, SigningItem
 from mpc.batch import NOT_AGREED, Result
 from mpc.errors import Abort
 from mpc.schemes import scheme_of
@@ -20,19 +21,22 @@ from vertex.errors import ApiError
 SignedPsbt = dict[str, str]  # the API's answer
 
 
-def psbt_params(share: KeyShare, fields: Mapping[str, Any]) -> dict[str, Any]:
+def psbt_params(share: KeyShare, fields: Mapping[str, Any]) -> SigningItem:
     """Return the parameters of a session that sign a request's `psbt`. Raise ApiError if it can't be read."""
     try:
         spend = spend_of(share, fields)
     except Unreadable as error:
         raise ApiError("bad_request_params", f"psbt: {error}") from error
-    # The empty tweak is that of an output without a script tree (BIP86).
-    name, more = ("digest", {}) if scheme_of(share.scheme).pairwise else ("message", {"tweak": ""})
-    inputs = [{name: each.sighash.hex(), "path": list(each.path), **more} for each in spend.inputs]
+    if scheme_of(share.scheme).pairwise:
+        inputs = [SignatureParams(digest=spent.sighash.hex(), path=list(spent.path)) for spent in spend.inputs]
+    else:  # the empty tweak is that of an output without a script tree (BIP86)
+        inputs = [
+            SignatureParams(message=spent.sighash.hex(), path=list(spent.path), tweak="") for spent in spend.inputs
+        ]
     return {"digest": spend.txid, "path": [], "inputs": inputs}
 
 
-def signed_psbt(share: KeyShare, item: Mapping[str, Any], results: Sequence[Result]) -> SignedPsbt | Abort:
+def signed_psbt(share: KeyShare, item: SigningItem, results: Sequence[Result]) -> SignedPsbt | Abort:
     """Return a request's PSBT with the signatures of all its inputs, or the reason why one is missing."""
     signatures = [each.der if isinstance(each, Signature) else each for each in results if not isinstance(each, Abort)]
     if missing := [each for each in results if isinstance(each, Abort)]:

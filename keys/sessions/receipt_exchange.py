@@ -17,7 +17,7 @@ from keys.models import ProtocolSession
 from keys.receipts import receipts
 from keys.sessions import failover, queries
 from keys.sessions.failure_notices import FailureNotice, read_notices
-from keys.sessions.handler import handler_of
+from keys.sessions.handler import replayed_handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.move_batches import commit_all, together
 from keys.sessions.relays import exchange
@@ -74,7 +74,7 @@ def exchange_receipts(session: ProtocolSession, lease: Lease, *, wait: float, se
     the relay has lost the room, only create the room again. The next call then posts everything.
     """
     party = bytes(session.share.identity.public).hex()
-    signers = handler_of(session).expected_receipts(session)
+    signers = replayed_handler_of(session).expected_receipts(session)
     stored = _stored_messages(session, list(signers)) | ({SETTLED: b""} if settled else {})
     if session.poll_at is not None:  # no news have woken this session, so the relay may have lost messages
         session.poll_at, session.posted, wait = None, [], 0.0
@@ -198,7 +198,7 @@ def _post_and_read(
 def _stored_messages(session: ProtocolSession, subjects: list[bytes]) -> dict[str, bytes]:
     """Return the stored receipts, statements and entries to post to the session's room, by message name."""
     found = queries.receipts_and_statements(subjects, session.sid, receipt_prefix=RECEIPT, statement_prefix=STATEMENT)
-    entries = handler_of(session).ledger_messages(session)
+    entries = replayed_handler_of(session).ledger_messages(session)
     return found | {LEDGER + receipts.fingerprint(each).hex(): each for each in entries}
 
 
@@ -230,7 +230,7 @@ def _store_receipts(received: Iterable[bytes], session: ProtocolSession, signers
     All other receipts are dropped. Otherwise strangers could fill the database, because anybody can create identities
     and sign receipts.
     """
-    handler, expected, others = handler_of(session), {}, []
+    handler, expected, others = replayed_handler_of(session), {}, []
     for encoded in received:
         try:
             receipt = receipts.parse(encoded)

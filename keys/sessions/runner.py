@@ -1,46 +1,37 @@
-"""The runner of a protocol: in each round it exchanges messages with the other parties through the relay.
-
-After a crash, it first replays the messages that were stored before.
-"""
+"""The runners of protocols. In each round they exchange messages with the other parties through the relay."""
 
 import time
+from abc import ABC, abstractmethod
 from collections import Counter, defaultdict
 from collections.abc import Iterable
 from contextlib import suppress
+from datetime import timedelta
 from threading import Lock
 from typing import Any
 
 from django.conf import settings
 from django.db import connection
 
-from keys import clock
 from keys.models import ProtocolSession
-from keys.sessions import failover
 from keys.sessions.attendance import describe, first_round_attendance, refusal_error
 from keys.sessions.evidence import EVIDENCE, equivocation_blame, judge_evidence, second_hello_abort
 from keys.sessions.failure_notices import FailureNotice, read_notices
 from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, PartyFault
-from keys.sessions.handler import SessionHandler
+from keys.sessions.handler import Handler, OneShotHandler
 from keys.sessions.lateness import SLOW
 from keys.sessions.lease import Lease
 from keys.sessions.long_frames import FrameReader, to_messages
-from keys.sessions.message_log import SessionLog
-from keys.sessions.receipt_exchange import RECEIPT, keep_last_round
 from keys.sessions.relays import exchange
-from keys.sessions.rooms import JOIN_WAIT, PartyRefused, is_unknown_room, join, releases_differ, restore_room
+from keys.sessions.rooms import JOIN_WAIT, PartyRefused, join, releases_differ
 from keys.sessions.timing import Timing
 from mpc.envelope import is_equivocation, open_body, session_of
-from mpc.errors import Abort
 from mpc.hello import HELLO_ROUND
 from mpc.params import VERSION
-from mpc.protocol import BROADCAST, Frame, Protocol, SeededRng, Step, SystemRng
+from mpc.protocol import BROADCAST, Frame, Protocol, Rng, Step, SystemRng
 from mpc.sharing import ranks
 from relay.client import PROTOCOL_SLOT, Exchanged, Message, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 
-# Seconds without new messages after which a worker releases a durable session. Other parties may compute for seconds if
-# many keys are generated or moved at once, and the replay of a released session costs more than a waiting thread.
-PARK_AFTER = 6.0
 ROUND_WAIT = 10.0  # seconds that a signing or export session waits for the messages of a round
 # Limits of unread messages, so that a relay can't fill the memory: the total size (bytes), and the number per sender.
 # The size of a message is that of its body plus `FRAME_OVERHEAD`. An honest party sends fewer than 16 messages.
@@ -74,20 +65,16 @@ class RefusedInRoom(Exception):
         super().__init__(self.error.message)
 
 
-class Runner:
-    """The runner of one session. It runs the protocol until the protocol ends or has to wait.
+class Runner(ABC):
+    """The runner of one session. It runs the protocol until the protocol ends or has to wait, or `left` has passed."""
 
-    A durable session stores its messages before it sends them, so that any worker can replay the session later. While
-    such a session waits, its worker does other work. Other sessions keep their worker while they wait.
-    """
-
-    def __init__(self, session: ProtocolSession, handler: SessionHandler, lease: Lease, timing: Timing) -> None:
+    def __init__(
+        self, session: ProtocolSession, handler: Handler, lease: Lease, timing: Timing, left: timedelta
+    ) -> None:
         self._session, self._handler, self._lease, self._timing = session, handler, lease, timing
         self._party = bytes(session.share.identity.public)
-        self._log = SessionLog(session, lease) if handler.durable else None
         self._computing = computing[handler.queue]
         self._cursor = ""
-        self._sent: list[list[Message]] = []  # a durable session's messages of each round, for further relays
         self._reader = FrameReader()
         self._unread: list[Frame] = []  # some are for later rounds, because another party may be ahead
         self._unread_bytes = 0
@@ -100,16 +87,24 @@ class Runner:
         self._inbound: list[Frame] = []  # the messages that it has collected
         self._is_new = True  # false while a round is replayed
         self._is_late = False  # true if a round lacked only this party's messages when another party's notice came
-        # If a session can't be replayed, its time limit begins now, because its room has just filled.
-        left = session.deadline - clock.now() if handler.durable else handler.time_limit
         self._until = time.monotonic() + left.total_seconds()
 
+    @abstractmethod
     def run(self) -> Any:
         """Run the protocol and return its result.
 
         Raises the errors of the protocol and the relay, and Parked, TimedOut, Refused, PartyFailed or LeaseLost.
         """
-        rng = SeededRng(self._log.seed) if self._log else SystemRng()
+
+    @abstractmethod
+    def _patience(self, round: int) -> float:
+        """Return the seconds for which this worker waits for a round's messages."""
+
+    @abstractmethod
+    def _park_or_time_out(self, step: Step, inbound: list[Frame], *, waited: float) -> None:
+        """End the wait for a round whose messages have not come within `_patience`."""
+
+    def _run_with(self, rng: Rng) -> Any:
         generator: Protocol[Any] = self._handler.protocol(self._session, rng)
         value: Any = None
         while True:
@@ -117,8 +112,6 @@ class Runner:
                 with self._computing, self._timing.phase("compute"):
                     item = generator.send(value)
             except StopIteration as done:
-                if self._sent:
-                    keep_last_round(self._session, self._sent[-1])
                 return done.value
             if isinstance(item, Step):
                 value = self._round(item)
@@ -128,15 +121,7 @@ class Runner:
     def _round(self, step: Step) -> list[Frame]:
         inbound: list[Frame] = []
         self._step, self._inbound = step, inbound
-        self._is_new = not (self._log and self._log.has_sent(step.round))
-        if self._log:
-            self._log.send(step.round, step.frames)
-            self._sent.append(list(to_messages(step.frames)))
-            inbound += [frame for frame in self._log.inbound(step.round) if step.accept(frame)]
-        stored = len(inbound)
         self._wait_for_messages(step, inbound)
-        if self._log and len(inbound) > stored:
-            self._log.receive(step.round, inbound[stored:])
         if step.round == HELLO_ROUND:
             self._others = {frame.sender for frame in inbound}
         elif inbound:
@@ -176,9 +161,6 @@ class Runner:
         if outgoing:
             self._exchange(outgoing)
         self._is_late |= self._is_new and (follows_notice or bool(outgoing and self._notices))
-
-    def _patience(self, round: int) -> float:
-        return PARK_AFTER if self._log else self._handler.round_wait(self._session, round) or ROUND_WAIT
 
     def _attendance(self, step: Step, inbound: list[Frame]) -> Attendance:
         """Return the parties whose messages of this round have arrived, and those whose messages are missing."""
@@ -252,72 +234,6 @@ class Runner:
             self._unread_bytes += size
             self._unread_of[frame.sender] += 1
 
-    def _park_or_time_out(self, step: Step, inbound: list[Frame], *, waited: float) -> None:
-        """Raise Parked if the session can be replayed, else TimedOut.
-
-        Return without an error if the round's last messages have just arrived.
-        """
-        if self._log is None:
-            raise self._timed_out(step, inbound)
-        # Clear the flag `woken`, because the messages that set it have been read. If it stayed set, the worker would
-        # replay the session at once instead of parking it.
-        self._lease.update(woken=False)
-        self._exchange([])
-        if self._missing(step, inbound) and not self._complete_elsewhere(step, inbound):
-            self._log.receive(step.round, inbound)
-            if waited > SLOW and not self._session.params.get("batch"):
-                self._note_awaited(step, inbound, waited)
-            raise Parked
-
-    def _complete_elsewhere(self, step: Step, inbound: list[Frame]) -> bool:
-        """Collect the round's messages at further relays, and move to one that has some. Return whether all are in."""
-        for url, answer in failover.further_answers(self._session, self._lease, self._sent):
-            known = len(inbound)
-            self._read_anew(answer)
-            missing = self._missing(step, inbound)
-            if len(inbound) > known:
-                failover.move(self._session, self._lease, url)
-            if not missing:
-                return True
-        return False
-
-    def _change_relay(self) -> bool:
-        """Move to the first further relay that answers. Return False if there is none."""
-        for url, answer in failover.further_answers(self._session, self._lease, self._sent):
-            failover.move(self._session, self._lease, url)
-            self._read_anew(answer)
-            return True
-        return False
-
-    def _read_anew(self, answer: Exchanged) -> None:
-        """Replace the unread messages by a further relay's, so that one relay can't crowd out those of another.
-
-        Unsigned reports are ignored, so that asking a relay doesn't let it end the session.
-        """
-        self._reader, self._unread, self._unread_bytes, self._unread_of = FrameReader(), [], 0, Counter()
-        signed = [notice for notice in read_notices(self._session, answer.messages) if notice.signed]
-        self._notices = [*signed, *self._notices][:MAX_FRAMES]
-        self._read(answer)
-
-    def _note_awaited(self, step: Step, inbound: list[Frame], waited: float) -> None:
-        """Store the parties for which a parked session waits, for a caller whose own wait ends meanwhile."""
-        attendance = self._attendance(step, inbound)
-        if self._is_new:  # the run that receives their messages will not know how long they took
-            self._timing.note_slow(attendance.missing, step.round, waited)
-        self._session.params["awaits"] = {"round": step.round, "parties": describe(attendance)}
-        self._lease.update(params=self._session.params)
-
-    def _restore_room(self, refusal: RelayRefused) -> None:
-        """Create the session's room again after the relay has lost it. Always raise Parked.
-
-        The session is then replayed later, and posts all its messages again.
-        """
-        try:
-            restore_room(self._session, self._session.relay)
-        except RelayUnavailable as error:
-            raise Parked from error
-        raise Parked from refusal
-
     def _exchange(self, outgoing: list[Message], *, wait: float = 0.0, want: int = 1) -> None:
         """Post messages to the room, and read the other parties' new messages.
 
@@ -325,25 +241,8 @@ class Runner:
         """
         self._lease.renew()
         connection.close()  # don't hold a database connection while waiting
-        try:
-            if self._log:
-                failover.check_relay(self._session)
-            if self._session.state == ProtocolSession.State.JOINING:
-                with self._timing.phase("join"):
-                    answer = self._enter_room(outgoing)
-            else:
-                with self._timing.phase("wait"):
-                    answer = exchange(self._session, outgoing, after=self._cursor, wait=wait, want=want)
-        except (RelayRefused, RelayUnavailable) as error:
-            if not self._log:
-                raise
-            if self._change_relay():
-                return
-            if isinstance(error, RelayUnavailable):
-                raise Parked from error
-            if is_unknown_room(error):
-                self._restore_room(error)
-            raise
+        if (answer := self._ask_relay(outgoing, wait=wait, want=want)) is None:
+            return
         for message in answer.messages:
             if message.session == EVIDENCE:
                 self._check_evidence(message.body)
@@ -357,11 +256,16 @@ class Runner:
             self._session.cursor = answer.cursor  # the exchange of receipts need not read these messages again
         self._read(answer)
 
+    def _ask_relay(self, outgoing: list[Message], *, wait: float, want: int) -> Exchanged | None:
+        """Return the relay's answer, or None if another relay's answer was read in its place."""
+        if self._session.state == ProtocolSession.State.JOINING:
+            with self._timing.phase("join"):
+                return self._enter_room(outgoing)
+        with self._timing.phase("wait"):
+            return exchange(self._session, outgoing, after=self._cursor, wait=wait, want=want)
+
     def _read(self, answer: Exchanged) -> None:
         self._cursor = answer.cursor
-        for message in answer.messages:
-            if message.session.startswith(RECEIPT):
-                self._receive_receipt(message.body)
         self._keep_frames(answer.messages)
 
     def _keep_frames(self, messages: Iterable[Message]) -> None:
@@ -379,15 +283,6 @@ class Runner:
                 attendance = None  # the sender gave up in an earlier round, so the others are not late in this one
         return RefusedInRoom(refusal_error(self._session, err_type, answer.refused_by, attendance))
 
-    def _receive_receipt(self, receipt: bytes) -> None:
-        """Pass a receipt to the handler. If it ends the protocol, prefer the error of a notice, which has the cause."""
-        try:
-            self._handler.receive_early_receipt(self._session, self._lease, receipt)
-        except Abort as abort:
-            if self._notices and self._notices[0].signed:
-                raise self._notices[0].error() from abort
-            raise
-
     def _enter_room(self, messages: list[Message]) -> Exchanged:
         """Join the room, and post this party's first messages as soon as all parties have joined."""
         joined = join(self._session, wait=self._handler.join_wait(self._session) or JOIN_WAIT, messages=messages)
@@ -404,14 +299,30 @@ class Runner:
     def _check_evidence(self, evidence: bytes) -> None:
         """Verify evidence that another party posted. Raise Blame if it proves that a party cheated in this session."""
         self._evidence_seen += 1
-        if self._sid is None and self._log:  # during a replay, read the session id from the stored messages
-            self._sid = next(map(session_of, self._log.inbound(1)), None)
         if self._sid is None or self._evidence_seen > MAX_FRAMES:
             return
         parties = [bytes.fromhex(party) for party in self._session.params.get("parties", [])]
         scheme = self._session.share.scheme
         if blame := judge_evidence(evidence, sid=self._sid, scheme=scheme, coordinates=ranks(parties)):
             raise blame
+
+
+class OneShotRunner(Runner):
+    """The runner that stores nothing, and keeps its worker while it waits. Its time begins when its room is full."""
+
+    _handler: OneShotHandler
+
+    def __init__(self, session: ProtocolSession, handler: OneShotHandler, lease: Lease, timing: Timing) -> None:
+        super().__init__(session, handler, lease, timing, handler.time_limit)
+
+    def run(self) -> Any:
+        return self._run_with(SystemRng())
+
+    def _patience(self, round: int) -> float:
+        return self._handler.round_wait(self._session, round) or ROUND_WAIT
+
+    def _park_or_time_out(self, step: Step, inbound: list[Frame], *, waited: float) -> None:
+        raise self._timed_out(step, inbound)
 
 
 def _check_version(message: Message) -> None:

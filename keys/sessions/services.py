@@ -21,6 +21,7 @@ from audit.peer_names import name_peers_in
 from keys import clock
 from keys.calls import abandoned
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.models.sessions import SessionParams
 from keys.safeguards.stopping import check_running
 from keys.sessions import failover, lateness, queries
 from keys.sessions.attendance import missing_parties_error, refusal_error
@@ -28,7 +29,7 @@ from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
 from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, WaitEnded
-from keys.sessions.handler import handler_of
+from keys.sessions.handler import handler_of, is_replayed
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.move_batches import step_aside
 from keys.sessions.refusals import send_refusal
@@ -70,7 +71,7 @@ def session_open(
     kind: str,
     share: KeyShare,
     operation: Operation | None,
-    params: dict[str, Any],
+    params: SessionParams,
     room: Room,
     min_size: int,
     max_size: int,
@@ -96,7 +97,7 @@ def session_open(
             if operation is not None:
                 abandoned.require_pending(operation)
             session = new_session(kind, share, params | {"sizes": [min_size, max_size]}, room, operation=operation)
-            if handler_of(session).durable and (operation is None or room.relay_address is None):
+            if is_replayed(session) and (operation is None or room.relay_address is None):
                 failover.allow(session)
             session_store(session, actor=actor, data=data if isinstance(data, list) else [data], begin=begin)
             if session.woken:
@@ -120,7 +121,7 @@ def session_open(
 def new_session(
     kind: str,
     share: KeyShare,
-    params: dict[str, Any],
+    params: SessionParams,
     room: Room,
     *,
     operation: Operation | None = None,
@@ -155,7 +156,7 @@ def session_store(
     If the session can't be replayed, a worker joins its room after the commit. The transaction raises IntegrityError if
     the share has used this room before.
     """
-    session.woken = not handler_of(session).durable
+    session.woken = not is_replayed(session)
     # If this process dies before it stores the relay's answer, the periodic sweep joins again at this time.
     queries.insert_session(session, poll_in=10 * settings.VERTEX_SWEEP)
     begin(session)
@@ -270,7 +271,7 @@ def session_cancel(operation_id: UUID) -> bool:
     if session.state in UNSTARTED and session.lease_until is None:
         error = missing_parties_error(session)
         return session_fail(session_id=session.id, error=error, actor="system", cause=error.cause)
-    return not (handler_of(session).durable or has_worker(session)) and end_lost_session(session)
+    return not (is_replayed(session) or has_worker(session)) and end_lost_session(session)
 
 
 def has_worker(session: ProtocolSession) -> bool:
@@ -304,7 +305,7 @@ def session_fail(
     # Destroy the session's encryption key even if the row names none, because a restored database may have lost the
     # reference. Without a lease there is normally no key yet, because no worker has begun the session. If a database
     # restore has left one, `destroy_orphaned_keys` destroys it.
-    if lease is not None and handler_of(session).durable:
+    if lease is not None and is_replayed(session):
         try:
             session_material_destroy(session)
         except (KeystoreUnavailable, KeystoreClosed):

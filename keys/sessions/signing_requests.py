@@ -1,8 +1,6 @@
 """Conversion of stored signing requests for the protocol, and of the protocol's results for the API.
 
-``session.params`` contains the parameters of a single request, or ``{"items": […]}`` for a batch. Each item has the
-parameters of one request, or ``{"error": …}`` if this vertex refused that request. A request has one signature,
-except that of a PSBT (`psbts`). The protocol gets one list of all signatures.
+A request has one signature, except that of a PSBT (`psbts`). The protocol gets one list of all signatures.
 """
 
 from collections.abc import Collection, Iterable, Sequence
@@ -12,6 +10,7 @@ from uuid import UUID
 
 from keys.effects import effects_for_log
 from keys.models import ProtocolSession
+from keys.sessions.params import SignatureParams, SigningItem, sign_params
 from keys.sessions.psbts import SignedPsbt, signed_psbt
 from mpc.batch import NOT_AGREED, BatchRequest, Request, Result
 from mpc.errors import Abort
@@ -20,25 +19,23 @@ from mpc.schemes import scheme_of
 from mpc.sign import Signature, SignRequest
 from vertex.errors import ApiError
 
-Item = dict[str, Any]
-
 
 def is_batch(session: ProtocolSession) -> bool:
     """Return whether the session signs a batch of requests."""
-    return "items" in session.params
+    return "items" in sign_params(session)
 
 
-def items_of(session: ProtocolSession) -> list[Item]:
+def items_of(session: ProtocolSession) -> list[SigningItem]:
     """Return the parameters of each request in a signing session."""
-    return list(session.params["items"]) if is_batch(session) else [session.params]
+    return list(sign_params(session)["items"]) if is_batch(session) else [sign_params(session)]
 
 
-def signatures_of(item: Item) -> list[Item]:
+def signatures_of(item: SigningItem) -> list[SignatureParams]:
     """Return the parameters of each signature that a request needs."""
     return list(item.get("inputs", [item]))
 
 
-def request_of(session: ProtocolSession, item: Item, index: int = 0) -> Request:
+def request_of(session: ProtocolSession, item: SignatureParams, index: int = 0) -> Request:
     """Return the request for one signature in the form that the protocol takes."""
     common: dict[str, Any] = {
         "room": session.room,

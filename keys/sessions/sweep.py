@@ -12,7 +12,7 @@ from keys.calls import abandoned, operations
 from keys.models import ProtocolSession
 from keys.sessions.attendance import missing_parties_error
 from keys.sessions.dispatch import PROTOCOL, backlog
-from keys.sessions.handler import handler_of, queue_of
+from keys.sessions.handler import is_replayed, queue_of
 from keys.sessions.rooms import rejoin
 from keys.sessions.services import (
     UNSTARTED,
@@ -75,7 +75,7 @@ def sweep() -> int:
     # Take some at random. In a fixed order, the many waiting sessions of one user could keep all others out.
     for session in unfinished.filter(stale).order_by("?")[:AT_ONCE]:
         too_late = session.state == State.JOINING and session.deadline < clock.now()  # no worker may claim it any more
-        if too_late or (session.state == State.RUNNING and not handler_of(session).durable):
+        if too_late or (session.state == State.RUNNING and not is_replayed(session)):
             end_lost_session(session)
         elif may_send_tasks or queue_of(session.kind) != PROTOCOL:
             wake(session, polled=True)

@@ -19,13 +19,14 @@ from keys.safeguards.stopping import check_running
 from keys.sessions import queries
 from keys.sessions.attendance import refusal_error
 from keys.sessions.failure_notices import FailureNotice
-from keys.sessions.handler import SessionHandler, handler_of, kinds_of
+from keys.sessions.handler import Handler, OneShotHandler, ReplayedHandler, handler_of, kinds_of
 from keys.sessions.lease import Lease, LeaseLost, claim, load_session
 from keys.sessions.move_batches import hurry, member_of
 from keys.sessions.protocol_errors import EXPECTED, TRANSIENT_ERRORS, api_error, cause_of
 from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
+from keys.sessions.replay import ReplayedRunner
 from keys.sessions.rooms import JOIN_WAIT, join
-from keys.sessions.runner import NotAllJoined, Parked, Runner
+from keys.sessions.runner import NotAllJoined, OneShotRunner, Parked
 from keys.sessions.services import leave, running_fields, session_fail, worker_lost_error
 from keys.sessions.timing import Timing
 from keys.shares.session_keys import session_material_destroy
@@ -85,7 +86,8 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
         if session.state == State.JOINING:
             if not _may_join(session, handler, lease):
                 return True
-            joins_with_message = session.room_size is not None and handler.can_begin(session)
+            can_begin = isinstance(handler, OneShotHandler) and handler.can_begin(session)
+            joins_with_message = session.room_size is not None and can_begin
             if joins_with_message:
                 _run_protocol(session, handler, lease, timing)
                 if session.state != State.JOINING:
@@ -99,11 +101,11 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
                 return waits
         if session.state in (State.READY, State.RUNNING):
             _run_protocol(session, handler, lease, timing)
-            if not handler.durable:
+            if isinstance(handler, OneShotHandler):
                 return True
             cursor, session = session.cursor, load_session(session.id)
             session.cursor = cursor  # it is stored with the first receipts
-        if session.state == State.SETTLING:
+        if session.state == State.SETTLING and isinstance(handler, ReplayedHandler):
             _settle(session, handler, lease)
     except Parked:
         return lease.park(poll_in=_pause(session))
@@ -112,7 +114,7 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
     except Exception as error:
         log.exception("session_interrupted", session=str(session.id), kind=session.kind)
         connection.close()
-        if handler.durable:
+        if isinstance(handler, ReplayedHandler):
             lease.give_back(poll_in=_pause(session))
         else:
             session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease)
@@ -121,7 +123,7 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
     return True
 
 
-def _may_join(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> bool:
+def _may_join(session: ProtocolSession, handler: Handler, lease: Lease) -> bool:
     """Let the handler prepare the joining. If that fails, end the session and return False."""
     try:
         handler.before_join(session, lease)
@@ -151,7 +153,7 @@ def _join(session: ProtocolSession, lease: Lease, *, wait: float) -> None:
         session.state = State.READY if joined.full else State.WAITING
 
 
-def _run_protocol(session: ProtocolSession, handler: SessionHandler, lease: Lease, timing: Timing) -> None:
+def _run_protocol(session: ProtocolSession, handler: Handler, lease: Lease, timing: Timing) -> None:
     """Run the protocol and store its result.
 
     A ProtocolError while the result is stored ends the session. After other errors the session is retried.
@@ -165,7 +167,7 @@ def _run_protocol(session: ProtocolSession, handler: SessionHandler, lease: Leas
         session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease, cause=cause_of(error))
 
 
-def _run_rounds(session: ProtocolSession, handler: SessionHandler, lease: Lease, timing: Timing) -> Any:
+def _run_rounds(session: ProtocolSession, handler: Handler, lease: Lease, timing: Timing) -> Any:
     """Run the protocol and return its result.
 
     If the protocol fails, end the session, set its state to `failed`, and return None. If not all parties have joined
@@ -173,15 +175,16 @@ def _run_rounds(session: ProtocolSession, handler: SessionHandler, lease: Lease,
     """
     failure: Exception
     try:
-        if session.state == State.READY:
-            if handler.durable:  # signatures and exports check this when they release a share
-                check_running()
-            if handler.begin(session):
-                lease.update(**running_fields(session), params=session.params)
-            session.state = State.RUNNING
-        elif session.state == State.RUNNING and not handler.durable:
+        if isinstance(handler, ReplayedHandler):
+            if session.state == State.READY:
+                check_running()  # signatures and exports check this when they release a share
+                _begin(session, handler, lease)
+            return ReplayedRunner(session, handler, lease, timing).run()
+        if session.state == State.RUNNING:
             raise worker_lost_error()
-        return Runner(session, handler, lease, timing).run()
+        if session.state == State.READY:
+            _begin(session, handler, lease)
+        return OneShotRunner(session, handler, lease, timing).run()
     except (Parked, LeaseLost):
         raise
     except NotAllJoined:
@@ -192,7 +195,7 @@ def _run_rounds(session: ProtocolSession, handler: SessionHandler, lease: Lease,
     except EXPECTED as error:
         failure = error
     except Exception as error:
-        if handler.durable and _is_retried(session, handler, error):
+        if isinstance(handler, ReplayedHandler) and _is_retried(session, handler, error):
             raise
         log.exception("session_crashed", session=str(session.id), kind=session.kind)
         failure = error
@@ -204,7 +207,13 @@ def _run_rounds(session: ProtocolSession, handler: SessionHandler, lease: Lease,
     return None
 
 
-def _is_retried(session: ProtocolSession, handler: SessionHandler, error: Exception) -> bool:
+def _begin(session: ProtocolSession, handler: Handler, lease: Lease) -> None:
+    if handler.begin(session):
+        lease.update(**running_fields(session), params=session.params)
+    session.state = State.RUNNING
+
+
+def _is_retried(session: ProtocolSession, handler: ReplayedHandler, error: Exception) -> bool:
     """Return whether a session that can be replayed waits until an error is over.
 
     A session that has sent nothing waits only briefly for its keystore. It has nothing to lose, and the others wait.
@@ -215,7 +224,7 @@ def _is_retried(session: ProtocolSession, handler: SessionHandler, error: Except
     return isinstance(error, TRANSIENT_ERRORS) or is_backend_down(error)
 
 
-def _settle(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> None:
+def _settle(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) -> None:
     """Exchange receipts with the other parties and update the key accordingly, until the session ends.
 
     Raises Parked if the session must wait for the other parties.
@@ -232,7 +241,7 @@ def _settle(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> 
             raise Parked
 
 
-def finish_settling(session: ProtocolSession, handler: SessionHandler, lease: Lease) -> bool:
+def finish_settling(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) -> bool:
     """Tell the other parties that this party has finished. End the session if all parties have finished.
 
     Return False if there are new receipts. The caller must then update the key.
@@ -251,7 +260,7 @@ def finish_settling(session: ProtocolSession, handler: SessionHandler, lease: Le
     return True
 
 
-def _exchange(session: ProtocolSession, handler: SessionHandler, lease: Lease, *, settled: bool = False) -> bool:
+def _exchange(session: ProtocolSession, handler: ReplayedHandler, lease: Lease, *, settled: bool = False) -> bool:
     """Exchange receipts with the other parties. Return whether there are new ones, or more to post.
 
     Raises Parked if the relay fails.

@@ -11,9 +11,9 @@ from keys.calls.abandoned import require_pending
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.counts import Planned
 from keys.selectors import key_of
+from keys.sessions.params import SigningItem, SignParams
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import report_refusal, session_open
-from keys.sessions.signing_requests import Item
 from keys.signing.outcomes import Ending, count, counting_errors, outcome_of
 from keys.signing.start import check_request, sign_request
 from vertex.errors import ApiError
@@ -77,7 +77,7 @@ def _sign_in_one_room(
             kind="sign",
             share=share,
             operation=operation,
-            params={"items": items},
+            params=SignParams(items=items),
             room=room,
             min_size=share.threshold or 0,
             max_size=min(len(share.parties), 1 + MAX_SHARED // len(requests)),
@@ -88,9 +88,9 @@ def _sign_in_one_room(
 
 def _check_requests(
     user: ApiUser, scheme: str, requests: list[Fields], room: Room
-) -> tuple[KeyShare | None, list[Item], list[dict[str, Any]]]:
+) -> tuple[KeyShare | None, list[SigningItem], list[dict[str, Any]]]:
     """Check a batch. Return its key, each request's parameters or error, and the data for the event log."""
-    items: list[Item] = []
+    items: list[SigningItem] = []
     event_data: list[dict[str, Any]] = []
     try:
         key = key_of(user=user, key_id=requests[0]["key_id"], scheme=scheme)

@@ -17,11 +17,11 @@ from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, use_permits
 from keys.policies.waiting import end_if_refused
 from keys.safeguards.stopping import check_running
-from keys.sessions.handler import SessionHandler, handler_of
+from keys.sessions.handler import OneShotHandler, handler_of
 from keys.sessions.lease import Lease
+from keys.sessions.params import SigningItem, sign_params
 from keys.sessions.services import running_fields
 from keys.sessions.signing_requests import (
-    Item,
     batch_answer,
     batch_of,
     digests_for_log,
@@ -55,10 +55,9 @@ from vertex.locks import queued
 RELEASED = 4  # value of a session's `round` once its signature share may have been sent
 
 
-class SignHandler(SessionHandler):
+class SignHandler(OneShotHandler):
     name: ClassVar[str] = "sign"
     queue: ClassVar[str] = "sign"
-    durable: ClassVar[bool] = False
     time_limit: ClassVar[timedelta] = timedelta(seconds=30)
 
     def can_begin(self, session: ProtocolSession) -> bool:
@@ -80,7 +79,7 @@ class SignHandler(SessionHandler):
             except ApiError as error:
                 if not is_batch(session):
                     raise
-                item |= {"error": error.body}
+                item["error"] = error.body
         return bool(asked)  # otherwise nothing must be stored now, because the new state is stored with the sid
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Any]:
@@ -90,7 +89,7 @@ class SignHandler(SessionHandler):
         pairs = pairs_open(share) if scheme_of(share.scheme).pairwise else {}
         if is_batch(session):
             return batch_sign(me, opened, pairs, batch_of(session), rng)
-        request = request_of(session, session.params)
+        request = request_of(session, sign_params(session))
         if isinstance(request, SignRequest):
             return sign(me, opened, pairs, request, rng)
         return frost_sign(me, opened, request, rng)
@@ -163,7 +162,7 @@ class SignHandler(SessionHandler):
         ends = [end_of(item, error) for item in items_of(session) if "digest" in item]
         count(*(Ending("room", *end, session.share_id, session.request_id) for end in ends))
 
-    def report_unsigned(self, session: ProtocolSession, item: Item, cause: Abort | ApiError) -> None:
+    def report_unsigned(self, session: ProtocolSession, item: SigningItem, cause: Abort | ApiError) -> None:
         """Report to the list of payments that the session has not signed a request."""
         if "digest" in item:
             SigningStep(session.share, item, *end_of(item, cause)).report()
@@ -177,7 +176,7 @@ class SignHandler(SessionHandler):
         return False
 
 
-def end_of(item: Item, result: Any) -> tuple[Outcome | None, ApiError | None]:
+def end_of(item: SigningItem, result: Any) -> tuple[Outcome | None, ApiError | None]:
     """Return the outcome and the error of a session's request. `result` is the protocol's, or the session's error."""
     if "error" in item:
         result = ApiError.from_body(item["error"])
@@ -257,10 +256,10 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
         check_running()
 
 
-def _needs_servers(item: dict[str, Any]) -> bool:
+def _needs_servers(item: SigningItem) -> bool:
     """Return whether rule servers must approve a request. They must if its permit lacks `servers`."""
     return "error" not in item and item["permit"].get("servers", True)
 
 
-def _permit(session: ProtocolSession, item: dict[str, Any]) -> Permit:
+def _permit(session: ProtocolSession, item: SigningItem) -> Permit:
     return Permit.from_data(session.share, item["permit"])

@@ -1,4 +1,4 @@
-"""Requests for signatures, in `web`: their checks, and their end after a timeout. Workers run `sign_handler`."""
+"""Requests for signatures, in `web`: their checks, and their end after a timeout. Workers run `handler`."""
 
 import hashlib
 from dataclasses import dataclass
@@ -13,6 +13,7 @@ from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
 from keys.selectors import key_of
 from keys.serializers.ethereum import check_ethereum_fields
+from keys.sessions.params import SigningItem, SignParams
 from keys.sessions.psbts import psbt_params
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import session_cancel, session_open
@@ -28,7 +29,7 @@ from vertex.errors import ApiError
 class Checked:
     """A request that may be signed. ``params`` are for the worker, ``event_data`` is for the event log."""
 
-    params: dict[str, Any]
+    params: SigningItem
 
     @property
     def event_data(self) -> dict[str, Any]:
@@ -61,20 +62,20 @@ def check_request(
     return Checked(signed | {"permit": permit.to_data()})
 
 
-def signed_data(share: KeyShare, fields: dict[str, Any]) -> dict[str, Any]:
+def signed_data(share: KeyShare, fields: dict[str, Any]) -> SigningItem:
     """Return the parameters of a session that state what a request signs. Raise ApiError if its fields don't fit."""
     signed = psbt_params(share, fields) if "psbt" in fields else message_params(share.scheme, fields)
-    return signed | effect_params(fields, share)
+    return {**signed, **effect_params(fields, share)}
 
 
-def message_params(scheme: str, fields: dict[str, Any]) -> dict[str, Any]:
+def message_params(scheme: str, fields: dict[str, Any]) -> SigningItem:
     """Return the parameters of the one signature of a request's `msg`. Raise ApiError if its fields don't fit."""
     message, path = fields["msg"], list(fields.get("derivation_path") or ())
     if scheme_of(scheme).pairwise:
         check_ethereum_fields(fields)
         return {"digest": digest_of(message, fields["hash_algo"]).hex(), "path": path}
-    asked = {"message": message.hex(), "tweak": plain(fields.get("tweak"))}
-    return {"digest": hashlib.sha256(message).hexdigest(), "path": path} | asked
+    digest, tweak = hashlib.sha256(message).hexdigest(), plain(fields.get("tweak"))
+    return {"digest": digest, "path": path, "message": message.hex(), "tweak": tweak}
 
 
 @counting_errors("room")
@@ -91,7 +92,7 @@ def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room
         kind="sign",
         share=key,
         operation=operation,
-        params=checked.params,
+        params=SignParams(**checked.params),
         room=room,
         min_size=key.threshold or 0,
         max_size=len(key.parties),

@@ -8,6 +8,7 @@ from django.dispatch import Signal
 
 from audit.models import Decision
 from keys.models import KeyShare
+from keys.sessions.params import SigningItem
 from vertex.errors import ApiError
 
 step_taken = Signal()  # argument: `step`. A receiver runs in the signature's transaction, so it must lock nothing
@@ -15,10 +16,10 @@ step_taken = Signal()  # argument: `step`. A receiver runs in the signature's tr
 
 @dataclass(frozen=True)
 class SigningStep:
-    """A step of the request with the parameters `item`. `outcome` is `released`, or as in `signature_counts`."""
+    """A step of the request with the parameters `item`. `outcome` is `released`, or as in `outcomes`."""
 
     share: KeyShare
-    item: Mapping[str, Any]
+    item: SigningItem
     outcome: str | None
     error: ApiError | None = None
     signature: Mapping[str, Any] | None = None  # as the API answers it

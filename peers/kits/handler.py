@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import timedelta
-from typing import Any, ClassVar
+from typing import Any, ClassVar, cast
 from uuid import UUID
 
 from celery import shared_task
@@ -13,10 +13,11 @@ from django.utils import timezone
 from audit import services as audit
 from keys.calls.caller import guard_token_later
 from keys.models import KeyShare, ProtocolSession
+from keys.models.sessions import SessionParams
 from keys.safeguards.stopping import check_running
 from keys.selectors import public_key_hex
 from keys.sessions.dispatch import PROTOCOL
-from keys.sessions.handler import SessionHandler
+from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.sessions.services import in_flight, leave, session_open
@@ -44,10 +45,24 @@ MAX_RELEASES = 2  # for one key of one plan, because each leaves a kit that may 
 _JOURNAL = "kit-release/"  # then the plan's id, the key's index and the release's number
 
 
+class KitParams(SessionParams):
+    """The parameters of a session that makes the kit of the key with this `index` in a plan."""
+
+    plan: str
+    index: int
+    custodians: int  # their number
+
+
+def _params(session: ProtocolSession) -> KitParams:
+    """Return the parameters of a kit's session."""
+    return cast("KitParams", session.params)
+
+
 def kit_session_open(state: PlanState, key: KeyState, share: KeyShare, room: Room) -> None:
     """Have a worker join the room of an attempt."""
     size, plan = len(share.parties), {"plan": str(state.plan.id)}
-    params = plan | {"index": key.index, "parties": share.parties, "custodians": len(state.content.custodians)}
+    custodians = len(state.content.custodians)
+    params = KitParams(plan=str(state.plan.id), index=key.index, parties=share.parties, custodians=custodians)
     call: dict[str, Any] = {"operation": None, "actor": state.plan.asked_by, "min_size": size, "max_size": size}
     session_open(kind=KitHandler.name, share=share, params=params, room=room, data=plan, **call)
 
@@ -64,20 +79,19 @@ def kit_task(session_id: str) -> None:
     run_protocol(KitHandler.name, session_id)
 
 
-class KitHandler(SessionHandler):
+class KitHandler(OneShotHandler):
     name: ClassVar[str] = "kit"
     queue: ClassVar[str] = PROTOCOL
-    durable: ClassVar[bool] = False
     time_limit: ClassVar[timedelta] = timedelta(minutes=5)
 
     def round_wait(self, session: ProtocolSession, round: int) -> float:
         """Allow a second for each proof that the others must verify."""
-        return 20.0 + len(session.share.parties) * int(session.params["custodians"])
+        return 20.0 + len(session.share.parties) * int(_params(session)["custodians"])
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[Kit]:
         require(session.share, "reshare")
-        state = read(Plan.objects.get(id=session.params["plan"]))
-        request = KitRequest(session.room, state.content.kit_threshold, _custodians(state, session.params["index"]))
+        state = read(Plan.objects.get(id=_params(session)["plan"]))
+        request = KitRequest(session.room, state.content.kit_threshold, _custodians(state, _params(session)["index"]))
         return make_kit(identity_open(session.share.identity), share_open(session.share), request, rng)
 
     def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
@@ -90,7 +104,7 @@ class KitHandler(SessionHandler):
         return super().checkpoint(session, lease, checkpoint)
 
     def finish(self, session: ProtocolSession, lease: Lease, result: Kit) -> None:
-        data = {"kit": result.certificate.header.id.hex(), "plan": session.params["plan"], "session": str(session.id)}
+        data = {"kit": result.certificate.header.id.hex(), "plan": _params(session)["plan"], "session": str(session.id)}
         with transaction.atomic():
             lease.update(state=ProtocolSession.State.DONE, finished_at=timezone.now(), lease_until=None)
             KitFile.objects.filter(id=data["kit"]).update(data=encode(result))
@@ -110,7 +124,7 @@ def _custodians(state: PlanState, index: int) -> tuple[Custodian, ...]:
 
 @transaction.atomic
 def _release(session: ProtocolSession, lease: Lease, release: ReleasePart) -> None:
-    header, index = certified(release.certificate), session.params["index"]
+    header, index = certified(release.certificate), _params(session)["index"]
     with _approved(session, header) as state:
         lease.extend(round=2)
         plan_id, key = state.plan.id, {"key_id": session.share.identity_id, "index": index}
@@ -125,7 +139,7 @@ def _release(session: ProtocolSession, lease: Lease, release: ReleasePart) -> No
 @contextmanager
 def _approved(session: ProtocolSession, header: Header) -> Iterator[PlanState]:
     """Lock the plan, the share and the peers. Raise ApiError unless this vertex may make exactly this kit now."""
-    with changing(UUID(session.params["plan"])) as state:
+    with changing(UUID(_params(session)["plan"])) as state:
         if state is None or state.plan.approved_at is None:
             raise ApiError("policy_validation_failed", "the operators of this vertex have not approved this kit")
         share = KeyShare.objects.select_for_update(no_key=True).defer("sealed_share").get(id=session.share_id)
@@ -141,7 +155,7 @@ def _approved(session: ProtocolSession, header: Header) -> Iterator[PlanState]:
 
 
 def _refusal(state: PlanState, session: ProtocolSession, header: Header) -> PlanRefusal | None:
-    key, members = state.keys[session.params["index"]], Members.read()  # the peers are locked only now
+    key, members = state.keys[_params(session)["index"]], Members.read()  # the peers are locked only now
     if state.plan.ended_at is not None or key.row.room != session.room or key.row.done or key.refusal is not None:
         return state.own_refusal("ended")
     if state.plan.deadline < state.now:

@@ -3,6 +3,7 @@
 from django.db import models
 
 from keys.models import KeyShare, Operation
+from keys.sessions.params import SigningItem
 from peers.models.peers import Peer
 
 
@@ -14,7 +15,7 @@ class SigningRequest(models.Model):
 
     operation = models.OneToOneField(Operation, primary_key=True, on_delete=models.CASCADE, related_name="+")
     share = models.ForeignKey(KeyShare, on_delete=models.PROTECT, related_name="+", db_index=False)
-    item = models.JSONField()  # the parameters for a signing session
+    item: "models.JSONField[SigningItem, SigningItem]" = models.JSONField()  # the parameters for a signing session
     signers = models.JSONField(null=True)  # the names of the peers that the caller allows, or null for all
     may_wait = models.BooleanField()  # whether the request stays open while operators must approve it
     deadline = models.DateTimeField()

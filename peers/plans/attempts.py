@@ -8,7 +8,7 @@ from uuid import UUID
 
 from django.conf import settings
 
-from keys.keygen.handler import keygen_request
+from keys.keygen.start import keygen_request
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions import failover, relays
 from keys.sessions.refusals import send_refusal

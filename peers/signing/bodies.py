@@ -7,6 +7,7 @@ import msgspec
 from keys.models import KeyShare
 from keys.serializers.bitcoin import PsbtSerializer
 from keys.serializers.calls import SIGNED
+from keys.sessions.params import SigningItem
 from keys.views.base import valid
 from vertex.errors import ApiError, as_api_error
 
@@ -17,7 +18,7 @@ MAX_BODIES = 700_000  # bytes of all bodies in one letter, which its encoding ma
 _BESIDE_BODY = 180  # bytes of a request's other fields
 
 
-def body_of(item: dict[str, Any]) -> dict[str, Any]:
+def body_of(item: SigningItem) -> dict[str, Any]:
     """Return the body of the request that has these parameters of a session."""
     call = item["permit"]["asked"]
     fields = call["request"] | {"extra_data": call["extra_data"]}

@@ -16,6 +16,7 @@ from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
 from keys.safeguards.stopping import check_running
 from keys.selectors import key_of
+from keys.sessions.params import SigningItem
 from keys.shares.generations import present_share
 from keys.signing.outcomes import Ending, count, counting_errors, outcome_of
 from keys.signing.start import check_request, signed_data
@@ -152,7 +153,7 @@ class SigningCall:
             parts = operations.create_parts(operation, parts=len(self.asked)) if self.batch else [operation]
             operations.finish_each({parts[index].id: error for index, error in refused.items()})
             count(*(Ending("peers", outcome_of(error), error) for error in refused.values()))
-            caller = {"caller": operation.caller, "token": operation.token, "request_id": operation.request_id}
+            caller = SigningItem(caller=operation.caller, token=operation.token, request_id=operation.request_id)
             for about in keys:
                 for index, row in about.rows.items():
                     row.operation_id = parts[index].id

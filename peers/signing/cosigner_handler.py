@@ -17,6 +17,7 @@ from peers.letters.kinds import Answer, Reply
 from peers.letters.sending import send_if_possible
 from peers.signing import queries
 from peers.signing.counting import count_invited
+from peers.signing.params import cosigner_params
 from peers.signing.received_invitations import VARIANT
 from peers.signing.signers import OtherGeneration, check_signers, with_generation
 from peers.signing.unfinished import count_unsigned
@@ -37,14 +38,14 @@ class CosignerHandler(SignHandler):
         return changed
 
     def needed_parties(self, session: ProtocolSession) -> Collection[str]:
-        return list(session.params["signers"])
+        return list(cosigner_params(session)["signers"])
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
         """Inform the initiator that this vertex has joined, so that it knows which peer is silent."""
         send_if_possible(session.peer, Answer(UUID(session.room), others=Reply("ready")), relay=session.relay)
 
     def guard_callers(self, session: ProtocolSession, checkpoint: Release) -> None:
-        signers: list[str] = session.params["signers"]
+        signers = cosigner_params(session)["signers"]
         check_signers(checkpoint, set(signers) - {bytes(session.share.identity.public).hex()})
         barred = ApiError("access_denied", f"the peer {session.peer} was suspended or removed")
         queries.guard_peer_later(session.peer, bytes.fromhex(signers[0]), if_barred=barred)
@@ -63,7 +64,7 @@ class CosignerHandler(SignHandler):
         _count(session, results, _finish(outcomes))
         queries.count_asked_later(session.peer, done=done, refused=refused, failed=len(errors) - refused)
         if errors:  # among more signers, another one may have refused them
-            is_abandoned = len(errors) > refused and len(session.params["signers"]) == 2
+            is_abandoned = len(errors) > refused and len(cosigner_params(session)["signers"]) == 2
             count_unsigned(session.peer, len(errors), is_abandoned=is_abandoned)
 
     def fail_calls(self, session: ProtocolSession, error: ApiError) -> None:
@@ -74,7 +75,7 @@ class CosignerHandler(SignHandler):
                 outcomes[UUID(item["operation"])] = _stored_error(failure.body)
         ended = _finish(outcomes)
         # Only a third signer can be behind. Otherwise the initiator's report is false.
-        is_possible = error.err_type != BEHIND or len(session.params["signers"]) > 2
+        is_possible = error.err_type != BEHIND or len(cosigner_params(session)["signers"]) > 2
         if isinstance(error, OtherGeneration) and is_possible:
             count_unsigned(session.peer, len(outcomes), is_abandoned=False)
             return
@@ -120,9 +121,9 @@ def _is_abandoned(session: ProtocolSession, error: ApiError) -> bool:
 
     An initiator may end a room before it is full, if this vertex is late or a third signer has refused.
     """
-    if isinstance(error, PartyFault) and error.cause == OLD_FORM and len(session.params["signers"]) > 2:
+    if isinstance(error, PartyFault) and error.cause == OLD_FORM and len(cosigner_params(session)["signers"]) > 2:
         return False  # a third signer can be the old one
     has_waited = session.state == ProtocolSession.State.WAITING
     if isinstance(error, PartyRefused):
-        return has_waited and len(session.params["signers"]) == 2
+        return has_waited and len(cosigner_params(session)["signers"]) == 2
     return has_waited or isinstance(error, PartyFault | OtherGeneration)

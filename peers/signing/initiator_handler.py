@@ -17,9 +17,10 @@ from keys.sessions import relays
 from keys.sessions.attendance import describe, room_attendance
 from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, PartyFault, ProvenFault
 from keys.sessions.lease import Lease
+from keys.sessions.params import SigningItem
 from keys.sessions.runner import TimedOut
 from keys.sessions.services import session_fail
-from keys.sessions.signing_requests import Item, items_of, signature_answer, signatures_of
+from keys.sessions.signing_requests import items_of, signature_answer, signatures_of
 from keys.shares.generations import REPLACED
 from keys.shares.queries import share_state
 from keys.signing.handler import RELEASED, SignHandler
@@ -32,6 +33,7 @@ from peers.letters.sending import PEER_SUSPENDED
 from peers.signing import queries, requests
 from peers.signing.bodies import body_of, fields_of
 from peers.signing.history import PeerStatus, RequestStep
+from peers.signing.params import initiator_params
 from peers.signing.planning import VARIANT, plan
 from peers.signing.requests import Changes, Request, after_commit
 from peers.signing.sent_invitations import invitations, post
@@ -53,26 +55,28 @@ class InitiatorHandler(SignHandler):
         items = [item for item in items_of(session) if UUID(item["operation"]) not in refused]
         if refused:
             with transaction.atomic():
-                session.params["items"] = items
+                initiator_params(session)["items"] = items
                 lease.update(params=session.params)
                 _refuse(session, refused)
         if not items:
             raise ApiError("policy_validation_failed", "this vertex has refused every request")
-        topic, peers = UUID(session.room), session.params["peers"]
+        topic, peers = UUID(session.room), initiator_params(session)["peers"]
         if unsent := post(topic, invitations(session.share, topic, peers, items, room=True), session.relay):
             missing = frozenset(bytes.fromhex(peers[name]) for name in unsent if unsent[name] != PEER_SUSPENDED)
             text = f"{', '.join(sorted(unsent))} can't be reached"
             raise PartyFault(text, "unreachable", attendance=_if_last_relay(session, Attendance(missing=missing)))
 
     def needed_parties(self, session: ProtocolSession) -> Collection[str]:
-        return list(session.params["peers"].values())
+        return list(initiator_params(session)["peers"].values())
 
     def join_wait(self, session: ProtocolSession) -> float:
-        return min(float(session.params["wait"]), settings.VERTEX_LEASE * 2 / 3)  # nothing renews the lease meanwhile
+        return min(
+            float(initiator_params(session)["wait"]), settings.VERTEX_LEASE * 2 / 3
+        )  # nothing renews the lease meanwhile
 
     def round_wait(self, session: ProtocolSession, round: int) -> float | None:
         """Return the time for a round. The first keeps the usual time, because a peer may ask a rule server."""
-        products = sum(len(signatures_of(item)) for item in items_of(session)) * len(session.params["peers"])
+        products = sum(len(signatures_of(item)) for item in items_of(session)) * len(initiator_params(session)["peers"])
         return (
             None
             if round == HELLO_ROUND
@@ -81,12 +85,12 @@ class InitiatorHandler(SignHandler):
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
         attendance = room_attendance(session)
-        text = f"not all of {', '.join(session.params['peers'])} have joined in time{describe(attendance)}"
+        text = f"not all of {', '.join(initiator_params(session)['peers'])} have joined in time{describe(attendance)}"
         silent = PartyFault(text, SILENT, attendance=_if_last_relay(session, attendance))
         session_fail(session_id=session.id, error=silent, actor="system", cause=TIMED_OUT)
 
     def guard_callers(self, session: ProtocolSession, checkpoint: Release) -> None:
-        peers: dict[str, str] = session.params["peers"]
+        peers = initiator_params(session)["peers"]
         check_signers(checkpoint, peers.values())
         items = items_of(session)
         for token in sorted({items[index]["token"] for index in checkpoint.items}):
@@ -99,7 +103,7 @@ class InitiatorHandler(SignHandler):
         """Return no `may_be_signed`, because each request remembers whether a signature share has left."""
         return with_generation(session, error)
 
-    def report_unsigned(self, session: ProtocolSession, item: Item, cause: Abort | ApiError) -> None:
+    def report_unsigned(self, session: ProtocolSession, item: SigningItem, cause: Abort | ApiError) -> None:
         """Report nothing, because another attempt may follow. `Changes` reports the request's end."""
 
     def answer_calls(self, session: ProtocolSession, results: list[Any]) -> None:
@@ -121,12 +125,12 @@ class InitiatorHandler(SignHandler):
 
 def _if_last_relay(session: ProtocolSession, attendance: Attendance | None) -> Attendance | None:
     """Return the attendance by which peers are counted as missing, unless they get another relay first."""
-    return None if session.params.get("has_other_relay") else attendance
+    return None if initiator_params(session).get("has_other_relay") else attendance
 
 
 def _check(session: ProtocolSession, lease: Lease) -> dict[UUID, ApiError]:
     """Check the requests against this vertex's policies, and ask its rule servers. Return the refusals."""
-    refused, planned, is_checked = {}, Planned(), session.params["checked"]
+    refused, planned, is_checked = {}, Planned(), initiator_params(session)["checked"]
     if not is_checked:
         check_running()
     for item in items_of(session):
@@ -144,7 +148,7 @@ def _check(session: ProtocolSession, lease: Lease) -> dict[UUID, ApiError]:
     return refused
 
 
-def _check_again(session: ProtocolSession, item: Item, planned: Planned) -> None:
+def _check_again(session: ProtocolSession, item: SigningItem, planned: Planned) -> None:
     share, not_after = session.share, item["not_after"] if item["may_wait"] else None
     item |= check_request(
         share=share, fields=fields_of(share, body_of(item)), planned=planned, not_after=not_after
@@ -199,7 +203,9 @@ def _record_failure(session: ProtocolSession, request: Request, error: ApiError,
     elif history.is_refused:
         pass  # a peer can't be reached
     elif isinstance(error, OtherGeneration):
-        named = [name for name, party in session.params["peers"].items() if bytes.fromhex(party) in error.signers]
+        named = [
+            name for name, party in initiator_params(session)["peers"].items() if bytes.fromhex(party) in error.signers
+        ]
         history.record_change(named, error.err_type)
         for name in history.asked if error.is_reported else ():  # the report may be false, so others come first
             changes.count(name)
@@ -234,7 +240,7 @@ def _suspects(
     """Return the peers that have probably caused a failure, and what they did."""
     if fault.cause == SILENT:
         return request.history.unanswered, PeerStatus("silent")
-    peers: dict[str, str] = session.params["peers"]
+    peers = initiator_params(session)["peers"]
     # The reason in a room is unsigned. With one peer and one request, it can't be meant for another.
     if fault.cause == "policy_validation_failed" and len(peers) == 1 and not shared:
         return list(peers), PeerStatus("refused", fault.cause)

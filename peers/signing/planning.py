@@ -23,6 +23,7 @@ from peers.signing.bodies import MAX_BODIES, body_of, size_of
 from peers.signing.history import ROOM_RETRIES, Candidates, PeerStatus, RequestStep
 from peers.signing.holders import Holders
 from peers.signing.outcomes import cancelled, left_error, no_signature
+from peers.signing.params import InitiatorParams
 from peers.signing.requests import Changes, Request, after_commit, changing, withdraw_decisions
 from vertex.celery import TaskReference, enqueue_on_commit
 from vertex.errors import ApiError
@@ -240,7 +241,7 @@ class _Plan:
         is_checked = len(requests) == 1 and requests[0].row._state.adding
         left = max(request.row.deadline for request in requests) - self._now - LAST_START / 2
         attempt = self._begin(RequestStep.ROOM, peers, relay, requests, None)
-        params = {
+        params: InitiatorParams = {
             "variant": VARIANT,
             "items": [request.row.item for request in requests],
             "sizes": [size, size],

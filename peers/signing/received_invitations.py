@@ -11,9 +11,9 @@ from keys.calls.call import Call, Preference, call_digest
 from keys.models import KeyShare, Operation
 from keys.policies.check import Denied
 from keys.policies.counts import Planned
+from keys.sessions.params import SigningItem
 from keys.sessions.rooms import Room
 from keys.sessions.services import new_session, session_store
-from keys.sessions.signing_requests import Item
 from keys.shares.generations import BEHIND, recent_share_ids
 from keys.shares.permissions import require
 from keys.signing.batch import MAX_SHARED
@@ -27,6 +27,7 @@ from peers.signing.bodies import body_of, fields_of
 from peers.signing.calls import LONGEST_OPEN
 from peers.signing.counting import count_invited
 from peers.signing.outcomes import left_error
+from peers.signing.params import CosignerParams
 from peers.signing.psbts import check_inputs
 from peers.signing.signers import OtherGeneration
 from peers.signing.unfinished import check_unsigned
@@ -123,7 +124,7 @@ class _Checked:
     received: ReceivedLetter
     invitation: Invitation
     share: KeyShare
-    items: dict[UUID, Item] = field(default_factory=dict)
+    items: dict[UUID, SigningItem] = field(default_factory=dict)
     replies: dict[UUID, Reply] = field(default_factory=dict)
     errors: dict[UUID, ApiError] = field(default_factory=dict)
 
@@ -142,7 +143,7 @@ class _Checked:
         """Return the time for which a request is open. It is a duration, because the clocks may differ."""
         return timedelta(seconds=min(asked.not_after - self.received.sent, LONGEST_OPEN.total_seconds()))
 
-    def _item(self, asked: RequestedSignature, planned: Planned) -> Item:
+    def _item(self, asked: RequestedSignature, planned: Planned) -> SigningItem:
         if asked.not_after < self.received.sent:
             raise ApiError("executor_result", "the request has expired")
         not_after = int((self.received.now + self._left(asked)).timestamp()) if asked.may_wait else None
@@ -175,7 +176,7 @@ class _Checked:
             self.items.get(asked.id) or {"error": {"err_type": self.replies[asked.id].err_type}}
             for asked in self.invitation.requests
         ]
-        params = {"variant": VARIANT, "items": items, "sizes": [len(signers)] * 2, "signers": signers}
+        params = CosignerParams(variant=VARIANT, items=items, sizes=[len(signers)] * 2, signers=signers)
         params["request_id"] = _request_id_of(self.invitation)
         room = Room(
             str(self.invitation.topic), self.received.relay, self.received.now + FILLS_WITHIN, size=len(signers)

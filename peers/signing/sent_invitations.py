@@ -1,13 +1,13 @@
 """The letters by which an initiator's worker invites peers, or asks them without a room."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any
 from uuid import UUID
 
 from celery import shared_task
 
 from keys.models import KeyShare
 from keys.sessions import lateness, relays
+from keys.sessions.params import SigningItem
 from keys.sessions.protocol_errors import api_error
 from peers.letters.kinds import MAX_LISTED, Content, Invitation, RequestedSignature, Settled
 from peers.letters.sending import PEER_SUSPENDED, send, send_if_possible
@@ -21,7 +21,7 @@ from relay.client import RelayRefused, RelayUnavailable
 
 
 def invitations(
-    share: KeyShare, topic: UUID, peers: Mapping[str, str], items: Sequence[dict[str, Any]], *, room: bool
+    share: KeyShare, topic: UUID, peers: Mapping[str, str], items: Sequence[SigningItem], *, room: bool
 ) -> dict[str, Content]:
     """Return an invitation for each peer. `peers` has their parties (hex), and `items` the requests' parameters."""
     asked = [

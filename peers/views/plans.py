@@ -9,7 +9,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.expected_key import after_comparison
-from keys.keygen.handler import keygen_request
+from keys.keygen.start import keygen_request
 from keys.models import KeyShare, Operation
 from keys.selectors import key_of, with_share_ids
 from keys.shares.permissions import possible_errors

@@ -20,6 +20,7 @@ from mpc.identity import encode_keygen_id
 from reshare import webhook_events
 from reshare.engine import queries
 from reshare.models import Reshare
+from reshare.params import reshare_params
 from reshare.rule.facts import counts_for
 from reshare.rule.types import Attempt, DeletionState, Kind, OrderKind, Receipt
 from reshare.rule.view import View
@@ -95,7 +96,7 @@ def open_row(row: Reshare, party: bytes, share: KeyShare | None, stored: Iterabl
         gid=bytes(row.gid or b""),
         key_id=share.id if share is not None else None,
         statement=statement_of(row, party, share, stored),
-        requested_by=(session.params.get("actor") if session is not None else None) or f"user:{user.id}",
+        requested_by=(reshare_params(session).get("actor") if session is not None else None) or f"user:{user.id}",
         owner=user.owner_name,
     )
 

@@ -17,6 +17,7 @@ from reshare.orders import queries
 from reshare.orders.destruction import state_backups_destroyed
 from reshare.orders.kept_backups import review_decisions
 from reshare.orders.wake import wake_worker
+from reshare.params import reshare_params
 from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
 
@@ -119,9 +120,9 @@ def confirms_itself(row: Reshare) -> bool:
 
     The policy must allow that now, and must have allowed it when the reshare was requested.
     """
-    if row.session is None or row.old_share is None or not row.session.params.get("confirms"):
+    if row.session is None or row.old_share is None or not reshare_params(row.session).get("confirms"):
         return False
-    return policy_confirms(row.old_share, refresh=bool(row.session.params.get("refresh")))
+    return policy_confirms(row.old_share, refresh=bool(reshare_params(row.session).get("refresh")))
 
 
 def has_open_attempt(share: KeyShare) -> bool:

@@ -17,7 +17,7 @@ from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, check_dealing
 from keys.policies.content import encode_rules
 from keys.receipts import receipts
-from keys.sessions.handler import SessionHandler
+from keys.sessions.handler import ReplayedHandler
 from keys.sessions.lease import Lease
 from keys.sessions.move_batches import commit_all, together
 from keys.shares import bans
@@ -38,6 +38,7 @@ from reshare.evidence import other_attempts, preimages
 from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
+from reshare.params import reshare_params
 from reshare.protocol import kits, queries
 from reshare.protocol.hello import completion_receipts, highest_k, old_quorum_of
 from vertex.errors import ApiError
@@ -46,10 +47,9 @@ from vertex.postgres.rows import attach, now_plus
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
 
 
-class ReshareHandler(SessionHandler):
+class ReshareHandler(ReplayedHandler):
     name: ClassVar[str] = "reshare"
     queue: ClassVar[str] = "protocol"
-    durable: ClassVar[bool] = True
     time_limit: ClassVar[timedelta] = timedelta(seconds=settings.VERTEX_STORE_BY)
     restores_room_for: ClassVar[timedelta] = timedelta(days=30)
 
@@ -60,24 +60,25 @@ class ReshareHandler(SessionHandler):
         known = old_quorum_of(old) if old is not None and not may_deal else None
         if old is not None and not may_deal and known is None:
             raise Abort(f"the old share of this party is {old.state}, and no record of its quorum is left")
-        expected = session.params.get("expected_pubkey")
+        params = reshare_params(session)
+        expected = params.get("expected_pubkey")
         config = ReshareConfig(
             room=session.room,
             size=session.room_size or 0,
             scheme=row.scheme,
-            new_identities=tuple(bytes.fromhex(party) for party in session.params["parties"]),
+            new_identities=tuple(bytes.fromhex(party) for party in params["parties"]),
             new_t=row.new_threshold,
-            store_by=session.params["store_by"],
-            vote_by=session.params["vote_by"],
-            d=session.params["deletions"],
+            store_by=params["store_by"],
+            vote_by=params["vote_by"],
+            d=params["deletions"],
             role=cast("QuorumRole", row.role),
             deals=may_deal,
-            highest_k=session.params["highest_k"],
-            receipts=tuple(bytes.fromhex(each) for each in session.params["receipts"]),
+            highest_k=params["highest_k"],
+            receipts=tuple(bytes.fromhex(each) for each in params["receipts"]),
             expected_pubkey=bytes.fromhex(expected) if expected else None,
-            old_threshold=session.params.get("old_threshold"),
+            old_threshold=params.get("old_threshold"),
             old_quorum=known,
-            rules=session.params["rules"].encode(),
+            rules=params["rules"].encode(),
             kits=kits.named_by(session),
         )
         return reshare(identity_open(identity), config, share_open(old) if old is not None and may_deal else None, rng)
@@ -88,7 +89,8 @@ class ReshareHandler(SessionHandler):
         if row.old_share is not None and row.old_share.suspended:
             raise ApiError("reshare_conflict", "this share is suspended until an operator decides about its use")
         _check_bans(row)
-        session.params |= {
+        params = reshare_params(session)
+        params |= {
             "highest_k": highest_k(row),
             "receipts": [each.hex() for each in completion_receipts(row)],
             "store_by": settings.VERTEX_STORE_BY,
@@ -173,7 +175,7 @@ class ReshareHandler(SessionHandler):
         snapshot = advance(bytes(row.identity.public), bytes(row.gid or b""), results={result.rid: result})
         row = snapshot.rows[result.rid]
         answer = row.old_share_id if row.role == Role.DEPARTING else row.new_share_id
-        is_refresh = session.operation_id and answer and session.params.get("refresh")
+        is_refresh = session.operation_id and answer and reshare_params(session).get("refresh")
         erasure = erasures_of([str(answer)]).get(str(answer), {}) if is_refresh else {}
         with transaction.atomic():
             lease.update(later=session.operation_id is not None, state=ProtocolSession.State.SETTLING)
@@ -306,8 +308,10 @@ def _check_may_deal(session: ProtocolSession) -> None:
         check_still_approved(session.reshare.moved_id)
     else:  # a move of this key may have been requested meanwhile
         row = session.reshare
-        approved_key(session.share, row.new_parties, row.new_threshold, refresh=bool(session.params.get("refresh")))
-    if (permit := session.params.get("permit")) is not None:  # policies are not asked if this party joins
+        approved_key(
+            session.share, row.new_parties, row.new_threshold, refresh=bool(reshare_params(session).get("refresh"))
+        )
+    if (permit := reshare_params(session).get("permit")) is not None:  # policies are not asked if this party joins
         check_dealing(Permit.from_data(session.share, permit), session.id)
 
 

@@ -9,16 +9,17 @@ from keys.shares.kits import certificates_of_share, read_kits, record_kit
 from reshare.models import MovedKey, Reshare
 from reshare.orders import queries
 from reshare.orders.kits import NAMED_BY_DEALERS, distinct, header_in, keeps_quorum, refuse_risks
+from reshare.params import ReshareParams, reshare_params
 from vertex.errors import ApiError
 
 
-def kit_params(row: Reshare) -> dict[str, object]:
+def kit_params(row: Reshare) -> ReshareParams:
     """Return a session's `kits` that this party names and, in a move, the `accepted_kits` that operators saw.
 
     No kit is missed, because the reshare was opened under the share's lock. A party releases its part of a kit only
     under that lock, and only while no reshare is open.
     """
-    params: dict[str, object] = {}
+    params: ReshareParams = {}
     if row.moved_id is not None:
         shown = queries.move_and_key(row.moved_id)[1].facts.get("kits", {})
         for certificate in shown.values():
@@ -29,7 +30,7 @@ def kit_params(row: Reshare) -> dict[str, object]:
 
 def named_by(session: ProtocolSession) -> tuple[bytes, ...]:
     """Return the certificates that this party sends. A replayed session sends the same ones."""
-    return tuple(bytes.fromhex(each) for _, each in sorted(session.params.get("kits", {}).items()))
+    return tuple(bytes.fromhex(each) for _, each in sorted(reshare_params(session).get("kits", {}).items()))
 
 
 def accept_kits(session: ProtocolSession, certificates: Mapping[bytes, bytes]) -> None:
@@ -38,7 +39,7 @@ def accept_kits(session: ProtocolSession, certificates: Mapping[bytes, bytes]) -
     old = row.old_share
     if row.run == Reshare.Run.THROUGH or (old is not None and keeps_quorum(old, row.new_parties, row.new_threshold)):
         return
-    accepted = session.params.get("accepted_kits", session.params.get("kits", ()))
+    accepted = reshare_params(session).get("accepted_kits", reshare_params(session).get("kits", ()))
     # A peer's letter may have brought a kit since this party's message.
     unnamed = distinct(certificates_of_share(old), named.values()) if old is not None else {}
     public_keys = [header_in(each).public_key for each in named.values()]

@@ -1,12 +1,12 @@
 """Requests of API users to take part in a reshare, or to refresh the shares of a key."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Unpack
 from uuid import UUID
 
 from django.conf import settings
 
-from keys.keygen.handler import party_list
+from keys.keygen.start import party_list
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.request import Action
@@ -25,6 +25,7 @@ from reshare.models import Reshare
 from reshare.orders.attempt_orders import has_open_attempt, may_supersede, policy_confirms
 from reshare.orders.kits import refuse_risks
 from reshare.orders.moves import approved_key
+from reshare.params import ReshareOptions, ReshareParams
 from reshare.services import queries
 from vertex.errors import ApiError
 
@@ -91,7 +92,7 @@ def joining_request(
     if expected_pubkey is not None and len(expected_pubkey) not in scheme_of(scheme).key_lengths:
         raise ApiError("bad_request_params", f"expected_pubkey does not have the length of an {scheme} key")
     parties = _new_quorum(keygen_ids, new_threshold, own=bytes(key.identity.public))
-    extra = {
+    extra: ReshareOptions = {
         "old_threshold": old_threshold,
         "expected_pubkey": expected_pubkey.hex() if expected_pubkey is not None else None,
         "accepted_kits": [each.hex() for each in kits],
@@ -192,7 +193,7 @@ def _open(
     room: Room,
     actor: str,
     move_id: UUID | None,
-    **extra: Any,
+    **extra: Unpack[ReshareOptions],
 ) -> Reshare:
     """Open the session. `actor` asks for it, by default the user. With `move_id`, only that move can allow it."""
     resolve(room.relay_address)  # check the relay's address before any rule server is asked
@@ -243,21 +244,23 @@ def _open(
     # Store now whether the old share may be deleted without an operator's confirmation. A policy that is attached later
     # must not allow that. In a move, only the move confirms deletions, so that operators can pause them.
     confirms = old and moved is None and policy_confirms(share, refresh=refresh)
+    params: ReshareParams = {
+        "role": role,
+        "parties": new,
+        "deletions": deletions,
+        "confirms": confirms,
+        "batch": str(moved.move_id) if moved is not None else None,
+        "permit": permit.to_data() if permit is not None else None,
+        **extra,
+    }
+    if actor:
+        params["actor"] = actor
     with denials_recorded():
         session_open(
             kind="reshare",
             share=share,
             operation=operation,
-            params={
-                "role": role,
-                "parties": new,
-                "deletions": deletions,
-                "confirms": confirms,
-                "batch": str(moved.move_id) if moved is not None else None,
-                "permit": permit.to_data() if permit is not None else None,
-                **({"actor": actor} if actor else {}),
-                **extra,
-            },
+            params=params,
             room=room,
             min_size=len(new),
             max_size=max_size,

@@ -13,7 +13,7 @@ from keys.sessions import runner
 from keys.sessions.evidence import EVIDENCE, MAX_KEPT, blame_data, equivocation_blame, judge_evidence
 from keys.sessions.handler import handler_of
 from keys.sessions.lease import Lease
-from keys.sessions.runner import Runner
+from keys.sessions.replay import ReplayedRunner
 from keys.sessions.timing import Timing
 from mpc import dealing
 from mpc.envelope import make_body, make_header, pack_bodies
@@ -157,7 +157,7 @@ def test_two_hellos_for_one_room_name_convict_nobody(vertex: Vertex) -> None:
     assert session is not None
     config = KeygenConfig("room", "ecdsa", 2, tuple(one.public for one in PARTIES))
     mine, *theirs = (next(keygen(who, config, SystemRng())) for who in (PARTIES[0], PARTIES[1], PARTIES[1]))
-    one = Runner(session, handler_of(session), Lease(session.id, session.fence), Timing(session))
+    one = ReplayedRunner(session, handler_of(session), Lease(session.id, session.fence), Timing(session))
     one._unread = [step.frames[0] for step in theirs if isinstance(step, Step)]
     assert isinstance(mine, Step)
     with pytest.raises(Abort, match="sent two hellos"):
@@ -170,7 +170,7 @@ def test_amount_of_evidence_that_is_verified_is_limited(vertex: Vertex, monkeypa
     assert session is not None
     judged: list[bytes] = []
     monkeypatch.setattr(runner, "judge_evidence", lambda evidence, **_: judged.append(evidence))
-    one = Runner(session, handler_of(session), Lease(session.id, session.fence), Timing(session))
+    one = ReplayedRunner(session, handler_of(session), Lease(session.id, session.fence), Timing(session))
     one._check_evidence(b"before the sid is known")
     one._sid = SID
     for _ in range(200):

@@ -9,7 +9,7 @@ from unittest.mock import Mock
 import pytest
 from django.utils import timezone
 
-from keys.keygen.handler import keygen_request
+from keys.keygen.start import keygen_request
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions import evidence, relays, rooms, services
 from keys.sessions.receipt_exchange import SETTLED

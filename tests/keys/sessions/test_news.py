@@ -10,7 +10,7 @@ from django.utils import timezone
 from keys import clock
 from keys.keygen.handler import KeygenHandler
 from keys.models import ProtocolSession
-from keys.sessions import runner, services, signature_queue, worker
+from keys.sessions import replay, services, signature_queue, worker
 from keys.sessions.lease import claim
 from keys.sessions.message_log import SessionLog
 from keys.sessions.sweep import sweep
@@ -107,7 +107,7 @@ def test_news_that_was_read_before_does_not_replay_a_session(vertex: Vertex, mon
             services.wake(session)
         return answer
 
-    monkeypatch.setattr(runner, "PARK_AFTER", 0.05)
+    monkeypatch.setattr(replay, "PARK_AFTER", 0.05)
     monkeypatch.setattr(KeygenHandler, "protocol", counted)
     monkeypatch.setattr(vertex.relay, "exchange", with_late_news)
     assert worker.run_next_session("protocol")

@@ -39,11 +39,11 @@ def withholding(vertex: Vertex, thief: Party, number: int) -> Iterator[None]:
         posted = [each for each in messages if party != thief.identity.hex() or each.round != number]
         return exchange(room, party=party, messages=posted, **more)
 
-    def patience(self: runner.Runner, round: int) -> float:
+    def patience(self: runner.OneShotRunner, round: int) -> float:
         """Shorten only the wait for the message that never comes."""
         return 0.05 if round == number and self._party != thief.identity else 60.0
 
-    with patch.object(vertex.relay, "exchange", reading), patch.object(runner.Runner, "_patience", patience):
+    with patch.object(vertex.relay, "exchange", reading), patch.object(runner.OneShotRunner, "_patience", patience):
         yield
 
 

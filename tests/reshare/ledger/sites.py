@@ -19,8 +19,8 @@ from audit.models import Event, Holding
 from cluster.queries import end_connections
 from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.calls.sealed_secrets import ensure_box
-from keys.keygen.handler import keygen_request
 from keys.keygen.importing import import_request
+from keys.keygen.start import keygen_request
 from keys.models import ApiUser, KeyShare, ProtocolSession, Receipt, Stop
 from keys.sessions import services, worker
 from keys.shares.generations import present_share
