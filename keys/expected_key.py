@@ -5,7 +5,7 @@ from typing import Any
 
 from keys.keygen.start import party_list
 from keys.models import KeyShare
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from mpc.schemes import scheme_of
 from vertex.errors import ApiError
 
@@ -26,10 +26,10 @@ def after_comparison(start: Callable[..., object]) -> Callable[..., object]:
         **call: Any,
     ) -> object:
         if expected_pubkey is not None or old_threshold is not None or kept_thresholds or kept_parties:
-            key = key_of(user=call["user"], key_id=call["key_id"], scheme=call["scheme"])
-            if key.public_key is not None:  # otherwise `start` refuses the key because of its state
-                _compare(key, expected_pubkey, old_threshold)
-                _compare_quorum(key, kept_thresholds, kept_parties)
+            share = share_of_user(user=call["user"], key_id=call["key_id"], scheme=call["scheme"])
+            if share.public_key is not None:  # otherwise `start` refuses the key because of its state
+                _compare(share, expected_pubkey, old_threshold)
+                _compare_quorum(share, kept_thresholds, kept_parties)
         return start(**call)
 
     return compared

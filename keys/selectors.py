@@ -30,7 +30,7 @@ _TIMES = ("created_at", "activated_at", "erased_at")
 _UNCHANGED = ("user_id", "scheme", "state", "generation", "threshold", "policy_id", *_TIMES)
 
 
-def key_of(*, user: ApiUser, key_id: KeyId, scheme: str | None = None) -> KeyShare:
+def share_of_user(*, user: ApiUser, key_id: KeyId, scheme: str | None = None) -> KeyShare:
     """Return the user's key, in one query. For a public key, return the share that `_share_meant` chooses.
 
     An unknown key and another user's key raise the same error, so that ids can't be probed.
@@ -46,7 +46,7 @@ def key_of(*, user: ApiUser, key_id: KeyId, scheme: str | None = None) -> KeySha
     return share
 
 
-def key_seen_by(principal: TokenPrincipal, *, key_id: KeyId, sole: bool = False) -> KeyShare:
+def share_seen_by(principal: TokenPrincipal, *, key_id: KeyId, sole: bool = False) -> KeyShare:
     """Return the key with this id if the caller may read it. API users may read only their own keys.
 
     An unknown key and a key that the caller may not read raise the same ApiError. `with_share_ids` describes ``sole``.

@@ -13,7 +13,7 @@ from audit.services.decisions import renewing
 from keys.calls import worker_calls
 from keys.models import Operation
 from keys.party_lists import party_list_task
-from keys.selectors import READERS, key_seen_by, seen_by, with_share_ids
+from keys.selectors import READERS, seen_by, share_seen_by, with_share_ids
 from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
@@ -150,9 +150,9 @@ class ReportView(ApiView):
         if principal.user is None and not principal.in_groups(READERS):
             raise ApiError("not_found", "this operator is in no group, and so sees no keys")
         move = find_move(request, str(fields["move_id"])) if "move_id" in fields else None
-        key = key_seen_by(principal, key_id=fields["key_id"]) if "key_id" in fields else None
+        share = share_seen_by(principal, key_id=fields["key_id"]) if "key_id" in fields else None
         period = {"start": fields.get("from", ""), "end": fields.get("until", "")}
-        proof = proof_of(scope_of(user=principal.user, move=move, share=key, **period))
+        proof = proof_of(scope_of(user=principal.user, move=move, share=share, **period))
         report = report_about(proof)
         forms = {"text": "".join(f"{line}\n" for line in as_lines(report)), "page": as_page(report), "proof": proof}
         return Response(

@@ -20,7 +20,7 @@ from keys.kits.backup_container import parse_content as parse_content
 from keys.models import ApiUser, KeyShare, Operation, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.safeguards.stopping import check_running
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares import bans
 from keys.shares.copies import declare_copy
@@ -49,10 +49,10 @@ def backup_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme:
     Raise ApiError if the share may not be backed up. Don't call this in a transaction, because it waits for rule
     servers.
     """
-    key = key_of(user=user, key_id=key_id, scheme=scheme)
-    require(key, "backup")
+    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
+    require(share, "backup")
     backup_mode()
-    _start(operation, key, answer_to, api_key=operation.token)
+    _start(operation, share, answer_to, api_key=operation.token)
 
 
 def propose_backup(*, share: KeyShare, answer: audit.OperatorAnswer) -> None:
@@ -98,23 +98,23 @@ def backup_export(operation_id: str) -> None:
             if not worker_calls.lock_pending(operation.id):
                 return
             shares = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("identity")
-            key = shares.get(id=UUID(operation.arguments["key_id"]))
-            require(key, "backup")
+            share = shares.get(id=UUID(operation.arguments["key_id"]))
+            require(share, "backup")
             mode = backup_mode()
             check_caller(operation)
             with audit.recorded_last():
-                for call, decision in use_permits([Permit.from_data(key, operation.arguments["permit"])]):
+                for call, decision in use_permits([Permit.from_data(share, operation.arguments["permit"])]):
                     if call.is_operators_backup:
-                        check_download(decision, key, operation.caller)
-                secret = {"key_share": _container(key, mode).text()}
+                        check_download(decision, share, operation.caller)
+                secret = {"key_share": _container(share, mode).text()}
                 check_running()  # the journal would keep the declaration of a backup that is refused below
-                declare_copy(key, "backup")
-            ShareExport.objects.create(share=key, caller=operation.caller, kind=f"backup, {mode}")
+                declare_copy(share, "backup")
+            ShareExport.objects.create(share=share, caller=operation.caller, kind=f"backup, {mode}")
             public = bytes.fromhex(operation.arguments["answer_to"])
             result = answers.seal_answer(operation.id, secret, public=public)
             operations.finish(operation_id=operation.id, result={**result, "export_type": mode})
             data = {"export_type": mode}
-            audit.record(action="share.exported", actor=operation.caller, subject=str(key.id), data=data)
+            audit.record(action="share.exported", actor=operation.caller, subject=str(share.id), data=data)
             check_running()
     except EXPECTED as error:
         with transaction.atomic():

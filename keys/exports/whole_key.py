@@ -20,7 +20,7 @@ from keys.models.sessions import SessionParams
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.waiting import end_if_refused
 from keys.safeguards.stopping import check_running
-from keys.selectors import key_of, public_key_hex
+from keys.selectors import public_key_hex, share_of_user
 from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
@@ -68,8 +68,8 @@ def export_request(
     ``answer_to``: the public key (32 bytes) to which the private key is sealed if this party is the recipient. Raise
     ApiError if the export is not allowed.
     """
-    key = key_of(user=user, key_id=key_id, scheme=scheme)
-    require(key, "export")
+    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
+    require(share, "export")
     if not settings.VERTEX_EXPORT:
         raise ApiError(
             "server_share_backup_setting_disabled",
@@ -79,20 +79,20 @@ def export_request(
         recipient = decode_keygen_id(export_to).hex()
     except ValueError as error:
         raise ApiError("bad_request_params", f"export_to: {error}") from error
-    if recipient not in key.parties:
+    if recipient not in share.parties:
         raise ApiError("bad_request_params", "export_to must be the export id of a party of this key")
-    fields = {"key_id": key.id, "export_to": export_to, **room.fields}
-    permit = policy_check(share=key, action="export", fields=fields, operators=True, api_key=operation.token)
+    fields = {"key_id": share.id, "export_to": export_to, **room.fields}
+    permit = policy_check(share=share, action="export", fields=fields, operators=True, api_key=operation.token)
     session_open(
         kind="export",
-        share=key,
+        share=share,
         operation=operation,
         params=ExportParams(
             recipient=recipient, answer_to=answer_to.hex(), caller=operation.caller, permit=permit.to_data()
         ),
         room=room,
-        min_size=key.threshold or 0,
-        max_size=len(key.parties),
+        min_size=share.threshold or 0,
+        max_size=len(share.parties),
         actor=f"user:{user.id}",
         data={"recipient": recipient},
     )
@@ -146,24 +146,24 @@ def mark_exported(session: ProtocolSession, lease: Lease) -> None:
     """Mark the key as exported, before this party sends its share. Raise ApiError if it must not send the share."""
     with denials_recorded(), transaction.atomic():
         shares = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("identity")
-        key = shares.get(id=session.share_id)
-        require(key, "export")
-        if in_flight(key):
+        share = shares.get(id=session.share_id)
+        require(share, "export")
+        if in_flight(share):
             raise ApiError(
                 "reshare_conflict",
                 "a key generation, import or reshare of this key is still running; repeat the call when it has ended",
             )
         check_caller(session.operation)
         with audit.recorded_last():
-            use_permits([Permit.from_data(key, _params(session)["permit"])])
-            exported_at = key.exported_at or timezone.now()
-            keystore().journal.replace(_name(key), msgspec.msgpack.encode(exported_at))
+            use_permits([Permit.from_data(share, _params(session)["permit"])])
+            exported_at = share.exported_at or timezone.now()
+            keystore().journal.replace(_name(share), msgspec.msgpack.encode(exported_at))
             lease.update(round=2)
-            KeyShare.objects.filter(id=key.id).update(exported_at=exported_at)
-            declare_copy(key, "export", at=bytes.fromhex(_params(session)["recipient"]))
-        ShareExport.objects.create(share=key, caller=_params(session)["caller"], kind=ShareExport.WHOLE_KEY)
+            KeyShare.objects.filter(id=share.id).update(exported_at=exported_at)
+            declare_copy(share, "export", at=bytes.fromhex(_params(session)["recipient"]))
+        ShareExport.objects.create(share=share, caller=_params(session)["caller"], kind=ShareExport.WHOLE_KEY)
         data = {"session": str(session.id), "recipient": _params(session)["recipient"]}
-        audit.record(action="key.exported", actor="system", subject=str(key.id), data=data)
+        audit.record(action="key.exported", actor="system", subject=str(share.id), data=data)
         check_running()
 
 

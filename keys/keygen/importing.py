@@ -13,7 +13,7 @@ from keys.calls.sealed_secrets import open_in_worker, seal_to_workers
 from keys.keygen.handler import KeygenHandler, KeygenParams
 from keys.keygen.start import generation_open
 from keys.models import ProtocolSession
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
 from keys.shares.identities import identity_open
@@ -55,7 +55,7 @@ def importer_request(
         hint = _other_format(scheme, private_key, key_format, expected)
         raise ApiError("bad_request_params", f"expected_pubkey is not the public key of private_key{hint}")
     if (importer := call.pop("importer_keygen_id", None)) is not None:
-        own = key_of(user=call["user"], key_id=call["key_id"], scheme=scheme).identity.public
+        own = share_of_user(user=call["user"], key_id=call["key_id"], scheme=scheme).identity.public
         if importer != encode_keygen_id(bytes(own)):
             raise ApiError("bad_request_params", "importer_keygen_id must be the keygen id of this key_id")
     import_request(dealt=ImportedKey(key, Secret(chain_code or os.urandom(32))), **call)

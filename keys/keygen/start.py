@@ -7,7 +7,7 @@ from django.conf import settings
 
 from keys.keygen.handler import KeygenParams
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.sessions.rooms import Room
 from keys.sessions.services import in_flight, session_open
 from keys.shares import bans
@@ -51,9 +51,9 @@ def generation_open(
 
     ``more``: parameters of an import. ``actor`` asks, by default the user. Raise ApiError if a parameter is invalid.
     """
-    key = key_of(user=user, key_id=key_id, scheme=scheme)
-    require(key, "keygen")
-    own = bytes(key.identity.public)
+    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
+    require(share, "keygen")
+    own = bytes(share.identity.public)
     parties = party_list(keygen_ids, own=own)
     if not 2 <= threshold <= num_parties <= settings.VERTEX_MAX_PARTIES:
         limit = settings.VERTEX_MAX_PARTIES
@@ -63,18 +63,18 @@ def generation_open(
             "bad_request_params",
             f"this party and the keygen_ids are {len(parties)} parties, but num_parties is {num_parties}",
         )
-    bans.refuse_banned(key, parties)
-    refuse_old_partners(key, parties)
+    bans.refuse_banned(share, parties)
+    refuse_old_partners(share, parties)
 
     def begin(session: ProtocolSession) -> None:
-        locked = KeyShare.objects.select_for_update().get(id=key.id)
+        locked = KeyShare.objects.select_for_update().get(id=share.id)
         require(locked, "keygen")
         if in_flight(locked, besides=session):
             raise ApiError("already_performed_keygen", "another protocol is making a share for this key")
 
     session_open(
         kind=kind,
-        share=key,
+        share=share,
         operation=operation,
         params=more | KeygenParams(threshold=threshold, parties=[party.hex() for party in parties]),
         room=room,

@@ -34,9 +34,9 @@ def check_added_rule(policy: Policy, rule: Rule) -> None:
     after = before | {"rules": [*before["rules"], content_of_rule(rule)]}
     keys = KeyShare.objects.filter(Q(policy=policy) | Q(user__default_policy=policy))
     cases: list[tuple[list[Content], str | None, str]] = [([], _ANY_SCHEME, "a key with this policy")]
-    for key in _one_of_each_kind(keys):
-        others = _contents({key.policy_id, key.user.default_policy_id} - {policy.id})
-        cases.append((others, key.scheme, f"key {key.id}"))
+    for share in _one_of_each_kind(keys):
+        others = _contents({share.policy_id, share.user.default_policy_id} - {policy.id})
+        cases.append((others, share.scheme, f"key {share.id}"))
     for others, scheme, holder in cases:
         if rules_size([before, *others]) <= MAX_RULES_BYTES:
             _check_size([after, *others], holder)
@@ -65,8 +65,8 @@ def check_default_policy(user: ApiUser, policy: Policy | None) -> None:
     check_attachable(policy)
     content = content_of(policy)
     _check_signs([], [content], _ANY_SCHEME, "a key with this policy")
-    for key in _one_of_each_kind(KeyShare.objects.filter(user=user)):
-        _check_beside(content, key.policy_id, key)
+    for share in _one_of_each_kind(KeyShare.objects.filter(user=user)):
+        _check_beside(content, share.policy_id, share)
 
 
 def check_new_key(user: ApiUser, scheme: str) -> None:

@@ -30,20 +30,20 @@ class _Call(DecisionKind):
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         keys = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("user__owner")
-        key = keys.filter(id=UUID(arguments["key_id"])).first() if "key_id" in arguments else None
-        if key is None:
+        share = keys.filter(id=UUID(arguments["key_id"])).first() if "key_id" in arguments else None
+        if share is None:
             raise ApiError("already_voted", "no call waits for this decision")
-        if is_futile(key, arguments["action"]):
+        if is_futile(share, arguments["action"]):
             raise Futile("already_voted", "this call can no longer succeed, because this vertex's share was erased")
-        involved = audit.owner_actors(key.user.owner_name)
+        involved = audit.owner_actors(share.user.owner_name)
         if "asked_by" in arguments:
             involved |= {arguments["asked_by"]}
         if self.people == 1:
             # An operator who has seen an API key of this user can't approve the call, because the operator may have
             # sent the call with that key. This also holds for a revoked API key, because the operator may have created
             # another one with it.
-            involved |= set(ApiKey.objects.filter(user=key.user).values_list("issued_to", flat=True))
-        return Question(statement_of(key, arguments), user_id=key.user_id, involved=involved)
+            involved |= set(ApiKey.objects.filter(user=share.user).values_list("issued_to", flat=True))
+        return Question(statement_of(share, arguments), user_id=share.user_id, involved=involved)
 
     def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
         return approval_event(action, decision)

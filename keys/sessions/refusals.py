@@ -5,7 +5,7 @@ from contextlib import suppress
 import structlog
 
 from keys.models import ApiUser, KeyShare, ProtocolSession
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.sessions import relays
 from keys.sessions.rooms import Room, group_of
 from relay.client import NOBODY, RelayRefused, RelayUnavailable
@@ -41,5 +41,5 @@ def send_refusal(room: Room, err_type: str, *, user: ApiUser | None, signs: bool
 def _key_of(room: Room, user: ApiUser | None) -> KeyShare | None:
     with suppress(ApiError):
         if user is not None and room.key_id is not None:
-            return key_of(user=user, key_id=room.key_id)
+            return share_of_user(user=user, key_id=room.key_id)
     return None

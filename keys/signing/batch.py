@@ -10,7 +10,7 @@ from keys.calls import operations
 from keys.calls.abandoned import require_pending
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.counts import Planned
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.sessions.params import SigningItem, SignParams
 from keys.sessions.rooms import Room, group_of
 from keys.sessions.services import report_refusal, session_open
@@ -93,12 +93,12 @@ def _check_requests(
     items: list[SigningItem] = []
     event_data: list[dict[str, Any]] = []
     try:
-        key = key_of(user=user, key_id=requests[0]["key_id"], scheme=scheme)
+        share = share_of_user(user=user, key_id=requests[0]["key_id"], scheme=scheme)
     except ApiError as error:
         count(*[Ending("room", outcome_of(error), error)] * len(requests))
         return None, [{"error": error.body}] * len(requests), event_data
-    room.group = group_of(key, room.uuid)
-    if len(requests) * ((key.threshold or 1) - 1) > MAX_SHARED:
+    room.group = group_of(share, room.uuid)
+    if len(requests) * ((share.threshold or 1) - 1) > MAX_SHARED:
         raise ApiError(
             "batch_too_large",
             f"in one room, requests times counterparties must be at most {MAX_SHARED}: send several smaller batches",
@@ -106,12 +106,12 @@ def _check_requests(
     planned, refused = Planned(), []
     for fields in requests:
         try:
-            checked = check_request(share=key, fields=fields | {"key_id": key.id}, planned=planned)
+            checked = check_request(share=share, fields=fields | {"key_id": share.id}, planned=planned)
         except ApiError as error:
             items.append({"error": error.body})
-            refused.append(Ending("room", outcome_of(error), error, key.id))
+            refused.append(Ending("room", outcome_of(error), error, share.id))
         else:
             items.append(checked.params)
             event_data.append(checked.event_data)
     count(*refused)
-    return key, items, event_data
+    return share, items, event_data

@@ -11,7 +11,7 @@ from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.policies.check import Permit, policy_check
 from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.serializers.ethereum import check_ethereum_fields
 from keys.sessions.params import SigningItem, SignParams
 from keys.sessions.psbts import psbt_params
@@ -84,18 +84,18 @@ def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room
 
     ``fields`` are validated. Raise ApiError if the share or a policy doesn't allow the signature.
     """
-    key = key_of(user=user, key_id=fields["key_id"], scheme=scheme)
-    fields["key_id"] = key.id
-    room.group = group_of(key, room.uuid)
-    checked = check_request(share=key, fields=fields | room.fields)
+    share = share_of_user(user=user, key_id=fields["key_id"], scheme=scheme)
+    fields["key_id"] = share.id
+    room.group = group_of(share, room.uuid)
+    checked = check_request(share=share, fields=fields | room.fields)
     session_open(
         kind="sign",
-        share=key,
+        share=share,
         operation=operation,
         params=SignParams(**checked.params),
         room=room,
-        min_size=key.threshold or 0,
-        max_size=len(key.parties),
+        min_size=share.threshold or 0,
+        max_size=len(share.parties),
         actor=f"user:{user.id}",
         data=checked.event_data,
     )

@@ -12,7 +12,7 @@ from keys.exports.backup import backup_request, download_request, propose_backup
 from keys.exports.whole_key import export_request
 from keys.keygen.importing import import_request, importer_request
 from keys.models import Operation
-from keys.selectors import key_seen_by, share_id_of
+from keys.selectors import share_id_of, share_seen_by
 from keys.serializers.exports import (
     BackupAnswer,
     ExportAnswer,
@@ -134,7 +134,7 @@ class OperatorBackup(OperatorDecision):
         fields, answer_key = valid(DecisionSerializer, request.data), AnswerKey()
 
         def start(operation: Operation, deadline: datetime) -> None:
-            share = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+            share = share_seen_by(principal_in(request), key_id=parse_key_id(key_id))
             propose_backup(share=share, answer=operator_answer(request, fields))
             download_request(operation=operation, share=share, answer_to=answer_key.public)
 

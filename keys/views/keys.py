@@ -72,7 +72,7 @@ class KeyView(ApiView):
     @extend_schema(responses=KeyDetailAnswer)
     def get(self, request: Request, key_id: str) -> Response:
         """Get a key's state. The answer has its quorum, lineage, bans and addresses, but no secrets."""
-        return Response(_detail(selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))))
+        return Response(_detail(selectors.share_seen_by(principal_in(request), key_id=parse_key_id(key_id))))
 
 
 class KeyName(ApiView):
@@ -84,10 +84,10 @@ class KeyName(ApiView):
     @extend_schema(request=RenameSerializer, responses={200: KeyDetailAnswer})
     def post(self, request: Request, key_id: str) -> Response:
         """Rename a key. The console shows the name. Shares that a reshare made of this key get the same name."""
-        key = selectors.key_of(user=user_in(request), key_id=parse_key_id(key_id))
+        share = selectors.share_of_user(user=user_in(request), key_id=parse_key_id(key_id))
         name = valid(RenameSerializer, request.data)["name"]
-        key_rename(share=key, name=name, actor=principal_in(request).actor)
-        return Response(_detail(key))
+        key_rename(share=share, name=name, actor=principal_in(request).actor)
+        return Response(_detail(share))
 
 
 class LiftBans(OperatorDecision):
@@ -98,7 +98,7 @@ class LiftBans(OperatorDecision):
     def post(self, request: Request, key_id: str) -> Response:
         """Lift the bans of a key's counterparties. The next reshare or refresh then sets up signing with them again. If
         two operators must decide, this call only proposes it."""
-        share = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id), sole=True)
+        share = selectors.share_seen_by(principal_in(request), key_id=parse_key_id(key_id), sole=True)
         fields = valid(DecisionSerializer, request.data)
         decide(kind=bans.KIND, subject=str(share.id), answer=operator_answer(request, fields))
         return Response(_detail(share))
@@ -111,14 +111,14 @@ class KeygenReceipts(ApiView):
     @extend_schema(responses=ReceiptsAnswer)
     def get(self, request: Request, key_id: str) -> Response:
         """Get the receipts of a key generation. If another vertex lacks some, POST them there."""
-        share = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        share = selectors.share_seen_by(principal_in(request), key_id=parse_key_id(key_id))
         return Response(keygen_receipts.bundle_of(share).to_data())
 
     @refuses("key_id_not_exists", "key_operation_before_keygen", "bad_receipt")
     @extend_schema(request=ReceiptsSerializer, responses={200: ReceivedAnswer})
     def post(self, request: Request, key_id: str) -> Response:
         """Add receipts of a key generation. The key becomes active with the `STORED` receipts of all parties."""
-        share = selectors.key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        share = selectors.share_seen_by(principal_in(request), key_id=parse_key_id(key_id))
         fields = valid(ReceiptsSerializer, request.data)
         bundle = Bundle(fields["receipts"], fields.get("preimage"))
         return Response({"new": keygen_receipts.receive(share=share, bundle=bundle, actor=principal_in(request).actor)})
@@ -131,9 +131,9 @@ class ExportId(UserView):
     @extend_schema(responses=ExportIdAnswer)
     def get(self, request: Request, key_id: str) -> Response:
         """Get this party's export id for a key. It is the party's keygen id."""
-        key = selectors.key_of(user=user_in(request), key_id=parse_key_id(key_id), scheme=self.scheme)
-        require(key, "read")
-        return Response({"export_id": selectors.keygen_id(key)})
+        share = selectors.share_of_user(user=user_in(request), key_id=parse_key_id(key_id), scheme=self.scheme)
+        require(share, "read")
+        return Response({"export_id": selectors.keygen_id(share)})
 
 
 class Derive(UserView):
@@ -141,9 +141,9 @@ class Derive(UserView):
 
     def derived(self, request: Request, fields: dict[str, Any]) -> bytes:
         """Return the public key at a derivation path, with an optional tweak, in the scheme's usual form."""
-        key = selectors.key_of(user=user_in(request), key_id=fields["key_id"], scheme=self.scheme)
-        require(key, "derive")
-        known, code = bytes(key.public_key or b""), bytes(key.chain_code or b"")
+        share = selectors.share_of_user(user=user_in(request), key_id=fields["key_id"], scheme=self.scheme)
+        require(share, "derive")
+        known, code = bytes(share.public_key or b""), bytes(share.chain_code or b"")
         try:
             child = signing_key(self.scheme, known, code, fields["derivation_path"], fields.get("tweak"))
         except ValueError as error:

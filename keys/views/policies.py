@@ -261,7 +261,7 @@ class Evaluate(ApiView):
         """Evaluate the rules for a call as a dry run. Rule servers are asked, but operators are not. The call doesn't
         count for any limit."""
         fields = valid(EvaluateSerializer, request.data)
-        share = selectors.key_seen_by(principal_in(request), key_id=fields["key_id"])
+        share = selectors.share_seen_by(principal_in(request), key_id=fields["key_id"])
         asked = fields["request"]
         if public_key := parse_public_key(str(asked.get("key_id")).strip()):  # rules see the UUID, as in a real call
             asked["key_id"] = selectors.share_id_of(principal_in(request), public_key)

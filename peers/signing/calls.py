@@ -15,7 +15,7 @@ from keys.policies.check import Denied, Permit
 from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
 from keys.safeguards.stopping import check_running
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.sessions.params import SigningItem
 from keys.shares.generations import present_share
 from keys.signing.outcomes import Ending, count, counting_errors, outcome_of
@@ -103,7 +103,7 @@ class SigningCall:
 
     def _key(self, named: Any, keys: dict[Any, _RequestsOfShare]) -> _RequestsOfShare:
         if named not in keys:
-            share = key_of(user=self.user, key_id=named, scheme=self.scheme)
+            share = share_of_user(user=self.user, key_id=named, scheme=self.scheme)
             if self.means_keys and share.state not in KeyShare.SIGNING:
                 share = present_share(share.identity_id)
             keys[named] = keys[share.id] = keys.get(share.id) or _RequestsOfShare(share, Holders.of(share))

@@ -10,7 +10,7 @@ from rest_framework.response import Response
 
 from audit.models import Decision
 from keys.kits.custodians import public_text
-from keys.selectors import fields_of, key_seen_by
+from keys.selectors import fields_of, share_seen_by
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, UserView, paged, valid
 from peers.kits import custodians, files
@@ -107,7 +107,7 @@ def _chosen(request: Request, serializer: type[kits.KitChoiceSerializer]) -> tup
     fields = {name: value for name, value in valid(serializer, query).items() if name in _FILTERS}
     given = {name: str(query[name]) for name in fields}
     if "key_id" in fields:
-        fields["key_id"] = key_seen_by(principal, key_id=fields["key_id"]).identity_id
+        fields["key_id"] = share_seen_by(principal, key_id=fields["key_id"]).identity_id
     if "kit_id" in fields:
         fields["id"] = fields.pop("kit_id").lower()
     return files.stored_kits(principal.user).filter(**fields), given

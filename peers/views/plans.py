@@ -11,7 +11,7 @@ from rest_framework.response import Response
 from keys.expected_key import after_comparison
 from keys.keygen.start import keygen_request
 from keys.models import KeyShare, Operation
-from keys.selectors import key_of, with_share_ids
+from keys.selectors import share_of_user, with_share_ids
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, ProtocolCall, UserView, perform_call, preference_in, valid
@@ -34,7 +34,7 @@ _ASKED = OpenApiResponse(named.MoveAcceptedAnswer, description="The move has bee
 
 
 def _share(**call: Any) -> KeyShare:
-    return key_of(user=call["user"], key_id=call["key_id"], scheme=call["scheme"])
+    return share_of_user(user=call["user"], key_id=call["key_id"], scheme=call["scheme"])
 
 
 def _compared_share(request: Request, scheme: str, fields: dict[str, Any]) -> KeyShare:

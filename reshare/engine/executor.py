@@ -30,7 +30,7 @@ log = structlog.get_logger()
 
 
 @dataclass
-class _Key:
+class _KeyProgress:
     """The state of `advance` for one party and generation (`share`). `done` has the moves that were made."""
 
     share: tuple[bytes, bytes]
@@ -45,7 +45,7 @@ def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> S
 
     Return the snapshot after the last step. `results` has the results of protocols that have just ended, by `rid`.
     """
-    key = _Key((identity, gid), results or {})
+    key = _KeyProgress((identity, gid), results or {})
     if not together(_advance_free, key):
         step_aside()
         with exclusively(identity, gid):
@@ -53,7 +53,7 @@ def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> S
     return key.snapshot
 
 
-def _advance_free(keys: list[_Key]) -> list[bool]:
+def _advance_free(keys: list[_KeyProgress]) -> list[bool]:
     """Advance the keys that no other worker handles now. Return whether each key is among them."""
     by_share = {key.share: key for key in keys}  # two attempts can be about the same share
     with those_free(list(by_share)) as free, short_waits(keys):
@@ -61,7 +61,7 @@ def _advance_free(keys: list[_Key]) -> list[bool]:
     return [key.share in free and by_share[key.share] is key for key in keys]
 
 
-def _advance(keys: list[_Key]) -> None:
+def _advance(keys: list[_KeyProgress]) -> None:
     """Advance keys whose locks the caller holds."""
     _read(keys)
     for key in keys:
@@ -83,12 +83,12 @@ def _advance(keys: list[_Key]) -> None:
         _read(keys)
 
 
-def _read(keys: list[_Key]) -> None:
+def _read(keys: list[_KeyProgress]) -> None:
     for key, snapshot in zip(keys, take_snapshots([key.share for key in keys]), strict=True):
         key.snapshot = snapshot
 
 
-def _move(keys: list[_Key]) -> list[_Key]:
+def _move(keys: list[_KeyProgress]) -> list[_KeyProgress]:
     """Perform the first permitted transition of each key. Return the keys that had one."""
     runners = []
     for key in keys:
@@ -101,7 +101,7 @@ def _move(keys: list[_Key]) -> list[_Key]:
     return [key for key, _ in runners]
 
 
-def _perform(kind: type, runners: list[tuple[_Key, StepRunner]]) -> None:
+def _perform(kind: type, runners: list[tuple[_KeyProgress, StepRunner]]) -> None:
     """Perform the next step of each runner, all of the same kind. Their effects are durable on return."""
     head = audit_heads.publish_head() if kind is Send else []
     with one_commit(runners) if kind in (Database, Send) else one_flush() if kind is Journal else nullcontext():

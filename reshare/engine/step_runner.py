@@ -165,10 +165,10 @@ class StepRunner:
         return queries.update_share(row.new_share.id, fields, if_state_in=NEW_FROM[state])
 
     def _quarantine(self, row: Reshare) -> bool:
-        key = row.new_share or _new_share(row)
-        key.gid = row.new_gid
-        entry = journal_entry(key)
-        if entry is None or key.state != State.CREATED:
+        share = row.new_share or _new_share(row)
+        share.gid = row.new_gid
+        entry = journal_entry(share)
+        if entry is None or share.state != State.CREATED:
             return False
         row.new_share, changed = share_row_from_journal(entry)
         queries.update_attempt_later(row, {"new_share_id": row.new_share_id})
@@ -192,15 +192,15 @@ class StepRunner:
         result = self._results.get(step.rid)
         if result is None or result.share is None:
             return  # nothing to store: the keystore has this share already
-        key = row.new_share or _new_share(row)
+        share = row.new_share or _new_share(row)
         if row.role == Reshare.Role.JOINING:
             # A joining party does not know how many generations of shares came before. At least one did, so the new
             # share belongs to generation 2 or later.
-            key.generation = max(key.generation, 2)
+            share.generation = max(share.generation, 2)
             handed = ((encode_keygen_id(party), rules) for party, rules in sorted(result.rules.items()))
-            key.received_policies = decode_rules(handed, key)
+            share.received_policies = decode_rules(handed, share)
         share_store(
-            share=key,
+            share=share,
             opened=result.share,
             pairs=result.pairs,
             digest=result.digest,

@@ -10,7 +10,7 @@ from audit import services as audit
 from audit.holdings import standing
 from audit.models import Holding
 from keys.models import Key, KeyShare
-from keys.selectors import key_seen_by, seen_by
+from keys.selectors import seen_by, share_seen_by
 from keys.serializers.answers import ReceivedAnswer
 from keys.serializers.decisions import DecisionDetailAnswer
 from keys.serializers.people import DecisionSerializer
@@ -64,7 +64,7 @@ class KeyLedgerView(ApiView):
     @extend_schema(responses=KeyLedgerAnswer)
     def get(self, request: Request, key_id: str) -> Response:
         """Get the old shares and copies of a key that still count."""
-        share = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        share = share_seen_by(principal_in(request), key_id=parse_key_id(key_id))
         return Response(
             selectors.to_data(*selectors.ledgers_of([share_standing_for(share)], principal_in(request).user))
         )
@@ -77,7 +77,7 @@ class KeyReceiptsFile(ApiView):
     @extend_schema(responses=ReceiptsFileAnswer)
     def get(self, request: Request, key_id: str) -> Response:
         """Get a key's receipts and declarations. Send them to a holder that is no peer."""
-        share = key_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        share = share_seen_by(principal_in(request), key_id=parse_key_id(key_id))
         return Response(files.write(files.accounts_to_carry([share.identity_id])))
 
 

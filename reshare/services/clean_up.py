@@ -46,12 +46,12 @@ def clean_up_task() -> None:
         with transaction.atomic():
             Reshare.objects.filter(session=session).delete()
             session.delete()
-    for key in _discarded().select_related("identity")[:BATCH]:
-        if key.identity.data_key is not None:
-            keystore().keys.destroy(key.identity.data_key)
+    for share in _discarded().select_related("identity")[:BATCH]:
+        if share.identity.data_key is not None:
+            keystore().keys.destroy(share.identity.data_key)
         with transaction.atomic():
-            key.delete()
-            PartyIdentity.objects.filter(id=key.identity_id).delete()
+            share.delete()
+            PartyIdentity.objects.filter(id=share.identity_id).delete()
 
 
 def _ended_sessions() -> tuple[QuerySet[ProtocolSession], QuerySet[ProtocolSession]]:

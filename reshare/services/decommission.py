@@ -86,9 +86,9 @@ def decommission(*, key_id: UUID, actor: str, abandon: bool = False) -> bool:
     Raise ApiError `deletion_not_ready` if the key is still needed. With `abandon`, destroy it even if other
     parties may need it. Call this only in workers and commands, because it opens the keystore.
     """
-    key = get_or_refuse(KeyShare.objects.all(), "key_id_not_exists", "there is no such key", id=key_id)
+    share = get_or_refuse(KeyShare.objects.all(), "key_id_not_exists", "there is no such key", id=key_id)
     with transaction.atomic():
-        identity = PartyIdentity.objects.select_for_update().get(id=key.identity_id)
+        identity = PartyIdentity.objects.select_for_update().get(id=share.identity_id)
         if (needed := why_needed(identity)) is not None:
             raise ApiError("deletion_not_ready", needed)
         if identity.data_key is None:
@@ -100,7 +100,7 @@ def decommission(*, key_id: UUID, actor: str, abandon: bool = False) -> bool:
         identity.sealed_secret = identity.data_key = None
         identity.save(update_fields=["sealed_secret", "data_key"])
         data = {"identity": bytes(identity.public).hex(), "abandoned": reason}
-        audit.record(action="identity.destroyed", actor=actor, subject=str(key.id), data=data)
+        audit.record(action="identity.destroyed", actor=actor, subject=str(share.id), data=data)
     return True
 
 

@@ -17,7 +17,7 @@ from keys.calls.abandoned import require_pending
 from keys.calls.caller import check_caller
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.sessions.services import in_flight
 from keys.shares.permissions import ALREADY_ERASED, ERASURE_PENDING, VOTE, require
 from reshare.engine.executor import advance
@@ -35,7 +35,7 @@ def delete_request(*, user: ApiUser, operation: Operation, key_id: UUID, scheme:
 
     A worker then erases the share, or votes for its deletion if a reshare is open.
     """
-    found = key_of(user=user, key_id=key_id, scheme=scheme)
+    found = share_of_user(user=user, key_id=key_id, scheme=scheme)
     permit = None
     if require(found, "delete") not in (ALREADY_ERASED, ERASURE_PENDING):
         active = found.state == State.ACTIVE

@@ -10,7 +10,7 @@ from keys.keygen.start import party_list
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.request import Action
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.sessions.relays import resolve
 from keys.sessions.rooms import Room, RoomRefused
 from keys.sessions.services import in_flight, session_open
@@ -57,12 +57,12 @@ def old_party_request(
     move_id: UUID | None = None,
 ) -> Reshare:
     """Start the session of a party that deals its old share. `keygen_ids` and `new_threshold` are the new quorum's."""
-    key = _old_share(user, key_id, scheme, deletions_required)
-    own = bytes(key.identity.public)
+    share = _old_share(user, key_id, scheme, deletions_required)
+    own = bytes(share.identity.public)
     parties = _new_quorum(keygen_ids, new_threshold, own=own if role == Role.EXISTING else None)
     if role == Role.DEPARTING and own in parties:
         raise ApiError("bad_request_params", "a departing party can't be in the new quorum")
-    return _open(operation, key, role, parties, new_threshold, deletions_required, room, actor, move_id)
+    return _open(operation, share, role, parties, new_threshold, deletions_required, room, actor, move_id)
 
 
 def joining_request(
@@ -86,19 +86,19 @@ def joining_request(
     The session later compares the old quorum with `old_threshold` and `expected_pubkey`. Without a move, it
     fails if the key has a recovery kit whose id is not in `kits`.
     """
-    key = key_of(user=user, key_id=key_id, scheme=scheme)
-    require(key, "join")
+    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
+    require(share, "join")
     _check_old_quorum(old_threshold, deletions_required)
     if expected_pubkey is not None and len(expected_pubkey) not in scheme_of(scheme).key_lengths:
         raise ApiError("bad_request_params", f"expected_pubkey does not have the length of an {scheme} key")
-    parties = _new_quorum(keygen_ids, new_threshold, own=bytes(key.identity.public))
+    parties = _new_quorum(keygen_ids, new_threshold, own=bytes(share.identity.public))
     extra: ReshareOptions = {
         "old_threshold": old_threshold,
         "expected_pubkey": expected_pubkey.hex() if expected_pubkey is not None else None,
         "accepted_kits": [each.hex() for each in kits],
     }
     return _open(
-        operation, key, Role.JOINING, parties, new_threshold, deletions_required, room, actor, move_id, **extra
+        operation, share, Role.JOINING, parties, new_threshold, deletions_required, room, actor, move_id, **extra
     )
 
 
@@ -106,22 +106,22 @@ def refresh_request(
     *, user: ApiUser, operation: Operation | None, key_id: UUID, scheme: str, room: Room, actor: str = ""
 ) -> Reshare:
     """Start a reshare that replaces the shares but keeps the quorum and the threshold."""
-    key = _old_share(user, key_id, scheme, None)
-    parties = [bytes.fromhex(party) for party in key.parties]
+    share = _old_share(user, key_id, scheme, None)
+    parties = [bytes.fromhex(party) for party in share.parties]
     if room.size is not None and room.size < len(parties):
         text = f"room_size must be {len(parties)}, because a refresh needs all parties"
         raise RoomRefused("bad_request_params", f"{text}. If one is gone, reshare the key without it")
-    return _open(operation, key, Role.EXISTING, parties, key.threshold or 0, None, room, actor, None, refresh=True)
+    return _open(operation, share, Role.EXISTING, parties, share.threshold or 0, None, room, actor, None, refresh=True)
 
 
 def _old_share(user: ApiUser, key_id: UUID, scheme: str, deletions: int | None) -> KeyShare:
-    key = key_of(user=user, key_id=key_id, scheme=scheme)
-    _check_may_reshare(key)
-    allowed = deletions_range(len(key.parties), key.threshold or 0)
+    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
+    _check_may_reshare(share)
+    allowed = deletions_range(len(share.parties), share.threshold or 0)
     if deletions is not None and deletions not in allowed:
         limits = f"from {allowed[0]} to {allowed[-1]}" if len(allowed) > 1 else str(allowed[0])
         raise ApiError("bad_n_and_t_params", f"deletions_required must be {limits} for this quorum")
-    return key
+    return share
 
 
 def _check_old_quorum(threshold: int | None, deletions: int | None) -> None:

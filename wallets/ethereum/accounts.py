@@ -11,7 +11,7 @@ from django.db.models import Count, Min, Q, QuerySet
 
 from keys.chains.ethereum import ethereum_address
 from keys.models import ApiUser, KeyShare
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.shares.permissions import require
 from keys.validation.key_ids import PublicKey
 from transactions.ethereum import address_of
@@ -145,13 +145,13 @@ def _recorded_signer(user: ApiUser, address: str) -> Signer | None:
 
 def _signer(user: ApiUser, account: Account) -> Signer | None:
     try:
-        key = key_of(user=user, key_id=PublicKey(bytes(account.public_key)), scheme="ecdsa")
+        share = share_of_user(user=user, key_id=PublicKey(bytes(account.public_key)), scheme="ecdsa")
     except ApiError as error:
         if error.err_type != "key_id_not_exists":
             raise
         return None
-    is_derived = address_at(key.public_key, key.chain_code, account.path) == account.address
-    return Signer(key, account.path, account.address) if is_derived else None
+    is_derived = address_at(share.public_key, share.chain_code, account.path) == account.address
+    return Signer(share, account.path, account.address) if is_derived else None
 
 
 def _add_own_accounts(user: ApiUser, *, wanted: str) -> bool:

@@ -7,7 +7,7 @@ from typing import Any
 from django.db.models import Q, QuerySet
 
 from keys.models import ApiUser, KeyShare
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.shares.permissions import require
 from keys.validation.key_ids import PublicKey, parse_public_key
 from keys.validation.name_forms import has_name
@@ -28,7 +28,7 @@ def key_named(user: ApiUser, text: str) -> KeyShare:
     """
     public_key = _public_key_in(text) or _public_key_named(user, text)
     try:
-        return key_of(user=user, key_id=public_key, scheme=SCHEME)
+        return share_of_user(user=user, key_id=public_key, scheme=SCHEME)
     except ApiError as error:
         if error.err_type == "key_id_not_exists":
             raise _unknown() from error

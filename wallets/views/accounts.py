@@ -68,11 +68,13 @@ class Accounts(UserView):
 
 
 def _ecdsa_key(request: Request, key_id: str) -> KeyShare:
-    key = selectors.key_of(user=user_in(request), key_id=parse_key_id(key_id))
-    if key.scheme != "ecdsa":
-        raise ApiError("bad_request_params", f"key_id: this is a key for {key.scheme}, but Ethereum needs an ECDSA key")
-    require(key, "derive")
-    return key
+    share = selectors.share_of_user(user=user_in(request), key_id=parse_key_id(key_id))
+    if share.scheme != "ecdsa":
+        raise ApiError(
+            "bad_request_params", f"key_id: this is a key for {share.scheme}, but Ethereum needs an ECDSA key"
+        )
+    require(share, "derive")
+    return share
 
 
 def _shown(account: Account) -> dict[str, Any]:

@@ -7,7 +7,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.models import Scheme
-from keys.selectors import key_of
+from keys.selectors import share_of_user
 from keys.serializers.answer_fields import Hex
 from keys.serializers.bitcoin import PsbtSerializer
 from keys.views.authentication import principal_in, user_in
@@ -32,12 +32,12 @@ class Psbt(UserView):
         """Sign all inputs of a Bitcoin payment (PSBT). An ECDSA key spends P2WPKH outputs, and a BIP340 key P2TR
         outputs. This vertex asks its peers, and each signer reads the PSBT itself. Nothing is broadcast."""
         fields, user = valid(PsbtSerializer, request.data), user_in(request)
-        key = key_of(user=user, key_id=fields["key_id"])
-        if key.scheme == Scheme.ED25519:
+        share = share_of_user(user=user, key_id=fields["key_id"])
+        if share.scheme == Scheme.ED25519:
             text = "key_id: this is a key for ed25519, but Bitcoin needs an ECDSA key (P2WPKH) or a BIP340 key (P2TR)"
             raise ApiError("bad_request_params", text)
         may_wait = preference_in(request).respond_async
-        call = SigningCall(user, key.scheme, [fields], False, may_wait, principal_in(request).time)
+        call = SigningCall(user, share.scheme, [fields], False, may_wait, principal_in(request).time)
         return perform_call(
             request, action="bitcoin.sign", start=call.start, cancel=end_overdue_call, unfinished=unfinished_error
         )

@@ -15,7 +15,7 @@ from rest_framework import serializers
 
 from audit.models import Decision, Event
 from keys.models import KeyShare, Operation
-from keys.selectors import key_of, share_id_of
+from keys.selectors import share_id_of, share_of_user
 from keys.sessions import relays
 from keys.validation.fields import StrictKeyIdField
 from keys.validation.key_ids import PublicKey
@@ -334,7 +334,7 @@ def test_public_key_costs_one_query_and_a_uuid_no_further_one(
     assert user is not None
     monkeypatch.setattr(rows, "_run", run := Mock(wraps=rows._run))  # Django doesn't count these queries
     with django_assert_num_queries(0):
-        found = key_of(user=user, key_id=PublicKey(bytes.fromhex(PUBLIC)), scheme="ecdsa")
+        found = share_of_user(user=user, key_id=PublicKey(bytes.fromhex(PUBLIC)), scheme="ecdsa")
         assert (found.id, bytes(found.identity.public), found.user) == (key.id, key.identity.public, user)
         assert share_id_of(Mock(user=user), key.id) == key.id
     assert run.call_count == 1
