@@ -233,7 +233,7 @@ def test_signature_of_a_lost_worker_is_never_run_again(
     session_of: Any, monkeypatch: pytest.MonkeyPatch, by: str
 ) -> None:
     session = session_of(kind="sign", state="running", lease_until=past(), params={"digest": "00" * 32, "path": []})
-    monkeypatch.setattr(worker, "Driver", None)  # the test fails if a worker runs the protocol again
+    monkeypatch.setattr(worker, "ReplayedRunner", None)  # the test fails if a worker runs the protocol again
     if by == "sweep":
         sweep()
     else:
@@ -258,7 +258,7 @@ def test_session_is_retried_only_after_temporary_errors(
     session_of: Any, monkeypatch: pytest.MonkeyPatch, error: Exception, state: str
 ) -> None:
     session = session_of()
-    monkeypatch.setattr(worker.Driver, "run", Mock(side_effect=error))
+    monkeypatch.setattr(worker.ReplayedRunner, "run", Mock(side_effect=error))
     assert worker.run_next_session("protocol")
     session.refresh_from_db()
     assert session.state == state
@@ -269,7 +269,7 @@ def test_session_is_retried_only_after_temporary_errors(
 
 def test_session_continues_if_its_result_could_not_be_stored(session_of: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     session = session_of()
-    monkeypatch.setattr(worker.Driver, "run", lambda driver: "result")
+    monkeypatch.setattr(worker.ReplayedRunner, "run", lambda driver: "result")
     monkeypatch.setattr(handler_of(session), "finish", Mock(side_effect=RuntimeError("keystore on fire")))
     assert worker.run_next_session("protocol")
     session.refresh_from_db()

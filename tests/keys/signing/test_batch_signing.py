@@ -294,7 +294,7 @@ def test_batch_of_a_lost_worker_is_never_run_again(
     made = [request_batch(vertex, party, [fields(scheme, room, number) for number in range(2)]) for party in parties]
     gone = timezone.now() - timedelta(seconds=1)
     ProtocolSession.objects.filter(kind="sign").update(state="running", lease_until=gone)
-    monkeypatch.setattr(worker, "Driver", None)  # the test fails if a worker runs the protocol again
+    monkeypatch.setattr(worker, "OneShotRunner", None)  # the test fails if a worker runs the protocol again
     sweep()
     for operation in made:
         operation.refresh_from_db()
