@@ -133,7 +133,8 @@ def refused_certificates() -> Iterator[tuple[str, str]]:
 def message_faults() -> Iterator[tuple[str, str]]:
     """Yield the fault and its remedy for each recipient whose messages fail, or are not attempted."""
     for each in waiting().order_by("name"):
-        what = f"{each.format} messages to {each.name} wait ({each.messages.filter(sent_at=None).count():,})"
+        unsent = each.messages.filter(sent_at=None).count()
+        what = f"{each.format} messages to {each.name} wait ({unsent:,})"
         if each.error not in ("", PACED):
             remedy = "see docs/mail-and-chat.md" if each.operator_id else "check the server and the channel's URL"
             yield f"{what}: {each.error}", f"workers retry; if it lasts, {remedy}, then send a test in the console"

@@ -60,7 +60,7 @@ def names(ids: Collection[str]) -> dict[str, str]:
         name = f"the reshare of {row.key_title} to {row.new_threshold} of {len(row.new_parties)}"
         found |= {str(row.id): name, row.attempt: name, bytes(row.gid or b"").hex(): row.key_title}
     moves = Move.objects.filter(id__in=uuids_in(ids)).annotate(number=Count("keys"))
-    return found | {str(move.id): f"the move of {move.number} key{'s' * (move.number != 1)}" for move in moves}
+    return found | {str(move.id): f"the move of {move.number} key{'' if move.number == 1 else 's'}" for move in moves}
 
 
 def receipts_about(row: Reshare) -> list[Receipt]:

@@ -62,4 +62,4 @@ def _named(text: str) -> Q:
 def _is_common(condition: Q) -> bool:
     """Return whether over a quarter of all shares match. PostgreSQL can't estimate that for a word's beginning."""
     sample = KeyShare.objects.order_by("id").annotate(matches=condition)[:_SAMPLE]  # ids are random
-    return sum(sample.values_list("matches", flat=True)) > _SAMPLE / 4
+    return sum(1 for matches in sample.values_list("matches", flat=True) if matches) > _SAMPLE / 4

@@ -46,9 +46,14 @@ def signers_of(share: KeyShare) -> HolderRows | None:
 
     def may_get(name: str, holders: Iterable[HolderRow]) -> bool:
         """Return whether enough of these holders sign for a vertex, if those without a statement do."""
-        return unnamed + sum(x.callers is None or name in x.callers for x in holders if x.name != name) >= needed
+        others = [holder for holder in holders if holder.name != name]
+        willing = [holder for holder in others if holder.callers is None or name in holder.callers]
+        return unnamed + len(willing) >= needed
 
-    alone = [x.name for x in peers if sum(x.name in (y.callers or ()) for y in peers if y is not x) >= needed]
+    def signers_for(caller: HolderRow) -> list[HolderRow]:
+        return [peer for peer in peers if peer is not caller and caller.name in (peer.callers or ())]
+
+    alone = [peer.name for peer in peers if len(signers_for(peer)) >= needed]
     perhaps = [each.name for each in peers if each.name not in alone and may_get(each.name, peers)]
     # A vertex that only signs for its peers needs no signatures itself.
     is_idle = not any(may_get(name, rows) for name in (own, *(rows[0].callers or ())))
@@ -89,4 +94,5 @@ def _policies(share: KeyShare) -> list[Policy]:
 
 def _peers(names: Iterable[str]) -> str:
     found = sorted(set(names))
-    return f"the peer{'s' * (len(found) > 1)} {', '.join(found)}" if found else ""
+    noun = "peers" if len(found) > 1 else "peer"
+    return f"the {noun} {', '.join(found)}" if found else ""

@@ -41,7 +41,9 @@ class TermsPage(DecisionPage):
     def _terms_form(self) -> TermsForm:
         state = read(Plan.objects.get(id=UUID(self.subject)))
         by_peer = state.content.initiator != state.own
-        more = [*(["take_rules"] * by_peer), *(["keys_a_day"] * (by_peer and state.plan.kind == "key"))]
+        more = ["take_rules"] if by_peer else []
+        if by_peer and state.plan.kind == "key":
+            more.append("keys_a_day")
         data = self.request.POST if self.request.method == "POST" else None
         initiator = state.members.name(state.content.initiator)
         return TermsForm(

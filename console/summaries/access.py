@@ -19,7 +19,8 @@ def operator_groups_summary(case: Case) -> Summary:
     """Return the summary of the decision to enable an operator, or to change the operator's groups."""
     statement = case.statement
     groups = statement["groups_then"]
-    in_groups = format_html("the group{} {}", "s" * (len(groups) > 1), joined(groups)) if groups else "no group"
+    noun = "groups" if len(groups) > 1 else "group"
+    in_groups = format_html("the {} {}", noun, joined(groups)) if groups else "no group"
     text = "put the operator {} into {}" if statement["enabled"] else "enable the operator {} again, in {}"
     final = "An operator can be disabled again, but the decisions made until then stay."
     return Summary(format_html(text, bold(statement["operator"]), in_groups), final)

@@ -72,7 +72,8 @@ def _is_present_share(holding: Mapping[str, Any]) -> bool:
 def _facts(case: Case) -> Iterator[Fact]:
     listed = case.statement["holdings"]
     for each in listed:
-        holder, made = party_label(each["party"], _names(case)), f" ({each['count']} were made)" * (each["count"] > 1)
+        holder = party_label(each["party"], _names(case))
+        made = f" ({each['count']} were made)" if each["count"] > 1 else ""
         text = format_html("{} at {}, since {}{}", quoted(each["key"]), holder, each["since"], made)
         yield "present share" if _is_present_share(each) else str(Holding.Kind(each["kind"]).label), text
     if more := case.statement["number"] - len(listed):

@@ -283,7 +283,8 @@ def forecast_facts(statement: Statement) -> Iterator[Fact]:
     new = {*plan["staying"], *plan["joining"]}
     if "without_quorum" in forecast:
         able = listed(sorted(new - {*forecast["without_quorum"]})) or "nobody"
-        yield "gets signatures afterwards" + ", with every key" * (len(plan["keys"]) > 1), able
+        every_key = ", with every key" if len(plan["keys"]) > 1 else ""
+        yield f"gets signatures afterwards{every_key}", able
     applying = statement["policies"] if terms.get("take_rules", True) else []
     policies = [*applying, terms.get("policy"), terms.get("default_policy")]
     day, afterwards = forecast["day"], (len(new), plan["new_threshold"])

@@ -28,7 +28,7 @@ def end_abandoned_calls() -> int:
     old = (Q(created_at__lt=Now() - patience) & ~_BATCH) | Q(created_at__lt=Now() - BATCH_PATIENCE)
     calls = Operation.objects.filter(old, state=Operation.State.PENDING)
     calls = calls.filter(session=None, parts=None, with_peers=False, task="", arguments={})
-    return sum(map(fail_if_not_begun, calls.values_list("id", flat=True)[:500]))
+    return sum(1 for operation_id in calls.values_list("id", flat=True)[:500] if fail_if_not_begun(operation_id))
 
 
 def require_pending(operation: Operation) -> None:

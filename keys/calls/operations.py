@@ -192,10 +192,11 @@ def end_overdue(operation_id: UUID | None = None) -> int:
     undone = ApiError("not_ready", "no worker of this vertex has finished the call in time: repeat it")
     # A call with arguments and no task, such as `agree`, has stored an order that outlasts it.
     ordered = ApiError("executor_result", "the call was not finished in time, but its work goes on")
-    return sum(
-        finish(operation_id=operation.id, error=ordered if operation.arguments and not operation.task else undone)
-        for operation in overdue.only("task", "arguments")
-    )
+    finished = 0
+    for operation in overdue.only("task", "arguments"):
+        if finish(operation_id=operation.id, error=ordered if operation.arguments and not operation.task else undone):
+            finished += 1
+    return finished
 
 
 def find_lost_calls(**which: Any) -> list[Operation]:

@@ -46,8 +46,11 @@ def lines_of(messages: Sequence[Message]) -> list[Line]:
     urgent = sorted(latest.values(), key=lambda each: (each.kind, -each.pk))
     lines = [(each.sentence, each.page) for each in urgent[:LISTED]]
     if len(urgent) > 1:
-        counts = Counter(each.kind for each in urgent).items()
-        lines.insert(0, (", ".join(f"{number} {_COUNTED[kind][number > 1]}" for kind, number in counts) + ".", ""))
+        counts = []
+        for kind, number in Counter(each.kind for each in urgent).items():
+            singular, plural = _COUNTED[kind]
+            counts.append(f"{number} {plural if number > 1 else singular}")
+        lines.insert(0, (", ".join(counts) + ".", ""))
     lines[0] = f"[{settings.VERTEX_NAME}] {lines[0][0]}", lines[0][1]
     console = f"{settings.VERTEX_PUBLIC_URL.rstrip('/')}/console/"
     return [Line(_one_line(sentence), console + page) for sentence, page in lines]

@@ -123,5 +123,6 @@ def waiver_sentence(policy: Policy | None, keys: str) -> str:
     """
     if policy is None or not policy.callers_sign_anything:
         return ""
-    peers = f"the peer{'s' * (len(policy.callers) > 1)} {', '.join(policy.callers)}"
+    noun = "peers" if len(policy.callers) > 1 else "peer"
+    peers = f"the {noun} {', '.join(policy.callers)}"
     return f"{peers} can have anything signed with {keys}, because no rule has to judge what is signed"

@@ -47,8 +47,10 @@ def default_policy_id(user_id: UUID, *, lock: bool) -> UUID | None:
     """Return the id of a user's default policy. With ``lock``, the user can't get another one until the commit."""
     # The weakest lock suffices, because `user_policy_set` takes the strongest.
     query = "SELECT default_policy_id FROM keys_apiuser WHERE id = %s"
+    if lock:
+        query += " FOR KEY SHARE"
     default: UUID | None
-    [(default,)] = fetch(query + " FOR KEY SHARE" * lock, [user_id])
+    [(default,)] = fetch(query, [user_id])
     return default
 
 

@@ -41,12 +41,14 @@ class SessionLog:
         else:
             self.seed = self._open(bytes(session.sealed_seed or b""), b"seed")
             self._check_key()
-        self._stored: dict[bool, dict[int, list[Frame]]] = {True: defaultdict(list), False: defaultdict(list)}
+        self._stored_outbound: dict[int, list[Frame]] = defaultdict(list)
+        self._stored_inbound: dict[int, list[Frame]] = defaultdict(list)
         for row in queries.messages_of(session.id):
             place = (row.outbound, row.round, bytes(row.sender), bytes(row.receiver))
             frame = Frame(row.round, place[2], place[3], self._open(bytes(row.sealed), self._place(*place)))
-            self._stored[row.outbound][row.round].append(frame)
-        if self._sent > max(self._stored[True], default=NOTHING_SENT):
+            by_round = self._stored_outbound if row.outbound else self._stored_inbound
+            by_round[row.round].append(frame)
+        if self._sent > max(self._stored_outbound, default=NOTHING_SENT):
             raise RolledBack(
                 f"session {session.id}: the database has lost the messages that this vertex sent in round {self._sent}"
             )
@@ -57,18 +59,18 @@ class SessionLog:
 
     def inbound(self, round: int) -> list[Frame]:
         """Return the stored messages that other parties sent in this round."""
-        return list(self._stored[False][round])
+        return list(self._stored_inbound[round])
 
     def has_sent(self, round: int) -> bool:
         """Return whether this party's messages of this round are stored."""
-        return bool(self._stored[True].get(round))
+        return bool(self._stored_outbound.get(round))
 
     def send(self, round: int, frames: tuple[Frame, ...]) -> None:
         """Store this party's messages of a round. Call this before the messages are sent.
 
         Raises RolledBack if different messages were stored for this round before.
         """
-        known = self._stored[True].get(round)
+        known = self._stored_outbound.get(round)
         if known is None:
             self._store(frames, outbound=True)
         elif known != list(frames):
@@ -81,7 +83,7 @@ class SessionLog:
 
         A stored message is never replaced by another one of the same round, sender and receiver.
         """
-        known = {frame.slot for frame in self._stored[False][round]}
+        known = {frame.slot for frame in self._stored_inbound[round]}
         self._store([frame for frame in frames if frame.slot not in known], outbound=False)
 
     def _begin(self) -> bytes:
@@ -147,7 +149,8 @@ class SessionLog:
         if not together(execute_all, messages):
             raise LeaseLost(str(self._session.id))
         self._lease.renewed = begun
-        self._stored[outbound][number].extend(frames)
+        by_round = self._stored_outbound if outbound else self._stored_inbound
+        by_round[number].extend(frames)
 
     def _place(self, outbound: bool, round: int, sender: bytes, receiver: bytes) -> bytes:
         return TH("log/place", bytes([outbound, round]), sender, receiver)

@@ -180,7 +180,7 @@ def _post_and_read(
 
     def count_new() -> int:
         if settled:
-            return sum(message.session == SETTLED for message in read)
+            return sum(1 for message in read if message.session == SETTLED)
         return len({each.session for each in read if each.session.startswith((RECEIPT, STATEMENT))} - stored.keys())
 
     signers = {*session.params.get("parties", [])} - {party}

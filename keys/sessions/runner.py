@@ -174,7 +174,8 @@ class Runner(ABC):
 
     def _timed_out(self, step: Step, inbound: list[Frame]) -> TimedOut:
         attendance, count = self._attendance(step, inbound), step.missing(inbound)
-        text = f"round {step.round}: {count} message{'s' * (count != 1)} did not arrive in time{describe(attendance)}"
+        noun = "messages" if count != 1 else "message"
+        text = f"round {step.round}: {count} {noun} did not arrive in time{describe(attendance)}"
         others = set(map(bytes.fromhex, self._session.share.parties)) - {self._party}
         return TimedOut(text, TIMED_OUT, self._awaited(step, inbound, others), attendance)
 

@@ -22,7 +22,9 @@ def is_sid_used(share_id: UUID, sid: bytes) -> bool:
 
 def find_pairs(share_id: UUID, peers: list[bytes], *, lock: bool = False) -> list[PairState]:
     """Return the rows of these counterparties without their secrets. With ``lock``, lock them until the commit."""
-    condition = "share_id = %s AND peer = ANY(%s)" + " FOR UPDATE" * lock
+    condition = "share_id = %s AND peer = ANY(%s)"
+    if lock:
+        condition += " FOR UPDATE"
     return select(PairState, condition, [share_id, peers], without="sealed")
 
 

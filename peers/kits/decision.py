@@ -53,12 +53,17 @@ class MakeKit(PlanDecision):
             KeyShare.objects.select_related("user__owner").defer("sealed_share").in_bulk([x.share_id for x in idle])
         )
         earlier = _kits_by_key([bytes(share.public_key or b"") for share in shares.values()])
-        keys = [
-            {"name": share.title, "scheme": share.scheme, "public_key": plan.keys[key.index].public_key}
-            | {"kits": earlier[bytes(share.public_key or b"")]}
-            for key in idle
-            for share in [shares[key.share_id]]
-        ]
+        keys = []
+        for key in idle:
+            share = shares[key.share_id]
+            keys.append(
+                {
+                    "name": share.title,
+                    "scheme": share.scheme,
+                    "public_key": plan.keys[key.index].public_key,
+                    "kits": earlier[bytes(share.public_key or b"")],
+                }
+            )
         statement = {
             "cost": COST,
             "threshold": plan.kit_threshold,

@@ -77,7 +77,7 @@ class Access:
         if any(self._number[caller] in self.stated[each].refused for each in self.plan.old if each in self.stated):
             return False
         answers = {self.signs_now(holder, caller) for holder in self.plan.old if holder != caller} - {None}
-        return answers == {True} if answers else caller == self.plan.initiator
+        return all(answers) if answers else caller == self.plan.initiator
 
     def signs_afterwards(self, holder: str, caller: str) -> bool | None:
         """Return whether a holder of the new quorum will sign for a vertex, or None without a statement."""
@@ -93,20 +93,26 @@ class Access:
         return [each for each in self.plan.new if each != without and self._may_gain(each, without)]
 
     def _may_gain(self, caller: str, without: str | None) -> bool:
-        now, afterwards = self._answers(caller, without)
+        old_holders = [holder for holder in self.plan.old if holder not in (caller, without)]
+        willing_now = [holder for holder in old_holders if self.signs_now(holder, caller)]
+        willing, unknown = self._signers_afterwards(caller, without)
         # The fewest holders without a statement that must sign for it. They stay, so they do the same now.
-        unstated = max(0, self.plan.new_threshold - 1 - afterwards.count(True))
-        can_now = caller in self.plan.old and now.count(True) + unstated >= self.plan.old_threshold - 1
-        return unstated <= afterwards.count(None) and not can_now
+        unstated = max(0, self.plan.new_threshold - 1 - len(willing))
+        can_now = caller in self.plan.old and len(willing_now) + unstated >= self.plan.old_threshold - 1
+        return unstated <= len(unknown) and not can_now
 
     def without_quorum(self) -> list[str]:
         """Return the vertices of the new quorum for which too few others will sign."""
-        willing = {each: sum(x is not False for x in self._answers(each, None)[1]) for each in self.plan.new}
-        return [each for each, count in willing.items() if count < self.plan.new_threshold - 1]
+        signers = {vertex: self._signers_afterwards(vertex, None) for vertex in self.plan.new}
+        needed = self.plan.new_threshold - 1
+        return [vertex for vertex, (willing, unknown) in signers.items() if len(willing) + len(unknown) < needed]
 
-    def _answers(self, caller: str, without: str | None) -> tuple[list[bool | None], list[bool | None]]:
-        now = [self.signs_now(each, caller) for each in self.plan.old if each not in (caller, without)]
-        return now, [self.signs_afterwards(each, caller) for each in self.plan.new if each not in (caller, without)]
+    def _signers_afterwards(self, caller: str, without: str | None) -> tuple[list[str], list[str]]:
+        """Return the other holders of the new quorum that will sign for a vertex, and those without a statement."""
+        holders = [holder for holder in self.plan.new if holder not in (caller, without)]
+        willing = [holder for holder in holders if self.signs_afterwards(holder, caller)]
+        unknown = [holder for holder in holders if self.signs_afterwards(holder, caller) is None]
+        return willing, unknown
 
     @property
     def former(self) -> int:

@@ -138,12 +138,12 @@ def plan_names(ids: Collection[str]) -> dict[str, str]:
     uuids = uuids_in(ids)
     rows = Plan.objects.filter(id__in=uuids, move=None).values_list("id", "kind", "text") if uuids else ()
     starts = {"refresh": "the refresh of", "kit": "the request for a recovery kit of"}
-    return {
-        str(plan_id): f"{starts.get(kind, 'the request for')} {facts.title_of(first)}"
-        + (f" and {len(more)} more" if more else "")
-        for plan_id, kind, text in rows
-        for first, *more in [parse(text).keys]
-    }
+    titles = {}
+    for plan_id, kind, text in rows:
+        first, *more = parse(text).keys
+        title = f"{starts.get(kind, 'the request for')} {facts.title_of(first)}"
+        titles[str(plan_id)] = f"{title} and {len(more)} more" if more else title
+    return titles
 
 
 def progress_of(operation_id: UUID) -> dict[str, Any]:

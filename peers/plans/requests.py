@@ -142,12 +142,12 @@ def replacement_request(
 
 def in_parts(groups: Mapping[Quorums, list[KeyInPlan]]) -> list[tuple[Quorums, list[KeyInPlan]]]:
     """Split the keys of each change into parts that fit into a plan."""
-    return [
-        (change, keys[start : start + size])
-        for change, keys in groups.items()
-        for size in [min(most_keys(len({*change.old, *change.new})), keys_that_fit(keys))]
-        for start in range(0, len(keys), size)
-    ]
+    parts = []
+    for change, keys in groups.items():
+        size = min(most_keys(len({*change.old, *change.new})), keys_that_fit(keys))
+        for start in range(0, len(keys), size):
+            parts.append((change, keys[start : start + size]))
+    return parts
 
 
 def obstacles(shares: Sequence[KeyShare], *, every_move: bool = False) -> dict[UUID, ApiError]:

@@ -127,7 +127,7 @@ def _schedule(state: PlanState) -> float | None:
     running = state.drives and (bool(state.in_stage(*IN_FLIGHT)) or driving.is_closing(state))
     pause = driving.pause_of(state, driving.QUICK if running else sweep)
     quick = pause < sweep
-    plan.due_at = state.now + timedelta(seconds=pause + sweep * quick)
+    plan.due_at = state.now + timedelta(seconds=(pause + sweep) if quick else pause)
     if plan.stop is None and state.now < plan.deadline:
         plan.due_at = min(plan.due_at, plan.deadline)
     return pause if quick else None

@@ -37,7 +37,8 @@ def operation_cancel(operation: Operation, *, actor: str, reason: str = "") -> N
             else:
                 changes.end(request, cancelled(request))
         if asked:
-            data = {"reason": reason, "requests": len(asked), "in_session": sum(each.is_in_session for each in asked)}
+            in_session = [request for request in asked if request.is_in_session]
+            data = {"reason": reason, "requests": len(asked), "in_session": len(in_session)}
             audit.record(action="operation.cancelled", actor=actor, subject=str(operation.id), data=data)
 
 

@@ -60,7 +60,7 @@ class CosignerHandler(SignHandler):
             if "operation" in item:
                 outcomes[UUID(item["operation"])] = answer.get("Signature") or _stored_error(answer["Error"])
         errors = [outcome.err_type for outcome in outcomes.values() if isinstance(outcome, ApiError)]
-        done, refused = len(outcomes) - len(errors), sum(err_type in _REFUSALS for err_type in errors)
+        done, refused = len(outcomes) - len(errors), sum(1 for err_type in errors if err_type in _REFUSALS)
         _count(session, results, _finish(outcomes))
         queries.count_asked_later(session.peer, done=done, refused=refused, failed=len(errors) - refused)
         if errors:  # among more signers, another one may have refused them

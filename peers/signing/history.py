@@ -282,6 +282,6 @@ class History(Struct, omit_defaults=True):
     def may_recover(self, candidates: Candidates) -> bool:
         """Return whether enough peers are left that have not refused."""
         return (
-            sum(self.outcome_of(peer) != "refused" for peer in (*candidates.holders, *candidates.unknown))
+            sum(1 for peer in (*candidates.holders, *candidates.unknown) if self.outcome_of(peer) != "refused")
             >= candidates.needed
         )

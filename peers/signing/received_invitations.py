@@ -65,7 +65,7 @@ def _handle(received: ReceivedLetter, invitation: Invitation) -> None:
         return
     except IntegrityError:  # this room was used before: its initiator has lost a worker, and has written again
         return
-    if refused := sum(reply.outcome == "refused" for reply in checked.replies.values()):
+    if refused := sum(1 for reply in checked.replies.values() if reply.outcome == "refused"):
         queries.count_asked_later(received.peer.name, refused=refused)
     if checked.replies or not invitation.room:
         received.answer(Answer(invitation.topic, checked.replies, None if invitation.room else Reply("ready")))

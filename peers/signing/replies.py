@@ -59,12 +59,12 @@ def _status(reply: Reply) -> PeerStatus:
 def record_status(
     attempt: UUID,
     peer: str,
-    each: Mapping[UUID, PeerStatus] = {},
+    by_request: Mapping[UUID, PeerStatus] = {},
     *,
     others: PeerStatus | None = None,
     decisions: Mapping[UUID, UUID] = {},
 ) -> None:
-    """Record what a peer does about `each` of these requests of an attempt, and about all `others`.
+    """Record what a peer does about an attempt's requests in `by_request`, and about all `others`.
 
     `decisions` has the peer's decision for which a request must wait. If the attempt's room can't sign any request now,
     end it. Nothing happens if the attempt is over, or if the peer is not part of it.
@@ -75,7 +75,7 @@ def record_status(
         share = queries.key_with_id(share_id)
         asked = [request for request in requests.in_attempt(attempt).values() if peer in request.history.asked]
         for request in asked:
-            if (status := each.get(request.id, others)) is not None:
+            if (status := by_request.get(request.id, others)) is not None:
                 if status.outcome == "refused" and is_change(status.err_type, share.state):
                     status = PeerStatus.changing(status.err_type, out=True)
                 _record(request, peer, status, decisions.get(request.id), changes)

@@ -9,7 +9,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
 from functools import cached_property
-from typing import Annotated
+from typing import Annotated, NamedTuple
 from uuid import UUID
 
 import msgspec
@@ -161,21 +161,42 @@ def _entry_of(row: Reshare) -> LedgerEntry:
     return LedgerEntry(gid, preimages.stored_preimage(rid), chosen)
 
 
+class _Preference(NamedTuple):
+    """The sort key among the receipts of one signer and kind."""
+
+    has_other_digest: bool
+    negated_signers: int
+    size: int
+    encoded: bytes
+
+
+class _Rank(NamedTuple):
+    """The sort key among all receipts. `position` is a receipt's place among those of its signer and kind."""
+
+    position: int
+    is_not_deletion: bool
+    size: int
+    encoded: bytes
+
+
 def _by_weight(signed: dict[bytes, receipts.Receipt], digest: bytes) -> list[bytes]:
     """Sort receipts so that no party's surplus precedes those that prove the outcome.
 
     Of each signer and kind, the receipt for the ballot with the most signers comes first.
     """
-    ballots = Counter(
-        (kind, k) for kind, k, _ in {(x.kind, x.k, x.party) for x in signed.values() if x.digest == digest}
-    )
+    votes = {(receipt.kind, receipt.k, receipt.party) for receipt in signed.values() if receipt.digest == digest}
+    ballots = Counter((kind, k) for kind, k, _ in votes)
+
+    def preference(encoded: bytes) -> _Preference:
+        receipt = signed[encoded]
+        return _Preference(receipt.digest != digest, -ballots[receipt.kind, receipt.k], len(encoded), encoded)
+
     taken, ranked = Counter[tuple[bytes, str]](), []
-    for encoded, each in sorted(
-        signed.items(), key=lambda x: (x[1].digest != digest, -ballots[x[1].kind, x[1].k], len(x[0]), x[0])
-    ):
-        ranked.append((taken[each.party, each.kind], each.kind != receipts.DELETED, len(encoded), encoded))
-        taken[each.party, each.kind] += 1
-    return [encoded for *_, encoded in sorted(ranked)]
+    for encoded in sorted(signed, key=preference):
+        party, kind = signed[encoded].party, signed[encoded].kind
+        ranked.append(_Rank(taken[party, kind], kind != receipts.DELETED, len(encoded), encoded))
+        taken[party, kind] += 1
+    return [rank.encoded for rank in sorted(ranked)]
 
 
 def accounts_of(gid: bytes) -> list[GenerationEvidence]:

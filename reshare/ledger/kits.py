@@ -184,7 +184,7 @@ def add_drills(text: str, *, actor: str) -> int:
         raise ApiError("bad_request_params", str(error)) from error
     except Malformed as error:
         raise ApiError("bad_request_params", f"a drill is not valid here: {error}") from error
-    return sum(_store_drill(each, actor) for each in _newest(drills))
+    return sum(1 for each in _newest(drills) if _store_drill(each, actor))
 
 
 def take_drills(drills: Sequence[CheckedDrill], *, actor: str) -> int:
@@ -202,7 +202,7 @@ def take_drills(drills: Sequence[CheckedDrill], *, actor: str) -> int:
         or agreeing[each.drill.kit, each.drill.points] >= len(each.drill.points)
         or KitDrill.objects.filter(kit_id=each.drill.kit.hex()).count() < MAX_RECEIVED_DRILLS
     )
-    return sum(_store_drill(each, actor) for each in fitting)
+    return sum(1 for each in fitting if _store_drill(each, actor))
 
 
 def _newest(drills: Sequence[CheckedDrill]) -> list[CheckedDrill]:

@@ -69,7 +69,9 @@ def of_moves(statements: Statements) -> dict[str, list[str]]:
     keys = MovedKey.objects.filter(move__in=list(map(UUID, uuids_in(statements))), refused="")
     columns = (f"facts__{name}" for name in ("gid", "old", "new", "kits", "restored"))
     for move_id, gid, old, new, kits, restored in keys.values_list("move", *columns):
-        about_kits = [kit.warning() for kit in risks(kits or {}, new)] + [_RESTORED] * bool(restored)
+        about_kits = [kit.warning() for kit in risks(kits or {}, new)]
+        if restored:
+            about_kits.append(_RESTORED)
         absent = _absent(old, statements[str(move_id)])
         changes.append(_Change(str(move_id), gid or "", old["threshold"], absent, about_kits))
     return _warnings(changes)
@@ -134,5 +136,7 @@ def _sentences(change: _Change, backups: set[str], names: Mapping[str, str]) -> 
     )
     if not change.gid:
         causes.append("backups would add to that, and this vertex learns of them only when it has joined")
-    figure = f"{len(left)} old share{'s' * (len(left) > 1)} could remain, and signing takes {change.threshold}"
-    yield f"{'An old quorum could go on signing. ' * (len(left) >= change.threshold)}{figure}: {'; '.join(causes)}."
+    noun = "shares" if len(left) > 1 else "share"
+    figure = f"{len(left)} old {noun} could remain, and signing takes {change.threshold}"
+    danger = "An old quorum could go on signing. " if len(left) >= change.threshold else ""
+    yield f"{danger}{figure}: {'; '.join(causes)}."

@@ -31,7 +31,7 @@ class KitRisk(NamedTuple):
     def risks(self) -> Iterator[str]:
         """Yield the ways in which the kit needs less than the new quorum."""
         header = self.header
-        left, outside = header.owned_by_leavers(self.parties), sum(x.owner == OUTSIDE for x in header.custodians)
+        left, outside = header.owned_by_leavers(self.parties), sum(1 for x in header.custodians if x.owner == OUTSIDE)
         if left >= header.threshold:
             yield "Former and departing parties can recover the key alone."
         elif left and left + outside >= header.threshold:

@@ -61,7 +61,7 @@ class VerifiedAttempt:
     @property
     def is_aborted(self) -> bool:
         """True if a new party has failed, or so many old ones have voted against that the others are too few."""
-        against = sum(bool(each.signed(receipts.ABORTED)) for each in self.parties.values())
+        against = sum(1 for each in self.parties.values() if each.signed(receipts.ABORTED))
         failed = any(each.signed(receipts.FAILED) for each in self.parties.values())
         return not self.is_complete and (failed or against > len(self.statement.old.identities) - self.statement.d)
 

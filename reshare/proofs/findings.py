@@ -6,6 +6,7 @@ Only its holder's signature ends a share or a copy. The writer's ledger can add 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from audit import declarations
 from audit.declarations import SHARE_COPIES, Declaration
@@ -125,8 +126,17 @@ def _undeclared(key: KeyEvidence) -> Iterator[Remnant]:
             yield Remnant(each.party, each.gid, "backup", count=count)
 
 
-def _rank(declared: Declaration) -> tuple[int, bool, int, int]:
-    return declared.serial, declared.destroyed_at is None, declared.count, declared.since
+class _Rank(NamedTuple):
+    """The sort key of a declaration."""
+
+    serial: int
+    exists: bool
+    copies: int
+    since: int
+
+
+def _rank(declared: Declaration) -> _Rank:
+    return _Rank(declared.serial, declared.destroyed_at is None, declared.count, declared.since)
 
 
 def _declared(each: Declaration) -> Remnant:

@@ -109,7 +109,9 @@ class KeyReport:
         moves = [each.statement for each in self.key.completed]
         left = {party for each in moves for party in each.old.identities if party not in each.new_identities}
         for kit_id, header in sorted(self.key.kits.items()):
-            owners = {party: self.names.of(party) + ", which has left" * (party in left) for party in header.parties}
+            owners = {
+                party: self.names.of(party) + (", which has left" if party in left else "") for party in header.parties
+            }
             rows = [(fingerprint(each.key), owners.get(each.owner, "outside")) for each in header.custodians]
             text = f"Any {header.threshold} of these custodians can recover the key, and bypass all policies."
             signed = f"All parties of generation {short(header.gid)} have signed that."

@@ -57,7 +57,9 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
     identities = CardReport(evidence, keys, cards, source)
     unsettled = [f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.problems()))]
     kits, has_losses = [block for key in keys for block in key.kit_blocks()], any(key.lost_shares for key in keys)
-    verdict = _verdict(evidence, keys, len(unsettled)) + ", but a recovery kit stands" * (bool(kits) and not unsettled)
+    verdict = _verdict(evidence, keys, len(unsettled))
+    if kits and not unsettled:
+        verdict += ", but a recovery kit stands"
     warnings = [*unsettled, *(f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.remarks())))]
     if has_losses:
         warnings.append(_LOSS)

@@ -60,11 +60,11 @@ def receive(*, rid: bytes, bundle: Bundle, actor: str, is_inherited: bool = Fals
         audit.record_refusal(action="receipts.refused", actor=actor, subject=rid.hex(), data=data)
         raise
     with transaction.atomic():
-        new = sum(
-            receipts.store(encoded, receipt)
-            for encoded, receipt in receipts.in_storing_order(parsed)
-            if receipt.subject == rid or other_attempts.below_receipt_limit(receipt)
-        )
+        new = 0
+        for encoded, receipt in receipts.in_storing_order(parsed):
+            may_store = receipt.subject == rid or other_attempts.below_receipt_limit(receipt)
+            if may_store and receipts.store(encoded, receipt):
+                new += 1
         if statement is not None and bundle.preimage is not None:
             for row in rows:
                 preimages.store_preimage(row, bundle.preimage)

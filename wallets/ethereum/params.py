@@ -207,7 +207,8 @@ def _fields(given: Any) -> dict[str, Any]:
             raise BadParams(f"{name}: {_UNSUPPORTED[name]}")
         if name not in _READERS:
             meant = "gas" if name == "gasLimit" else near_miss(name[:60], _READERS)
-            raise BadParams(f"the transaction has the unknown field {name[:60]!r}" + f": write {meant}" * bool(meant))
+            advice = f": write {meant}" if meant else ""
+            raise BadParams(f"the transaction has the unknown field {name[:60]!r}{advice}")
         read = _READERS[name](spelt, value)
         if fields.setdefault(name, read) != read:
             alias = next(alias for alias, meant in _ALIASES.items() if meant == name)

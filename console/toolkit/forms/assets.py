@@ -170,7 +170,7 @@ class AssetsForm(RuleForm):
     def _limits_of(self, key: str, stored: dict[str, Any]) -> AmountGroup:
         asset = NamedAsset.of(stored, self._tokens)
         for name, (label, tick) in _LIMITS.items():
-            fees = "It includes the fees." * (name == "max_per_day" and not asset.contract)
+            fees = "It includes the fees." if name == "max_per_day" and not asset.contract else ""
             self.fields[f"{name}_{key}"] = Amount(f"{label}, in {asset.unit}", fees, asset=asset)
             self.fields[f"no_{name}_{key}"] = Tick(tick)
         return AmountGroup(asset.title, asset, {name: f"{name}_{key}" for name in _LIMITS}, key)

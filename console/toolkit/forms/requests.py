@@ -81,7 +81,7 @@ class QuorumForm(RequestForm):
         staying, absent = [name for name in self._old if name not in lost], sorted(lost)
         super().__init__(data, members, initial={"parties": staying, "absent": absent, "threshold": share.threshold})
         offered = {self.own: f"{self.own} (this vertex)"} | {name: name for name in self.active_peers}
-        others = {name: name + " (suspended)" * (name not in offered) for name in self._old if name != self.own}
+        others = {name: name if name in offered else f"{name} (suspended)" for name in self._old if name != self.own}
         self.fields = {
             "parties": vertices_field("Vertices that hold a share afterwards", offered, required=True),
             "threshold": Number(label="Threshold", help_text=_THRESHOLD),

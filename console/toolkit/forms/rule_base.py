@@ -59,7 +59,12 @@ def _texts(errors: Any, given: Any) -> Iterator[str]:
     if isinstance(errors, Mapping):
         for part, texts in errors.items():
             item = given[part] if isinstance(given, list) or part in given else None
-            quoted = f"“{item[:100]}”: " if isinstance(item, str) else f"“{item}”: " * isinstance(item, int)
+            if isinstance(item, str):
+                quoted = f"“{item[:100]}”: "
+            elif isinstance(item, int):
+                quoted = f"“{item}”: "
+            else:
+                quoted = ""
             yield from (f"{quoted}{text}" for text in _texts(texts, item or {}))
     else:
         yield from map(str, errors)

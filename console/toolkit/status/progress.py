@@ -149,7 +149,8 @@ def missing_parties(rows: Sequence[PartyProgress], required: int, names: Mapping
     # A party confirms only after it has seen that all new shares are stored.
     unstored = [row.keygen_id for row in rows if row.new_share not in ("", "stored")]
     if unstored and needed > 0:
-        return format_html("Missing: the new share{} of {}.", "s" * (len(unstored) > 1), parties_text(unstored, names))
+        noun = "shares" if len(unstored) > 1 else "share"
+        return format_html("Missing: the new {} of {}.", noun, parties_text(unstored, names))
     if needed > 0 and "erased" not in states:
         if needed > states.count("pending"):
             return format_html("Missing: {}, but {} voted to abort.", counted(needed, "approval"), having(["aborted"]))

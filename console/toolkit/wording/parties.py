@@ -49,8 +49,13 @@ def _marked(text: str) -> SafeString:
 def vertex_labels(names: Iterable[str | None]) -> list[SafeString]:
     """Return the words for the vertices of some parties, given each party's name. Verified names come first."""
     # The type is part of the key, because a typed name equals a verified one with the same letters.
-    numbers = Counter((not is_verified(name), name or "", type(name).__name__, name) for name in names)
-    return [vertex_label(key[-1], numbers[key]) for key in sorted(numbers, key=lambda key: key[:-1])]
+    numbers = Counter((name, type(name)) for name in names)
+    in_order = sorted(numbers, key=lambda pair: _verified_first(pair[0]))
+    return [vertex_label(name, numbers[name, name_type]) for name, name_type in in_order]
+
+
+def _verified_first(name: str | None) -> tuple[bool, str, str]:
+    return not is_verified(name), name or "", type(name).__name__
 
 
 def parties_text(parties: Iterable[str], names: Mapping[str, str], word: str = "and") -> SafeString:

@@ -54,7 +54,8 @@ def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) 
     before, after = (set(each.get("callers", ())) for each in (now, then))
     for peers, change in ((sorted(before - after), "no longer"), (sorted(after - before), "newly")):
         if peers:
-            yield f"The peer{'s' * (len(peers) > 1)} {joined(peers)} can {change} ask for signatures under this policy."
+            noun = "peers" if len(peers) > 1 else "peer"
+            yield f"The {noun} {joined(peers)} can {change} ask for signatures under this policy."
 
 
 def move_advice(now: Content | None, then: Content | None, *, holder: UUID, of_key: bool) -> Iterator[Text]:

@@ -148,7 +148,8 @@ def _rate(parameters: Parameters) -> Iterator[str]:
     unit, length = next((unit, length) for unit, length in UNITS.items() if seconds % length == 0)
     period = unit if seconds == length else f"period of {seconds // length:,} {unit}s"
     what = actions_text(actions, "or", plural=calls > 1)
-    yield f"Each key may have at most {calls:,} {what} in each {period}{', counted together' * (len(actions) > 1)}."
+    together = ", counted together" if len(actions) > 1 else ""
+    yield f"Each key may have at most {calls:,} {what} in each {period}{together}."
     yield "Periods are fixed by the clock (UTC), so twice as many can pass around the end of one."
     if "sign" in actions:
         yield f"{ONCE} counts once."

@@ -159,7 +159,8 @@ def _grant_sentences(content: Mapping[str, Any], *, judged: bool) -> Iterator[st
     if days := content.get("refresh_every_days"):
         yield f"Its keys are refreshed {how_often(days)}."
     if callers := content.get("callers"):
-        peers = f"The peer{'s' * (len(callers) > 1)} {joined(callers)} may ask for signatures"
+        noun = "peers" if len(callers) > 1 else "peer"
+        peers = f"The {noun} {joined(callers)} may ask for signatures"
         if content.get("callers_sign_anything"):
             yield f"{peers} of anything that no rule refuses. No rule has to judge what is signed."
         else:

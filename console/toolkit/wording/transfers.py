@@ -75,7 +75,9 @@ def _fee(chain: ChainId, coin: Mapping[str, Any] | None) -> str:
         return hints_of(chain).without_fee(chain)
     most = NamedAsset.coin(chain).amount(int(coin["max_fee"]))
     includes = hints_of(chain).fee_includes
-    rollup = " This chain also charges for data, which no limit counts." * (chain in CHAINS and CHAINS[chain].rollup)
+    rollup = (
+        " This chain also charges for data, which no limit counts." if chain in CHAINS and CHAINS[chain].rollup else ""
+    )
     return f"The fee of a transaction on {chain_name(chain)} may be at most {most}.{rollup} {includes}".rstrip()
 
 
