@@ -65,7 +65,11 @@ def old_quorums() -> list[OldQuorum]:
     sizes: Any = standing().filter(is_old=True).values("gid").annotate(rows=Count("pk"), needed=Min("threshold"))
     rows = standing().filter(gid__in=sizes.filter(rows__gte=F("needed")).values("gid"))
     generations = _exposure(rows.order_by(*_BEST_FIRST)).generations
-    return sorted(OldQuorum(each.holdings[0].since, each.gid) for each in generations if each.is_old_quorum)
+    return sorted(
+        OldQuorum(generation.holdings[0].since, generation.gid)
+        for generation in generations
+        if generation.is_old_quorum
+    )
 
 
 def take_due(limit: int) -> list[tuple[UUID, bytes]]:

@@ -34,7 +34,7 @@ class ReportedName(TypedName):
 
 def uuids_in(ids: Collection[str]) -> list[str]:
     """Return those ids that are UUIDs. A query of a UUID column fails for any other text."""
-    return [each for each in ids if _UUID.fullmatch(each)]
+    return [text for text in ids if _UUID.fullmatch(text)]
 
 
 def register(namer: Namer) -> None:
@@ -47,7 +47,7 @@ def names_of(ids: Iterable[str]) -> dict[str, str]:
 
     An API user's id may have the prefix `user:`, as in the event log. The ids in the result don't have this prefix.
     """
-    wanted = {each.removeprefix("user:") for each in ids if each}
+    wanted = {text.removeprefix("user:") for text in ids if text}
     keys = _keys_of(wanted)
     found: dict[str, str] = {}
     for namer in _NAMERS:

@@ -102,8 +102,8 @@ class SignatureCheck:
         """
         try:
             given = msgspec.convert(proof, Proof)
-            passkeys = (AttestedCredentialData(websafe_decode(each)) for each in known)
-            found = [each for each in passkeys if websafe_encode(each.credential_id) == given.credential]
+            passkeys = (AttestedCredentialData(websafe_decode(encoded)) for encoded in known)
+            found = [passkey for passkey in passkeys if websafe_encode(passkey.credential_id) == given.credential]
             if not found and not self._whole:
                 return
             client_data = CollectedClientData(websafe_decode(given.client_data))

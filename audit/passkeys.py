@@ -40,7 +40,7 @@ def registration(origin: str, user: str, known: Collection[bytes]) -> tuple[dict
     entity = PublicKeyCredentialUserEntity(name=user, id=handle, display_name=user)
     options, state = _server(origin).register_begin(
         entity,
-        credentials=[AttestedCredentialData(each) for each in known],
+        credentials=[AttestedCredentialData(credential) for credential in known],
         resident_key_requirement=ResidentKeyRequirement.DISCOURAGED,
         user_verification=_VERIFIED,
     )
@@ -60,7 +60,7 @@ def registered(origin: str, state: dict[str, Any], answer: str) -> AttestedCrede
 
 def question(origin: str, known: Collection[bytes], challenge: bytes) -> dict[str, Any]:
     """Return the options with which the browser asks one of the `known` passkeys to sign the challenge."""
-    credentials = [AttestedCredentialData(each) for each in known]
+    credentials = [AttestedCredentialData(credential) for credential in known]
     options, _ = _server(origin).authenticate_begin(credentials, user_verification=_VERIFIED, challenge=challenge)
     return dict(options)["publicKey"]
 
@@ -73,13 +73,15 @@ def answered(origin: str, known: Collection[bytes], challenge: bytes, answer: st
     state = {"challenge": websafe_encode(challenge), "user_verification": _VERIFIED}
     try:
         parsed = _parsed(answer)
-        _server(origin).authenticate_complete(state, [AttestedCredentialData(each) for each in known], parsed)
+        _server(origin).authenticate_complete(
+            state, [AttestedCredentialData(credential) for credential in known], parsed
+        )
         response = AuthenticationResponse.from_dict(parsed)
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError) as error:
         raise Refused(str(error)) from error
     signed = response.response
     encoded = (response.raw_id, signed.client_data, signed.authenticator_data, signed.signature)
-    return Proof(nonce, *(websafe_encode(bytes(each)) for each in encoded))
+    return Proof(nonce, *(websafe_encode(bytes(part)) for part in encoded))
 
 
 def _parsed(answer: str) -> Any:
@@ -90,7 +92,9 @@ def _parsed(answer: str) -> Any:
 
 def is_signed_by(proof: Mapping[str, Any], known: Collection[bytes]) -> bool:
     """Return whether a signature that the event log has stored names one of the `known` passkeys."""
-    return any(websafe_encode(AttestedCredentialData(each).credential_id) == proof["credential"] for each in known)
+    return any(
+        websafe_encode(AttestedCredentialData(credential).credential_id) == proof["credential"] for credential in known
+    )
 
 
 def is_at_ip_address(url: str) -> bool:

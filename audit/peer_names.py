@@ -61,9 +61,9 @@ def holders_of(ids: Collection[str]) -> dict[str, str | None]:
 
     `ids` are keygen ids or parties in hex. Other texts are ignored.
     """
-    parties = {each: bytes.fromhex(found[1] or found[2]) for each in ids if (found := _PARTY.fullmatch(each))}
+    parties = {text: bytes.fromhex(found[1] or found[2]) for text in ids if (found := _PARTY.fullmatch(text))}
     holders = _DIRECTORY[0].holders(set(parties.values())) if parties else {}
-    return {each: holders[party] for each, party in parties.items() if party in holders}
+    return {text: holders[party] for text, party in parties.items() if party in holders}
 
 
 def stated_forms(parties: Collection[bytes]) -> Mapping[bytes, bool]:
@@ -89,8 +89,8 @@ def keygen_ids_in(value: Any) -> set[str]:
 def parties_in(subject: str, data: Mapping[str, Any]) -> set[str]:
     """Return the keygen ids of the parties that an event mentions."""
     values = [data[name] for name in _HEX_FIELDS if name in data]
-    texts = [each for value in values for each in (value if isinstance(value, list) else [value])]
-    return keygen_ids_in([subject, data, *(as_keygen_id(each) for each in texts if isinstance(each, str))])
+    texts = [item for value in values for item in (value if isinstance(value, list) else [value])]
+    return keygen_ids_in([subject, data, *(as_keygen_id(text) for text in texts if isinstance(text, str))])
 
 
 def as_keygen_id(text: str) -> str:

@@ -27,7 +27,9 @@ _OTHER_ID = re.compile(r"vtx1[0-9a-f]+|[0-9a-f-]{36}:[0-9a-f-]{36}")  # a party,
 
 def cleaned(text: str) -> str:
     """Return pasted text without invisible characters, and without quotes and white space around it."""
-    return unquoted("".join(each for each in text if each.isspace() or category(each) not in ("Cc", "Cf", "Cs")))
+    return unquoted(
+        "".join(character for character in text if character.isspace() or category(character) not in ("Cc", "Cf", "Cs"))
+    )
 
 
 def stored_id(text: str) -> str | None:
@@ -53,8 +55,8 @@ def terms(text: str) -> list[str]:
     An address, hash or public key in hex may be broken by spaces or line ends.
     """
     text = re.sub(r"\A\s*“(.+)”\s*\Z", r"\1", text)  # as pages and messages quote a name
-    listed = [each for each in items(cleaned(text)) if each]
-    found = listed if listed and all(stored_id(each) for each in listed) else [cleaned(text)]
+    listed = [item for item in items(cleaned(text)) if item]
+    found = listed if listed and all(stored_id(item) for item in listed) else [cleaned(text)]
     joined = "".join(cleaned(text).split())
     return [*found, joined] if joined not in found and len(stored_id(joined) or "") in _ID_LENGTHS else found
 
@@ -68,7 +70,7 @@ def bytes_of(text: str) -> bytes | None:
 def pattern(text: str) -> str:
     """Return a regular expression for PostgreSQL that matches this text in any case, with either form of accents."""
     gap = "" if text.isascii() else _FORMATS
-    return gap + "".join(_letter(each) + gap for each in normalize("NFC", " ".join(text.split())))
+    return gap + "".join(_letter(character) + gap for character in normalize("NFC", " ".join(text.split())))
 
 
 def whole_pattern(text: str) -> str:
@@ -104,5 +106,5 @@ def _letter(letter: str) -> str:
     cases = {letter, letter.lower(), letter.upper(), letter.upper().lower()}
     if letter.upper() == "\N{GREEK CAPITAL LETTER SIGMA}":
         cases.add("\N{GREEK SMALL LETTER FINAL SIGMA}")
-    forms = sorted({normalize(form, each) for each in cases for form in ("NFC", "NFD")})
+    forms = sorted({normalize(form, spelling) for spelling in cases for form in ("NFC", "NFD")})
     return r"\s+" if letter == " " else f"(?:{'|'.join(map(re.escape, forms))})"

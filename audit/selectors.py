@@ -55,7 +55,7 @@ def events(*, after: int = 0, limit: int = 100, action: str = "", subject: str =
     found = Event.objects.filter(seq__gt=after).order_by("seq")
     if action:
         found = found.filter(action=cleaned(action).lower())
-    searches = [found.filter(subject=each) for each in spellings(subject)] if subject else [found]
+    searches = [found.filter(subject=spelling) for spelling in spellings(subject)] if subject else [found]
     return sorted((event for search in searches for event in search[:limit]), key=lambda event: event.seq)[:limit]
 
 

@@ -42,7 +42,7 @@ def is_unlimited(effect: Effect) -> bool:
 def stored_effects(effects: Iterable[Effect]) -> list[dict[str, Any]]:
     """Return effects as JSON that the database can store. Long texts of the caller are cut."""
     stored = [effect.to_json() for effect in effects]
-    return [each | {name: _label(each[name]) for name in ("type", "domain") if name in each} for each in stored]
+    return [effect | {name: _label(effect[name]) for name in ("type", "domain") if name in effect} for effect in stored]
 
 
 def effects_to_sign(statement: Mapping[str, Any]) -> list[Effect]:

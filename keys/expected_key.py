@@ -46,6 +46,8 @@ def _compare(share: KeyShare, public_key: bytes | None, threshold: int | None) -
 
 def _compare_quorum(share: KeyShare, thresholds: Sequence[int], lists: Sequence[list[str]]) -> None:
     quorums = [{party.hex() for party in party_list(ids, own=bytes(share.identity.public))} for ids in lists]
-    if any(each != share.threshold for each in thresholds) or any(each != set(share.parties) for each in quorums):
+    if any(threshold != share.threshold for threshold in thresholds) or any(
+        quorum != set(share.parties) for quorum in quorums
+    ):
         text = "a refresh keeps the parties and the threshold: change them with reshare/existing-party"
         raise ApiError("bad_request_params", text)

@@ -24,11 +24,11 @@ def names(ids: Collection[str]) -> dict[str, str]:
             found |= {str(pk): name for pk, name in model.objects.filter(pk__in=uuids).values_list("pk", field)}
         shares = KeyShare.objects.filter(pk__in=uuids).only("name", "scheme", "created_at")
         found |= {str(share.pk): share.title for share in shares}
-    parties = {each: public for each in ids if (public := _public_of(each)) is not None}
+    parties = {keygen_id: public for keygen_id in ids if (public := _public_of(keygen_id)) is not None}
     if parties:
         rows = PartyName.objects.filter(party__in=list(parties.values())).values_list("party", "name", "reported_by")
         typed = {bytes(party): ReportedName.of(name, by) if by else TypedName(name) for party, name, by in rows}
-        found |= {each: typed[public] for each, public in parties.items() if public in typed}
+        found |= {keygen_id: typed[public] for keygen_id, public in parties.items() if public in typed}
     return found | verified_names(parties)
 
 
@@ -40,7 +40,7 @@ def verified_names(parties: Collection[str]) -> dict[str, str]:
 def add_party_names(answers: Sequence[dict[str, Any]], parties: Callable[[dict[str, Any]], Iterable[str]]) -> None:
     """Add the field `party_names` to each answer, with one query for all. `parties` returns an answer's keygen ids."""
     mentioned = [list(parties(answer)) for answer in answers]
-    known = verified_names({party for each in mentioned for party in each})
+    known = verified_names({party for keygen_ids in mentioned for party in keygen_ids})
     for answer, ids in zip(answers, mentioned, strict=True):
         answer[peer_names.FIELD] = {party: known[party] for party in ids if party in known}
 
@@ -72,5 +72,8 @@ def party_name(*, keygen_id: str, name: str, actor: str) -> None:
 def store_reported_name(parties: Iterable[str], name: str, *, reporter: str) -> None:
     """Store the name that a peer reports for the vertex of these keygen ids. An earlier name stays."""
     if len(name) <= (PartyName._meta.get_field("name").max_length or 0):
-        rows = [PartyName(party=decode_keygen_id(each), name=name, reported_by=reporter) for each in sorted(parties)]
+        rows = [
+            PartyName(party=decode_keygen_id(keygen_id), name=name, reported_by=reporter)
+            for keygen_id in sorted(parties)
+        ]
         PartyName.objects.bulk_create(rows, ignore_conflicts=True)

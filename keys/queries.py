@@ -48,7 +48,7 @@ def shares_with(public_keys: Sequence[PublicKey], *, user_id: UUID | None, schem
          WHERE share.public_key = ANY(%s) AND share.scheme = ANY(%s)
            AND share.user_id = COALESCE(%s, share.user_id) AND share.scheme = COALESCE(%s, share.scheme)
     """
-    parameters = [[each.stored_forms, each.schemes, user_id, scheme] for each in public_keys]
+    parameters = [[public_key.stored_forms, public_key.schemes, user_id, scheme] for public_key in public_keys]
     found = fetch_each(query + NOT_GONE, parameters, share=KeyShare, identity=PartyIdentity)
     if not all(found):
         found = fetch_each(query + OR_LAST_GONE, parameters, share=KeyShare, identity=PartyIdentity)

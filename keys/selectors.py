@@ -76,7 +76,7 @@ def with_share_ids(principal: TokenPrincipal, fields: T, *, scheme: str | None =
     if principal.user is None and not principal.in_groups(READERS):
         raise ApiError("key_id_not_exists", UNKNOWN_KEY)
     found = queries.shares_with(wanted, user_id=principal.user.id if principal.user else None, scheme=scheme)
-    ids = {each: _share_meant(shares, sole=sole).id for each, shares in zip(wanted, found, strict=True)}
+    ids = {public_key: _share_meant(shares, sole=sole).id for public_key, shares in zip(wanted, found, strict=True)}
     return cast("T", _replaced(fields, ids))
 
 
@@ -98,7 +98,7 @@ def _share_meant(shares: Sequence[KeyShare], *, sole: bool = False) -> KeyShare:
 
 
 def _ambiguous(reason: str, shares: Sequence[KeyShare]) -> ApiError:
-    listed = ", ".join(f"{each.id} (generation {each.generation}, {each.state})" for each in shares[:_MAX_LISTED])
+    listed = ", ".join(f"{share.id} (generation {share.generation}, {share.state})" for share in shares[:_MAX_LISTED])
     more = f", and {len(shares) - _MAX_LISTED} more" if len(shares) > _MAX_LISTED else ""
     return ApiError("bad_request_params", f"key_id: {reason}. Send one of their ids: {listed}{more}")
 
@@ -107,15 +107,15 @@ def _public_keys_in(value: Any) -> Iterator[PublicKey]:
     if isinstance(value, PublicKey):
         yield value
     elif isinstance(value, dict | list):
-        for each in value.values() if isinstance(value, dict) else value:
-            yield from _public_keys_in(each)
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _public_keys_in(item)
 
 
 def _replaced(value: Any, ids: Mapping[PublicKey, UUID]) -> Any:
     if isinstance(value, dict):
-        return {name: _replaced(each, ids) for name, each in value.items()}
+        return {name: _replaced(item, ids) for name, item in value.items()}
     if isinstance(value, list):
-        return [_replaced(each, ids) for each in value]
+        return [_replaced(item, ids) for item in value]
     return ids[value] if isinstance(value, PublicKey) else value
 
 

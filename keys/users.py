@@ -217,14 +217,14 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     # Wait for API keys that are being made. The stronger lock of `_locked` could deadlock with a signature.
     list(ApiUser.objects.select_for_update(of=("self",), no_key=True).filter(api_keys__public_id=public_id))
     family = [public_id]
-    for each in family:  # the loop also visits the ids that it appends
-        made = ApiKey.objects.filter(issued_to=MADE_WITH + each).exclude(public_id=caller)
+    for member_id in family:  # the loop also visits the ids that it appends
+        made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=caller)
         family += made.values_list("public_id", flat=True)
     with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
-        for each in family:
-            if ApiKey.objects.filter(public_id=each, revoked_at=None).update(revoked_at=timezone.now()):
-                end_sessions_of_token(each)
-                audit.record(action="api_key.revoked", actor=actor, subject=each, data={})
+        for member_id in family:
+            if ApiKey.objects.filter(public_id=member_id, revoked_at=None).update(revoked_at=timezone.now()):
+                end_sessions_of_token(member_id)
+                audit.record(action="api_key.revoked", actor=actor, subject=member_id, data={})
 
 
 @transaction.atomic

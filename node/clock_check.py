@@ -55,7 +55,7 @@ def has_unread_clocks() -> bool:
 
 def wrong_clocks(offsets: Mapping[str, float]) -> dict[str, str]:
     """Return the clocks that differ from the majority, each with a sentence that states the difference."""
-    groups = [[name for name in offsets if abs(offsets[name] - each) <= TOLERANCE] for each in offsets.values()]
+    groups = [[name for name in offsets if abs(offsets[name] - offset) <= TOLERANCE] for offset in offsets.values()]
     agreeing = max(groups, key=len)
     wrong = {}
     for name in offsets:

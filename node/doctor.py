@@ -61,7 +61,7 @@ def faults() -> Iterator[tuple[str, Fault | None]]:
 def notes() -> Iterator[str]:
     """Yield the recent restores and the stop. They are no faults, because only operators can judge them."""
     with suppress(DatabaseError, psycopg.Error):  # the check `database` reports it
-        yield from (f"{each.sentence} Repeat what was lost: docs/backup.md" for each in lost_periods.recent())
+        yield from (f"{period.sentence} Repeat what was lost: docs/backup.md" for period in lost_periods.recent())
         if Stop.objects.exists():
             yield "This vertex is stopped, so it signs nothing until two operators start it."
 

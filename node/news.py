@@ -67,7 +67,7 @@ def follow_relay(url: str, address: str, stop: Event) -> None:
             log.exception("relay_not_heard", relay=url)
             time.sleep(RETRY_IN)
             continue
-        if letters := [(each.letterbox, each.letter) for each in answer.news if each.event == "letter"]:
+        if letters := [(item.letterbox, item.letter) for item in answer.news if item.event == "letter"]:
             call_safely(partial(arrivals.pass_on, letters))
         handle_news(answer.news)
         cursor = answer.cursor
@@ -76,7 +76,7 @@ def follow_relay(url: str, address: str, stop: Event) -> None:
 
 def _pause(news: Sequence[News], *, expects_letters: bool) -> float:
     """Return the seconds to wait after an answer. While letters come, a signature would wait for each pause."""
-    busy_rooms = len({each.room for each in news if each.event == "message"})
+    busy_rooms = len({item.room for item in news if item.event == "message"})
     if expects_letters:
         return PAUSE if busy_rooms > 1 else 0.0
     return BUSY_PAUSE if busy_rooms > 1 else PAUSE
@@ -84,11 +84,11 @@ def _pause(news: Sequence[News], *, expects_letters: bool) -> float:
 
 def handle_news(news: Sequence[News]) -> None:
     """Handle notifications from a relay: a room is full, was refused, or has new messages."""
-    for each in news:
-        if each.event == "full":
-            call_safely(partial(sessions.room_full, room=each.room, filled=each.filled, size=each.room_size))
-        elif each.event == "refused":
-            err_type = each.err_type or "unknown"
-            call_safely(partial(sessions.room_refused, room=each.room, err_type=err_type, party=each.refused_by))
-    if rooms := {each.room for each in news if each.event == "message"}:
+    for item in news:
+        if item.event == "full":
+            call_safely(partial(sessions.room_full, room=item.room, filled=item.filled, size=item.room_size))
+        elif item.event == "refused":
+            err_type = item.err_type or "unknown"
+            call_safely(partial(sessions.room_refused, room=item.room, err_type=err_type, party=item.refused_by))
+    if rooms := {item.room for item in news if item.event == "message"}:
         call_safely(partial(sessions.room_messages, rooms=rooms))

@@ -25,7 +25,7 @@ class NoRelayWorks(Exception):
 
     def __init__(self, errors: dict[str, BaseException | None]) -> None:
         super().__init__("; ".join(f"{relays.name_of(url)}: {error}" for url, error in errors.items()))
-        self.too_old = all(isinstance(each, RelayRefused) and each.err_type == TOO_OLD for each in errors.values())
+        self.too_old = all(isinstance(error, RelayRefused) and error.err_type == TOO_OLD for error in errors.values())
 
 
 def check_any_works() -> None:

@@ -132,13 +132,13 @@ def refused_certificates() -> Iterator[tuple[str, str]]:
 
 def message_faults() -> Iterator[tuple[str, str]]:
     """Yield the fault and its remedy for each recipient whose messages fail, or are not attempted."""
-    for each in waiting().order_by("name"):
-        unsent = each.messages.filter(sent_at=None).count()
-        what = f"{each.format} messages to {each.name} wait ({unsent:,})"
-        if each.error not in ("", PACED):
-            remedy = "see docs/mail-and-chat.md" if each.operator_id else "check the server and the channel's URL"
-            yield f"{what}: {each.error}", f"workers retry; if it lasts, {remedy}, then send a test in the console"
-        elif each.attempts > 1 or each.next_at < clock.now() - BEHIND:
+    for recipient in waiting().order_by("name"):
+        unsent = recipient.messages.filter(sent_at=None).count()
+        what = f"{recipient.format} messages to {recipient.name} wait ({unsent:,})"
+        if recipient.error not in ("", PACED):
+            remedy = "see docs/mail-and-chat.md" if recipient.operator_id else "check the server and the channel's URL"
+            yield f"{what}: {recipient.error}", f"workers retry; if it lasts, {remedy}, then send a test in the console"
+        elif recipient.attempts > 1 or recipient.next_at < clock.now() - BEHIND:
             yield f"{what}: no worker sends them", "check that `listen` and workers of this release run, and their logs"
 
 

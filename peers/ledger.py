@@ -79,8 +79,8 @@ def compare(
     drill_days: Mapping[str, str] = {},
 ) -> None:
     """Store a peer's entries, and answer with this vertex's evidence about the generations that still differ."""
-    work = 10 * len(digests) + sum(10 + len(each.receipts) + len(each.declarations) for each in entries)
-    work += sum(10 * len(each.kits) + len(each.drills) + 2 * len(each.dated_drills) for each in entries)
+    work = 10 * len(digests) + sum(10 + len(entry.receipts) + len(entry.declarations) for entry in entries)
+    work += sum(10 * len(entry.kits) + len(entry.drills) + 2 * len(entry.dated_drills) for entry in entries)
     if not work or not reconciled() or _is_flood(received.peer, work):
         return
     take_in_worker(entries, actor=received.peer.actor)
@@ -103,12 +103,12 @@ def _differences(
     A peer outside the key gets the same answer as for an unknown generation.
     """
     for gid, digest in digests.items():
-        accounts = [each for each in accounts_of(bytes.fromhex(gid)) if _may_read(peer, each)]
+        accounts = [account for account in accounts_of(bytes.fromhex(gid)) if _may_read(peer, account)]
         if not accounts and not turn:
             yield gid, None
-        for each in accounts:
-            if each.digest != digest or drill_days.get(gid, each.drill_days) != each.drill_days:
-                yield gid, each
+        for account in accounts:
+            if account.digest != digest or drill_days.get(gid, account.drill_days) != account.drill_days:
+                yield gid, account
 
 
 def _may_read(peer: Peer, account: GenerationEvidence) -> bool:

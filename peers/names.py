@@ -48,7 +48,11 @@ def events_of(text: str) -> Q:
     name = text[len(_PREFIX) :] if text.lower().startswith(_PREFIX) else text
     present = Peer.objects.filter(name__regex=whole_pattern(name)).values_list("name", flat=True)
     removals = Event.objects.filter(action="peer.removed", subject__regex=whole_pattern(_PREFIX + name))
-    names = {*present, *(each.removeprefix(_PREFIX) for each in removals.values_list("subject", flat=True))}
-    actors = [_PREFIX + each for each in names]
-    seqs = [seq for each in names for seq in queries.events_with_parties_of(each, actions=_WITH_PARTIES, limit=_FOUND)]
+    names = {*present, *(subject.removeprefix(_PREFIX) for subject in removals.values_list("subject", flat=True))}
+    actors = [_PREFIX + peer_name for peer_name in names]
+    seqs = [
+        seq
+        for peer_name in names
+        for seq in queries.events_with_parties_of(peer_name, actions=_WITH_PARTIES, limit=_FOUND)
+    ]
     return Q(BY_PEERS, actor__in=actors) | Q(subject__in=actors) | Q(seq__in=seqs)

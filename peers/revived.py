@@ -59,10 +59,12 @@ def sweep() -> None:
     revived.limit_holds(timedelta(seconds=1.5 * longest_pause()))  # a plan's driver asks at least that often
     _ask_about_plans(found)
     of_peers = defaultdict(list)
-    for each in found:
-        if each.arguments.get("action") == "sign":
-            of_peers[each.asked_by].append(str(each.id))
-    requests = SigningRequest.objects.filter(decision__in=[each.id for each in found]).values_list("pk", flat=True)
+    for decision in found:
+        if decision.arguments.get("action") == "sign":
+            of_peers[decision.asked_by].append(str(decision.id))
+    requests = SigningRequest.objects.filter(decision__in=[decision.id for decision in found]).values_list(
+        "pk", flat=True
+    )
     own = list(map(str, requests))
     for peer in Peer.objects.filter(suspended_at=None):
         if own or of_peers[peer.actor]:
@@ -76,12 +78,12 @@ def _is_due(age: timedelta) -> bool:
 
 def _ask_about_plans(decisions: list[Decision]) -> None:
     """Let each plan report its position again, which a driver that has ended the plan answers with `End`."""
-    plans = Plan.objects.filter(decision__in=[each.id for each in decisions])
+    plans = Plan.objects.filter(decision__in=[decision.id for decision in decisions])
     plans.filter(ended_at=None).update(reported="", due_at=Now())
     ended = set(plans.exclude(ended_at=None).values_list("decision", flat=True))
-    for each in decisions:
-        if each.id in ended:  # the end of a refresh leaves its decision open
-            audit.withdraw([each.id], asked_by=each.asked_by)
+    for decision in decisions:
+        if decision.id in ended:  # the end of a refresh leaves its decision open
+            audit.withdraw([decision.id], asked_by=decision.asked_by)
 
 
 @shared_task(name="peers.ask_revived")
@@ -94,10 +96,15 @@ def ask_task(peer: str, decisions: list[str], requests: list[str]) -> None:
 
 def answer(received: ReceivedLetter, question: Decided) -> None:
     """Answer a restored peer. A caller that is to repeat its call waits for nothing, because a repetition asks anew."""
-    waiting = {each for find in _waiting if question.revived for each in find(received.peer.name, question.revived)}
+    waiting = {
+        decision_id
+        for find in _waiting
+        if question.revived
+        for decision_id in find(received.peer.name, question.revived)
+    }
     calls = Operation.objects.filter(caller=received.peer.actor, idempotency_key__in=map(str, question.requests))
     signed = calls.filter(state=Operation.State.DONE).values_list("idempotency_key", flat=True)
-    ended = [each for each in question.revived if each not in waiting]
+    ended = [decision_id for decision_id in question.revived if decision_id not in waiting]
     received.answer(Settled(ended, awaited=sorted(waiting), signed=sorted(map(UUID, signed))))
 
 

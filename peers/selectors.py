@@ -67,4 +67,4 @@ def keys_shared_with(peer: Peer, *, among: int) -> list[KeyShare]:
 
 def subject_names(ids: Collection[str]) -> dict[str, str]:
     """Return the peer's name for each subject of an event or decision that is about a peer."""
-    return {each: each.removeprefix(SUBJECT) for each in ids if each.startswith(SUBJECT)}
+    return {subject: subject.removeprefix(SUBJECT) for subject in ids if subject.startswith(SUBJECT)}

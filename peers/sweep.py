@@ -29,7 +29,7 @@ def sweep() -> None:
     waking.sweep()
     starting.sweep()
     letterboxes = list(Peer.objects.values_list("letterbox", "letterbox_secret"))
-    if any(None in each for each in letterboxes):
+    if any(None in letterbox for letterbox in letterboxes):
         request_letterboxes()
     if letterboxes:
         awaited.sweep()

@@ -56,7 +56,7 @@ class PartyList(UserView):
         key_ids = valid(PartyListSerializer, request.data)["key_ids"]
 
         def start(operation: Operation, deadline: datetime) -> None:
-            arguments = {"key_ids": [str(each) for each in with_share_ids(principal_in(request), key_ids)]}
+            arguments = {"key_ids": [str(key_id) for key_id in with_share_ids(principal_in(request), key_ids)]}
             worker_calls.send_to_worker(operation, task=party_list_task, arguments=arguments)
 
         return perform_call(request, action="party-list", start=start)
@@ -83,7 +83,7 @@ class Moves(UserView):
     def get(self, request: Request) -> Response:
         """List moves, in order of creation. Users see their own ones, admins see all."""
         page = paged(request, seen_by(principal_in(request), Move.objects.all()), lambda move: {"move": move})
-        page.data["results"] = move_lines([each["move"] for each in page.data["results"]])
+        page.data["results"] = move_lines([row["move"] for row in page.data["results"]])
         return page
 
     @staticmethod

@@ -53,7 +53,7 @@ def names(ids: Collection[str]) -> dict[str, str]:
 
     A reshare is named after its key and its new quorum, a `gid` after the key.
     """
-    digests = [bytes.fromhex(each) for each in ids if _DIGEST.fullmatch(each)]
+    digests = [bytes.fromhex(text) for text in ids if _DIGEST.fullmatch(text)]
     rows = Reshare.objects.filter(Q(id__in=uuids_in(ids)) | Q(rid__in=digests) | Q(gid__in=digests))
     found: dict[str, str] = {}
     for row in rows.select_related("old_share", "new_share"):
@@ -97,7 +97,7 @@ def progress(row: Reshare) -> dict[str, Any]:
     ]
     needed = row.deletions_required or 0
     confirmed = sum(1 for kind, _ in signed if kind == Kind.CONFIRMED)
-    deleted = max((len(each) for each in _by_ballot(counted).values()), default=0)
+    deleted = max((len(signers) for signers in _by_ballot(counted).values()), default=0)
     return {
         "parties": parties,
         "stored": sum(1 for kind, _ in signed if kind == Kind.STORED),

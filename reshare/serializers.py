@@ -86,8 +86,8 @@ class RefreshSerializer(ExpectedKeyMixin, RoomSerializer):
     others_keygen_ids = IdListField(required=False, allow_null=True)
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        thresholds = [each for name in _THRESHOLDS if (each := attrs.pop(name, None)) is not None]
-        parties = [each for name in _PARTIES if (each := attrs.pop(name, None)) is not None]
+        thresholds = [value for name in _THRESHOLDS if (value := attrs.pop(name, None)) is not None]
+        parties = [value for name in _PARTIES if (value := attrs.pop(name, None)) is not None]
         return attrs | {"kept_thresholds": thresholds, "kept_parties": parties}
 
 

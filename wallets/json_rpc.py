@@ -59,9 +59,9 @@ def refuse(body: Any, error: Exception) -> Json | list[Json]:
 
 def first_err_type(answers: Json | list[Json]) -> str | None:
     """Return the type of an answer's first error, or None. An error of the chain's node has the type `node_error`."""
-    for each in answers if isinstance(answers, list) else [answers]:
-        if "error" in each:
-            data = each["error"].get("data")
+    for reply in answers if isinstance(answers, list) else [answers]:
+        if "error" in reply:
+            data = reply["error"].get("data")
             err_type = str(data.get("err_type")) if isinstance(data, dict) else ""
             return err_type if err_type in ERROR_STATUS else "node_error"
     return None

@@ -40,7 +40,7 @@ def _public_keys(text: str) -> list[bytes]:
     if len(raw) == 20:
         text = checksum_address(raw)
         used = Account.objects.filter(user__in=ApiUser.objects.all(), address=text)  # its index begins with the user
-        if found := [bytes(each) for each in used.values_list("public_key", flat=True)]:
+        if found := [bytes(public_key) for public_key in used.values_list("public_key", flat=True)]:
             return found
     elif stored_id(text) or not _ADDRESS.fullmatch(text):
         return []

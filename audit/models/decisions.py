@@ -71,8 +71,8 @@ class Decision(models.Model):
             models.Index(fields=["created_at"], name="decision_open", condition=Q(state="proposed")),
             models.Index(fields=["revived_at"], name="decision_revived", condition=Q(revived_at__isnull=False)),
             *(
-                models.Index(fields=[each, "created_at"], name=f"decision_{each}")
-                for each in ("state", "kind", "user_id", "asked_by", "proposed_by", "decided_by")
+                models.Index(fields=[column, "created_at"], name=f"decision_{column}")
+                for column in ("state", "kind", "user_id", "asked_by", "proposed_by", "decided_by")
             ),
             models.Index(KEY_ID, "created_at", name="decision_of_key"),
             GinIndex(STATED_IDS, name="decision_by_stated_id", fastupdate=False),

@@ -79,7 +79,7 @@ def deletion_ready(*, deletion: Deletion, statement: dict[str, Any] | None = Non
 
 def deletion_mark(*, attempt: str, party: bytes, state: str) -> bool:
     """Set a deletion's state to confirmed, erased or aborted. Return False if its current state doesn't allow that."""
-    earlier = [each for each, following in _MARKS.items() if state in following]
+    earlier = [source for source, following in _MARKS.items() if state in following]
     if not earlier:
         return False
     return queries.set_deletion_state(attempt=attempt, party=party, state=state, at=timezone.now(), if_in=earlier)

@@ -46,8 +46,8 @@ def record_each(*, action: str, actor: str, subject: str, data: Sequence[dict[st
     if not _ACTION.match(action) or not _ACTOR.match(actor):
         raise ValueError(f"invalid action or actor (see _ACTION and _ACTOR): {action}, {actor}")
     if caused := request_id():
-        data = [{"request_id": caused} | each for each in data]
-    _append_or_hold((action, actor, subject, [_fitted(with_party_names(subject, each)) for each in data]))
+        data = [{"request_id": caused} | details for details in data]
+    _append_or_hold((action, actor, subject, [_fitted(with_party_names(subject, details)) for details in data]))
 
 
 def _fitted(data: dict[str, Any]) -> str:
@@ -56,7 +56,7 @@ def _fitted(data: dict[str, Any]) -> str:
     if len(text) <= _MAX_DATA:
         return text
     fields = {name: chain.canonical(value) for name, value in data.items() if name not in _SIGNED}
-    for name, field in sorted(fields.items(), key=lambda each: -len(each[1])):
+    for name, field in sorted(fields.items(), key=lambda field: -len(field[1])):
         data = data | {name: {"omitted_characters": len(field), "sha256": hashlib.sha256(field.encode()).hexdigest()}}
         if len(text := chain.canonical(data)) <= _MAX_DATA:
             return text

@@ -44,13 +44,13 @@ class EthereumHints(Hints):
         return f"{super().without_fee(chain)} Permits need none."
 
     def asset_sentences(self, parameters: Parameters) -> Iterator[str]:
-        if any("contract" in each and isinstance(each["chain"], int) for each in parameters["assets"]):
+        if any("contract" in asset and isinstance(asset["chain"], int) for asset in parameters["assets"]):
             yield "An allowance, with which another address can take tokens, counts as a payment to that address."
 
     def other_sentences(self, parameters: Parameters, book: Book) -> Iterator[str]:
-        own = [each for each in parameters.get("calls", ()) if isinstance(each["chain"], int)]
+        own = [call for call in parameters.get("calls", ()) if isinstance(call["chain"], int)]
         calls = called(own, book, "the contract")
-        typed = [_typed_data(each, book) for each in parameters.get("typed_data", ())]
+        typed = [_typed_data(entry, book) for entry in parameters.get("typed_data", ())]
         deploys = parameters.get("deploys", ())
         if calls:
             lead = "A call may have any arguments and carry coins. No limit counts the tokens that it moves. It allows"

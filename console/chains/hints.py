@@ -64,8 +64,8 @@ class Hints(ABC):
 def called(calls: Iterable[Mapping[str, Any]], book: Book, unnamed: str) -> list[str]:
     """Return the words for items of `calls`. `unnamed` stands for a contract that the address book lacks."""
     return [
-        Labelled(f"{each['selector']} on {chain_name(each['chain'])}{named_at(each, book, unnamed)}", each["contract"])
-        for each in calls
+        Labelled(f"{call['selector']} on {chain_name(call['chain'])}{named_at(call, book, unnamed)}", call["contract"])
+        for call in calls
     ]
 
 

@@ -34,10 +34,10 @@ class SolanaHints(Hints):
 
     def other_sentences(self, parameters: Parameters, book: Book) -> Iterator[str]:
         if "recipients" in parameters and any(
-            "contract" in each for each in parameters["assets"] if each["chain"] == SOLANA
+            "contract" in asset for asset in parameters["assets"] if asset["chain"] == SOLANA
         ):
             yield "A token on Solana may go to a recipient's associated token account."
-        own = [each for each in parameters.get("calls", ()) if each["chain"] == SOLANA]
+        own = [call for call in parameters.get("calls", ()) if call["chain"] == SOLANA]
         if calls := called(own, book, "the program"):
             lead = "On Solana, an instruction that doesn't get the signer's account passes if its data begins with"
             yield counted_listing(lead, "these bytes", "one of these {} selectors", calls)

@@ -7,7 +7,7 @@ from console.chains.solana import SolanaHints
 from keys.chains.table import family_of
 from transactions.effects import ChainId
 
-HINTS: dict[str, Hints] = {each.name: each for each in (EthereumHints(), BitcoinHints(), SolanaHints())}
+HINTS: dict[str, Hints] = {hints.name: hints for hints in (EthereumHints(), BitcoinHints(), SolanaHints())}
 
 
 def hints_of(chain: ChainId | None) -> Hints:

@@ -78,7 +78,9 @@ def account_page(request: HttpRequest) -> HttpResponse:
         "provider": settings.VERTEX_OIDC_URL,
         "mailbox": Recipient.objects.filter(operator=operator).first(),
         "token_form": TokenForm(),
-        "passkeys": [(each, _question(request, operator, REMOVED, each.text)) for each in operator.passkeys.all()],
+        "passkeys": [
+            (passkey, _question(request, operator, REMOVED, passkey.text)) for passkey in operator.passkeys.all()
+        ],
         "registration": _registration(request, operator) if recent else "",
     }
     return TemplateResponse(request, "console/account.html", context)

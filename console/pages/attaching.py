@@ -96,8 +96,8 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
         done = "The policy is attached." if chosen else "The policy is detached."
         if changed := change(request, attach, done=done, then=back, about=about):
             return changed
-    present, then = (linked_policy(each) if each else "" for each in (holder.present, chosen))
-    before, after = (content_of(each) if each else None for each in (holder.present, chosen))
+    present, then = (linked_policy(policy) if policy else "" for policy in (holder.present, chosen))
+    before, after = (content_of(policy) if policy else None for policy in (holder.present, chosen))
     of_key = isinstance(holder.row, KeyShare)
     warnings = list(change_warnings(before, after, of_key=of_key))
     warnings += move_advice(before, after, holder=holder.row.pk, of_key=of_key)
@@ -106,7 +106,7 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
 
 def policies_of_key(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
     """Return the variables with which a key's page shows its policies, and those that its old quorum sent."""
-    own, default = (linked_policy(each) if each else "" for each in (share.policy, share.user.default_policy))
+    own, default = (linked_policy(policy) if policy else "" for policy in (share.policy, share.user.default_policy))
     book = book_for(share.received_policies)
     return {
         "own_policy": own,

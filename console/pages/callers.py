@@ -40,7 +40,9 @@ def signers_of(share: KeyShare) -> HolderRows | None:
     if (pem := vertex_identity.public_pem()) is not None:
         names[fingerprint(pem)] = own
     for party in held:
-        stated = None if party.callers is None else sorted({names[x] for x in party.callers if x in names})
+        stated = (
+            None if party.callers is None else sorted({names[caller] for caller in party.callers if caller in names})
+        )
         rows.append(HolderRow(party.peer.name, stated, party.stated_at))
     needed, peers, unnamed = (share.threshold or 0) - 1, rows[1:], len(share.parties) - len(rows)
 
@@ -54,10 +56,10 @@ def signers_of(share: KeyShare) -> HolderRows | None:
         return [peer for peer in peers if peer is not caller and caller.name in (peer.callers or ())]
 
     alone = [peer.name for peer in peers if len(signers_for(peer)) >= needed]
-    perhaps = [each.name for each in peers if each.name not in alone and may_get(each.name, peers)]
+    perhaps = [peer.name for peer in peers if peer.name not in alone and may_get(peer.name, peers)]
     # A vertex that only signs for its peers needs no signatures itself.
     is_idle = not any(may_get(name, rows) for name in (own, *(rows[0].callers or ())))
-    refusing = [each.name for each in peers if is_idle and each.callers is not None and own not in each.callers]
+    refusing = [peer.name for peer in peers if is_idle and peer.callers is not None and own not in peer.callers]
     return HolderRows(rows, alone, perhaps, refusing)
 
 

@@ -49,8 +49,8 @@ def changes_page(request: HttpRequest) -> HttpResponse:
         "query": text,
         "kind": kind,
         "choices": [
-            {"display": words, "query_string": link(kind=each), "selected": each == kind}
-            for each, words in ({"": "All"} | KINDS).items()
+            {"display": words, "query_string": link(kind=choice), "selected": choice == kind}
+            for choice, words in ({"": "All"} | KINDS).items()
         ],
         "warning": TOO_MANY_KEYS if is_cut else "",
         "newest": link() if before else "",
@@ -74,7 +74,7 @@ def _search(request: HttpRequest, text: str) -> tuple[Wanted, bool]:
     keys = dict(found[:MOST_KEYS])
     # A vertex that has left a key and joined it again had another identity before.
     earlier = KeyShare.objects.filter(public_key__in=list(filter(None, keys.values())), state__in=KeyShare.ENDED)
-    named = [each for term in terms_of(request, text) for each in (*spellings(term.text), *term.requests)]
+    named = [spelling for term in terms_of(request, text) for spelling in (*spellings(term.text), *term.requests)]
     ids = map(UUID, uuids_in(named))
     wanted = Wanted({*keys, *earlier.values_list("identity", flat=True)}, [*ids, *_plans_without_share(text)])
     return wanted, len(found) > MOST_KEYS

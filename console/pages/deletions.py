@@ -59,7 +59,7 @@ def party_rows(deletion: Deletion, reshare: Reshare | None) -> list[PartyProgres
     receipts = progress(reshare)["parties"] if reshare is not None else []
     new_shares = {party["keygen_id"]: "failed" for party in receipts if party["failed"]}
     new_shares |= dict.fromkeys(
-        [*statement.stored, *(each["keygen_id"] for each in receipts if each["stored"])], "stored"
+        [*statement.stored, *(receipt["keygen_id"] for receipt in receipts if receipt["stored"])], "stored"
     )
     old, new = statement.old.parties, statement.new.parties
     return [
@@ -102,13 +102,13 @@ class DeletionAdmin(ExportingAdmin):
         return found
 
     def csv_rows(self, rows: list[Any]) -> Iterable[Sequence[object]]:
-        names, reasons = names_of(each for row in rows for each in self.ids_in(row)), reasons_of(rows)
+        names, reasons = names_of(identifier for row in rows for identifier in self.ids_in(row)), reasons_of(rows)
         holders = _holders(rows)
         for row in rows:
             row.names, name = names, settings.VERTEX_NAME if row.own else holders.get(row.keygen_id)
             company = name if is_verified(name) else plain(vertex_label(name, unknown=UNVERIFIED))
             key = self.key(row), row.statement["key"]["public_key"], row.statement["key"]["generation"]
-            yield *key, company, reasons.get(row.pk), row.attempt, *(getattr(row, each) for each in _EXPORTED)
+            yield *key, company, reasons.get(row.pk), row.attempt, *(getattr(row, column) for column in _EXPORTED)
 
     @display(description="state")
     def state_badge(self, row: Any) -> SafeString:
@@ -177,7 +177,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     """Return the template's variables about a deletion. `page` is None if the share is another vertex's."""
     statement, proposal = DeletionStatement.parse(deletion.statement), page.proposal if page else None
     case = Case.of(proposal) if proposal is not None else Case(DeleteShare.name, str(deletion.pk), {})
-    people = (deletion.decided_by or "", *(each.caller for each in statement.exports))
+    people = (deletion.decided_by or "", *(export.caller for export in statement.exports))
     (reading,) = readings_of([replace(case, statement=deletion.statement)], people)
     names = with_signed(reading.case.names, reading.case.loaded["signed"])
     reshares = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)).select_related("identity")
@@ -200,7 +200,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         "warnings": reading.summary.warnings if reading.summary else (),
         "advice": reading.advice() if is_open else (),
         "waits_for": "" if has_ended else missing_parties(parties, statement.deletions_required, names),
-        "quorums": [quorum_text(each.threshold, list(map(names.get, each.parties))) for each in (old, new)],
+        "quorums": [quorum_text(quorum.threshold, list(map(names.get, quorum.parties))) for quorum in (old, new)],
         "ids": reading.facts()[1],
         "names": names,
         "deletion": deletion,

@@ -95,18 +95,22 @@ def shown_share(named: KeyShare) -> KeyShare:
 def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
     """Return the variables of the page of this share's key."""
     shares = list(generations_of(share)[: _NEWEST + 1])
-    newest = list(dict.fromkeys(each.pk for each in (share, *shares)))[:_NEWEST]
+    newest = list(dict.fromkeys(generation.pk for generation in (share, *shares)))[:_NEWEST]
     reshares = Reshare.objects.filter(Q(old_share__in=newest) | Q(new_share__in=newest)).values_list("id", flat=True)
     events = last_events(subjects=list(map(str, (*newest, *reshares))), limit=_HISTORY)
     history = [event for event in events if not event.action.startswith("sign.")][:20]
     banned = bans.describe_bans(share)
-    parties = parties_of(share, {each["keygen_id"] for each in banned["parties"] if each["lifted_by"] is None})
+    parties = parties_of(share, {party["keygen_id"] for party in banned["parties"] if party["lifted_by"] is None})
     names = names_for(history) | {str(share.user_id): share.user.name}
     names |= {party.keygen_id: party.name for party in parties if party.name}
     known = vocabularies_for(history)
     names |= names_of(keygen_ids_in([banned, share.received_policies]))
     ledger = card_of(request, share)
-    others = [x for x in parties if not x.here and x.keygen_id not in ledger["lost"]] if ledger["survival"] else []
+    others = (
+        [party for party in parties if not party.here and party.keygen_id not in ledger["lost"]]
+        if ledger["survival"]
+        else []
+    )
     return {
         "title": share.title,
         "original": share,
@@ -114,9 +118,11 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "meaning": _MEANING[share.state],
         "public_key": public_key_hex(share.scheme, share.public_key),
         "parties": parties,
-        "unverified": [each for each in parties if not each.verified],
+        "unverified": [party for party in parties if not party.verified],
         "names": names,
-        "ring": ring(share.threshold, [(x.number, x.tone, plain_name(x.keygen_id, names)) for x in parties]),
+        "ring": ring(
+            share.threshold, [(party.number, party.tone, plain_name(party.keygen_id, names)) for party in parties]
+        ),
         **_listed_generations(request, share, shares),
         "open_reshare": reshares.filter(state__in=Reshare.OPEN).order_by("created_at").last(),
         "has_left": share.state in KeyShare.ENDED,
@@ -129,8 +135,8 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "waiver": callers.waiver_of_key(share),
         "schedule": status_of(share),
         "ledger": ledger,
-        "losable": [(each, decision_url(LOST.name, HOLDER + each.keygen_id)) for each in others],
-        "absent": _absent(share, [each.keygen_id for each in others]),
+        "losable": [(party, decision_url(LOST.name, HOLDER + party.keygen_id)) for party in others],
+        "absent": _absent(share, [party.keygen_id for party in others]),
         "daily_limits": spending.daily_limits(share),
         **address_context(share),
         "signed": signatures.last_calls(share, events),
@@ -156,7 +162,10 @@ def parties_of(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:
     here = selectors.keygen_id(share)
     ids = [encode_keygen_id(bytes.fromhex(party)) for party in share.parties] or [here]
     names = names_of(ids)
-    return [PartyRow(n, each, names.get(each, ""), each == here, each in banned) for n, each in enumerate(ids, 1)]
+    return [
+        PartyRow(n, keygen_id, names.get(keygen_id, ""), keygen_id == here, keygen_id in banned)
+        for n, keygen_id in enumerate(ids, 1)
+    ]
 
 
 def _absent(share: KeyShare, parties: Collection[str]) -> set[str]:
@@ -164,7 +173,8 @@ def _absent(share: KeyShare, parties: Collection[str]) -> set[str]:
     named = {party: time for party, time in named_absent(share).items() if party in parties} if parties else {}
     held = PeerParty.objects.filter(party__in=list(map(decode_keygen_id, named)))
     heard = {
-        encode_keygen_id(bytes(party)): x for party, x in held.values_list("party", "peer__activity__last_contact")
+        encode_keygen_id(bytes(party)): last_contact
+        for party, last_contact in held.values_list("party", "peer__activity__last_contact")
     }
     return {party for party, time in named.items() if (heard.get(party) or time) <= time}
 
@@ -186,7 +196,9 @@ def _generations(shares: Sequence[KeyShare]) -> list[GenerationRow]:
     replaced = dict(Reshare.objects.filter(old_share__in=shares).order_by("created_at").values_list("old_share", "id"))
     return [
         GenerationRow(
-            share, quorum_text(share.threshold, [names.get(ids[x]) for x in share.parties]), replaced.get(share.id)
+            share,
+            quorum_text(share.threshold, [names.get(ids[party]) for party in share.parties]),
+            replaced.get(share.id),
         )
         for share in shares
         if share.threshold

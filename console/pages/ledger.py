@@ -95,7 +95,7 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
     reshares = Reshare.objects.filter(gid__in=[row.origin for row in unnamed])
     names = party_names((row.keygen_id for row in unnamed), reshares) if unnamed else {}
     names |= ledgers[0].names if ledgers else {}
-    kit_ids = [each.kit.id for ledger in ledgers for each in ledger.kits]
+    kit_ids = [standing.kit.id for ledger in ledgers for standing in ledger.kits]
     unfinished = set(KitFile.objects.filter(id__in=kit_ids, data=None).values_list("id", flat=True))
     urls = download_urls(kit_ids)
     enrolled = {fingerprint(bytes(row.key)): row.name for row in Custodian.objects.all()} if kit_ids else {}
@@ -109,12 +109,20 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
             "kits": [
                 kit
                 | {"url": urls.get(kit["kit_id"]), "unfinished": kit["kit_id"] in unfinished}
-                | {"custodians": [each | {"name": enrolled.get(each["fingerprint"])} for each in kit["custodians"]]}
+                | {
+                    "custodians": [
+                        custodian | {"name": enrolled.get(custodian["fingerprint"])} for custodian in kit["custodians"]
+                    ]
+                }
                 for kit in kits_of(ledger)
             ],
             "generations": [
-                (_title(each, ledger), each, [_line(rows, names, actions) for rows in as_listed(each.holdings)])
-                for each in ledger.exposure.generations
+                (
+                    _title(generation, ledger),
+                    generation,
+                    [_line(rows, names, actions) for rows in as_listed(generation.holdings)],
+                )
+                for generation in ledger.exposure.generations
             ],
         }
         for ledger in ledgers
@@ -125,8 +133,10 @@ def _line(
     rows: list[Holding], names: dict[str, str], actions: dict[UUID, Action]
 ) -> tuple[Holding, str, Action | None]:
     """Return an entry's holding, the words for its possible holders, and what this vertex's operators can do."""
-    row = next((each for each in rows if each.id in actions or each.stated_at or each.dispute), rows[0])
-    holders = format_html_join(" or ", "{}", ((each,) for each in sorted(_holder(each, names) for each in rows)))
+    row = next((holding for holding in rows if holding.id in actions or holding.stated_at or holding.dispute), rows[0])
+    holders = format_html_join(
+        " or ", "{}", ((holding,) for holding in sorted(_holder(holding, names) for holding in rows))
+    )
     return row, holders, actions.get(row.id)
 
 
@@ -160,12 +170,12 @@ def _actions(rows: Collection[Holding]) -> dict[UUID, Action]:
 
 def _actions_by_holder() -> Iterator[Action]:
     """Yield the decisions that cover several holdings of one vertex."""
-    for each in DESTROYED.of_holders().values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
-        title = f"State the destruction of all {each['n']} old backups here"
-        yield Action(title, decision_url(DESTROYED.name, HOLDER + each["holder"]))
+    for group in DESTROYED.of_holders().values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
+        title = f"State the destruction of all {group['n']} old backups here"
+        yield Action(title, decision_url(DESTROYED.name, HOLDER + group["holder"]))
     old = LOST.of_holders().filter(is_old=True).exclude(holder="")
-    for each in old.values("holder").annotate(n=Count("gid", distinct=True)).filter(n__gt=1).order_by("holder"):
-        yield Action(f"Record all at {each['holder']} as lost", decision_url(LOST.name, HOLDER + each["holder"]))
+    for group in old.values("holder").annotate(n=Count("gid", distinct=True)).filter(n__gt=1).order_by("holder"):
+        yield Action(f"Record all at {group['holder']} as lost", decision_url(LOST.name, HOLDER + group["holder"]))
 
 
 def card_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
@@ -185,11 +195,11 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
     totals = list(holdings.totals())
     return {
         "page": page,
-        "waiting": sum(each["number"] for each in totals if each["state"] == "waiting"),
+        "waiting": sum(total["number"] for total in totals if total["state"] == "waiting"),
         "kits": Kit.objects.count(),
-        "cards": _cards(request, ledgers_of_keys([each["key"] for each in page])),
+        "cards": _cards(request, ledgers_of_keys([row["key"] for row in page])),
         "totals": [
-            each | {"what": _what(each["kind"], each["state"])} for each in totals if each["state"] != "waiting"
+            total | {"what": _what(total["kind"], total["state"])} for total in totals if total["state"] != "waiting"
         ],
         "actions": list(_actions_by_holder()) if request.user.has_perm(PROPOSE) else [],
     }
@@ -207,12 +217,12 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
     if (disputed := holdings.disputed().order_by("since").first()) is not None:
         title = "A statement about a share or a copy was signed, but not by its vertex"
         yield title, "Somebody has read a backup. Remove its party from the quorum, or move the funds", disputed.since
-    if due := [each for each in holdings.totals() if each["state"] == "due" and each["kind"] in Holding.COPIES]:
-        title = f"Old backups or whole keys still count: {sum(each['number'] for each in due)}"
-        yield title, "Their holders must destroy them, and state that", min(each["oldest"] for each in due)
+    if due := [total for total in holdings.totals() if total["state"] == "due" and total["kind"] in Holding.COPIES]:
+        title = f"Old backups or whole keys still count: {sum(total['number'] for total in due)}"
+        yield title, "Their holders must destroy them, and state that", min(total["oldest"] for total in due)
     lapsing = [kit for _, kit in lapsing_kits()]
     for protects, state in ((False, "too old, so they no longer count"), (True, "almost a year old")):
-        if days := [each.lapses_on for each in lapsing if each.lapses_on and each.protects == protects]:
+        if days := [standing.lapses_on for standing in lapsing if standing.lapses_on and standing.protects == protects]:
             title = f"The drills for the recovery kits of {len(days)} key{pluralize(len(days))} are {state}"
             since = datetime.combine(min(days), time.min, UTC) - (NOTICE if protects else timedelta())
             yield title, "Ask the custodians for new drills", since
@@ -230,10 +240,18 @@ def losses() -> list[Loss]:
     for ledger in ledgers_of(list(shares.defer("sealed_share").order_by("created_at"))):
         if (found := ledger.survival) is not None and found.recorded_lost:
             groups[found].setdefault(bytes(ledger.share.gid or b""), ledger.share)
-    worst_first = sorted(groups, key=lambda each: (-list(Condition).index(each.condition), each.lost_vertices))
+    worst_first = sorted(
+        groups, key=lambda survival: (-list(Condition).index(survival.condition), survival.lost_vertices)
+    )
     return [
-        Loss([*groups[each].values()], each.recorded_lost, state_of(each), further_losses(each), tone_of(each))
-        for each in worst_first[:_SHOWN]
+        Loss(
+            [*groups[survival].values()],
+            survival.recorded_lost,
+            state_of(survival),
+            further_losses(survival),
+            tone_of(survival),
+        )
+        for survival in worst_first[:_SHOWN]
     ]
 
 
@@ -246,4 +264,4 @@ def remain_of(key_ids: Any) -> bool:
 def download_urls(kit_ids: Iterable[str]) -> dict[str, str]:
     """Return the address of each of these kits whose file this vertex has. It needs the permission `PROPOSE`."""
     stored = stored_kits().filter(id__in=list(kit_ids)).values_list("id", flat=True)
-    return {each: reverse("admin:kit_download", args=[each]) for each in stored}
+    return {kit_id: reverse("admin:kit_download", args=[kit_id]) for kit_id in stored}

@@ -96,7 +96,7 @@ class EventAdmin(ExportingAdmin):
     @staticmethod
     def _about(text: str) -> Q:
         operators = get_user_model().objects.filter(username__regex=whole_pattern(re.sub(f"(?i)^{OPERATOR}", "", text)))
-        names = {*spellings(text), OPERATOR + text, *(OPERATOR + each.get_username() for each in operators)}
+        names = {*spellings(text), OPERATOR + text, *(OPERATOR + operator.get_username() for operator in operators)}
         if (digest := bytes_of(text)) is None:
             return Q(subject__in=names) | Q(BY_PEOPLE, actor__in=names)
         deletions = selectors.deletions(attempt=digest.hex()).values_list("pk", flat=True)

@@ -60,7 +60,7 @@ class MoveAdmin(GrowingAdmin):
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)
         first = MovedKey.objects.filter(move=OuterRef("pk")).order_by("id")
-        about = (Subquery(first.values_list(KeyTransform(each, "facts"))[:1]) for each in ("old", "new", "name"))
+        about = (Subquery(first.values_list(KeyTransform(fact, "facts"))[:1]) for fact in ("old", "new", "name"))
         rows = Move.objects.filter(id__in=[row.id for row in found.result_list]).values_list("pk", "plan__stop", *about)
         changes = {pk: {"old": old, "new": new, "name": name, "stop": stop} for pk, stop, old, new, name in rows}
         known, names = known_digits(), names_of(keygen_ids_in(changes))
@@ -239,8 +239,8 @@ def _hung(move: Move) -> list[dict[str, Any]]:
 def _of_plan(state: PlanState, about: Mapping[str, Any], live: Mapping[str, Any]) -> dict[str, Any]:
     """Return the variables that only a move through one vertex has, or that differ for it."""
     plan, content = state.plan, state.content
-    leavers = [each for each in content.leaving if each in state.others and each in state.members.peers]
-    spared = [each for each in leavers if works_without(content, [*plan.absent, each])]
+    leavers = [vertex for vertex in content.leaving if vertex in state.others and vertex in state.members.peers]
+    spared = [leaver for leaver in leavers if works_without(content, [*plan.absent, leaver])]
     is_paused = plan.move is not None and plan.move.state == Move.State.PAUSED
     return {
         "label": f"Move. This vertex {facts.role_of(content, state.own)}",

@@ -102,7 +102,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
         "downgraded": downgraded_signers()[:_SHOWN],
-        "payments": Counter(each.state for each in unmined()),
+        "payments": Counter(status.state for status in unmined()),
         "losses": ledger.losses(),
         "lost_keys": lost_keys(),
         "outdated": skipped.warnings_of(),
@@ -125,31 +125,37 @@ def _decisions(request: HttpRequest) -> Iterator[Item]:
     proposals = proposals.order_by("created_at")[:_SHOWN]
     yield from _proposals(proposals, request)
     may_propose = request.user.has_perm(PROPOSE)
-    yield from _old_shares({each.subject for each in proposals}, may_propose)
+    yield from _old_shares({proposal.subject for proposal in proposals}, may_propose)
     yield from _suspended_shares(may_propose)
 
 
 def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[Item]:
     """Yield the open proposals, and the calls of API users that wait for an operator."""
-    for each, reading in zip(proposals, readings_of(list(map(Case.of, proposals))), strict=True):
-        kind = DECISION_KINDS.get(each.kind)
+    for proposal, reading in zip(proposals, readings_of(list(map(Case.of, proposals))), strict=True):
+        kind = DECISION_KINDS.get(proposal.kind)
         if kind is None:
             continue
-        question, closed = current_question(kind, each.subject, each.arguments)
-        agreement = agreement_on(kind, question, each)
+        question, closed = current_question(kind, proposal.subject, proposal.arguments)
+        agreement = agreement_on(kind, question, proposal)
         step, _ = next_step(agreement, actor_of(request))
-        who = "You" if each.proposed_by == actor_of(request) else actor_name(each.proposed_by, reading.case.names)
-        detail = format_html("{} proposed this", who) if each.proposed_by else "Waiting"
-        url = _deletion_url(each.subject) if each.kind == "deletion" else decision_url(each.kind, each.subject)
+        who = (
+            "You" if proposal.proposed_by == actor_of(request) else actor_name(proposal.proposed_by, reading.case.names)
+        )
+        detail = format_html("{} proposed this", who) if proposal.proposed_by else "Waiting"
+        url = (
+            _deletion_url(proposal.subject)
+            if proposal.kind == "deletion"
+            else decision_url(proposal.kind, proposal.subject)
+        )
         yield Item(
             title=reading.heading,
             about="",
             detail=detail,
-            since=agreement.proposed_at or each.created_at,
+            since=agreement.proposed_at or proposal.created_at,
             url=url,
             mine=step is not None,
             stakes=reading.stakes,
-            warnings=[*filter(None, [each.restore_warning]), *reading.warnings],
+            warnings=[*filter(None, [proposal.restore_warning]), *reading.warnings],
             missing=missing(agreement, actor_of(request)) if question else f"It can only be rejected: {closed}.",
         )
 
@@ -161,10 +167,14 @@ def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:
     """
     ready = Deletion.objects.filter(own=True, state=Deletion.State.PENDING, ready_at__isnull=False)
     ready = ready.exclude(attempt__in=asked_reshares())
-    deletions = [each for each in ready.order_by("ready_at")[:_SHOWN] if str(each.pk) not in proposed]
-    readings = readings_of([Case(DeleteShare.name, str(each.pk), each.statement) for each in deletions])
-    for each, reading in zip(deletions, readings, strict=True):
-        detail, since, url = "All new shares are stored", each.ready_at or each.created_at, _deletion_url(each.pk)
+    deletions = [deletion for deletion in ready.order_by("ready_at")[:_SHOWN] if str(deletion.pk) not in proposed]
+    readings = readings_of([Case(DeleteShare.name, str(deletion.pk), deletion.statement) for deletion in deletions])
+    for deletion, reading in zip(deletions, readings, strict=True):
+        detail, since, url = (
+            "All new shares are stored",
+            deletion.ready_at or deletion.created_at,
+            _deletion_url(deletion.pk),
+        )
         yield Item(reading.heading, "", detail, since, url, may_propose, reading.stakes, reading.warnings)
 
 
@@ -228,7 +238,7 @@ def _signed() -> dict[str, Any]:
     start = now.replace(minute=0, second=0, microsecond=0) - timedelta(hours=_HOURS - 1)
     done = Operation.objects.filter(finished_at__gte=start, state=Operation.State.DONE, action__in=calls, parent=None)
     hours = done.annotate(hour=TruncHour("finished_at")).values("hour").annotate(n=Count("pk")).order_by("hour")
-    counted = {each["hour"]: each["n"] for each in hours}
+    counted = {row["hour"]: row["n"] for row in hours}
     times = [start + timedelta(hours=hour) for hour in range(_HOURS)]
     chart: Chart = bar_chart([(f"{time:%H}:00", counted.get(time, 0)) for time in times])
     return {"chart": chart, "total": sum(counted.values()), "start": start}
@@ -238,7 +248,7 @@ def lost_keys() -> list[str]:
     """Return the public keys that this vertex has lately lost, and has not got a share of since."""
     reports = Event.objects.filter(action="share.not_restored", data__has_key="public_key")
     shares = reports.values("subject", "data__public_key").annotate(first=Min("time"))  # each start reports it again
-    lost = {each["data__public_key"] for each in shares.filter(first__gt=timezone.now() - SHOWN_FOR)}
+    lost = {row["data__public_key"] for row in shares.filter(first__gt=timezone.now() - SHOWN_FOR)}
     stored = [bytes.fromhex(parity + key) for key in lost for parity in ("", "02", "03")]  # BIP340 shows no parity
     held = KeyShare.objects.filter(public_key__in=stored, state__in=KeyShare.SIGNING)
-    return sorted(lost - {public_key_hex(*each) for each in held.values_list("scheme", "public_key")})
+    return sorted(lost - {public_key_hex(*row) for row in held.values_list("scheme", "public_key")})

@@ -37,7 +37,7 @@ def payments_file(request: HttpRequest, name: str, filters: Filters) -> Streamin
     A row for each lost period comes first, because the file would otherwise look complete.
     """
     columns, rows_of = {"payments": (_PAYMENT_COLUMNS, _payment), "transfers": (_TRANSFER_COLUMNS, _transfers)}[name]
-    payments = (each for page in selectors.pages(filters) for each in described(page))
+    payments = (row for page in selectors.pages(filters) for row in described(page))
     rows = chain(_lost_periods(filters), chain.from_iterable(map(rows_of, payments)))
     return csv_response(request, name, columns, ([row.get(column) for column in columns] for row in rows))
 
@@ -50,18 +50,22 @@ def _lost_periods(filters: Filters) -> Iterator[Cells]:
 
 def _payment(row: DescribedPayment) -> Iterator[Cells]:
     record, effects, chain_id = row.record, row.wording.effects, _chain(row.record)
-    transfers = [each for each in effects if each.kind == "transfer"]
-    fee = sum(each.amount for each in effects if each.kind == "fee" and not each.asset)
+    transfers = [effect for effect in effects if effect.kind == "transfer"]
+    fee = sum(effect.amount for effect in effects if effect.kind == "fee" and not effect.asset)
     yield _common(row) | {
         "effects": plain(row.phrase),
-        "recipients": "\n".join(each.to for each in transfers),
-        "assets": "\n".join(each.asset or "coin" for each in transfers),
-        "amounts": transfers[0].amount if len(transfers) == 1 else "\n".join(str(each.amount) for each in transfers),
+        "recipients": "\n".join(transfer.to for transfer in transfers),
+        "assets": "\n".join(transfer.asset or "coin" for transfer in transfers),
+        "amounts": transfers[0].amount
+        if len(transfers) == 1
+        else "\n".join(str(transfer.amount) for transfer in transfers),
         "max_fee": fee,
         "signers": "\n".join(record.signers),
         "approvers": "\n".join(record.approvers),
         "coin": _coin(chain_id),
-        "coin_amount": _paid(record, sum(each.amount for each in transfers if not each.asset), coin_decimals(chain_id)),
+        "coin_amount": _paid(
+            record, sum(transfer.amount for transfer in transfers if not transfer.asset), coin_decimals(chain_id)
+        ),
         # A reverted transaction pays only its fee.
         "coin_max_fee": Amount.of(
             fee if record.outcome in (*_MAY_HAVE_PAID, "reverted") else 0, coin_decimals(chain_id)
@@ -70,7 +74,7 @@ def _payment(row: DescribedPayment) -> Iterator[Cells]:
 
 
 def _transfers(row: DescribedPayment) -> Iterator[Cells]:
-    for effect in (each for each in row.wording.effects if each.kind == "transfer"):
+    for effect in (effect for effect in row.wording.effects if effect.kind == "transfer"):
         unit, decimals = _unit(effect, row.wording.vocabulary)
         yield _common(row) | {
             "sender": effect.owner or row.record.sender,

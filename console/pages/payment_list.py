@@ -51,10 +51,13 @@ class PaymentLine(NamedTuple):
 def lines_of(records: Sequence[PaymentRecord]) -> list[PaymentLine]:
     """Return the line of each row. The number of queries is fixed."""
     sent = Payment.objects.only("nonce", "sender", "original", "used_at").in_bulk(
-        [each.wallet_payment_id for each in records if each.wallet_payment_id]
+        [listed.wallet_payment_id for listed in records if listed.wallet_payment_id]
     )
-    unmined = {each.id: each.state for each in states.unmined({x.sender for x in sent.values() if not x.used_at})}
-    names = names_of(party for each in records for party in each.signers if party.startswith("vtx1"))
+    unmined = {
+        status.id: status.state
+        for status in states.unmined({payment.sender for payment in sent.values() if not payment.used_at})
+    }
+    names = names_of(party for listed in records for party in listed.signers if party.startswith("vtx1"))
     lines = []
     for row in described(records):
         record = row.record
@@ -65,8 +68,8 @@ def lines_of(records: Sequence[PaymentRecord]) -> list[PaymentLine]:
             row.key_name,
             effects=html(row.phrase),
             caller=record.caller and actor_name(record.caller, {str(record.user_id): row.user_name}),
-            signers=joined(named(each, names) if each.startswith("vtx1") else each for each in record.signers),
-            approvers=joined(actor_name(each, {}) for each in record.approvers),
+            signers=joined(named(signer, names) if signer.startswith("vtx1") else signer for signer in record.signers),
+            approvers=joined(actor_name(approver, {}) for approver in record.approvers),
             state=state or record.outcome.replace("_", " "),
             may_change=has_ended and not record.is_final,
             sent=version,
@@ -85,8 +88,8 @@ def payments_page(request: HttpRequest, *, file: str = "") -> HttpResponseBase:
         "typed": typed,
         "query": urlencode(typed),
         "is_filtered": bool(typed.keys() - {"q"}),
-        "chains": {str(each): chain_name(each) for each in CHAINS},
-        "outcomes": {each: each.replace("_", " ") for each in OUTCOMES},
+        "chains": {str(chain): chain_name(chain) for chain in CHAINS},
+        "outcomes": {outcome: outcome.replace("_", " ") for outcome in OUTCOMES},
     }
     try:
         filters = _filters(request)

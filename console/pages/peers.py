@@ -59,7 +59,9 @@ def _standing_approvals(peer: Peer) -> list[tuple[Any, dict[str, Any], SafeStrin
     rows = list(all_standing().filter(peer=peer).order_by("created_at"))
     members = Members.read() if rows else None
     lines = [standing_line(row, members) | {"scheme": Scheme(row.scheme).label} for row in rows if members]
-    return [(row, x, quorum_text(row.threshold, known(x["parties"]))) for row, x in zip(rows, lines, strict=True)]
+    return [
+        (row, line, quorum_text(row.threshold, known(line["parties"]))) for row, line in zip(rows, lines, strict=True)
+    ]
 
 
 @admin.register(Peer)
@@ -178,7 +180,7 @@ class PeerAdmin(ReadOnlyAdmin):
             "trouble": Trouble.read().of_peer(peer.name),
             "card": card,
             "digits": large_digits(card.digits),
-            "former_cards": [each for each in selectors.former_cards() if each.name.lower() == peer.name.lower()],
+            "former_cards": [former for former in selectors.former_cards() if former.name.lower() == peer.name.lower()],
             "letters": sorted((why.replace("_", " "), n) for why, n in peer.activity.letters_refused.items()),
             "policies": [(policy, _why_no_effect(policy, is_used=is_used)) for policy, is_used in policies],
             "keys": selectors.keys_shared_with(peer, among=_SEARCHED)[: _SHOWN + 1],

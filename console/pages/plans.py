@@ -190,7 +190,7 @@ def with_outcomes(plans: QuerySet[Plan]) -> QuerySet[Plan]:
     last = Reshare.objects.filter(old_share=OuterRef("share")).exclude(rid=None).order_by("-created_at")
     is_lost = Q(state=Reshare.State.COMPLETE, lost_at__isnull=False)
     shown = Case(When(is_lost, then=Value(plan_words.LOST)), default=F("state"))
-    states = Coalesce(*(Subquery(each.values(shown=shown)[:1]) for each in (attempts, last)))
+    states = Coalesce(*(Subquery(query.values(shown=shown)[:1]) for query in (attempts, last)))
     outcome = Subquery(done.annotate(outcome=states).values("outcome")[:1])
     return plans.defer("rules").annotate(is_done=Exists(done), reshare_state=outcome)
 

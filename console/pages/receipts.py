@@ -78,7 +78,7 @@ def _add(request: HttpRequest) -> None:
     except ApiError as error:
         messages.error(request, f"Nothing was stored or erased: {error}.")
         return
-    request.session[_ADDED] = list(dict.fromkeys(each.gid.hex() for each in entries))
+    request.session[_ADDED] = list(dict.fromkeys(entry.gid.hex() for entry in entries))
     messages.success(request, f"All signatures are valid. New receipts and declarations: {new}.")
 
 
@@ -89,7 +89,7 @@ def _drills(request: HttpRequest) -> HttpResponse:
         return TemplateResponse(request, "console/drills.html", admin.site.each_context(request) | context)
     _require(request, PROPOSE)
     try:
-        text = "\n".join(decode(each.read(), "a file") for each in request.FILES.getlist("file"))
+        text = "\n".join(decode(upload.read(), "a file") for upload in request.FILES.getlist("file"))
         messages.success(request, f"All drills are valid. New ones: {add_drills(text, actor=actor_of(request))}.")
     except (ApiError, InputError) as error:
         messages.error(request, f"Nothing was stored: {error}.")
@@ -98,7 +98,7 @@ def _drills(request: HttpRequest) -> HttpResponse:
 
 def _answer(request: HttpRequest) -> HttpResponse:
     _require(request)
-    accounts = (each for gid in request.session.get(_ADDED, ()) for each in accounts_of(bytes.fromhex(gid)))
+    accounts = (account for gid in request.session.get(_ADDED, ()) for account in accounts_of(bytes.fromhex(gid)))
     return _download(request, accounts, "answer", files.ANSWER_BYTES)
 
 

@@ -30,7 +30,7 @@ class ChannelForm(ServiceForm):
     name = Name()
     format = forms.ChoiceField(
         label="Chat program",
-        choices=[each for each in Recipient.Format.choices if each[0] != Recipient.Format.MAIL],
+        choices=[choice for choice in Recipient.Format.choices if choice[0] != Recipient.Format.MAIL],
         widget=forms.RadioSelect,
     )
     url = forms.CharField(
@@ -68,7 +68,7 @@ class RecipientAdmin(ManagedAdmin):
         _require_recent_sign_in(request)
         form = ChannelForm(request.POST if request.method == "POST" else None)
         if form.is_valid():
-            name, format_name, url = (form.cleaned_data[each] for each in ("name", "format", "url"))
+            name, format_name, url = (form.cleaned_data[field] for field in ("name", "format", "url"))
             try:
                 recipient_test(channel_create(name=name, format_name=format_name, url=url, actor=actor(request)))
             except ApiError as error:

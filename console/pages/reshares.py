@@ -93,7 +93,9 @@ def as_text(bundle: Bundle) -> str:
 
     The first line is `-` if the signed description of the attempt is unknown.
     """
-    return "\n".join([bundle.preimage.hex() if bundle.preimage else "-", *(each.hex() for each in bundle.receipts)])
+    return "\n".join(
+        [bundle.preimage.hex() if bundle.preimage else "-", *(receipt.hex() for receipt in bundle.receipts)]
+    )
 
 
 @admin.register(Reshare)
@@ -229,7 +231,7 @@ def _state_badge(row: Reshare) -> SafeString:
 def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> dict[str, Text]:
     """Return the sentence about who leaves and who joins, and the quorums as far as they are known."""
     old, new = detail["old_quorum"], detail["new_quorum"]
-    texts = [quorum_text(each["threshold"], list(map(names.get, each["parties"]))) for each in (old, new)]
+    texts = [quorum_text(quorum["threshold"], list(map(names.get, quorum["parties"]))) for quorum in (old, new)]
     title = format_html("Reshare of the key {}", quoted(row.key_title))
     if not (old["threshold"] and old["parties"]):
         return {"heading": title, "quorums": format_html("New quorum: {}", texts[1]) if new["parties"] else ""}

@@ -80,8 +80,8 @@ def search_page(request: HttpRequest) -> HttpResponse:
         context["warning"] = f"A search can have at most {MAX_SEARCH} characters."
         return TemplateResponse(request, "console/search.html", context, status=400)
     terms = terms_of(request, text)
-    sections = [each for each in _sections(request, text) if each.hits] if terms else []
-    warning = TOO_MANY_KEYS if sections and any(each.has_too_many_keys for each in terms) else ""
+    sections = [section for section in _sections(request, text) if section.hits] if terms else []
+    warning = TOO_MANY_KEYS if sections and any(term.has_too_many_keys for term in terms) else ""
     context |= {"sections": sections, "has_searched": bool(terms), "warning": warning}
     return TemplateResponse(request, "console/search.html", context)
 
@@ -107,8 +107,8 @@ def _sections(request: HttpRequest, text: str) -> Iterator[Section]:
 
 def _payments(request: HttpRequest, text: str) -> Iterator[Section]:
     """Yield the payments of each term."""
-    terms = [each.text for each in terms_of(request, text)]
-    queries = {f"Payments: {each}" if terms[1:] else "Payments": {"q": each} for each in terms}
+    terms = [term.text for term in terms_of(request, text)]
+    queries = {f"Payments: {term}" if terms[1:] else "Payments": {"q": term} for term in terms}
     for title, query in queries.items():
         filters = read_filters(query)
         if filters.q and (found := selectors.page(filters, SHOWN + 1)):
@@ -116,5 +116,5 @@ def _payments(request: HttpRequest, text: str) -> Iterator[Section]:
 
 
 def _hit(url: str, title: Any, *details: Any) -> Hit:
-    shown = [f"{each:%Y-%m-%d %H:%M} UTC" if isinstance(each, datetime) else each for each in details]
+    shown = [f"{detail:%Y-%m-%d %H:%M} UTC" if isinstance(detail, datetime) else detail for detail in details]
     return Hit(url, plain(str(title)), shown)

@@ -109,11 +109,11 @@ class KeyShareAdmin(GrowingAdmin):
     @staticmethod
     def _name_parties(request: HttpRequest, share: KeyShare) -> HttpResponse:
         """Store the names that an operator gave to this key's parties."""
-        parties = [each for each in key_page.parties_of(share, set()) if not each.here]
-        if known := [each.name for each in parties if each.verified and each.keygen_id in request.POST]:
+        parties = [party for party in key_page.parties_of(share, set()) if not party.here]
+        if known := [party.name for party in parties if party.verified and party.keygen_id in request.POST]:
             messages.error(request, f"No name was stored: the party of {known[0]} has a verified name already.")
             return HttpResponseRedirect(request.path)
-        given = {each.keygen_id: request.POST.get(each.keygen_id) for each in parties}
+        given = {party.keygen_id: request.POST.get(party.keygen_id) for party in parties}
         names = {party: _printable(name) for party, name in given.items() if name is not None}
         if any(len(name) > MAX_PARTY_NAME for name in names.values()):
             messages.error(request, f"No name was stored: a name can have at most {MAX_PARTY_NAME} characters.")

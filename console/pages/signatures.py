@@ -20,19 +20,25 @@ def last_calls(share: KeyShare, events: Sequence[Event]) -> list[PaymentLine]:
     """Return the newest lines of a key. `events` are its latest ones, the newest first."""
     done = [event for event in events if event.action == "sign.done"]
     digests = {event.data.get("digest") for event in done}
-    listed = [each for each in latest_of(share, _SHOWN) if each.is_payment or each.digest not in digests]
+    listed = [record for record in latest_of(share, _SHOWN) if record.is_payment or record.digest not in digests]
     rows = [*listed, *_other_signatures(share, done[:_SHOWN], events)]
-    return lines_of(sorted(rows, key=lambda each: each.time, reverse=True)[:_SHOWN])
+    return lines_of(sorted(rows, key=lambda row: row.time, reverse=True)[:_SHOWN])
 
 
 def _other_signatures(share: KeyShare, done: Sequence[Event], events: Sequence[Event]) -> Iterator[PaymentRecord]:
     """Yield a row that is not stored for each signature that is no payment."""
     ids = uuids_in([event.data.get("session", "") for event in done])
     sessions = ProtocolSession.objects.filter(pk__in=ids).only("params", "peer")
-    callers = {str(each.pk): f"peer:{each.peer}" if each.peer else f"user:{share.user_id}" for each in sessions}
+    callers = {
+        str(signing.pk): f"peer:{signing.peer}" if signing.peer else f"user:{share.user_id}" for signing in sessions
+    }
     requests: dict[tuple[str, str | None], Mapping[str, Any]]
-    requests = {(str(each.pk), item.get("digest")): item for each in sessions for item in items_of(each)}
-    requests |= {(x.data.get("session", ""), x.data.get("digest")): x.data for x in events if "effects" in x.data}
+    requests = {(str(signing.pk), item.get("digest")): item for signing in sessions for item in items_of(signing)}
+    requests |= {
+        (event.data.get("session", ""), event.data.get("digest")): event.data
+        for event in events
+        if "effects" in event.data
+    }
     for event in done:
         session, digest = event.data.get("session", ""), event.data.get("digest", "")
         request = requests.get((session, digest), {})
@@ -45,6 +51,6 @@ def _other_signatures(share: KeyShare, done: Sequence[Event], events: Sequence[E
                 caller=callers.get(session, ""),
                 sender=request.get("sender", ""),
                 digest=digest,
-                effects=[each.to_json() for each in effects],
+                effects=[effect.to_json() for effect in effects],
                 outcome="signed",
             )

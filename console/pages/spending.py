@@ -49,7 +49,7 @@ def daily_limits(share: KeyShare) -> list[Text]:
     lines: list[Text] = []
     day = _Day(share, day_holders([share])[share.id], used_limits(share, rules))
     if limits := [rule.parameters for rule in rules if rule.parameters.get("max_value_per_day") is not None]:
-        lowest = min(limits, key=lambda each: int(each["max_value_per_day"]))
+        lowest = min(limits, key=lambda limit: int(limit["max_value_per_day"]))
         chains = lowest.get("chain_ids", [ETHEREUM])
         coins = [(chain, "") for chain in chains]
         lines += day.lines(int(lowest["max_value_per_day"]), coins, lambda wei: amount(wei, chains))
@@ -58,12 +58,14 @@ def daily_limits(share: KeyShare) -> list[Text]:
 
 def _asset_limits(day: _Day, rules: Sequence[Rule]) -> Iterator[Text]:
     """Yield a heading and the totals for each of the key's assets that all of these rules `transfers` list."""
-    listed = [{(each["chain"], each.get("contract", "")): each for each in rule.parameters["assets"]} for rule in rules]
-    common = [asset for asset in (listed[0] if listed else ()) if all(asset in each for each in listed)]
+    listed = [
+        {(entry["chain"], entry.get("contract", "")): entry for entry in rule.parameters["assets"]} for rule in rules
+    ]
+    common = [asset for asset in (listed[0] if listed else ()) if all(asset in by_asset for by_asset in listed)]
     assets = [asset for asset in common if day.share.scheme in family_of(asset[0]).schemes]
     if common and not assets:
         yield "nothing, because its rules list only assets that a key of this scheme can't hold"
-    decimals = {asset: {each[asset]["decimals"] for each in listed} for asset in assets if asset[1]}
+    decimals = {asset: {by_asset[asset]["decimals"] for by_asset in listed} for asset in assets if asset[1]}
     wording = Wording((), Vocabulary(Book.of(contract for _, contract in assets), decimals))
     for asset in assets:
         chain, contract = asset
@@ -72,9 +74,9 @@ def _asset_limits(day: _Day, rules: Sequence[Rule]) -> Iterator[Text]:
             '<span class="vx-limit-of">{}</span>', html(capitalized((*name, f" on {chain_name(chain)}:")))
         )
         limits = [
-            (int(each[asset]["max_per_day"]), rule.parameters.get("daily_limit_of") == "policy")
-            for rule, each in zip(rules, listed, strict=True)
-            if each[asset].get("max_per_day") is not None
+            (int(by_asset[asset]["max_per_day"]), rule.parameters.get("daily_limit_of") == "policy")
+            for rule, by_asset in zip(rules, listed, strict=True)
+            if by_asset[asset].get("max_per_day") is not None
         ]
         if not limits:
             yield "no limit"

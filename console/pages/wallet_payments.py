@@ -41,8 +41,8 @@ _may_view = permission_required("keys.view_keyshare", raise_exception=True)
 @_may_view
 def unmined_page(request: HttpRequest) -> HttpResponse:
     """Show the payments whose nonce is not used, the stuck ones first."""
-    found = sorted(states.unmined(), key=lambda each: each.state != "stuck")
-    rows = [(each, each.versions.leader, chain_name(each.versions.first.chain)) for each in found[:_SHOWN]]
+    found = sorted(states.unmined(), key=lambda status: status.state != "stuck")
+    rows = [(status, status.versions.leader, chain_name(status.versions.first.chain)) for status in found[:_SHOWN]]
     context = {"title": "Unmined payments", "rows": rows, "more": len(found) - len(rows)}
     return TemplateResponse(request, "console/unmined.html", admin.site.each_context(request) | context)
 
@@ -76,7 +76,9 @@ def payment_page(request: HttpRequest, payment_id: UUID) -> HttpResponse:
 
 def _versions(versions: Versions) -> Iterator[dict[str, Any]]:
     effects = {row: _effects(row) for row in versions.rows}
-    (words,) = payment_vocabularies({str(versions.first.id): [x for its in effects.values() for x in its]}).values()
+    (words,) = payment_vocabularies(
+        {str(versions.first.id): [effect for its in effects.values() for effect in its]}
+    ).values()
     for row, its in effects.items():
         unsigned = row.unsigned
         yield {
@@ -93,6 +95,6 @@ def _versions(versions: Versions) -> Iterator[dict[str, Any]]:
 
 def _effects(version: Payment) -> Sequence[Effect]:
     try:
-        return [each for each in read(bytes(version.message or b""), None).effects if each.kind != "fee"]
+        return [effect for effect in read(bytes(version.message or b""), None).effects if effect.kind != "fee"]
     except Unreadable:
         return ()

@@ -24,7 +24,9 @@ _ONE = {
 def destroyed_summary(case: Case) -> Summary:
     """Return the summary of the decision that this vertex's copies are destroyed."""
     wish = format_html("state the destruction of {}", _what(case))
-    present = [each for each in case.statement["holdings"] if not each["is_old"] and each["kind"] == "backup"]
+    present = [
+        holding for holding in case.statement["holdings"] if not holding["is_old"] and holding["kind"] == "backup"
+    ]
     warnings = ["The present share then has no backup."] if present else []
     return Summary(
         wish, "The signed statement can't be taken back.", warnings, _facts(case), _ids(case), replaces=_REPLACED
@@ -35,7 +37,7 @@ def lost_summary(case: Case) -> Summary:
     """Return the summary of the decision that another vertex's holdings are lost with it."""
     wish = format_html("record {} as lost with {}", _what(case), _holder(case))
     final = "No alarm then reminds you of a deletion there, until two operators record it as found."
-    is_restored = any(each["kind"] == "restored" for each in case.statement["holdings"])
+    is_restored = any(holding["kind"] == "restored" for holding in case.statement["holdings"])
     warnings = ["This includes a share that a new vertex has restored from a backup."] if is_restored else []
     return Summary(wish, final, warnings, _facts(case), _ids(case), replaces=_REPLACED)
 
@@ -53,13 +55,16 @@ def _holder(case: Case) -> Text:
 
 def _names(case: Case) -> dict[str, str]:
     """Return the parties' names. The ledger has kept those of removed peers."""
-    return {**case.names, **{each["party"]: each["holder"] for each in case.statement["holdings"] if each["holder"]}}
+    return {
+        **case.names,
+        **{holding["party"]: holding["holder"] for holding in case.statement["holdings"] if holding["holder"]},
+    }
 
 
 def _what(case: Case) -> Text:
     first, number = case.statement["holdings"][0], case.statement["number"]
     if number > 1:
-        is_old = all(each["is_old"] for each in case.statement["holdings"])
+        is_old = all(holding["is_old"] for holding in case.statement["holdings"])
         return f"{number} old shares or backups" if is_old else f"{number} shares or copies"
     text = "the present share of the key {}" if _is_present_share(first) else _ONE[first["kind"]]
     return format_html(text, quoted(first["key"]))
@@ -71,15 +76,15 @@ def _is_present_share(holding: Mapping[str, Any]) -> bool:
 
 def _facts(case: Case) -> Iterator[Fact]:
     listed = case.statement["holdings"]
-    for each in listed:
-        holder = party_label(each["party"], _names(case))
-        made = f" ({each['count']} were made)" if each["count"] > 1 else ""
-        text = format_html("{} at {}, since {}{}", quoted(each["key"]), holder, each["since"], made)
-        yield "present share" if _is_present_share(each) else str(Holding.Kind(each["kind"]).label), text
+    for holding in listed:
+        holder = party_label(holding["party"], _names(case))
+        made = f" ({holding['count']} were made)" if holding["count"] > 1 else ""
+        text = format_html("{} at {}, since {}{}", quoted(holding["key"]), holder, holding["since"], made)
+        yield "present share" if _is_present_share(holding) else str(Holding.Kind(holding["kind"]).label), text
     if more := case.statement["number"] - len(listed):
         yield "further", f"{more} more, which the page Old shares lists"
 
 
 def _ids(case: Case) -> list[Fact]:
-    gids = dict.fromkeys(each["gid"] for each in case.statement["holdings"])
+    gids = dict.fromkeys(holding["gid"] for holding in case.statement["holdings"])
     return [("id of the shares (gid)", whole(gid)) for gid in gids]

@@ -61,20 +61,22 @@ def load_moves(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     for move, parties in keys.values_list("move", "facts__old__parties"):
         unsigned[str(move)] |= {party for party, name in parties.items() if name == UNSIGNED}
     known = known_digits()
-    return {each: {"paused": each in paused, "known": known, "unsigned": sorted(unsigned[each])} for each in ids}
+    return {
+        subject: {"paused": subject in paused, "known": known, "unsigned": sorted(unsigned[subject])} for subject in ids
+    }
 
 
 def move_summary(case: Case) -> Summary:
     """Return the summary of the decision to move keys, or to continue their paused move."""
     statement, changes = case.statement, list(_changes(case.statement))
     vertices = Vertices(statement["vertices"], case.loaded["known"])
-    leaving = {name for each in changes for name in Counter(each.old) - Counter(each.new)}
-    joining = {name for each in changes for name in Counter(each.new) - Counter(each.old)}
+    leaving = {name for quorums in changes for name in Counter(quorums.old) - Counter(quorums.new)}
+    joining = {name for quorums in changes for name in Counter(quorums.new) - Counter(quorums.old)}
     leavers = [vertices.name_of(name) for name in leaving - {UNSIGNED}]
     if UNSIGNED in leaving:
         leavers += [name for name in _absent(case) if name is None or name not in leavers]
     joiners = [vertices.name_of(name) for name in sorted(joining)]
-    change = change_text(leavers, joiners, [(each.old_threshold, each.new_threshold) for each in changes])
+    change = change_text(leavers, joiners, [(quorums.old_threshold, quorums.new_threshold) for quorums in changes])
     verb = "continue the paused move of" if case.is_open and case.loaded["paused"] else "move"
     return Summary(
         format_html("{} {}: {}", verb, counted(statement["keys"], "key"), change),
@@ -112,11 +114,13 @@ def _facts(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterat
         only = absent[0] if len(absent) == 1 else None  # with several, the line doesn't show which one it means
         return quorum_text(threshold, [only if name == UNSIGNED else vertices.name_of(name) for name in names])
 
-    for each in changes:
-        old, new = quorum(each.old_threshold, each.old), quorum(each.new_threshold, each.new)
-        yield f"quorum of {counted(each.keys, 'key')}", format_html("{} → {}", old, new)
-        day = (Counter(each.old) | Counter(each.new)).total(), min(each.old_threshold, each.new_threshold)
-        yield from totals_of_move(statement["policies"], that_day=day, afterwards=(len(each.new), each.new_threshold))
+    for change in changes:
+        old, new = quorum(change.old_threshold, change.old), quorum(change.new_threshold, change.new)
+        yield f"quorum of {counted(change.keys, 'key')}", format_html("{} → {}", old, new)
+        day = (Counter(change.old) | Counter(change.new)).total(), min(change.old_threshold, change.new_threshold)
+        yield from totals_of_move(
+            statement["policies"], that_day=day, afterwards=(len(change.new), change.new_threshold)
+        )
     for name, digits in statement["vertices"].items():
         known = vertices.name_of(name)
         remark = f" It calls itself “{name}”." if known != name else ""
@@ -133,13 +137,13 @@ def changed_warnings(statement: Mapping[str, Any]) -> Iterator[Text]:
     """Yield the warning about the keys that an approval leaves out."""
     if changed := statement.get(CHANGED_KEYS):
         text = "{} will not move: {}. Share, policies, copies or kits have changed since the request, so ask again."
-        yield format_html(text, counted(len(changed), "key"), joined(quoted(each["name"]) for each in changed))
+        yield format_html(text, counted(len(changed), "key"), joined(quoted(key["name"]) for key in changed))
 
 
 def changed_ids(statement: Mapping[str, Any]) -> Iterator[Fact]:
     """Yield the ids of the keys that an approval leaves out."""
-    for each in statement.get(CHANGED_KEYS, ()):
-        yield format_html("key id of {}", quoted(each["name"])), whole(each["key_id"])
+    for key in statement.get(CHANGED_KEYS, ()):
+        yield format_html("key id of {}", quoted(key["name"])), whole(key["key_id"])
 
 
 def left_out_advice(move_id: str) -> Iterator[Text]:
@@ -175,21 +179,23 @@ def key_list(keys: Sequence[tuple[str, str, str]]) -> Text:
 def load_deadlines(cases: Sequence[Case]) -> dict[str, datetime]:
     """Return the deadline of each open decision about a move's backups."""
     waiting = {case.subject: waiting_decision(UUID(case.subject)) for case in cases if case.is_open}
-    return {subject: each.until for subject, each in waiting.items() if each is not None}
+    return {subject: decision.until for subject, decision in waiting.items() if decision is not None}
 
 
 def backups_summary(case: Case) -> Summary:
     """Return the summary of the decision that the backups of a move's old shares are destroyed."""
     exports = case.statement["exports"]
     what = format_html("the key {}", quoted(exports[0]["name"])) if len(exports) == 1 else f"{len(exports)} keys"
-    keys = [(each["name"], each["public_key"], f"exported {counted(each['count'], 'time')}") for each in exports]
+    keys = [
+        (export["name"], export["public_key"], f"exported {counted(export['count'], 'time')}") for export in exports
+    ]
     return Summary(
         format_html("state that the old backups of {} are destroyed", what),
         "The signed statement can't be taken back.",
         facts=[("keys", key_list(keys))],
         ids=(
-            (format_html("{} of {}", label, quoted(each["name"])), whole(each[entry]))
-            for each in exports
+            (format_html("{} of {}", label, quoted(export["name"])), whole(export[entry]))
+            for export in exports
             for entry, label in (("key_id", "key id"), ("rid", "id of the reshare"))
         ),
         replaces=["exports"],

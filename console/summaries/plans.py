@@ -167,7 +167,7 @@ def _warnings_about_terms(case: Case) -> Iterator[Text]:
         advice = " To let peers ask, change the terms: tick them, and choose such a policy or the waiver."
         reason = "A peer can ask only if it is a caller, and a rule judges what is signed."
         yield f"With these terms this vertex signs for no peer{which}. {reason}{advice if case.is_open else ''}"
-    if not any(terms[each] and terms[each]["rules"] for each in ("policy", "default_policy")):
+    if not any(terms[field] and terms[field]["rules"] for field in ("policy", "default_policy")):
         some = _number(statement[_NO_RULES]) if _NO_RULES in statement else 0
         if without := some if statement["policies"] and terms["take_rules"] else keys:
             what = "the owner can have signed" if closed else "is signed"
@@ -189,7 +189,7 @@ def _facts(case: Case) -> Iterator[Fact]:
     yield "quorum now", old_quorum(plan)
     yield "quorum afterwards", new_quorum(plan)
     yield from forecast_facts(statement)
-    yield "keys", key_list([(each["name"], each["public_key"], "") for each in plan["keys"]])
+    yield "keys", key_list([(key["name"], key["public_key"], "") for key in plan["keys"]])
     if _NO_RULES in statement and statement["policies"]:
         yield "keys that come without rules" if plan["role"] == "joins" else "keys without rules", statement[_NO_RULES]
     yield from ((entry.replace("_", " "), statement[entry]) for entry in _UNUSUAL if entry in statement)
@@ -229,11 +229,11 @@ def _terms(statement: Statement) -> Iterator[Fact]:
         same = "with this scheme, quorum, owner, rules and callers. One operator can end it on the peer's page."
         asker = listed([statement["plan"]["initiator"]])
         yield "standing approval", format_html("{} a day for {}, {}", counted(terms["keys_a_day"], "key"), asker, same)
-    for each in terms.get("schedules", ()):
-        grant = ". A refresh deletes old shares without an operator" if each["confirms_refresh"] else ""
+    for schedule in terms.get("schedules", ()):
+        grant = ". A refresh deletes old shares without an operator" if schedule["confirms_refresh"] else ""
         yield (
             "schedule passed on",
-            f"{counted(each['keys'], 'key')}, refreshed {how_often(each['refresh_every_days'])}{grant}.",
+            f"{counted(schedule['keys'], 'key')}, refreshed {how_often(schedule['refresh_every_days'])}{grant}.",
         )
     yield "policy of this vertex", policies_text([terms["policy"]])
     if terms["default_policy"] is not None:
@@ -262,7 +262,9 @@ def forecast_warnings(statement: Statement) -> Iterator[Text]:
     plan = statement["plan"]
     forecast = plan.get("outlook", {})
     gaining = forecast.get("new_callers") or statement.get("terms", {}).get("new_callers", ())
-    named = forecast | {"new_callers": [x for x in gaining if x not in forecast.get("new_without_this_vertex", ())]}
+    named = forecast | {
+        "new_callers": [vertex for vertex in gaining if vertex not in forecast.get("new_without_this_vertex", ())]
+    }
     for entry, text in _WARNINGS.items():
         if names := [name for name in named.get(entry, ()) if name != settings.VERTEX_NAME]:
             yield format_html(text, listed(names))

@@ -65,7 +65,7 @@ def with_signed(names: Mapping[str, str], signed: Mapping[str, str]) -> dict[str
 
 def party_names(parties: Iterable[str], reshares: QuerySet[Reshare]) -> dict[str, str]:
     """Return the best name for each keygen id: a verified one, one from these reshares' moves, or a stored one."""
-    signed = {party: name for each in signed_names(reshares).values() for party, name in each.items()}
+    signed = {party: name for by_party in signed_names(reshares).values() for party, name in by_party.items()}
     return with_signed(names_of(parties), signed)
 
 
@@ -75,10 +75,10 @@ def load_deletions(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     rows = list(deletions.values("id", "attempt", "key_id", "requested_by"))
     reshares = Reshare.objects.filter(rid__in=[bytes.fromhex(row["attempt"]) for row in rows])
     ends, keys = {}, {}
-    for each in reshares.only("rid", "state", "began_at", "vote_by", "old_share_id", "new_share_id"):
-        keys[each.attempt] = each.old_share_id or each.new_share_id
-        if each.state in _UNDECIDED and each.began_at is not None and each.vote_by is not None:
-            ends[each.attempt] = each.began_at + timedelta(seconds=each.vote_by)
+    for reshare in reshares.only("rid", "state", "began_at", "vote_by", "old_share_id", "new_share_id"):
+        keys[reshare.attempt] = reshare.old_share_id or reshare.new_share_id
+        if reshare.state in _UNDECIDED and reshare.began_at is not None and reshare.vote_by is not None:
+            ends[reshare.attempt] = reshare.began_at + timedelta(seconds=reshare.vote_by)
     signed = signed_names(reshares)
     return {
         str(row["id"]): {
@@ -126,8 +126,8 @@ def _deletion_facts(statement: DeletionStatement, names: Mapping[str, str]) -> I
     yield "public key", whole(statement.key.public_key)
     yield "new shares stored by", parties_text(statement.stored, names) or "none"
     yield "deletions needed", str(statement.deletions_required)
-    for each in statement.exports:
-        yield "exported copy", format_html("{}, by {}, {}", each.time, actor_name(each.caller, names), each.kind)
+    for export in statement.exports:
+        yield "exported copy", format_html("{}, by {}, {}", export.time, actor_name(export.caller, names), export.kind)
 
 
 def _deletion_ids(statement: DeletionStatement, names: Mapping[str, str]) -> list[Fact]:

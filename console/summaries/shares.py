@@ -37,7 +37,7 @@ def _restored_facts(case: Case) -> Iterator[Fact]:
 
 def lift_bans_summary(case: Case) -> Summary:
     """Return the summary of the decision to lift a share's bans."""
-    since = {each["keygen_id"]: each["at"] for each in case.statement["banned"]}
+    since = {ban["keygen_id"]: ban["at"] for ban in case.statement["banned"]}
     wish = format_html("lift the ban on {} for {}", parties_text(since, case.names), key_text(case))
     final = "A party that cheated gets another guess at this vertex's secrets, which can't be taken back."
     facts: list[Fact] = [

@@ -23,10 +23,10 @@ def key_text(case: Case, key_id: str | None = None) -> Text:
 
 def policies_text(policies: Iterable[Mapping[str, Any] | None]) -> Text:
     """Return the policies of a statement as sentences."""
-    given = [each for each in policies if each is not None]
+    given = [policy for policy in policies if policy is not None]
     repeated = RepeatedRules(given) if len(given) <= _WRITTEN_OUT else None
     book = book_for(given)
-    return format_html_join("", "{}", ((policy_html(each, repeated, book=book),) for each in given)) or "none"
+    return format_html_join("", "{}", ((policy_html(policy, repeated, book=book),) for policy in given)) or "none"
 
 
 def merged_policies_text(policies: Iterable[Mapping[str, Any]]) -> Text:
@@ -46,4 +46,4 @@ def merged_policies_text(policies: Iterable[Mapping[str, Any]]) -> Text:
 
 def _others_text(policies: list[Mapping[str, Any]]) -> Text:
     lead = f"The same rules are in {len(policies)} more {'policy' if len(policies) == 1 else 'policies'}:"
-    return sentences_html([Listing(lead, [str(each["name"]) for each in policies])] if policies else [])
+    return sentences_html([Listing(lead, [str(policy["name"]) for policy in policies])] if policies else [])

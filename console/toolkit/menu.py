@@ -64,7 +64,9 @@ class Menu:
 
 def menu(apps: list[dict[str, Any]], path: str) -> Menu:
     """Return the menu of the page at `path`. `apps` comes from Django's admin, and has what the operator may see."""
-    urls = {each["model"]._meta.label: each["admin_url"] for app in apps for each in app["models"] if each["admin_url"]}
+    urls = {
+        model["model"]._meta.label: model["admin_url"] for app in apps for model in app["models"] if model["admin_url"]
+    }
     # Each group may see all pages, and an operator without a group sees none.
     urls |= {page: reverse(page) for page in (TITLES if urls else [_HOME]) if "." not in page}
     above = [page for page, url in urls.items() if path == url or (page != _HOME and path.startswith(url))]

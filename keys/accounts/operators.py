@@ -66,10 +66,10 @@ def groups_ensure() -> None:
     `migrate` calls this at its end, because the migrations create the permissions.
     """
     ids = _permission_ids()
-    overview = [each for each in ids for app in _OVERVIEW if each.startswith(f"{app}.view_")]
+    overview = [codename for codename in ids for app in _OVERVIEW if codename.startswith(f"{app}.view_")]
     for name, permissions in GROUPS.items():
         group, _ = Group.objects.get_or_create(name=name)
-        group.permissions.set([ids[each] for each in (*overview, *_AUDIT, *permissions)])
+        group.permissions.set([ids[codename] for codename in (*overview, *_AUDIT, *permissions)])
 
 
 @transaction.atomic

@@ -44,12 +44,12 @@ def name_problem(name: str, *, token: bool) -> str | None:
     """Return what is wrong with the name of a recipient or the symbol of a token, or None. `name` is in NFC."""
     if not 0 < len(name) <= MAX_NAME:
         return f"it must have 1 to {MAX_NAME} characters"
-    if (found := next((each for each in re.finditer("(?s).", name) if not _is_allowed(each[0])), None)) is not None:
+    if (found := next((match for match in re.finditer("(?s).", name) if not _is_allowed(match[0])), None)) is not None:
         allowed = f"letters that run from left to right, digits, spaces and the signs{_PUNCTUATION}"
         return f"{character_at(found)} is not allowed. Use {allowed}"
     if name != " ".join(name.split()):
         return "it has a space too many"
-    if len({_script(each) for each in name if not each.isascii() or each.isalpha()}) > 1:
+    if len({_script(character) for character in name if not character.isascii() or character.isalpha()}) > 1:
         return "it mixes alphabets, whose letters can look alike. Use one alphabet"
     if _ADDRESS.search(name):
         return "it looks like an address. Choose a word"

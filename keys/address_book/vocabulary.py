@@ -70,7 +70,7 @@ def vocabularies(
     owners = owners_of(
         [effect for _, effect in unproven], _recipients(its_rules, {effect.chain for _, effect in unproven})
     )
-    addresses = [address for _, each in pairs for address in (each.asset, each.to, each.owner, each.contract)]
+    addresses = [address for _, effect in pairs for address in (effect.asset, effect.to, effect.owner, effect.contract)]
     book = Book.of([*addresses, *owners.values(), *(sender for _, sender in senders)])
     found = {
         key_id: Vocabulary(book, _decimals(rules.get(key_id, ())), own.get(key_id, ""), owners)
@@ -86,9 +86,9 @@ def vocabulary_of(key_id: str, effects: Sequence[Effect]) -> Vocabulary:
 
 def decimals_to_state(key_id: str, effects: Sequence[Effect]) -> dict[str, int]:
     """Return the trusted decimals of these effects' tokens, by contract. Make at most three queries."""
-    tokens = [Effect(kind=each.kind, chain=each.chain, asset=each.asset) for each in effects if each.asset]
+    tokens = [Effect(kind=effect.kind, chain=effect.chain, asset=effect.asset) for effect in effects if effect.asset]
     vocabulary = vocabulary_of(key_id, tokens)
-    return {each.asset: found for each in tokens if (found := vocabulary.trusted_decimals(each)) is not None}
+    return {token.asset: found for token in tokens if (found := vocabulary.trusted_decimals(token)) is not None}
 
 
 def _own_addresses(key_ids: set[str]) -> dict[str, str]:

@@ -38,7 +38,7 @@ class Wording:
     @property
     def deeds(self) -> list[Effect]:
         """The effects without those that only accompany a transaction: its fee and its durable nonce."""
-        return [each for each in self.effects if each.kind not in ("fee", "durable_nonce")]
+        return [effect for effect in self.effects if effect.kind not in ("fee", "durable_nonce")]
 
     @property
     def is_summed_up(self) -> bool:
@@ -48,9 +48,9 @@ class Wording:
     def phrase(self) -> Phrase:
         """Return the effects as one phrase such as "pay 1 ETH to 0x… on Ethereum, fee at most …"."""
         deeds = list(self._totals()) if self.is_summed_up else list(map(self.deed, self.deeds))
-        chains = dict.fromkeys(each.chain for each in self.effects if not _is_message(each))
-        where = "".join(f" on {CHAINS[each].name if each in CHAINS else _unknown_chain(each)}" for each in chains)
-        fees = [self._fee(each) for each in self.effects if each.kind == "fee"]
+        chains = dict.fromkeys(effect.chain for effect in self.effects if not _is_message(effect))
+        where = "".join(f" on {CHAINS[chain].name if chain in CHAINS else _unknown_chain(chain)}" for chain in chains)
+        fees = [self._fee(effect) for effect in self.effects if effect.kind == "fee"]
         first = (*self._from_sender(), *(joined(deeds, ", and ") or ("sign a transaction without a payment",)), where)
         tokens = joined(list(dict.fromkeys(self._about_tokens())), "; ")
         return (*joined([first, *fees, *self._remarks()], ", "), *((" (", *tokens, ")") if tokens else ()))
@@ -66,8 +66,8 @@ class Wording:
 
     def entries(self) -> list[NamedAddress]:
         """Return the address book's entries for the addresses in the effects."""
-        addresses = ((address, each.chain) for each in self.effects for address in self._addresses(each))
-        return list(dict.fromkeys(filter(None, (self.vocabulary.book.entry(*each) for each in addresses))))
+        addresses = ((address, effect.chain) for effect in self.effects for address in self._addresses(effect))
+        return list(dict.fromkeys(filter(None, (self.vocabulary.book.entry(*address) for address in addresses))))
 
     def party(self, address: str, chain: ChainId | None) -> Phrase:
         """Return a whole address, after its name if it has one."""
@@ -121,13 +121,13 @@ class Wording:
     def _totals(self) -> Iterator[Phrase]:
         """Yield the sum of each asset's payments and of its allowances, and then the other deeds or their number."""
         groups = defaultdict[tuple[str, str, str], list[Effect]](list)
-        for each in self.deeds:
-            if each.kind in _SUMMED:
-                groups[each.kind, each.asset, each.owner].append(each)
+        for effect in self.deeds:
+            if effect.kind in _SUMMED:
+                groups[effect.kind, effect.asset, effect.owner].append(effect)
         yield from map(self._total, groups.values())
-        others = [each for each in self.deeds if each.kind not in _SUMMED]
+        others = [effect for effect in self.deeds if effect.kind not in _SUMMED]
         for is_upkeep, what in (True, "maintain the signer's accounts"), (False, "this vertex can't read"):
-            alike = [each for each in others if family_of(each.chain).is_upkeep(each) == is_upkeep]
+            alike = [effect for effect in others if family_of(effect.chain).is_upkeep(effect) == is_upkeep]
             if len(alike) > MAX_LISTED:
                 yield (f"run {len(alike):,} instructions that {what}",)
             else:
@@ -136,14 +136,14 @@ class Wording:
     def _total(self, alike: list[Effect]) -> Phrase:
         """Return the sum of the payments, or of the allowances, of one asset from one account."""
         first, unlimited = alike[0], next(filter(is_unlimited, alike), None)
-        total = self.amount(unlimited or replace(first, amount=sum(each.amount for each in alike)))
+        total = self.amount(unlimited or replace(first, amount=sum(effect.amount for effect in alike)))
         what = (*total, " in all" if alike[1:] and not unlimited else "", *self._source(first))
-        is_paid, count = first.kind == "transfer", len({each.to for each in alike})
+        is_paid, count = first.kind == "transfer", len({effect.to for effect in alike})
         to = self.recipient(first) if count == 1 else (f"{count:,} {'recipients' if is_paid else 'spenders'}",)
         return ("pay ", *what, " to ", *to) if is_paid else ("let ", *to, " take ", *what)
 
     def _remarks(self) -> Iterator[Phrase]:
-        if any(each.kind == "durable_nonce" for each in self.effects):
+        if any(effect.kind == "durable_nonce" for effect in self.effects):
             yield ("never expiring",)
         if self.text and not any(map(_is_message, self.effects)):
             yield ("with the caller's memo ", quoted(self.text))
@@ -215,10 +215,10 @@ class Wording:
         yield from family_of(effect.chain).warnings(effect, partial(self.party, chain=effect.chain))
 
     def _high_fee(self) -> Iterator[Phrase]:
-        fees = [each for each in self.effects if each.kind == "fee" and not each.asset]
-        if fees and {(each.kind, each.asset) for each in self.deeds} == {("transfer", "")}:
+        fees = [effect for effect in self.effects if effect.kind == "fee" and not effect.asset]
+        if fees and {(effect.kind, effect.asset) for effect in self.deeds} == {("transfer", "")}:
             verb = "is" if family_of(fees[0].chain).has_exact_fee else "can be"
-            if fees[0].amount > sum(each.amount for each in self.deeds):
+            if fees[0].amount > sum(effect.amount for effect in self.deeds):
                 yield (f"The fee {verb} ", *self.amount(fees[0]), ", which is more than the amount.")
 
     def _recent_names(self) -> Iterator[Phrase]:

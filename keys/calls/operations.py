@@ -128,13 +128,13 @@ def finish_each(
     `items` has the argument `item` of `operation_finished` for each operation. Return the ids of those that ended.
     """
     ids = sorted(outcomes)  # a fixed order of locks
-    ends = queries.end_operations([_outcome(each, outcomes[each]) for each in ids])
-    ended = {each: end.batch_id for each, end in zip(ids, ends, strict=True) if end is not None}
-    if whole := [each for each, batch in ended.items() if batch is None]:
+    ends = queries.end_operations([_outcome(operation_id, outcomes[operation_id]) for operation_id in ids])
+    ended = {operation_id: end.batch_id for operation_id, end in zip(ids, ends, strict=True) if end is not None}
+    if whole := [operation_id for operation_id, batch in ended.items() if batch is None]:
         for operation_id in whole:
             operation_finished(operation_id, items[operation_id] if items else None)
         transaction.on_commit(lambda: wakes.wake(*whole))
-    last_parts = {batch: each for each, batch in ended.items() if batch is not None}
+    last_parts = {batch: operation_id for operation_id, batch in ended.items() if batch is not None}
     for batch in sorted(last_parts):
         _finish_batch(last_parts[batch])
     return set(ended)

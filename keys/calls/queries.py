@@ -60,5 +60,8 @@ def end_operations(outcomes: Sequence[OperationEnd]) -> list[Ended | None]:
                arguments = '{}', idempotency_key = CASE WHEN %s THEN NULL ELSE idempotency_key END
          WHERE id = %s AND (state = 'pending') IS TRUE RETURNING parent_id
     """
-    values = [[each.state.value, each.status, json.dumps(each.result), each.free_key, each.id] for each in outcomes]
+    values = [
+        [outcome.state.value, outcome.status, json.dumps(outcome.result), outcome.free_key, outcome.id]
+        for outcome in outcomes
+    ]
     return [Ended(*found[0]) if found else None for found in fetch_each(statement, values)] if values else []

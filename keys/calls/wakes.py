@@ -27,7 +27,9 @@ def wake(*ids: UUID) -> None:
     """
     names = map(_wake_list, ids)
     try:
-        redis_commands.send(*(each for name in names for each in (("RPUSH", name, 1), ("EXPIRE", name, _WAKE_TTL))))
+        redis_commands.send(
+            *(command for name in names for command in (("RPUSH", name, 1), ("EXPIRE", name, _WAKE_TTL)))
+        )
     except redis.RedisError:
         log.exception("caller_not_woken")
 

@@ -10,7 +10,7 @@ _LABELS = re.compile(r"\A(name: .* )?card: ")
 
 def without_mail_marks(text: str) -> str:
     """Return the text without invisible characters and the marks of quoted lines. White space becomes one space."""
-    lines = "".join(each for each in text if category(each) != "Cf").splitlines()
+    lines = "".join(character for character in text if category(character) != "Cf").splitlines()
     return " ".join(word for line in lines for word in re.sub(r"\A[\s>|]+", "", line).split())
 
 
@@ -18,12 +18,16 @@ def card_and_digits(text: str) -> tuple[str, list[str]]:
     """Split a result of `without_mail_marks` into the card, which has no spaces, and the digits printed beside it."""
     text = text.strip(_AROUND)
     line = _LABELS.sub("", _DIGITS.sub("", text).strip(_AROUND))
-    return line.strip(_AROUND).replace(" ", ""), [bare_digits(each) for each in _DIGITS.findall(text)]
+    return line.strip(_AROUND).replace(" ", ""), [bare_digits(digits) for digits in _DIGITS.findall(text)]
 
 
 def bare_digits(text: str) -> str:
     """Return digits without white space, dashes, dots and invisible characters."""
-    return "".join(each for each in text if not (each.isspace() or each == "." or category(each) in ("Pd", "Cf")))
+    return "".join(
+        character
+        for character in text
+        if not (character.isspace() or character == "." or category(character) in ("Pd", "Cf"))
+    )
 
 
 def named(character: str) -> str:

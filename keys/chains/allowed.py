@@ -55,13 +55,13 @@ class Allowed:
     def of(cls, parameters: Mapping[str, Any]) -> "Allowed":
         """Return what a rule with these validated parameters allows."""
         return cls(
-            assets={(each.chain, each.contract): each for each in map(Asset.of, parameters["assets"])},
+            assets={(asset.chain, asset.contract): asset for asset in map(Asset.of, parameters["assets"])},
             recipients=parameters.get("recipients"),
             own_accounts=parameters["own_accounts"],
-            calls={(each["chain"], each["contract"], each["selector"]) for each in parameters.get("calls", ())},
+            calls={(call["chain"], call["contract"], call["selector"]) for call in parameters.get("calls", ())},
             typed_data={
-                (each.get("chain"), each.get("contract", ""), each.get("domain", ""), each["type"])
-                for each in parameters.get("typed_data", ())
+                (entry.get("chain"), entry.get("contract", ""), entry.get("domain", ""), entry["type"])
+                for entry in parameters.get("typed_data", ())
             },
             deploys=parameters.get("deploys", []),
             texts=parameters["texts"],

@@ -69,8 +69,8 @@ class Bitcoin(Family):
 
 def of_other_networks(addresses: Sequence[str]) -> list[str]:
     """Return the Bitcoin addresses among these that are not of this vertex's network."""
-    own = (each for each in addresses if family_of_address(each) == BITCOIN)
-    return [each for each in own if settings.VERTEX_BITCOIN_NETWORK not in bitcoin.networks_of(each)]
+    own = (address for address in addresses if family_of_address(address) == BITCOIN)
+    return [address for address in own if settings.VERTEX_BITCOIN_NETWORK not in bitcoin.networks_of(address)]
 
 
 def spend_of(key: ExtendedPublicKey, request: Request) -> bitcoin.Spend:
@@ -80,7 +80,7 @@ def spend_of(key: ExtendedPublicKey, request: Request) -> bitcoin.Spend:
     except ValueError as error:
         raise Unreadable(str(error)) from None
     spend = bitcoin.read(b64decode(request["psbt"]), wallet)
-    if any(len(each.path) > settings.VERTEX_MAX_PATH_DEPTH for each in spend.inputs):
+    if any(len(tx_input.path) > settings.VERTEX_MAX_PATH_DEPTH for tx_input in spend.inputs):
         raise Unreadable(f"an input's derivation path may have at most {settings.VERTEX_MAX_PATH_DEPTH} steps")
     return spend
 

@@ -82,10 +82,10 @@ class Ethereum(Family):
             return True
         # The call or the deployment is judged as an effect of its own.
         if not effect.to:
-            return any(each.kind == "deploy" for each in judged.reading.effects)
+            return any(other.kind == "deploy" for other in judged.reading.effects)
         return any(
-            each.contract == effect.to and (each.chain, each.contract, each.selector) in judged.allowed.calls
-            for each in judged.reading.effects
+            other.contract == effect.to and (other.chain, other.contract, other.selector) in judged.allowed.calls
+            for other in judged.reading.effects
         )
 
     def slot(self, reading: Reading, sender: str) -> bytes:
@@ -116,15 +116,15 @@ class Ethereum(Family):
         transfers, ethereum, _, prefixes = rules
         allowed = [Allowed.of(rule["parameters"]) for rule in transfers]
         chains = set.intersection(
-            *(transaction_chains(each) for each in allowed),
+            *(transaction_chains(permitted) for permitted in allowed),
             *(set(rule["parameters"]["chain_ids"]) for rule in ethereum),
         )
         beginnings = set[str]()
         if chains:
             beginnings |= _LISTS | {kind + first for kind in (("02",) if ethereum else _TYPES) for first in _LISTS}
-        if not ethereum and all(each.texts != "none" for each in allowed):
+        if not ethereum and all(permitted.texts != "none" for permitted in allowed):
             beginnings.add(_TEXT)
-        if not ethereum and set.intersection(*(typed_data_chains(each) for each in allowed)):
+        if not ethereum and set.intersection(*(typed_data_chains(permitted) for permitted in allowed)):
             beginnings.add(_TYPED_DATA)
         if not beginnings:
             yield f"no chain passes {names([*ethereum, *transfers])}"

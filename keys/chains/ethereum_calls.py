@@ -63,7 +63,7 @@ def _may_evade(judged: Judged, effect: Effect) -> bool:
     # An old Safe's inner call is unknown. A Safe's call to itself can add an owner or a module that has no limits.
     if effect.type in SAFE_TYPES or (effect.owner and effect.owner == effect.contract):
         return bool(_assets(judged.allowed))
-    is_witness = any(each.kind == "approval" for each in judged.reading.effects)  # its tokens are effects too
+    is_witness = any(other.kind == "approval" for other in judged.reading.effects)  # its tokens are effects too
     return effect.contract == PERMIT2 and bool(tokens) and not is_witness
 
 
@@ -71,7 +71,7 @@ def call_mistakes(allowed: Allowed) -> Iterator[str]:
     """Yield each item of `deploys`, `calls` and `typed_data` that can never pass."""
     if allowed.deploys and not transaction_chains(allowed):
         yield "deploys: No transaction's fee passes. Add the chain's coin to `assets`, with `max_fee`."
-    for chain, contract, selector in sorted(each for each in allowed.calls if isinstance(each[0], int)):
+    for chain, contract, selector in sorted(call for call in allowed.calls if isinstance(call[0], int)):
         tokens = _tokens_on(allowed, chain)
         if (contract in tokens and selector in SPENDING) or (contract == PERMIT2 and tokens):
             yield f"calls: {selector} at {contract} {_EVADES}. `assets` allows a token's transfers and approvals."
@@ -87,22 +87,22 @@ def call_mistakes(allowed: Allowed) -> Iterator[str]:
 
 def transaction_chains(allowed: Allowed) -> set[ChainId | None]:
     """Return the chains on which a transaction can pass, because its fee has a limit."""
-    return {each.chain for each in _assets(allowed) if not each.contract}
+    return {asset.chain for asset in _assets(allowed) if not asset.contract}
 
 
 def typed_data_chains(allowed: Allowed) -> set[ChainId | None]:
     """Return the chains for which typed data can pass, with None for a domain that names no chain."""
-    called = {each[0] for each in allowed.calls if isinstance(each[0], int)}
-    return {each[0] for each in allowed.typed_data} | called | {each.chain for each in _assets(allowed)}
+    called = {call[0] for call in allowed.calls if isinstance(call[0], int)}
+    return {entry[0] for entry in allowed.typed_data} | called | {asset.chain for asset in _assets(allowed)}
 
 
 def _assets(allowed: Allowed) -> list[Asset]:
-    return [each for each in allowed.assets.values() if isinstance(each.chain, int)]
+    return [asset for asset in allowed.assets.values() if isinstance(asset.chain, int)]
 
 
 def _tokens_on(allowed: Allowed, chain: ChainId | None) -> set[str]:
     """Return the listed tokens that a signature for this chain can move. Without a chain, these are all."""
-    return {each.contract for each in _assets(allowed) if each.contract and chain in (each.chain, None)}
+    return {asset.contract for asset in _assets(allowed) if asset.contract and chain in (asset.chain, None)}
 
 
 def _quoted(text: str) -> str:

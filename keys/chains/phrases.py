@@ -43,13 +43,13 @@ def joined(phrases: list[Phrase], between: str) -> Phrase:
 
 def quoted(text: str) -> Quoted:
     """Return the start of a caller's text in quotation marks. It can't end the quotation or reorder the sentence."""
-    shown = "".join(each if _is_harmless(each) else _escaped(each) for each in text[:MAX_QUOTED])
+    shown = "".join(character if _is_harmless(character) else _escaped(character) for character in text[:MAX_QUOTED])
     return Quoted(f'"{shown}"{"…" if len(text) > MAX_QUOTED else ""}')
 
 
 def made_visible(text: str) -> str:
     """Return a caller's whole text for a box of its own. Invisible characters, except line ends, are written out."""
-    return "".join(each if each == "\n" or _has_ink(each) else _escaped(each) for each in text)
+    return "".join(character if character == "\n" or _has_ink(character) else _escaped(character) for character in text)
 
 
 def _has_ink(character: str) -> bool:

@@ -85,5 +85,5 @@ def _statement(share: KeyShare) -> dict[str, Any]:
         "public_key": public_key_hex(share.scheme, share.public_key),
         "generation": share.generation,
         "backup_key": settings.VERTEX_BACKUP_PUBLIC_KEY,
-        "policies": [content_of(each) for each in (share.policy, share.user.default_policy) if each is not None],
+        "policies": [content_of(policy) for policy in (share.policy, share.user.default_policy) if policy is not None],
     }

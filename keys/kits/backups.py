@@ -88,7 +88,7 @@ def recover(options: Namespace) -> Iterator[str]:
             used = _one_generation(backups)
         except InputError as error:
             raise InputError("\n".join([str(error), *unreadable])) from None
-        yield from (f"Not used, because of its generation: {each}" for each in backups if each not in used)
+        yield from (f"Not used, because of its generation: {backup}" for backup in backups if backup not in used)
         keys.append(_combined(used))
     yield from output.write(keys)
     yield from left_out(unreadable)
@@ -96,10 +96,10 @@ def recover(options: Namespace) -> Iterator[str]:
 
 def _one_generation(backups: Sequence[Backup]) -> list[Backup]:
     generations = defaultdict(list)
-    for each in backups:
-        generations[each.share.gid, *(point.to_bytes() for point in each.share.feldman)].append(each)
+    for backup in backups:
+        generations[backup.share.gid, *(point.to_bytes() for point in backup.share.feldman)].append(backup)
     for same in generations.values():
-        if len({each.share.x for each in same}) >= same[0].share.t:
+        if len({backup.share.x for backup in same}) >= same[0].share.t:
             return same
     if len(generations) > 1:
         raise _refusal("these backups are of different generations, and none of those reaches its threshold", backups)
@@ -108,9 +108,9 @@ def _one_generation(backups: Sequence[Backup]) -> list[Backup]:
 
 def _combined(backups: Sequence[Backup]) -> WholeKey:
     """Interpolate checked shares of one polynomial."""
-    if len({each.share.chain_code for each in backups}) > 1:
+    if len({backup.share.chain_code for backup in backups}) > 1:
         raise _refusal("one of these backups is damaged, because their chain codes differ", backups)
-    first, values = backups[0].share, {each.share.x: each.share.scalar for each in backups}
+    first, values = backups[0].share, {backup.share.x: backup.share.scalar for backup in backups}
     group = first.group
     secret = group.sum_scalars(group.mul_add(lagrange(group, x, values), value) for x, value in values.items())
     return WholeKey(first.scheme, Secret(group.encode_scalar(secret)), first.chain_code)

@@ -44,47 +44,65 @@ def _parser(prog: str) -> ArgumentParser:
             group(command)
         return command
 
-    each = add("new", key_files.new, "Make the key of a custodian or of a recovering machine.", _own_key)
-    each.add_argument("--no-passphrase", action="store_true", help="don't ask for a passphrase at a terminal")
-    each = add("encrypt", key_files.encrypt, "Copy a key with a first or another passphrase.", _own_key)
-    each.add_argument("--out", **_FILE, required=True, help="new file for the key")
-    each.add_argument("--new-passphrase-file", **_FILE, help="passphrase of that file, instead of typing it")
+    subparser = add("new", key_files.new, "Make the key of a custodian or of a recovering machine.", _own_key)
+    subparser.add_argument("--no-passphrase", action="store_true", help="don't ask for a passphrase at a terminal")
+    subparser = add("encrypt", key_files.encrypt, "Copy a key with a first or another passphrase.", _own_key)
+    subparser.add_argument("--out", **_FILE, required=True, help="new file for the key")
+    subparser.add_argument("--new-passphrase-file", **_FILE, help="passphrase of that file, instead of typing it")
     add("show", key_files.show, "Print a key's public half and fingerprint.", _own_key)
-    each = add("answer", key_files.answer, "Print the code in a vertex's challenge, to enrol a custodian.", _own_key)
-    each.add_argument("challenge", type=Path, nargs="?", default=STANDARD_INPUT, help="file (default: standard input)")
+    subparser = add(
+        "answer", key_files.answer, "Print the code in a vertex's challenge, to enrol a custodian.", _own_key
+    )
+    subparser.add_argument(
+        "challenge", type=Path, nargs="?", default=STANDARD_INPUT, help="file (default: standard input)"
+    )
 
-    each = add("verify", verifying.verify, "Check that the expected custodians can recover the expected keys.", _kits)
-    _expected(each, required=True)
+    subparser = add(
+        "verify", verifying.verify, "Check that the expected custodians can recover the expected keys.", _kits
+    )
+    _expected(subparser, required=True)
 
-    each = add("drill", pieces.drill, "Verify kits, and prove that a custodian can open them.", _kits, _own_key)
-    _expected(each, required=False)
-    each.add_argument("--out", **_FILE, help="new file for the proofs, which an operator adds at a vertex")
-    each.add_argument("--undated", action="store_true", help="write proofs without a date, for a vertex of 0.3.0")
+    subparser = add("drill", pieces.drill, "Verify kits, and prove that a custodian can open them.", _kits, _own_key)
+    _expected(subparser, required=False)
+    subparser.add_argument("--out", **_FILE, help="new file for the proofs, which an operator adds at a vertex")
+    subparser.add_argument("--undated", action="store_true", help="write proofs without a date, for a vertex of 0.3.0")
 
-    each = add("open", pieces.open_pieces, "Seal a custodian's pieces to the recovering machine.", _kits, _own_key, _to)
-    each.add_argument("--out", **_FILE, help="new file for the sealed pieces")
-    each.add_argument("--drill", action="store_true", help="do what the command `drill` does")
-    each.set_defaults(undated=False, custodian=[], threshold=None)
+    subparser = add(
+        "open", pieces.open_pieces, "Seal a custodian's pieces to the recovering machine.", _kits, _own_key, _to
+    )
+    subparser.add_argument("--out", **_FILE, help="new file for the sealed pieces")
+    subparser.add_argument("--drill", action="store_true", help="do what the command `drill` does")
+    subparser.set_defaults(undated=False, custodian=[], threshold=None)
 
-    each = add("recover", pieces.recover, "Combine custodians' pieces, and write the keys.", _kits, _own_key, _output)
-    each.add_argument("--piece", **_FILE, **_REPEATED, required=True, help="result of `open`; repeat it for each")
+    subparser = add(
+        "recover", pieces.recover, "Combine custodians' pieces, and write the keys.", _kits, _own_key, _output
+    )
+    subparser.add_argument("--piece", **_FILE, **_REPEATED, required=True, help="result of `open`; repeat it for each")
 
-    each = add("sign", signing.sign, "Sign a Solana transaction with a recovered or exported key.")
-    each.add_argument("message", type=Path, help="file with the transaction's message in base64; - for standard input")
-    each.add_argument("--key", **_FILE, required=True, help="key.json, or the answer of an export")
-    each.add_argument("--path", default="m", help="derivation path of the account (default: m)")
+    subparser = add("sign", signing.sign, "Sign a Solana transaction with a recovered or exported key.")
+    subparser.add_argument(
+        "message", type=Path, help="file with the transaction's message in base64; - for standard input"
+    )
+    subparser.add_argument("--key", **_FILE, required=True, help="key.json, or the answer of an export")
+    subparser.add_argument("--path", default="m", help="derivation path of the account (default: m)")
 
-    each = add("convert", outputs.convert, "Write the files of `recover` for an export, or for more paths.", _output)
-    each.add_argument("file", type=Path, help="key.json, or the answer of an export")
-    each.add_argument("--scheme", choices=list(SCHEMES), help="scheme of an exported key")
+    subparser = add(
+        "convert", outputs.convert, "Write the files of `recover` for an export, or for more paths.", _output
+    )
+    subparser.add_argument("file", type=Path, help="key.json, or the answer of an export")
+    subparser.add_argument("--scheme", choices=list(SCHEMES), help="scheme of an exported key")
 
     add("check-backup", backups.check, "Check backups of shares, and print what each is of.", _backups)
-    each = add("open-backup", backups.open_backups, "Seal backups' shares to the recovering machine.", _backups, _to)
-    each.add_argument("--out", **_FILE, required=True, help="new file for the sealed shares")
+    subparser = add(
+        "open-backup", backups.open_backups, "Seal backups' shares to the recovering machine.", _backups, _to
+    )
+    subparser.add_argument("--out", **_FILE, required=True, help="new file for the sealed shares")
 
-    each = add("recover-backups", backups.recover, "Combine backups of shares, and write the keys.", _backups, _output)
-    each.add_argument("--key", **_FILE, help="this machine's key, for files from `open-backup`")
-    _passphrase(each)
+    subparser = add(
+        "recover-backups", backups.recover, "Combine backups of shares, and write the keys.", _backups, _output
+    )
+    subparser.add_argument("--key", **_FILE, help="this machine's key, for files from `open-backup`")
+    _passphrase(subparser)
     return parser
 
 

@@ -173,4 +173,4 @@ def _too_large(place: str, kind: str) -> InputError:
 
 def _one_line(note: str) -> str:
     """Return a note that can't be read as a mark or as data."""
-    return re.sub("-{5,}", "-", "".join(each if each.isprintable() else " " for each in note))
+    return re.sub("-{5,}", "-", "".join(character if character.isprintable() else " " for character in note))

@@ -103,7 +103,7 @@ class Output:
         paths = list(dict.fromkeys(_SHOWN[key.scheme] + self.paths))
         yield "README.txt", _NOTE.format(_WALLETS[key.scheme], network=self.network)
         yield "key.json", key.reveal_json()
-        lines = (f"{path_text(path)} {each}" for path in paths for each in self._addresses(key, path))
+        lines = (f"{path_text(path)} {address}" for path in paths for address in self._addresses(key, path))
         yield "addresses.txt", "\n".join(lines)
         if key.scheme == "ed25519":
             return  # a wallet would take a bare scalar for a seed, and show another address

@@ -59,7 +59,7 @@ def expected_kits(options: Namespace) -> Iterator[SavedKit]:
     expected = {_fingerprint(given) for given in options.custodian}
     for saved in saved_kits(options):
         header = saved.header
-        found = {fingerprint(each.key) for each in header.custodians}
+        found = {fingerprint(custodian.key) for custodian in header.custodians}
         if not saved.wanted:
             raise InputError(f"{saved.place} is for a key that you did not name: {saved.title}. Name all keys")
         if found - expected:

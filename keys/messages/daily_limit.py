@@ -20,7 +20,11 @@ PACED = "routine mail is sent less often, so that the daily_limit of VERTEX_MAIL
 
 def must_wait(mailbox: Recipient, messages: Sequence[Message]) -> bool:
     """Return whether a mailbox's unsent messages must wait for a later digest."""
-    if not settings.VERTEX_MAIL_URL or mailbox.sent_at is None or any(each.kind not in ROUTINE for each in messages):
+    if (
+        not settings.VERTEX_MAIL_URL
+        or mailbox.sent_at is None
+        or any(message.kind not in ROUTINE for message in messages)
+    ):
         return False
     now, quarter = clock.now(), mail_server(settings.VERTEX_MAIL_URL).daily_limit / 4
     recent = Message.objects.filter(created_at__gt=now - 2 * DAY)  # the condition of an index

@@ -41,13 +41,13 @@ def lines_of(messages: Sequence[Message]) -> list[Line]:
     """Return the line of one message. For a burst, return a line that counts them, and those of the most urgent."""
     # Of several messages about one decision, only the last still holds.
     about_decisions = (Message.Kind.WAITS, Message.Kind.EXPIRES)
-    in_order = sorted(messages, key=lambda each: each.pk)
-    latest = {each.page if each.kind in about_decisions else each.pk: each for each in in_order}
-    urgent = sorted(latest.values(), key=lambda each: (each.kind, -each.pk))
-    lines = [(each.sentence, each.page) for each in urgent[:LISTED]]
+    in_order = sorted(messages, key=lambda message: message.pk)
+    latest = {message.page if message.kind in about_decisions else message.pk: message for message in in_order}
+    urgent = sorted(latest.values(), key=lambda message: (message.kind, -message.pk))
+    lines = [(message.sentence, message.page) for message in urgent[:LISTED]]
     if len(urgent) > 1:
         counts = []
-        for kind, number in Counter(each.kind for each in urgent).items():
+        for kind, number in Counter(message.kind for message in urgent).items():
             singular, plural = _COUNTED[kind]
             counts.append(f"{number} {plural if number > 1 else singular}")
         lines.insert(0, (", ".join(counts) + ".", ""))
@@ -78,5 +78,5 @@ def mattermost(lines: Sequence[Line]) -> dict[str, Any]:
 
 
 def _one_line(text: str) -> str:
-    line = " ".join("".join(each if each.isprintable() else " " for each in text).split())
+    line = " ".join("".join(character if character.isprintable() else " " for character in text).split())
     return line if len(line) <= _LONGEST else line[:_LONGEST].rpartition(" ")[0] + " …"  # never cut a number

@@ -38,11 +38,11 @@ _senders = {name: BoundedSemaphore(2) for name in Recipient.Format.values}  # a 
 
 def recall(decisions: Iterable[UUID]) -> None:
     """Delete the unsent messages about these decisions, so that new ones are written if the decisions still wait."""
-    pages = {f"audit/decision/{each}/change/": f"decision:{each}:" for each in decisions}
+    pages = {f"audit/decision/{decision_id}/change/": f"decision:{decision_id}:" for decision_id in decisions}
     unsent = Message.objects.filter(sent_at=None, page__in=pages)
     for recipient in Recipient.objects.filter(id__in=unsent.values("recipient")).order_by("id").select_for_update():
         recalled = tuple(pages[page] for page in unsent.filter(recipient=recipient).values_list("page", flat=True))
-        recipient.topics = [each for each in recipient.topics if not each.startswith(recalled)]
+        recipient.topics = [topic for topic in recipient.topics if not topic.startswith(recalled)]
         recipient.save(update_fields=["topics"])
     unsent.delete()
 
@@ -122,5 +122,5 @@ def _store_answer(recipient: Recipient, messages: Sequence[Message], answer: Del
         fields = {"error": error[:300], "next_at": Now() + pause}
     if Recipient.objects.filter(id=recipient.id, lease=recipient.lease).update(lease=None, **fields):
         if answer.accepted:
-            Message.objects.filter(pk__in=[each.pk for each in messages]).update(sent_at=Now())
+            Message.objects.filter(pk__in=[message.pk for message in messages]).update(sent_at=Now())
         log.info("message_sent", recipient=str(recipient.id), attempts=recipient.attempts, error=fields["error"])

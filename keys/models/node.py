@@ -79,7 +79,7 @@ class LostPeriod(models.Model):
 
     def __str__(self) -> str:
         since, until, found_at = (
-            f"{x.astimezone(UTC):%Y-%m-%d %H:%M:%S}" for x in (self.since, self.until, self.found_at)
+            f"{moment.astimezone(UTC):%Y-%m-%d %H:%M:%S}" for moment in (self.since, self.until, self.found_at)
         )
         later = f", and perhaps later ones up to {found_at} UTC" if found_at != until else ""
         return f"the changes from {since} to {until} UTC{later}"

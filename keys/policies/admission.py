@@ -81,7 +81,7 @@ def check_new_key(user: ApiUser, scheme: str) -> None:
 
 def _check_beside(policy: Content, other_id: UUID | None, share: KeyShare) -> None:
     others = _contents([other_id])
-    if all(rules_size([each]) <= MAX_RULES_BYTES for each in (policy, *others)):
+    if all(rules_size([content]) <= MAX_RULES_BYTES for content in (policy, *others)):
         _check_size([policy, *others], f"key {share.id}")
     _check_signs(others, [policy, *others], share.scheme, f"key {share.id}")
 
@@ -107,7 +107,10 @@ def _one_of_each_kind(shares: QuerySet[KeyShare]) -> QuerySet[KeyShare]:
 
 
 def _contents(ids: Iterable[UUID | None]) -> list[Content]:
-    return [content_of(policy) for policy in Policy.objects.filter(id__in=[each for each in ids if each is not None])]
+    return [
+        content_of(policy)
+        for policy in Policy.objects.filter(id__in=[policy_id for policy_id in ids if policy_id is not None])
+    ]
 
 
 def _rules(policies: Iterable[Content]) -> list[Mapping[str, Any]]:

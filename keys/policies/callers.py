@@ -58,8 +58,8 @@ def callers_by_share(shares: Collection[KeyShare]) -> dict[UUID, set[str]]:
     """Return the peers that may ask for signatures with each share, by its id. The shares must have their users."""
     ids = {share.id: set(filter(None, (share.policy_id, share.user.default_policy_id))) for share in shares}
     policies = Policy.objects.filter(id__in=set().union(*ids.values())).exclude(callers=[]).prefetch_related("rules")
-    granted = {each.id: effective_callers(each, each.rules.all()) for each in policies}
-    return {share: {name for each in own for name in granted.get(each, ())} for share, own in ids.items()}
+    granted = {policy.id: effective_callers(policy, policy.rules.all()) for policy in policies}
+    return {share: {name for policy_id in own for name in granted.get(policy_id, ())} for share, own in ids.items()}
 
 
 def is_granted(peer: str, share: KeyShare, read: Iterable[tuple[Policy, Rule]]) -> bool:
@@ -96,7 +96,7 @@ def remove_caller(*, name: str, actor: str) -> None:
     """
     # Lock all before the first event, and in the order in which a signature locks its two policies.
     for policy in list(Policy.objects.select_for_update().filter(callers__contains=[name]).order_by("name")):
-        policy.callers = [each for each in policy.callers if each != name]
+        policy.callers = [caller for caller in policy.callers if caller != name]
         policy.callers_sign_anything = policy.callers_sign_anything and bool(policy.callers)
         policy.save(update_fields=["callers", "callers_sign_anything"])
         callers_changed.send(sender=Policy, shares=keys_under(policy))

@@ -207,11 +207,11 @@ def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]
         operators = permit.operators or _needs_operators(permit.call, bindings)
         replaced = operators or permit.decided  # the decision of two operators replaces the approvals of rules
         usages += [
-            each for each in _usages(permit.call, bindings) if not (replaced and isinstance(each.claim, Approval))
+            usage for usage in _usages(permit.call, bindings) if not (replaced and isinstance(usage.claim, Approval))
         ]
         for_two += [permit.call] if operators and not permit.decided else []
     with _limits_deny():
-        new = counts.use_up([each for each in usages if not _counts_when_dealing(each)])
+        new = counts.use_up([usage for usage in usages if not _counts_when_dealing(usage)])
     # Use up approvals last, because this locks the event log until the commit.
     used = []
     for usage in usages:
@@ -233,7 +233,7 @@ def check_dealing(permit: Permit, session_id: UUID) -> None:
     A call with an `asker` counts only now, so that a room to which a party never comes costs nothing.
     """
     usages = filter(_counts_when_dealing, _usages(permit.call, check_again(permit)))
-    if counted := [replace(each, session=session_id) for each in usages]:
+    if counted := [replace(usage, session=session_id) for usage in usages]:
         with denials_recorded(), _limits_deny(), transaction.atomic():
             counts.use_up(counted)
 
@@ -245,14 +245,14 @@ def _counts_when_dealing(usage: Usage) -> bool:
 def explain(*, share: KeyShare, action: Action, fields: Mapping[str, Any]) -> list[tuple[Policy, Rule, str | None]]:
     """Return the reason, if any, why each rule would refuse a call. Rule servers are asked, operators are not."""
     call = GuardedCall.from_fields(share, action, fields)
-    return [(each.policy, each.rule, _reason_now(call, each)) for each in _bindings(share)]
+    return [(binding.policy, binding.rule, _reason_now(call, binding)) for binding in _bindings(share)]
 
 
 def refusal_now(share: KeyShare, action: Action, fields: Mapping[str, Any], *, asker: str = "") -> str:
     """Return the reason why a built-in rule would refuse this call because of its fields or the time, or empty text."""
     call = GuardedCall.from_fields(share, action, fields, asker=asker)
-    refused = ((each, _refusal(call, each)) for each in _bindings(share))
-    return next((f"rule {each.rule.name}: {reason}" for each, reason in refused if reason is not None), "")
+    refused = ((binding, _refusal(call, binding)) for binding in _bindings(share))
+    return next((f"rule {binding.rule.name}: {reason}" for binding, reason in refused if reason is not None), "")
 
 
 def _bindings(share: KeyShare, *, lock: bool = False) -> list[Binding]:
@@ -271,7 +271,7 @@ def _bindings(share: KeyShare, *, lock: bool = False) -> list[Binding]:
 
 def _each_rule_once(bindings: Iterable[Binding], *, external: bool) -> list[Binding]:
     """Return one binding of each external or each built-in rule, always in the same order."""
-    found = {each.rule.pk: each for each in bindings if (each.rule.kind == Rule.EXTERNAL) == external}
+    found = {binding.rule.pk: binding for binding in bindings if (binding.rule.kind == Rule.EXTERNAL) == external}
     return [found[identifier] for identifier in sorted(found)]
 
 
@@ -283,7 +283,9 @@ def _check_peers(calls: Iterable[GuardedCall], bindings: Sequence[Binding]) -> N
             continue
         if call.action != "sign":
             raise Denied(call, None, f"the peer {call.peer} asks for {call.action}, but peers may only ask for sign")
-        if call.peer not in granted and not callers.is_granted(call.peer, call.share, (each[:2] for each in bindings)):
+        if call.peer not in granted and not callers.is_granted(
+            call.peer, call.share, (binding[:2] for binding in bindings)
+        ):
             raise Denied(call, None, f"no policy of this key lets the peer {call.peer} ask for signatures")
         granted.add(call.peer)
 

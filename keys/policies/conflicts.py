@@ -30,12 +30,12 @@ def conflict(rules: Iterable[Mapping[str, Any]], scheme: str | None) -> str | No
         kinds[rule["kind"]].append(rule)
     ethereum, transfers = kinds["ethereum"], kinds["transfers"]
     listed = [_families(rule) for rule in transfers]
-    known = dict.fromkeys(each for family in FAMILIES.values() for each in family.schemes)
+    known = dict.fromkeys(key_scheme for family in FAMILIES.values() for key_scheme in family.schemes)
     schemes = [scheme] if scheme else list(known) if transfers and not ethereum else ["ecdsa"]
     ways = [
-        (each, family)
-        for each in schemes
-        for family in families_of(each)
+        (key_scheme, family)
+        for key_scheme in schemes
+        for family in families_of(key_scheme)
         if all(family in families for families in listed) and (_is_ethereum(family) or not ethereum)
     ]
     if not ways:

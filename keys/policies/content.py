@@ -48,7 +48,7 @@ def content_of_rule(rule: Rule) -> dict[str, Any]:
 def policies_with_rules(share: KeyShare) -> list[dict[str, Any]]:
     """Return the content of those of a share's policies that have a rule, without callers and schedules."""
     contents = (
-        {name: value for name, value in content_of(each).items() if name not in _LOCAL} for each in _policies(share)
+        {name: value for name, value in content_of(policy).items() if name not in _LOCAL} for policy in _policies(share)
     )
     return [content for content in contents if content["rules"]]
 

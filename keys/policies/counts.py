@@ -129,7 +129,7 @@ def is_repetition(usage: Usage) -> bool:
 
 def inherit_marks(usages: Iterable[Usage]) -> None:
     """Let a request be a repetition under a rule that has taken over the count in which it is included."""
-    for usage in _in_slots((each for each in usages if each.earlier_rules), Slots(), {}):
+    for usage in _in_slots((usage for usage in usages if usage.earlier_rules), Slots(), {}):
         if usage.mark and isinstance(usage.claim, Count):
             queries.copy_mark([usage.mark_under(rule) for rule in usage.earlier_rules], to=usage.mark, now=usage.now)
 
@@ -195,7 +195,7 @@ def _counted_in(usage: Usage, pending: Mapping[bytes, int], slots: list[bytes]) 
     """Return the largest amount in each of these slots that a usage's rule has counted, or is about to."""
     slot_of = {usage.mark_under(rule, slot): slot for rule in (usage.rule.id, *usage.earlier_rules) for slot in slots}
     found = [*queries.amounts_of(list(slot_of), usage.now).items(), *pending.items()]
-    return {slot_of[mark]: amount for mark, amount in sorted(found, key=lambda each: each[1]) if mark in slot_of}
+    return {slot_of[mark]: amount for mark, amount in sorted(found, key=lambda pair: pair[1]) if mark in slot_of}
 
 
 def _row(usage: Usage) -> dict[str, str | int]:

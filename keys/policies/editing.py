@@ -117,7 +117,7 @@ def policy_store(policy: Policy, rules: Sequence[Rule], actor: str) -> Policy:
     _unique(policy, "a policy")
     policy.rules.set(rules)
     record_change(
-        "policy.created", actor, str(policy.id), **content_of(policy), rule_ids=[str(each.id) for each in rules]
+        "policy.created", actor, str(policy.id), **content_of(policy), rule_ids=[str(rule.id) for rule in rules]
     )
     return policy
 

@@ -44,7 +44,7 @@ class AddressField(HexField):
         address = super().to_internal_value(text)
         if len(address) != _ADDRESS:
             self.fail("length")
-        digits = "".join(each for each in text if each in hexdigits)[-2 * _ADDRESS :]
+        digits = "".join(character for character in text if character in hexdigits)[-2 * _ADDRESS :]
         if digits not in (digits.lower(), digits.upper(), checksum_address(address)[2:]):
             self.fail("checksum")
         return address
@@ -85,9 +85,9 @@ class ChainField(serializers.Field[ChainId, Any, ChainId, Any]):
             return int(StrictIntegerField(min_value=1, max_value=MAX_CHAIN).run_validation(data))
         if data not in named_chains():
             words = set(re.split("[^a-z]", data.lower()))
-            meant = next((each for each in named_chains() if words & {each, CHAINS[each].coin.lower()}), None)
+            meant = next((chain for chain in named_chains() if words & {chain, CHAINS[chain].coin.lower()}), None)
             self.fail(
-                "meant" if meant else "unknown", chain=meant, named=", ".join(f'"{each}"' for each in named_chains())
+                "meant" if meant else "unknown", chain=meant, named=", ".join(f'"{chain}"' for chain in named_chains())
             )
         return data
 

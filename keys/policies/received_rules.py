@@ -29,9 +29,9 @@ def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
     share = lock_key(key_id)
     if not share.received_policies:
         raise ApiError("policy_not_found", "this key has no received rules that still wait to be attached")
-    for each in share.received_policies:
-        if not each["rules"]:  # without them, the new policy would allow what the old quorum refused
-            text = f'the policy "{each["name"][:200]}" of the old quorum has not arrived: {why_missing(each)}'
+    for passed in share.received_policies:
+        if not passed["rules"]:  # without them, the new policy would allow what the old quorum refused
+            text = f'the policy "{passed["name"][:200]}" of the old quorum has not arrived: {why_missing(passed)}'
             raise ApiError("policy_not_found", f"{text}. Create it here, and use attach-policy-to-key")
     policy = _received_policy(str(key_id), share.received_policies, share, {}, actor)
     attach_to_keys(with_other_attempts(share), policy, actor)
@@ -57,7 +57,9 @@ def _received_policy(
     about: str, received: Sequence[Mapping[str, Any]], share: KeyShare, made: dict[bytes, Rule], actor: str
 ) -> Policy:
     """Create a policy with the rules of a key's policy and those that other parties sent."""
-    held, default = (list(each.rules.all()) if each else [] for each in (share.policy, share.user.default_policy))
+    held, default = (
+        list(attached.rules.all()) if attached else [] for attached in (share.policy, share.user.default_policy)
+    )
     policy, known = Policy(name=f"received with {about}"), [*shared_rules(share.user), *default]
     policy.refresh_every_days = share.policy.refresh_every_days if share.policy else None
     return policy_with_rules(policy, about=about, held=held, known=known, received=received, made=made, actor=actor)
@@ -91,7 +93,7 @@ def policy_with_rules(
     """
     present = {_effect(rule.kind, rule.parameters): rule for rule in (*known, *held)}
     rules: dict[bytes, Rule] = {}
-    for number, given in enumerate(rule for each in received for rule in each["rules"]):
+    for number, given in enumerate(rule for received_policy in received for rule in received_policy["rules"]):
         effect = _effect(given["kind"], given["parameters"])
         if effect not in rules:
             name = shortened(f"{about} {number}: {given['name']}", 200)

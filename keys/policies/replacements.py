@@ -26,7 +26,7 @@ class Slots:
 
         `key` is the call's subject. `counted` returns the amounts of those slots that the claim's rule has counted.
         """
-        spent = frozenset(TH("counted input", key.encode(), each) for each in claim.inputs)
+        spent = frozenset(TH("counted input", key.encode(), tx_input) for tx_input in claim.inputs)
         known = queries.common_inputs(list(spent), now) | self.common
         shared = {slot: inputs for slot, inputs in known.items() if inputs & spent}
         amounts = counted([*shared, *claim.inputs])

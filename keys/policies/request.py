@@ -31,8 +31,8 @@ def plain(value: Any) -> Any:
     if isinstance(value, UUID):
         return str(value)
     if isinstance(value, Mapping):
-        return {name: plain(each) for name, each in value.items() if each is not None}
-    return [plain(each) for each in value] if isinstance(value, list | tuple) else value
+        return {name: plain(item) for name, item in value.items() if item is not None}
+    return [plain(item) for item in value] if isinstance(value, list | tuple) else value
 
 
 @dataclass(frozen=True)
@@ -160,7 +160,7 @@ class GuardedCall:
         """The paths and signature hashes of a PSBT's inputs. A wallet may change the PSBT's other fields."""
         try:
             return msgspec.json.encode(
-                [(each.path, each.sighash) for each in spend_of(self.share, self.request).inputs]
+                [(tx_input.path, tx_input.sighash) for tx_input in spend_of(self.share, self.request).inputs]
             )
         except Unreadable:  # in a dry run
             return str(self.request["psbt"]).encode()

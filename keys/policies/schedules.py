@@ -21,7 +21,7 @@ def shortest(*days: int | None) -> int | None:
 
 def refresh_days(share: KeyShare) -> int | None:
     """Return the days between a key's refreshes, by its own policy and its user's default policy."""
-    return shortest(*(each.refresh_every_days for each in (share.policy, share.user.default_policy) if each))
+    return shortest(*(policy.refresh_every_days for policy in (share.policy, share.user.default_policy) if policy))
 
 
 def schedule_set(

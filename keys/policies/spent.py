@@ -31,7 +31,9 @@ def used_limits(share: KeyShare, rules: Iterable[Rule]) -> list[tuple[Limit, int
         for rule in rules
         for limit in limits_of(rule, holder)
     }
-    rows = RuleCount.objects.filter(rule__in=[each[0] for each in limits], subject__in=[each[1] for each in limits])
+    rows = RuleCount.objects.filter(
+        rule__in=[count_id[0] for count_id in limits], subject__in=[count_id[1] for count_id in limits]
+    )
     used = {(row.rule_id, row.subject, row.period): int(row.amount) for row in rows}
     return [(limit, used.get(count_id, 0)) for count_id, limit in limits.items()]
 
@@ -46,7 +48,7 @@ def take_over_counts(rules: Iterable[Rule], shares: QuerySet[KeyShare]) -> None:
         return
     now = int(clock.now().timestamp())
     public_keys = shares.values_list("public_key", flat=True).distinct()
-    holders = [bytes(each).hex() for each in public_keys if each is not None]
+    holders = [bytes(public_key).hex() for public_key in public_keys if public_key is not None]
     wanted = [(holder, rule, limit) for holder in holders for rule in limiting for limit in limits_of(rule, holder)]
     counts, usages = _counts_by_holder(wanted, now), []
     sources = defaultdict[UUID, set[str]](set)
@@ -54,8 +56,8 @@ def take_over_counts(rules: Iterable[Rule], shares: QuerySet[KeyShare]) -> None:
         period = _count_id(rule, limit.subject, limit, now)[2]
         by_rule = Counter[str]()
         for counting, row in counts[holder]:
-            same = (each for each in limits_of(counting, holder) if each.subject == row.subject)
-            if row.period >= period and any(each.covers & limit.covers for each in same):
+            same = (candidate for candidate in limits_of(counting, holder) if candidate.subject == row.subject)
+            if row.period >= period and any(other.covers & limit.covers for other in same):
                 by_rule[str(counting.id)] += int(row.amount)
         if missing := max(by_rule.values(), default=0) - by_rule[str(rule.id)]:
             sources[rule.id].update(by_rule.keys() - {str(rule.id)})
@@ -63,7 +65,7 @@ def take_over_counts(rules: Iterable[Rule], shares: QuerySet[KeyShare]) -> None:
             usage |= {"period": period, "ends": period + limit.seconds}
             usages += [usage | {"subject": subject} for subject in (limit.subject, limit.shared) if subject]
     for rule in lock_rules(sources):
-        running = {each: ends for each, ends in rule.took_over.items() if ends > now}
+        running = {rule_id: ends for rule_id, ends in rule.took_over.items() if ends > now}
         rule.took_over = running | dict.fromkeys(sources[rule.id], now + ONCE_WITHIN)
         rule.save(update_fields=["took_over"])
     if usages:
@@ -80,7 +82,7 @@ def _counts_by_holder(
     """Return the running counts that may cover the same as these limits, each with its rule, by the key's subject."""
     holders: dict[str, str] = {}
     for holder, _, limit in wanted:
-        assets = (asset_subject(holder, *each) for each in limit.covers if not isinstance(each, str))
+        assets = (asset_subject(holder, *asset) for asset in limit.covers if not isinstance(asset, str))
         holders |= dict.fromkeys((holder, *assets), holder)
     found = defaultdict(list)
     for row in RuleCount.objects.filter(ends__gt=now, subject__in=holders).prefetch_related("rule"):

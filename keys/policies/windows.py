@@ -24,7 +24,7 @@ def overlap(windows: Sequence[Mapping[str, Any]], now: datetime) -> bool:
     days = (now + timedelta(days=day) for day in range(0, 366, 3))
     seasons = {tuple(_offset(day, zone) for zone in zones) for day in days}
     return any(
-        reduce(and_, (_later(each, -offset) for each, offset in zip(minutes, offsets, strict=True)))
+        reduce(and_, (_later(minute, -offset) for minute, offset in zip(minutes, offsets, strict=True)))
         for offsets in seasons
     )
 

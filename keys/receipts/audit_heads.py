@@ -157,7 +157,7 @@ def compare_heads() -> int:
 
 def _report_new_logs(new_heads: list[PeerHead]) -> None:
     """Record each log of which these heads are the first ones."""
-    for (party, log_id), head in {(bytes(each.party), bytes(each.log)): each for each in new_heads}.items():
+    for (party, log_id), head in {(bytes(head.party), bytes(head.log)): head for head in new_heads}.items():
         if not PeerHead.objects.filter(party=party, log=log_id, compared=True).exists():
             log.warning("audit_log_replaced", party=encode_keygen_id(party), log=log_id.hex())
             data = {"log": log_id.hex(), "head": _describe(head)}

@@ -62,9 +62,11 @@ def insert_receipts(receipts: Sequence[NewReceipt], *, max_per_signer: int, comp
     A receipt is left out if it is stored already, or if `max_per_signer` others have its signer, kind and subject.
     """
     rows = []
-    for each in receipts:
-        signed, head = [each.subject, each.kind, each.party], each.head or (None, None, None, None)
-        rows.append([*signed, each.fingerprint, each.gid, each.encoded, *signed, max_per_signer, compared, *head])
+    for receipt in receipts:
+        signed, head = [receipt.subject, receipt.kind, receipt.party], receipt.head or (None, None, None, None)
+        rows.append(
+            [*signed, receipt.fingerprint, receipt.gid, receipt.encoded, *signed, max_per_signer, compared, *head]
+        )
     return [bool(stored) for stored in fetch_each(_STORE, rows)]
 
 

@@ -40,7 +40,7 @@ class Bundle:
     def to_data(self) -> dict[str, Any]:
         """Return the bundle as JSON data for the API, with all bytes in hex."""
         return {
-            "receipts": [each.hex() for each in self.receipts],
+            "receipts": [receipt.hex() for receipt in self.receipts],
             "preimage": self.preimage.hex() if self.preimage is not None else None,
         }
 
@@ -77,7 +77,7 @@ def _row(encoded: bytes, receipt: Receipt) -> queries.NewReceipt:
 
 def in_storing_order(verified: Iterable[tuple[bytes, Receipt]]) -> list[tuple[bytes, Receipt]]:
     """Sort receipts, because two transactions deadlock if they store the same ones in different orders."""
-    return sorted(verified, key=lambda each: (each[1].subject, each[1].party, each[1].kind))
+    return sorted(verified, key=lambda pair: (pair[1].subject, pair[1].party, pair[1].kind))
 
 
 def find(subject: bytes) -> list[tuple[bytes, Receipt]]:

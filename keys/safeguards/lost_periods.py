@@ -50,7 +50,7 @@ def check_log() -> bool:
     # Read this before the comparison, so that a failover in between can't hide a loss.
     last = Event.objects.order_by("-seq").values_list("seq", "hash", "time").first()
     marks = {name: msgspec.msgpack.decode(data, type=_Last if name == LAST else _Mark) for name, data in stored.items()}
-    if lost := [each for each in marks.values() if each.seq and not log_contains(each.seq, each.hash)]:
+    if lost := [mark for mark in marks.values() if mark.seq and not log_contains(mark.seq, mark.hash)]:
         with database_lock(_LOCK):
             _record(lost, known if isinstance(known := marks.get(LAST), _Last) else None)
     if last is None or (now := msgspec.msgpack.encode(_Last(last[0], bytes(last[1]), last[2]))) == stored.get(LAST):
@@ -65,14 +65,14 @@ def check_log() -> bool:
 @transaction.atomic
 def _record(lost: list[_Mark], last: _Last | None) -> None:
     """Record the period that these marks prove, unless that is done. The open decisions may have ended in it."""
-    hashes, now = sorted({each.hash.hex() for each in lost}), clock.now()
+    hashes, now = sorted({mark.hash.hex() for mark in lost}), clock.now()
     if LostPeriod.objects.filter(marks__contains=hashes).exists():
         return
     # Events that the restored database has got since are later than the mark.
-    kept = Event.objects.filter(Q(time__lte=last.time) if last else Q(), seq__lt=min(each.seq for each in lost))
+    kept = Event.objects.filter(Q(time__lte=last.time) if last else Q(), seq__lt=min(mark.seq for mark in lost))
     since = kept.order_by("-seq").values_list("time", flat=True).first()
     since = since or Node.objects.values_list("created_at", flat=True).first() or (last.time if last else now)
-    is_known = last is not None and last.seq >= max(each.seq for each in lost)
+    is_known = last is not None and last.seq >= max(mark.seq for mark in lost)
     until = last.time if last is not None and is_known else now
     period = LostPeriod.objects.create(since=since, until=until, found_at=now, marks=hashes)
     revived.mark_open_decisions(now)
@@ -96,5 +96,5 @@ def after(time: datetime | None) -> list[LostPeriod]:
 
 def to_data(periods: Sequence[LostPeriod]) -> dict[str, Any]:
     """Return the field `lost_periods` of an answer, or no field if there are none."""
-    listed = [{"since": each.since, "until": each.until, "found_at": each.found_at} for each in periods]
+    listed = [{"since": period.since, "until": period.until, "found_at": period.found_at} for period in periods]
     return {"lost_periods": listed} if listed else {}

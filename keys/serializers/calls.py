@@ -145,20 +145,20 @@ class BatchSerializer(RequestSerializer):
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         common = {name: value for name, value in attrs.items() if name != "sign_requests"}
-        requests = [common | each for each in attrs["sign_requests"]]
-        for each in requests:
-            if common.get("signers") and each["signers"] != common["signers"]:
+        requests = [common | request for request in attrs["sign_requests"]]
+        for request in requests:
+            if common.get("signers") and request["signers"] != common["signers"]:
                 raise serializers.ValidationError({"signers": "A request names other signers than its batch."})
-        names_room = any("room_uuid" in each for each in requests)
+        names_room = any("room_uuid" in request for request in requests)
         for name in ("key_id", "room_uuid") if names_room else ("key_id",):
-            if not all(name in each for each in requests):
+            if not all(name in request for request in requests):
                 raise serializers.ValidationError(
                     {name: "It is required in each request, or once for the whole batch."}
                 )
-        if "room_uuid" in common and any(each["room_uuid"] != common["room_uuid"] for each in requests):
+        if "room_uuid" in common and any(request["room_uuid"] != common["room_uuid"] for request in requests):
             raise serializers.ValidationError({"room_uuid": "A request names another room than its batch."})
-        for each in requests:
-            check_way(each)
+        for request in requests:
+            check_way(request)
         return {"requests": requests}
 
 

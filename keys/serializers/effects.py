@@ -12,7 +12,7 @@ def _text(help_text: str) -> serializers.CharField:
 
 
 class EffectAnswer(serializers.Serializer[Any]):
-    kind = serializers.CharField(help_text=f"One of {', '.join(f'`{each}`' for each in get_args(Kind))}.")
+    kind = serializers.CharField(help_text=f"One of {', '.join(f'`{kind}`' for kind in get_args(Kind))}.")
     chain = _text("The number of an Ethereum chain, `bitcoin` or `solana`. Absent if the signature names no chain.")
     asset = _text("A token's contract or mint. Absent for the chain's own coin.")
     amount = _text("A whole number of the asset's smallest unit.")

@@ -102,7 +102,7 @@ def refusal_error(
     if err_type not in (TIMED_OUT, TOO_LATE):
         return refused_error(err_type, party)
     senders = frozenset([bytes.fromhex(party)] if party else [])
-    sender = next((f"party {each.in_errors}" for each in name_parties(senders).values()), "another party")
+    sender = next((f"party {named.in_errors}" for named in name_parties(senders).values()), "another party")
     if err_type == TOO_LATE:
         known = {*handler_of(session).needed_parties(session), *session.share.parties} - {_own(session).hex()}
         answered = attendance.answered if attendance else frozenset()

@@ -67,7 +67,7 @@ class Late:
 def name_parties(parties: Collection[bytes]) -> dict[bytes, Named]:
     """Return the names of these parties (32 bytes each). If the database fails, their short ids are their names."""
     ids = {party: encode_keygen_id(party) for party in parties}
-    found = {party: Named(each, _short(each)) for party, each in ids.items()}
+    found = {party: Named(keygen_id, _short(keygen_id)) for party, keygen_id in ids.items()}
     if not ids:
         return found
     try:
@@ -79,9 +79,9 @@ def name_parties(parties: Collection[bytes]) -> dict[bytes, Named]:
         return found
     found |= {bytes(party): Named(ids[bytes(party)], TypedName(name)) for party, name in typed}
     return found | {
-        party: Named(each, holders[each] or settings.VERTEX_NAME, is_peer=holders[each] is not None)
-        for party, each in ids.items()
-        if each in holders
+        party: Named(keygen_id, holders[keygen_id] or settings.VERTEX_NAME, is_peer=holders[keygen_id] is not None)
+        for party, keygen_id in ids.items()
+        if keygen_id in holders
     }
 
 

@@ -133,16 +133,16 @@ class SessionLog:
         if not frames:
             return
         keys, ref, number = keystore().keys, str(self._session.data_key), frames[0].round
-        places = [self._place(outbound, number, each.sender, each.receiver) for each in frames]
-        sealed = [keys.wrap(ref, each.body, self._aad(place)) for each, place in zip(frames, places, strict=True)]
+        places = [self._place(outbound, number, frame.sender, frame.receiver) for frame in frames]
+        sealed = [keys.wrap(ref, frame.body, self._aad(place)) for frame, place in zip(frames, places, strict=True)]
         messages = queries.Messages(
             session_id=self._session.id,
             fence=self._lease.fence,
             lease_seconds=settings.VERTEX_LEASE,
             outbound=outbound,
             round=number,
-            senders=[each.sender for each in frames],
-            receivers=[each.receiver for each in frames],
+            senders=[frame.sender for frame in frames],
+            receivers=[frame.receiver for frame in frames],
             sealed=sealed,
         )
         begun = time.monotonic()

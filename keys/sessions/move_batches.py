@@ -59,7 +59,7 @@ class _Batch:
     def pass_turn(self, member: _Member, waiting: Sequence[_Member] = (), work: int = _OWN_WORK) -> None:
         """Queue the members in `waiting` with the rank of `work`. Let the next thread run if `member` has the turn."""
         with self._lock:
-            self._queue |= {each: (not each.goes_first, work, time.monotonic()) for each in waiting}
+            self._queue |= {queued: (not queued.goes_first, work, time.monotonic()) for queued in waiting}
             if self._working in (member, None):
                 self._give_turn(min(self._queue, key=self._queue.__getitem__, default=None))
 

@@ -38,8 +38,10 @@ def psbt_params(share: KeyShare, fields: Mapping[str, Any]) -> SigningItem:
 
 def signed_psbt(share: KeyShare, item: SigningItem, results: Sequence[Result]) -> SignedPsbt | Abort:
     """Return a request's PSBT with the signatures of all its inputs, or the reason why one is missing."""
-    signatures = [each.der if isinstance(each, Signature) else each for each in results if not isinstance(each, Abort)]
-    if missing := [each for each in results if isinstance(each, Abort)]:
-        return next((each for each in missing if each.reason != NOT_AGREED), missing[0])
+    signatures = [
+        result.der if isinstance(result, Signature) else result for result in results if not isinstance(result, Abort)
+    ]
+    if missing := [result for result in results if isinstance(result, Abort)]:
+        return next((abort for abort in missing if abort.reason != NOT_AGREED), missing[0])
     psbt = with_signatures(b64decode(item["permit"]["asked"]["request"]["psbt"]), bitcoin_wallet(share), signatures)
     return {"psbt": b64encode(psbt).decode(), "txid": item["digest"]}

@@ -136,7 +136,7 @@ class Messages:
 def write_each(writes: Sequence[SessionUpdate | Messages]) -> list[bool]:
     """Store these writes in order, and return whether each was stored. Neighbours of one form share a round trip."""
     alike = groupby(map(_write_statement, writes), key=itemgetter(0))
-    return [bool(rows) for sql, each in alike for rows in fetch_each(sql, [values for _, values in each])]
+    return [bool(rows) for sql, group in alike for rows in fetch_each(sql, [values for _, values in group])]
 
 
 def change_later(change: SessionUpdate, *, if_refused: Exception) -> None:

@@ -122,10 +122,12 @@ def _take_answer(
     unfinished = url == session.relay and not posted >= stored.keys()
     if new and url != session.relay:
         failover.move(session, lease, url)
-    statements = [each for each in answer.messages if each.session.startswith(STATEMENT)]
-    unknown = [each.body for each in statements if stored.get(each.session) != each.body]
+    statements = [message for message in answer.messages if message.session.startswith(STATEMENT)]
+    unknown = [statement.body for statement in statements if stored.get(statement.session) != statement.body]
     entries = {
-        x.body: None for x in answer.messages if x.session.startswith(LEDGER) and stored.get(x.session) != x.body
+        message.body: None
+        for message in answer.messages
+        if message.session.startswith(LEDGER) and stored.get(message.session) != message.body
     }
     notices = read_notices(session, answer.messages)
     return ExchangeResult(new, unknown, unfinished, notices, list(entries))
@@ -146,11 +148,13 @@ def _store_answer(
 
     `is_own`: whether that relay is the session's. Nothing is remembered about the room at a further one.
     """
-    named = [(_receipt_name(each.body), each) for each in answer.messages if each.session.startswith(RECEIPT)]
-    new = _store_receipts({each.body: None for name, each in named if name not in stored}, session, signers)
+    named = [
+        (_receipt_name(message.body), message) for message in answer.messages if message.session.startswith(RECEIPT)
+    ]
+    new = _store_receipts({message.body: None for name, message in named if name not in stored}, session, signers)
     known = {*stored, *map(_receipt_name, new)}
-    in_room = {name for name, each in named if name in known and not each.receiver}
-    settled = {each.sender for each in answer.messages if each.session == SETTLED}
+    in_room = {name for name, message in named if name in known and not message.receiver}
+    settled = {message.sender for message in answer.messages if message.session == SETTLED}
     settled &= signers.get(bytes(session.sid or b""), set())
     fields: dict[str, Any] = {"settled": sorted({*session.settled, *settled})}
     if is_own:
@@ -181,7 +185,9 @@ def _post_and_read(
     def count_new() -> int:
         if settled:
             return sum(1 for message in read if message.session == SETTLED)
-        return len({each.session for each in read if each.session.startswith((RECEIPT, STATEMENT))} - stored.keys())
+        return len(
+            {message.session for message in read if message.session.startswith((RECEIPT, STATEMENT))} - stored.keys()
+        )
 
     signers = {*session.params.get("parties", [])} - {party}
     wanted = (session.room_size or 0) - 1 - len(session.settled) if settled else session.awaited or len(signers)
@@ -199,7 +205,7 @@ def _stored_messages(session: ProtocolSession, subjects: list[bytes]) -> dict[st
     """Return the stored receipts, statements and entries to post to the session's room, by message name."""
     found = queries.receipts_and_statements(subjects, session.sid, receipt_prefix=RECEIPT, statement_prefix=STATEMENT)
     entries = replayed_handler_of(session).ledger_messages(session)
-    return found | {LEDGER + receipts.fingerprint(each).hex(): each for each in entries}
+    return found | {LEDGER + receipts.fingerprint(entry).hex(): entry for entry in entries}
 
 
 def _receipt_name(encoded: bytes) -> str:

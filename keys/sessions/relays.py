@@ -161,8 +161,11 @@ def _shared_step(url: str) -> Callable[[list[_Exchange]], Sequence[Exchanged | E
     def exchange_all(asked: list[_Exchange]) -> Sequence[Exchanged | Exception | None]:
         if len(asked) == 1:
             return [_exchange_alone(asked[0])]
-        rooms = [RoomExchange(each.session.room, ExchangeQuery(**each.query()), tuple(each.messages)) for each in asked]
-        with watching(url, wait=max(each.query.wait for each in rooms) / 1000):
+        rooms = [
+            RoomExchange(request.session.room, ExchangeQuery(**request.query()), tuple(request.messages))
+            for request in asked
+        ]
+        with watching(url, wait=max(room.query.wait for room in rooms) / 1000):
             return relay(url).exchange_all(rooms)
 
     return exchange_all

@@ -163,7 +163,7 @@ def session_store(
     about = {"session": str(session.id), "room": session.room}
     subject = str(session.share_id)
     audit.record_each(
-        action=f"{session.kind}.requested", actor=actor, subject=subject, data=[about | each for each in data]
+        action=f"{session.kind}.requested", actor=actor, subject=subject, data=[about | details for details in data]
     )
     if session.woken:
         dispatch_on_commit(session)

@@ -51,8 +51,10 @@ def request_of(session: ProtocolSession, item: SignatureParams, index: int = 0) 
 
 def batch_of(session: ProtocolSession) -> BatchRequest:
     """Return a batch of signing requests in the form that the protocol takes."""
-    asked = (None if "error" in item else each for item in items_of(session) for each in signatures_of(item))
-    requests = [None if each is None else request_of(session, each, index) for index, each in enumerate(asked)]
+    asked = (None if "error" in item else signature for item in items_of(session) for signature in signatures_of(item))
+    requests = [
+        None if signature is None else request_of(session, signature, index) for index, signature in enumerate(asked)
+    ]
     return BatchRequest(room=session.room, size=session.room_size or 0, items=tuple(requests))
 
 

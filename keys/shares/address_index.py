@@ -35,7 +35,7 @@ def store_addresses() -> bool:
         for address in _addresses_of(share) or [""]
     }
     KeyAddress.objects.bulk_create(
-        [rows[each] for each in sorted(rows)],  # sorted, so that two sweeps can't deadlock
+        [rows[address] for address in sorted(rows)],  # sorted, so that two sweeps can't deadlock
         update_conflicts=True,
         unique_fields=["address", "network"],
         update_fields=["share_id", "changed_at"],
@@ -52,7 +52,7 @@ def keys_by_address(start: str) -> dict[str, bytes]:
         return found
     for part in _not_stored():
         for share in part.order_by("-changed", "-id")[:COMPUTED]:
-            found |= {each: bytes(share.public_key) for each in _addresses_of(share) if each.startswith(start)}
+            found |= {address: bytes(share.public_key) for address in _addresses_of(share) if address.startswith(start)}
     return found
 
 
@@ -67,4 +67,4 @@ def _not_stored() -> list[QuerySet[Any]]:
 
 
 def _addresses_of(share: KeyShare) -> list[str]:
-    return [each.lower() for each in wallet_facts(share)["addresses"].values()] if share.public_key else []
+    return [address.lower() for address in wallet_facts(share)["addresses"].values()] if share.public_key else []

@@ -65,7 +65,7 @@ def share_erase(share: KeyShare) -> dict[str, bool]:
         queries.clear_superseded_share(share.id)
         queries.clear_pairs(share.id)
     return {
-        "keys_destroyed": not any(store.keys.exists(each) for each in refs),
+        "keys_destroyed": not any(store.keys.exists(key_ref) for key_ref in refs),
         "ciphertext_does_not_open": not opens,
         "journal_copy_gone": journal_entry(share) is None,
         "no_session_key_left": not session_keys_left(share),

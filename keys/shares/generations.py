@@ -78,7 +78,9 @@ def later_keys(public_keys: Iterable[Any]) -> dict[UUID, UUID]:
     lines = {share.identity_id: share for share in sorted(rows, key=precedence)}.values()
     best = {_owned_key(share): share.identity_id for share in sorted(lines, key=precedence)}
     left = (share for share in lines if share.state in _LEFT)
-    return {x.identity_id: best[_owned_key(x)] for x in left if best[_owned_key(x)] != x.identity_id}
+    return {
+        share.identity_id: best[_owned_key(share)] for share in left if best[_owned_key(share)] != share.identity_id
+    }
 
 
 def _owned_key(share: KeyShare) -> tuple[bytes, str, UUID]:

@@ -96,8 +96,8 @@ def read_kits(wanted: Q, *, user: ApiUser | None) -> list[Kit]:
 
 def certificates_of(public_keys: Collection[str], *, user: ApiUser | None) -> dict[str, dict[str, str]]:
     """Return the certificates (hex) of `read_kits` by their kits' ids, for each of these public keys of the API."""
-    named = {encoded: each for each in public_keys for encoded in encodings_of(each)}
-    found: dict[str, dict[str, str]] = {each: {} for each in public_keys}
+    named = {encoded: public_key for public_key in public_keys for encoded in encodings_of(public_key)}
+    found: dict[str, dict[str, str]] = {public_key: {} for public_key in public_keys}
     for kit in sorted(read_kits(Q(public_key__in=list(named)), user=user), key=lambda kit: kit.id):
         found[named[bytes(kit.public_key)]][kit.id] = bytes(kit.certificate).hex()
     return found

@@ -164,7 +164,7 @@ def upsert_held_shares_later(
                     ELSE {_IS_HERE.format("known.party, known.gid")}
                          OR (known.declaration IS NULL AND known.party = ANY(%s::bytea[])) END
     """  # noqa: S608 - all parts are constants
-    times = [each.isoformat() if each else "" for each in ends.values()]
+    times = [end.isoformat() if end else "" for end in ends.values()]
     execute_later(query, [*generation, replaces, kind, since, pause, list(ends), times, list(stored)])
 
 

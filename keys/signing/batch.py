@@ -35,7 +35,7 @@ def batch_request(
         _sign_in_separate_rooms(user, operation, scheme, requests, deadline)
     elif len(rooms) > 1:
         raise ApiError("bad_request_params", "a batch must name one room for all requests, or a different one for each")
-    elif len({(each["key_id"], each.get("relay_address"), each.get("room_size")) for each in requests}) > 1:
+    elif len({(request["key_id"], request.get("relay_address"), request.get("room_size")) for request in requests}) > 1:
         raise ApiError("bad_request_params", "requests in one room must name the same key, relay and room size")
     else:
         _sign_in_one_room(user, operation, scheme, requests, deadline)

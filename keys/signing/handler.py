@@ -116,14 +116,14 @@ class SignHandler(OneShotHandler):
 
     def finish(self, session: ProtocolSession, lease: Lease, result: Any) -> None:
         results = results_of(session, result) if is_batch(session) else [result]
-        missed = [index for index, each in enumerate(results) if isinstance(each, Abort)]
+        missed = [index for index, outcome in enumerate(results) if isinstance(outcome, Abort)]
         signed = [index for index in range(len(results)) if index not in missed]
         with transaction.atomic():
-            for item, each in zip(items_of(session), results, strict=True):
-                if isinstance(each, Abort):
-                    self.report_unsigned(session, item, each)
+            for item, outcome in zip(items_of(session), results, strict=True):
+                if isinstance(outcome, Abort):
+                    self.report_unsigned(session, item, outcome)
                 elif "effects" in item:
-                    SigningStep(session.share, item, "done", signature=signature_answer(each)).report()
+                    SigningStep(session.share, item, "done", signature=signature_answer(outcome)).report()
             lease.update(
                 later=session.operation_id is not None or bool(self.variant),
                 state=ProtocolSession.State.DONE,

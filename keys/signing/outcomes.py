@@ -130,8 +130,8 @@ def count_in_metrics(ending: Ending) -> None:
 def recent_failures() -> list[Failure]:
     """Return the last `FAILURES_KEPT` failures of the last hour, the latest first. Raises RedisError."""
     [stored] = redis_commands.send(("LRANGE", _failures_key(), 0, -1))
-    failures = (msgspec.json.decode(each, type=Failure) for each in stored)
-    return [each for each in failures if each.time > time.time() - FAILURES_LIFE]
+    failures = (msgspec.json.decode(encoded, type=Failure) for encoded in stored)
+    return [failure for failure in failures if failure.time > time.time() - FAILURES_LIFE]
 
 
 def _record(ending: Ending) -> None:
@@ -152,10 +152,10 @@ def _store_failures(failed: list[Ending]) -> None:
     now, key = time.time(), _failures_key()
     failures = [
         msgspec.json.encode(
-            Failure(now, each.error.message[:_MAX_MESSAGE], each.request_id, each.caller, each.at_fault)
+            Failure(now, ending.error.message[:_MAX_MESSAGE], ending.request_id, ending.caller, ending.at_fault)
         )
-        for each in failed
-        if each.error is not None
+        for ending in failed
+        if ending.error is not None
     ]
     if failures:
         with suppress(redis.RedisError):  # the metrics and the log have them

@@ -30,11 +30,15 @@ class FieldNames:
         self.names = frozenset(names)
         self._plain = {letters(name): name for name in self.names}
         # One slip keeps the first or the last letter, and nearly the length. This spares most comparisons.
-        self._outlines = {(len(each) + more, each[at]) for each in self._plain for more in (-1, 0, 1) for at in (0, -1)}
-        self._synonyms = {letters(each): name for name in sorted(self.names) for each in synonyms.get(name, "").split()}
-        hints = {letters(each): name for name in sorted(self.names) for each in PROTECTING.get(name, "").split()}
+        self._outlines = {
+            (len(spelling) + more, spelling[at]) for spelling in self._plain for more in (-1, 0, 1) for at in (0, -1)
+        }
+        self._synonyms = {
+            letters(synonym): name for name in sorted(self.names) for synonym in synonyms.get(name, "").split()
+        }
+        hints = {letters(synonym): name for name in sorted(self.names) for synonym in PROTECTING.get(name, "").split()}
         self._hints = {
-            each: name for each, name in (hints | self._synonyms | self._plain).items() if name in PROTECTING
+            spelling: name for spelling, name in (hints | self._synonyms | self._plain).items() if name in PROTECTING
         }
 
     def hinted(self, given: str, value: Any) -> str | None:
@@ -84,8 +88,8 @@ def hinted(name: str, value: Any, spellings: dict[str, str]) -> str | None:
     text = str(value)[:LONGEST] if isinstance(value, str | int) else "1"
     if _PATH.match(text) and "derivationpath" in spellings:
         return "derivation_path"
-    found = (spellings[each] for each in _readings(name[:LONGEST]) if each in spellings)
-    return next((each for each in found if each not in _FORMS or _FORMS[each].fullmatch(text)), None)
+    found = (spellings[reading] for reading in _readings(name[:LONGEST]) if reading in spellings)
+    return next((field for field in found if field not in _FORMS or _FORMS[field].fullmatch(text)), None)
 
 
 def may_refer(name: str, value: Any) -> bool:

@@ -42,7 +42,7 @@ def has_name(rows: QuerySet[Any], name: str) -> Q:
         return Q(name=name)
     # Python compares them, because PostgreSQL's `normalize` fails in a database that is not in UTF-8.
     others = rows.filter(OUTSIDE_ASCII).values_list("name", flat=True)
-    return Q(name__in={name, *(each for each in others if composed(each) == name)})
+    return Q(name__in={name, *(other for other in others if composed(other) == name)})
 
 
 def insert_named(row: ApiUser | Policy | Rule) -> bool:

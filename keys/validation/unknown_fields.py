@@ -194,7 +194,7 @@ class RequestSerializer(serializers.Serializer[Any]):
 
     @cached_property
     def _unsupported(self) -> dict[str, UnsupportedField]:
-        return {name: each for name, each in self._joined("unsupported").items() if name not in self.fields}
+        return {name: reason for name, reason in self._joined("unsupported").items() if name not in self.fields}
 
     @cached_property
     def _unsupported_names(self) -> FieldNames:
@@ -222,4 +222,4 @@ class RequestSerializer(serializers.Serializer[Any]):
         return FieldNames(names, {name: f"{SYNONYMS.get(name, '')} {own.get(name, '')}" for name in names})
 
     def _joined(self, table: str) -> dict[str, Any]:
-        return {name: each for base in type(self).__mro__[::-1] for name, each in vars(base).get(table, {}).items()}
+        return {name: value for base in type(self).__mro__[::-1] for name, value in vars(base).get(table, {}).items()}

@@ -24,7 +24,7 @@ def check_verdict(path: str, fields: Mapping[str, Any]) -> None:
     consents = _VERDICTS.get(verb, True)
     for name, value in islice(fields.items(), 2 * MAX_UNKNOWN):
         inside = () if is_own_data(name) else islice(wrapped(name, value), MAX_UNKNOWN)
-        if any(_verdict(*each, consents=consents) is (not consents) for each in ((name, value), *inside)):
+        if any(_verdict(*field, consents=consents) is (not consents) for field in ((name, value), *inside)):
             raise ValidationError(
                 {name: f"It says the opposite of `{verb}`. Only the route decides: call the right one."}
             )

@@ -53,7 +53,7 @@ class Approvals(ApiView):
     def get(self, request: Request) -> Response:
         """List the calls that wait or waited for an approval. Users see their own, admins see all."""
         page = paged(request, seen_by(principal_in(request), approvals()), approval_of)
-        add_party_names([each for each in page.data["results"] if keygen_ids_in(each)], keygen_ids_in)
+        add_party_names([approval for approval in page.data["results"] if keygen_ids_in(approval)], keygen_ids_in)
         return page
 
 

@@ -47,13 +47,13 @@ def decision_answer(request: Request, decision: Decision) -> dict[str, Any]:
 def _add_words(request: Request, answers: list[dict[str, Any]]) -> None:
     """Add the parties' names, and the effects of signatures in words. Only operators get the names of recipients."""
     add_party_names(answers, keygen_ids_in)
-    waiting = [each for each in answers if each["state"] == Decision.State.PROPOSED]
-    warned = warnings_about((each["kind"], each["subject"], each["statement"]) for each in waiting)
-    for each in waiting:
-        if texts := warned.get((each["kind"], each["subject"])):
-            each["ledger_warnings"] = texts
-    signing = [(each, effects) for each in answers if (effects := effects_to_sign(each["statement"]))]
-    known = vocabularies((each["statement"]["key_id"], effects) for each, effects in signing)
+    waiting = [answer for answer in answers if answer["state"] == Decision.State.PROPOSED]
+    warned = warnings_about((answer["kind"], answer["subject"], answer["statement"]) for answer in waiting)
+    for proposal in waiting:
+        if texts := warned.get((proposal["kind"], proposal["subject"])):
+            proposal["ledger_warnings"] = texts
+    signing = [(answer, effects) for answer in answers if (effects := effects_to_sign(answer["statement"]))]
+    known = vocabularies((answer["statement"]["key_id"], effects) for answer, effects in signing)
     for answer, effects in signing:
         statement = answer["statement"]
         vocabulary = known[statement["key_id"]].stating(statement.get("decimals"))

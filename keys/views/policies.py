@@ -282,7 +282,7 @@ class Evaluate(ApiView):
             for policy, rule, reason in found
         ]
         described = _described(share, asked, principal_in(request).kind == "user") if fields["action"] == "sign" else {}
-        return Response({"passes": all(each["passes"] for each in results), "verdicts": results} | described)
+        return Response({"passes": all(result["passes"] for result in results), "verdicts": results} | described)
 
 
 def _serializer_of(share: KeyShare, asked: dict[str, Any]) -> type[Serializer[Any]]:

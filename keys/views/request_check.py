@@ -46,10 +46,10 @@ def declared(view: type[APIView], method: str) -> Declared:
     schema = described()
     schema.view, schema.method = view(request=None, kwargs={}), method
     parameters = schema.get_override_parameters()
-    query = next((each for each in parameters if isinstance(each, type)), None)
+    query = next((parameter for parameter in parameters if isinstance(parameter, type)), None)
     # A DELETE that has fields takes them from its body or its query.
     body = schema.get_request_serializer() if method in ("POST", "PUT") or (method == "DELETE" and query) else None
-    headers = frozenset(each.name for each in (IDEMPOTENCY_KEY, PREFER) if each in parameters)
+    headers = frozenset(header.name for header in (IDEMPOTENCY_KEY, PREFER) if header in parameters)
     return Declared(body() if isinstance(body, type) else None, query() if query else None, headers)
 
 

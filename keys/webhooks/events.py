@@ -80,7 +80,7 @@ def queue_deliveries(event: str, *, endpoints: list[WebhookEndpoint], data: Mapp
         "data": with_party_names("", data),
     }
     payload = msgspec.json.encode(body).decode()
-    rows = [WebhookDelivery(endpoint=each, event=event, payload=payload, next_at=now) for each in endpoints]
+    rows = [WebhookDelivery(endpoint=endpoint, event=event, payload=payload, next_at=now) for endpoint in endpoints]
     WebhookDelivery.objects.bulk_create(rows)
     # If the broker does not answer, the periodic sweep sends the task later.
     transaction.on_commit(request_sending, robust=True)

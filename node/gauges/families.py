@@ -15,8 +15,8 @@ def gauge(name: str, meaning: str, value: float) -> GaugeMetricFamily:
 def gauges(name: str, meaning: str, label: str, values: Mapping[str, float]) -> GaugeMetricFamily:
     """Return a gauge with one label, and a series for each key of `values`."""
     family = GaugeMetricFamily(name, meaning, labels=[label])
-    for each, value in values.items():
-        family.add_metric([each], value)
+    for label_value, value in values.items():
+        family.add_metric([label_value], value)
     return family
 
 

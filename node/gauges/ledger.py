@@ -18,7 +18,10 @@ def holdings() -> Iterator[Metric]:
     yield gauge("vertex_recovery_kits", "Recovery kits in the ledger", Kit.objects.count())
     numbers = GaugeMetricFamily("vertex_holdings", "Old shares, unused new shares and copies", labels=_LABELS)
     ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the oldest of them, or 0", labels=_LABELS)
-    found = {(x["name"] or metrics.OTHER, x["kind"], x["state"]): (x["number"], x["oldest"]) for x in totals()}
+    found = {
+        (total["name"] or metrics.OTHER, total["kind"], total["state"]): (total["number"], total["oldest"])
+        for total in totals()
+    }
     empty = {(metrics.OTHER, kind, "due"): (0, None) for kind in Holding.Kind.values}
     empty[metrics.OTHER, Holding.Kind.BACKUP.value, "disputed"] = 0, None  # an alert asks for this state
     for labels, (number, oldest) in (empty | found).items():

@@ -51,11 +51,11 @@ class Alarms:
         """Yield a notice for each standing alarm. It is due once the alarm has held for its time."""
         if self._read_at is None or abs(now - self._read_at) >= READ_EVERY:
             standing = [*_standing(), *([("failing", "", "")] if self._signatures_fail(now) else [])]
-            self._since, self._read_at = {each: self._since.get(each, now) for each in standing}, now
+            self._since, self._read_at = {alarm: self._since.get(alarm, now) for alarm in standing}, now
             self._drills = list(lapsing_drills())
         yield from self._drills
         # A stop is read each time, because it can end between two readings of the others.
-        stops = {("stopped", each.stopped_at.isoformat(), "keys/stop/"): self._read_at for each in Stop.objects.all()}
+        stops = {("stopped", stop.stopped_at.isoformat(), "keys/stop/"): self._read_at for stop in Stop.objects.all()}
         for (name, about, page), since in (stops | self._since).items():
             sentence, minutes = ALARMS[name]
             yield Notice(
@@ -69,7 +69,7 @@ class Alarms:
     def _signatures_fail(self, now: datetime) -> bool:
         """Return whether three or more recent signatures have failed, and over 5 % of those that were not refused."""
         totals: Counter[str] = Counter()
-        for sample in (each for family in metrics.counts.totals() for each in family.samples):
+        for sample in (sample for family in metrics.counts.totals() for sample in family.samples):
             if sample.name == "vertex_signatures_total" and sample.labels["outcome"] != "refused":
                 totals[sample.labels["outcome"]] += int(sample.value)
         # Totals fall if Redis loses its data.
@@ -85,7 +85,7 @@ def _standing() -> Iterator[tuple[str, str, str]]:
         if (name := check.partition(" ")[0]) in ALARMS:
             yield name, "", ""
     for pk, alarms in Reshare.objects.exclude(alarms=[]).values_list("pk", "alarms"):
-        yield from ((each, str(pk), f"reshare/reshare/{pk}/change/") for each in alarms if each in ALARMS)
+        yield from ((alarm, str(pk), f"reshare/reshare/{pk}/change/") for alarm in alarms if alarm in ALARMS)
     for quorum in old_quorums():
         yield "old_quorum", quorum.gid, "audit/deletion/"
     for gid in disputed().values_list("gid", flat=True).distinct():
@@ -93,7 +93,7 @@ def _standing() -> Iterator[tuple[str, str, str]]:
     if KeyShare.objects.exclude(suspended="").filter(erased_at=None).exists():
         yield "suspended", "", ""
     yield from (("downgraded", signer, "") for signer in downgraded_signers())
-    yield from (("stuck", str(each.id), f"payments/{each.id}/") for each in unmined() if each.state == "stuck")
+    yield from (("stuck", str(status.id), f"payments/{status.id}/") for status in unmined() if status.state == "stuck")
 
 
 def lapsing_drills() -> Iterator[Notice]:

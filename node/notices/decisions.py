@@ -53,7 +53,11 @@ class DecisionNotice(Notice):
             return []
         counts = proposal is not None and statement_hash(question.statement) == bytes(proposal.statement_hash)
         agreement = Agreement(kind.people, question.involved, proposal if counts else None)
-        return [x for x in super().audience(recipients) if x.operator is None or _may_decide(x.operator, agreement)]
+        return [
+            recipient
+            for recipient in super().audience(recipients)
+            if recipient.operator is None or _may_decide(recipient.operator, agreement)
+        ]
 
     def text(self) -> str:
         name = _name_of(self.subject)
@@ -102,14 +106,14 @@ def waiting_decisions(now: datetime) -> Iterator[Notice]:
     rows = Decision.objects.filter(state=Decision.State.PROPOSED, created_at__gt=now - LIFE, kind__in=[*DECISION_KINDS])
     columns = rows.order_by("created_at").values_list("id", "kind", "subject", "proposed_by", "created_at", *_DEADLINES)
     for pk, kind, subject, proposer, since, *stated in columns:
-        ends = [since + LIFE, *(datetime.fromisoformat(each.replace(" UTC", "Z")) for each in stated if each)]
+        ends = [since + LIFE, *(datetime.fromisoformat(text.replace(" UTC", "Z")) for text in stated if text)]
         if kind == DeleteShare.name and subject in deletions:
             ends += deletions.pop(subject)[1]
         notice = _notice(kind, subject, pk, proposer)
         if kind == kept_backups.KIND and (waiting := kept_backups.waiting_decision(UUID(subject))) is not None:
             ends, notice = [waiting.until], replace(notice, sentence=f"{notice.sentence} until {_time(waiting.until)}")
-        for each in _with_reminder(notice, since, ends, now):
-            yield replace(each, is_due=False) if pk in held else each
+        for occurrence in _with_reminder(notice, since, ends, now):
+            yield replace(occurrence, is_due=False) if pk in held else occurrence
     for subject, (since, ends) in deletions.items():
         if since <= now:
             yield from _with_reminder(_notice(DeleteShare.name, subject, None, None), since, ends, now)
@@ -156,7 +160,7 @@ def _time(at: datetime) -> str:
 
 def _with_reminder(notice: Notice, since: datetime, ends: Iterable[datetime], now: datetime) -> list[Notice]:
     """Return the notice. Shortly before the next of its deadlines, only a reminder is due."""
-    end = min((each for each in ends if each > now), default=None)
+    end = min((deadline for deadline in ends if deadline > now), default=None)
     if end is None or end - since < SHORTEST or end - now > min(SOON, (end - since) / 4):
         return [notice]
     when = _time(end)

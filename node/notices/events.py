@@ -24,7 +24,7 @@ _OUTCOMES: dict[str, str] = {
 def events_after(seq: int) -> tuple[list[Notice], int]:
     """Return the notices of the next events after the number `seq`, and the number of the last event read."""
     events = list(Event.objects.filter(action__in=list(_READERS), seq__gt=seq).order_by("seq")[:BATCH])
-    notices = [replace(notice, seq=each.seq) for each in events if (notice := _read(each))]
+    notices = [replace(notice, seq=event.seq) for event in events if (notice := _read(event))]
     return notices, events[-1].seq if events else seq
 
 

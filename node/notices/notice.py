@@ -39,9 +39,10 @@ class Notice:
     def audience(self, recipients: Sequence[Recipient]) -> list[Recipient]:
         """Return the recipients that get the message: chat channels, and operators who may see the console's pages."""
         return [
-            each
-            for each in recipients
-            if each.operator is None or (each.operator.may_sign_in and each.operator.has_perm("audit.view_decision"))
+            recipient
+            for recipient in recipients
+            if recipient.operator is None
+            or (recipient.operator.may_sign_in and recipient.operator.has_perm("audit.view_decision"))
         ]
 
     def text(self) -> str:

@@ -38,26 +38,28 @@ def queue_messages(alarms: Alarms) -> None:
     schedule_due_messages()
     now = clock.now()
     lasting = [*_read("alarms", alarms.notices(now)), *_read("decisions", waiting_decisions(now))]
-    events, seq = events_after(min(each.seq for each in recipients))
+    events, seq = events_after(min(recipient.seq for recipient in recipients))
     # A recipient outside a notice's audience gets its topic with this suffix, and is checked again when that changes.
     passed = f"@{int(now.timestamp()) // RECONSIDER}"
-    standing = {each.topic + suffix for each in lasting for suffix in ("", passed)}
-    topics = {each.id: standing.intersection(each.topics) for each in recipients}  # an ended alarm can come again
+    standing = {notice.topic + suffix for notice in lasting for suffix in ("", passed)}
+    topics = {
+        recipient.id: standing.intersection(recipient.topics) for recipient in recipients
+    }  # an ended alarm can come again
     messages: dict[UUID, list[Message]] = defaultdict(list)
     for notice in (*lasting, *events):
-        new = [each for each in recipients if notice.is_new_to(each, topics[each.id])]
-        new = [each for each in new if notice.topic + passed not in topics[each.id]]
+        new = [recipient for recipient in recipients if notice.is_new_to(recipient, topics[recipient.id])]
+        new = [recipient for recipient in new if notice.topic + passed not in topics[recipient.id]]
         if not new or (written := _messages(notice, new)) is None:
             continue
         for message in written:
             messages[message.recipient_id].append(message)
         if notice.seq is None:
             told = {message.recipient_id for message in written}
-            for each in new:
-                topics[each.id].add(notice.topic if each.id in told else notice.topic + passed)
-    for each in recipients:
-        if topics[each.id] != set(each.topics) or seq > each.seq:
-            _store(each, messages[each.id], topics[each.id], seq, now)
+            for recipient in new:
+                topics[recipient.id].add(notice.topic if recipient.id in told else notice.topic + passed)
+    for recipient in recipients:
+        if topics[recipient.id] != set(recipient.topics) or seq > recipient.seq:
+            _store(recipient, messages[recipient.id], topics[recipient.id], seq, now)
 
 
 def _read(what: str, notices: Iterator[Notice]) -> Iterator[Notice]:
@@ -78,8 +80,8 @@ def _messages(notice: Notice, recipients: list[Recipient]) -> list[Message] | No
         return None
     occasion = None if notice.seq is None else notice.topic
     return [
-        Message(recipient=each, kind=notice.kind, sentence=sentence, page=notice.page, occasion=occasion)
-        for each in audience
+        Message(recipient=recipient, kind=notice.kind, sentence=sentence, page=notice.page, occasion=occasion)
+        for recipient in audience
     ]
 
 

@@ -34,7 +34,7 @@ def custodian_refusal(state: PlanState) -> PlanRefusal | None:
 def record_consent(header: Header) -> None:
     """Journal a header before this party signs it, unless one with the same terms is there. Hold the share's lock."""
     signed = _consents(header.public_key)
-    if all(each.terms != header.terms for each in signed):
+    if all(signed_header.terms != header.terms for signed_header in signed):
         keystore().journal.replace(_consents_name(header.public_key), msgspec.msgpack.encode([*signed, header]))
 
 
@@ -52,10 +52,10 @@ def has_room(header: Header) -> bool:
 
     Each header that this party has signed counts, because another party may have completed its certificate.
     """
-    known = [each.header for each in read_kits(Q(public_key=header.public_key), user=None)]
+    known = [kit.header for kit in read_kits(Q(public_key=header.public_key), user=None)]
     sizes = defaultdict[Hashable, int](int)
-    for each in (*known, *_consents(header.public_key), header):
-        sizes[each.terms] = max(sizes[each.terms], len(encode(each)) + 140 * len(each.parties))
+    for kit_header in (*known, *_consents(header.public_key), header):
+        sizes[kit_header.terms] = max(sizes[kit_header.terms], len(encode(kit_header)) + 140 * len(kit_header.parties))
     return sum(sizes.values()) <= min(MAX_NAMED_BYTES, MAX_IN_RECORD // len(header.parties))
 
 

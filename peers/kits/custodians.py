@@ -61,7 +61,7 @@ def conflict_of(custodian: KitCustodian, *, may_enrol: bool) -> str | None:
 
 def subject_names(ids: Collection[str]) -> dict[str, str]:
     """Return the name for each subject of an event or decision that is about a custodian."""
-    return {each: each.removeprefix(SUBJECT) for each in ids if each.startswith(SUBJECT)}
+    return {subject: subject.removeprefix(SUBJECT) for subject in ids if subject.startswith(SUBJECT)}
 
 
 def challenge_for(*, public_key: str, actor: str) -> str:

@@ -50,7 +50,7 @@ class MakeKit(PlanDecision):
             raise ApiError("already_voted", f"this request ends, because {refusal.text}")
         plan, idle = state.content, state.in_stage("idle")
         shares = (
-            KeyShare.objects.select_related("user__owner").defer("sealed_share").in_bulk([x.share_id for x in idle])
+            KeyShare.objects.select_related("user__owner").defer("sealed_share").in_bulk([key.share_id for key in idle])
         )
         earlier = _kits_by_key([bytes(share.public_key or b"") for share in shares.values()])
         keys = []
@@ -141,6 +141,6 @@ def check_confirmed(confirmed: ConfirmedCustodian, custodians: list[dict[str, An
 def _kits_by_key(public_keys: list[bytes]) -> defaultdict[bytes, list[dict[str, Any]]]:
     found = defaultdict[bytes, list[dict[str, Any]]](list)
     for kit in read_kits(Q(public_key__in=public_keys), user=None):
-        custodians = [fingerprint(each.key) for each in kit.header.custodians]
+        custodians = [fingerprint(custodian.key) for custodian in kit.header.custodians]
         found[bytes(kit.public_key)].append({"id": kit.id, "threshold": kit.header.threshold, "custodians": custodians})
     return found

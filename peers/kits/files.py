@@ -32,7 +32,7 @@ def unfinished_kits(plan_ids: Collection[UUID]) -> QuerySet[KitFile]:
 
 def download(kits: QuerySet[KitFile], *, actor: str) -> FileResponse:
     """Return some of `stored_kits` as one file, and record an event for each. Raise `not_found` if there are none."""
-    if not (rows := sorted(kits, key=lambda each: (each.index, each.created_at))):
+    if not (rows := sorted(kits, key=lambda kit: (kit.index, kit.created_at))):
         remedy = "Check the id, and that the request has ended. A vertex that has joined or was restored since has none"
         raise ApiError("not_found", f"this vertex has no file of such a kit. {remedy}: download it at a peer")
     with ExitStack() as on_error:

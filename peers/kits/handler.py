@@ -119,7 +119,9 @@ def _custodians(state: PlanState, index: int) -> tuple[Custodian, ...]:
         vertex: bytes.fromhex(proof.party) for vertex, proof in state.proofs[index].items()
     }
     parties[None] = OUTSIDE
-    return tuple(Custodian(bytes.fromhex(each.key), parties[each.owner]) for each in state.content.custodians)
+    return tuple(
+        Custodian(bytes.fromhex(custodian.key), parties[custodian.owner]) for custodian in state.content.custodians
+    )
 
 
 @transaction.atomic

@@ -58,7 +58,7 @@ def kit_request(
             dict[Quorums, list[KeyInPlan]](),
             dict[Quorums, Any](),
         )
-        for share in (each for each in shares if each.id not in errors):
+        for share in (share for share in shares if share.id not in errors):
             try:
                 quorum = _quorum(holders, share)
                 chosen = named or [
@@ -72,7 +72,7 @@ def kit_request(
             raise_first(errors, shares if len(shares) > 1 else ())
         left_out = {key_in_plan(share).public_key: errors[share.id].message for share in shares if share.id in errors}
         states = store_plans(caller, "kit", members, in_parts(groups), left_out=left_out, further=kits)
-        return [each.plan for each in states], left_out
+        return [state.plan for state in states], left_out
 
 
 def _quorum(holders: PartyHolders, share: KeyShare) -> Quorums:
@@ -128,7 +128,7 @@ def _named(names: Sequence[str] | None, brought: Sequence[Custodian]) -> list[Cu
 
 
 def _only_one_of(vertex: str, enrolled: Sequence[Custodian], members: Members) -> Custodian:
-    owned, owner = [each for each in enrolled if each.owner == vertex], members.name(vertex)
+    owned, owner = [custodian for custodian in enrolled if custodian.owner == vertex], members.name(vertex)
     if not owned:
         raise ApiError(_BAD, f"custodians: no custodian of {owner} is enrolled here. Bring new ones, or name others")
     if len(owned) > 1:
@@ -146,11 +146,13 @@ def _kit(
     if not 1 <= needed <= len(chosen):
         text = f"threshold: {needed} of {len(chosen)} custodians is impossible. Name more, or another threshold"
         raise ApiError("bad_n_and_t_params", text)
-    for each in chosen:
-        if each.owner is not None and each.owner not in quorum.old:
-            text = f"custodians: {each.name} belongs to {members.name(each.owner)}, which holds no share of this key"
+    for choice in chosen:
+        if choice.owner is not None and choice.owner not in quorum.old:
+            text = (
+                f"custodians: {choice.name} belongs to {members.name(choice.owner)}, which holds no share of this key"
+            )
             raise ApiError(_BAD, f"{text}. Choose another one")
-    fewest = fewest_owners(needed, [each.owner or "" for each in chosen])
+    fewest = fewest_owners(needed, [choice.owner or "" for choice in chosen])
     if fewest < quorum.old_threshold and not accept_kit_risk:
         owners = "a single owner" if fewest == 1 else f"only {fewest} owners"
         text = f"the custodians of {owners} could recover a key that {quorum.old_threshold} companies guard"

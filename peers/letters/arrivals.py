@@ -76,7 +76,7 @@ class Arrivals:
         # Any relay can fill a letterbox's list. So an address that only this relay knows has a second one.
         letterbox = self._letterboxes[address]
         lists = [letterbox] if address == letterbox else [letterbox, f"{letterbox} {address}"]
-        return None if any(self._push(each, letter) for each in lists) else "flood"
+        return None if any(self._push(list_name, letter) for list_name in lists) else "flood"
 
     def _push(self, letterbox: str, letter: bytes) -> bool:
         name, self._last = _list(letterbox), time.monotonic()

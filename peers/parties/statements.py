@@ -23,7 +23,7 @@ from peers.plans.members import Members
 def on_callers_changed(*, shares: QuerySet[KeyShare], **_: Any) -> None:
     """Record that the other holders of these shares' keys need new statements."""
     held = shares.filter(state__in=(*KeyShare.SIGNING, KeyShare.State.QUARANTINED)).values_list("id", flat=True)
-    CallersChange.objects.bulk_create((CallersChange(share_id=each) for each in held), batch_size=1_000)
+    CallersChange.objects.bulk_create((CallersChange(share_id=share_id) for share_id in held), batch_size=1_000)
 
 
 def ask_again_about(parties: Iterable[bytes | memoryview], shares: QuerySet[KeyShare]) -> None:

@@ -53,28 +53,32 @@ class Access:
 
     def schedule(self, present: Collection[str]) -> tuple[int | None, bool]:
         """Return the old holders' shortest schedule, and whether all present ones follow it without operators."""
-        stated = [self.stated.get(each, Grant()) for each in self.plan.old if each in present]
-        days = shortest(*(each.refresh_days for each in stated))
-        return days, days is not None and all(each.confirms_refresh for each in stated)
+        stated = [self.stated.get(holder, Grant()) for holder in self.plan.old if holder in present]
+        days = shortest(*(grant.refresh_days for grant in stated))
+        return days, days is not None and all(grant.confirms_refresh for grant in stated)
 
     def signs_now(self, holder: str, caller: str) -> bool | None:
         """Return whether an old holder signs for a vertex, or None without a statement. Its own word is ignored."""
         if holder in self.stated:
             return self._number[caller] in self.stated[holder].callers
-        witnesses = (self.stated[each] for each in self.plan.old if each in self.stated and each != caller)
-        reports = [each.reports[self._number[holder]] for each in witnesses if self._number[holder] in each.reports]
+        witnesses = (self.stated[witness] for witness in self.plan.old if witness in self.stated and witness != caller)
+        reports = [
+            witness.reports[self._number[holder]] for witness in witnesses if self._number[holder] in witness.reports
+        ]
         known = reports and holder in self.plan.leaving
-        return all(self._number[caller] in each for each in reports) if known else None
+        return all(self._number[caller] in callers for callers in reports) if known else None
 
     @cached_property
     def default_callers(self) -> set[str]:
         """The vertices for which a joining one signs by default, wherever a rule judges what is signed."""
         if self.plan.callers is not None:
             return set(self.plan.callers)
-        return {each for each in self.plan.new if self.plan.kind == "key" or self._all_sign_for(each)}
+        return {vertex for vertex in self.plan.new if self.plan.kind == "key" or self._all_sign_for(vertex)}
 
     def _all_sign_for(self, caller: str) -> bool:
-        if any(self._number[caller] in self.stated[each].refused for each in self.plan.old if each in self.stated):
+        if any(
+            self._number[caller] in self.stated[holder].refused for holder in self.plan.old if holder in self.stated
+        ):
             return False
         answers = {self.signs_now(holder, caller) for holder in self.plan.old if holder != caller} - {None}
         return all(answers) if answers else caller == self.plan.initiator
@@ -90,7 +94,7 @@ class Access:
 
     def new_callers(self, *, without: str | None = None) -> list[str]:
         """Return the vertices that may get signatures afterwards and not now, if the vertex `without` takes no part."""
-        return [each for each in self.plan.new if each != without and self._may_gain(each, without)]
+        return [vertex for vertex in self.plan.new if vertex != without and self._may_gain(vertex, without)]
 
     def _may_gain(self, caller: str, without: str | None) -> bool:
         old_holders = [holder for holder in self.plan.old if holder not in (caller, without)]
@@ -117,10 +121,10 @@ class Access:
     @property
     def former(self) -> int:
         """The number of today's holders that are in neither quorum. A false statement can only raise it."""
-        return max((each.former for each in self.stated.values()), default=0)
+        return max((grant.former for grant in self.stated.values()), default=0)
 
     @property
     def smallest_threshold(self) -> int:
         """The smallest t of both quorums and of today's earlier ones. A false statement can only lower it."""
-        earlier = filter(None, (each.threshold for each in self.stated.values()))
+        earlier = filter(None, (grant.threshold for grant in self.stated.values()))
         return min(self.plan.old_threshold, self.plan.new_threshold, *earlier)

@@ -131,7 +131,7 @@ def _verified(received: ReceivedLetter, sender: str, letter: Ask, members: Membe
             raise LetterRefused("invalid")
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
         raise LetterRefused("invalid") from error
-    present = [each for each in content.members if each not in letter.absent]
+    present = [vertex for vertex in content.members if vertex not in letter.absent]
     if content.id != letter.plan or not is_sound(content) or not works_without(content, letter.absent):
         raise LetterRefused("invalid")
     if members.own not in present or content.initiator == members.own or sender not in present:
@@ -236,7 +236,9 @@ def _on_position(received: ReceivedLetter, sender: str, letter: Position, state:
             plan.turn = max(plan.turn, letter.turn)  # this vertex's database may have been restored
         relay_choice.record_answer(state, sender, received.relay)
         driving.record(state, sender, letter)
-        _confirm_decision(state, as_of=datetime.fromtimestamp(min(state.heard[each].at for each in state.others), UTC))
+        _confirm_decision(
+            state, as_of=datetime.fromtimestamp(min(state.heard[vertex].at for vertex in state.others), UTC)
+        )
 
 
 def _confirm_decision(state: PlanState, *, as_of: datetime) -> None:
@@ -251,7 +253,7 @@ def _on_start(received: ReceivedLetter, sender: str, letter: Start, state: PlanS
         return
     is_ready = state.plan.ended_at is None and own_part.stage_of(state) == "ready"
     refusals = []
-    for attempt in {each.index: each for each in letter.attempts if each.index < len(state.keys)}.values():
+    for attempt in {attempt.index: attempt for attempt in letter.attempts if attempt.index < len(state.keys)}.values():
         try:
             if not is_ready:
                 raise LetterRefused("not_approved")

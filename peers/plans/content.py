@@ -79,7 +79,7 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
     @property
     def fewest_owners(self) -> int:
         """The least number of companies whose custodians can open the plan's kits."""
-        return fewest_owners(self.kit_threshold, [each.owner or "" for each in self.custodians])
+        return fewest_owners(self.kit_threshold, [custodian.owner or "" for custodian in self.custodians])
 
     @property
     def members(self) -> list[str]:
@@ -89,12 +89,12 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
     @property
     def joining(self) -> list[str]:
         """The vertices that get their first share."""
-        return [each for each in self.new if each not in self.old]
+        return [vertex for vertex in self.new if vertex not in self.old]
 
     @property
     def leaving(self) -> list[str]:
         """The vertices that have no share afterwards."""
-        return [each for each in self.old if each not in self.new]
+        return [vertex for vertex in self.old if vertex not in self.new]
 
     @property
     def unnamed(self) -> int:
@@ -160,8 +160,8 @@ def is_sound(plan: PlanContent) -> bool:
 def _is_sound_kit(plan: PlanContent) -> bool:
     brought = [custodian for custodian in plan.custodians if custodian.name]
     return (
-        1 <= plan.kit_threshold <= len({each.key for each in plan.custodians}) == len(plan.custodians)
-        and all(each.owner in (None, *plan.old) for each in plan.custodians)
+        1 <= plan.kit_threshold <= len({custodian.key for custodian in plan.custodians}) == len(plan.custodians)
+        and all(custodian.owner in (None, *plan.old) for custodian in plan.custodians)
         and len({custodian.name.lower() for custodian in brought}) == len(brought)
         and all(NAME.fullmatch(custodian.name) and len(custodian.name) <= MAX_BROUGHT_NAME for custodian in brought)
         and all(is_public_key(bytes.fromhex(custodian.key)) for custodian in brought)

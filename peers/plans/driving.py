@@ -121,13 +121,13 @@ def _may_start(state: PlanState, key: KeyState) -> bool:
     heard = [state.heard[vertex] for vertex in state.others]
     if not relay_choice.is_shared(state):
         return False
-    if state.plan.kind == "kit" and (key.index in state.waiting or any(key.index in each.busy for each in heard)):
+    if state.plan.kind == "kit" and (key.index in state.waiting or any(key.index in report.busy for report in heard)):
         return False
     if key.row.tried_at is not None:
         failed = key.row.tried_at.timestamp()
         if state.now.timestamp() < failed + min(settings.VERTEX_SWEEP * 2 ** (key.row.attempts - 2), longest_pause()):
             return False
-        if any(each.at <= failed or key.index in each.busy for each in heard):
+        if any(report.at <= failed or key.index in report.busy for report in heard):
             return False
     return all(vertex in state.proofs[key.index] for vertex in state.content.new)
 
@@ -181,9 +181,9 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
     plan, content, idle = state.plan, state.content, state.in_stage("idle")
     is_new = heard.stage == "unknown"
     lacks = bool(idle) and (plan.opened_at is None or any(key.row.attempts for key in idle) or _lacks(state, vertex))
-    old = [each for each in state.present if each in content.old and each != vertex]
+    old = [holder for holder in state.present if holder in content.old and holder != vertex]
     proven = old if opens else [state.own] if is_new and state.own in old else []
-    passing = [each for each in state.present if content.passes_rules(each) and each != vertex]
+    passing = [holder for holder in state.present if content.passes_rules(holder) and holder != vertex]
     return Ask(
         plan.id,
         plan.turn,
@@ -191,8 +191,8 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
         plan.signature if is_new else None,
         plan.absent,
         open=opens,
-        proofs={each: _proofs_of(state, each) for each in proven},
-        rules={each: state.rules[each] for each in passing} if opens and vertex in content.joining else {},
+        proofs={member: _proofs_of(state, member) for member in proven},
+        rules={member: state.rules[member] for member in passing} if opens and vertex in content.joining else {},
         wants_proofs=is_new or lacks,
         request_id=plan.request_id if is_new else "",
         callers=state.callers if opens else {},

@@ -65,8 +65,8 @@ def _discard_unused(state: PlanState) -> None:
     ids = set(made.select_for_update(of=("self",)).values_list("id", flat=True))
     ids -= set(ProtocolSession.objects.filter(share__in=ids, finished_at=None).values_list("share_id", flat=True))
     KeyShare.objects.filter(id__in=ids).update(state=KeyShare.State.DISCARDED, erased_at=Now())
-    for each in sorted(ids):
-        audit.record(action="key.expired", actor="system", subject=str(each), data={})
+    for share_id in sorted(ids):
+        audit.record(action="key.expired", actor="system", subject=str(share_id), data={})
 
 
 def _answer(operation_id: UUID, state: PlanState) -> None:
@@ -77,19 +77,19 @@ def _answer(operation_id: UUID, state: PlanState) -> None:
     others = Plan.objects.filter(operation=operation_id).exclude(id=state.plan.id)
     if call is None or others.filter(ended_at=None).exists():
         return
-    states = sorted([state, *map(read, others)], key=lambda each: each.plan.created_at)
-    if not any(each.in_stage("done") for each in states):
+    states = sorted([state, *map(read, others)], key=lambda plan_state: plan_state.plan.created_at)
+    if not any(plan_state.in_stage("done") for plan_state in states):
         operations.finish(operation_id=call.id, error=_error(states[0], _about_unfinished(states)))
         return
     of_many = {"move": _moved, "kit": _kits}.get(call.action)
     result = of_many(states, call.arguments.get("left_out", {})) if of_many else _made(state)
-    if refusing := sorted({name for each in states for name in progress.without_grant(each)}):
+    if refusing := sorted({name for plan_state in states for name in progress.without_grant(plan_state)}):
         result["without_grant"] = refusing
     operations.finish(operation_id=call.id, result=result)
 
 
 def _about_unfinished(states: Sequence[PlanState]) -> str:
-    number = unfinished_kits([each.plan.id for each in states if each.plan.kind == "kit"]).count()
+    number = unfinished_kits([plan_state.plan.id for plan_state in states if plan_state.plan.kind == "kit"]).count()
     return f". Kits of failed attempts may exist, and stay in the ledger: {number}" if number else ""
 
 
@@ -104,8 +104,8 @@ def _error(state: PlanState, note: str) -> ApiError:
         text += f". To go on without {state.members.name(cause.vertex)}, repeat the call and name it in `absent`"
     elif cause.code == "no_key" or (cause.code == "late" and state.content.old and state.plan.opened_at is None):
         text += f". {IF_GONE}"
-    peers = [each for each in progress.outcomes_of(state) if each["name"] != settings.VERTEX_NAME]
-    waited = cause.code == "late" and any(each["outcome"] == "approval" for each in progress.outcomes_of(state))
+    peers = [outcome for outcome in progress.outcomes_of(state) if outcome["name"] != settings.VERTEX_NAME]
+    waited = cause.code == "late" and any(outcome["outcome"] == "approval" for outcome in progress.outcomes_of(state))
     return ApiError("policy_validation_failed" if waited else refusal.err_type, text + note, peers=peers)
 
 
@@ -120,14 +120,14 @@ def _made(state: PlanState) -> dict[str, Any]:
 
 
 def _moved(states: Sequence[PlanState], left_out: dict[str, str]) -> dict[str, Any]:
-    keys = [(each.content.keys[key.index].public_key, key) for each in states for key in each.keys]
+    keys = [(plan_state.content.keys[key.index].public_key, key) for plan_state in states for key in plan_state.keys]
     failed = {public_key: key.refusal.text for public_key, key in keys if key.refusal and not key.row.done}
     moved = [public_key for public_key, key in keys if key.row.done]
-    return {"move_ids": [str(each.plan.id) for each in states], "moved": moved, "failed": left_out | failed}
+    return {"move_ids": [str(plan_state.plan.id) for plan_state in states], "moved": moved, "failed": left_out | failed}
 
 
 def _kits(states: Sequence[PlanState], left_out: dict[str, str]) -> dict[str, Any]:
-    ids = [each.plan.id for each in states]
+    ids = [plan_state.plan.id for plan_state in states]
     return {
         "plan_ids": list(map(str, ids)),
         "kits": dict(stored_kits().filter(plan_id__in=ids).values_list("public_key", "id")),

@@ -42,12 +42,12 @@ def quorums_of(state: PlanState) -> dict[str, Any]:
     plan, names = state.content, state.members.names
     unproven = state.plan.unseated or {"vertices": [], "names": [STRANGER] * plan.unnamed}
     leaving, absent = (
-        [*names(each for each in vertices if each not in unproven["vertices"]), *unproven["names"]]
+        [*names(vertex for vertex in vertices if vertex not in unproven["vertices"]), *unproven["names"]]
         for vertices in (plan.leaving, state.plan.absent)
     )
     return {
         "initiator": state.members.name(plan.initiator),
-        "staying": names(each for each in plan.old if each in plan.new),
+        "staying": names(vertex for vertex in plan.old if vertex in plan.new),
         "leaving": leaving,
         "joining": names(plan.joining),
         "absent": absent,
@@ -64,7 +64,7 @@ def role_of(plan: PlanContent, vertex: str) -> str:
 
 def digits_by_name(state: PlanState) -> dict[str, str]:
     """Return the digits of each vertex that takes part."""
-    pems = {state.members.name(each): state.members.pem(each) for each in state.present}
+    pems = {state.members.name(vertex): state.members.pem(vertex) for vertex in state.present}
     return {name: digits_of(pem) for name, pem in pems.items() if pem is not None}
 
 
@@ -72,9 +72,9 @@ def passed_on(state: PlanState) -> list[list[dict[str, Any]]]:
     """Return the different policies that the other vertices pass on for each key. Equal ones are the same object."""
     by_key: list[dict[bytes, dict[str, Any]]] = [{} for _ in state.content.keys]
     for vertex, rules in sorted(state.rules.items()):
-        policies = [(msgspec.json.encode(each), msgspec.to_builtins(each)) for each in rules.policies]
+        policies = [(msgspec.json.encode(policy), msgspec.to_builtins(policy)) for policy in rules.policies]
         for found, positions in zip(by_key, rules.by_key, strict=True):
-            found |= dict(policies[each] for each in positions if vertex != state.own)
+            found |= dict(policies[position] for position in positions if vertex != state.own)
     return [[policy for policy in found.values() if policy["rules"]] for found in by_key]
 
 
@@ -107,7 +107,7 @@ def store_key_facts(state: PlanState, *, with_forecast: bool = False) -> None:
 def _public_facts(state: PlanState, key: KeyState, holders: Mapping[str, str | None]) -> dict[str, Any]:
     """Return a key's name and quorums. `joining` has the vertices whose parties are made after the decision."""
     plan, members, about = state.content, state.members, state.content.keys[key.index]
-    proven = {keygen_id(proof.party): each for each, proof in state.proofs[key.index].items() if each in plan.old}
+    proven = {keygen_id(proof.party): vertex for vertex, proof in state.proofs[key.index].items() if vertex in plan.old}
     old = {
         party: members.name(proven[party]) if party in proven else holders.get(party) or UNSIGNED
         for party in map(keygen_id, about.parties)

@@ -36,7 +36,7 @@ class _Stated(Struct, frozen=True):
 def encode(grants: Iterable[Grant]) -> str:
     """Return the text of a statement about these keys. Equal grants stand once."""
     positions: dict[bytes, int] = {}
-    by_key = [positions.setdefault(msgspec.json.encode(each), len(positions)) for each in grants]
+    by_key = [positions.setdefault(msgspec.json.encode(grant), len(positions)) for grant in grants]
     return msgspec.json.encode({"grants": list(map(msgspec.Raw, positions)), "by_key": by_key}).decode()
 
 
@@ -49,7 +49,9 @@ def _decode(text: str) -> list[Grant]:
 def state_own(state: PlanState, shares: Mapping[Any, KeyShare], passed_on: Sequence[Policies]) -> Callers:
     """Sign and store this vertex's statement. `shares` are its old ones by id, and `passed_on` each key's policies."""
     grants = _as_joiner(state) if state.joins else _as_holder(state, shares)
-    judged = (structs.replace(grant, judges=any_judges(each)) for grant, each in zip(grants, passed_on, strict=True))
+    judged = (
+        structs.replace(grant, judges=any_judges(policies)) for grant, policies in zip(grants, passed_on, strict=True)
+    )
     signed = signatures.sign_callers(state.digest, encode(judged))
     state.keep_callers(state.own, signed)
     return signed
@@ -68,7 +70,7 @@ def _numbers(state: PlanState, vertices: Collection[str]) -> list[int]:
 def _as_joiner(state: PlanState) -> list[Grant]:
     owner = ApiUser.objects.filter(name=state.members.name(state.content.initiator)).first()
     keys = [KeyShare(user=owner or ApiUser())]
-    keys += [KeyShare(user=each.user, policy_id=each.policy_id) for each in covering(state)]
+    keys += [KeyShare(user=approval.user, policy_id=approval.policy_id) for approval in covering(state)]
     names = set[str]().union(*callers_by_share(keys).values())
     return [Grant(_numbers(state, state.members.vertices(names)))] * len(state.keys)
 
@@ -82,15 +84,23 @@ def _as_holder(state: PlanState, shares: Mapping[Any, KeyShare]) -> Iterator[Gra
             yield Grant()
             continue
         share = shares[key.share_id]
-        held = {fingerprint(last[each].peer.identity_key): last[each].callers for each in share.parties if each in last}
+        held = {
+            fingerprint(last[party].peer.identity_key): last[party].callers for party in share.parties if party in last
+        }
         leaving = members.names({*plan.leaving, *held} - {*plan.new})
-        stated = {each: {*vertices} for each, vertices in held.items() if vertices is not None}
-        omitted = [vertices for each, vertices in stated.items() if each not in plan.old]
+        stated = {holder: {*vertices} for holder, vertices in held.items() if vertices is not None}
+        omitted = [vertices for holder, vertices in stated.items() if holder not in plan.old]
         yield Grant(
             callers=_numbers(state, members.vertices(callers[share.id])),
             adds=_numbers(state, members.vertices(successions.of(share, leaving)["joining"])),
-            reports={plan.members.index(x): _numbers(state, stated[x]) for x in plan.leaving if x in stated},
-            refused=_numbers(state, [each for each in plan.new if any(each not in x for x in omitted)]),
+            reports={
+                plan.members.index(leaver): _numbers(state, stated[leaver])
+                for leaver in plan.leaving
+                if leaver in stated
+            },
+            refused=_numbers(
+                state, [vertex for vertex in plan.new if any(vertex not in granted for granted in omitted)]
+            ),
             former=days[share.id].parties - len(share.parties),
             threshold=days[share.id].threshold,
             refresh_days=refresh_days(share),
@@ -114,7 +124,7 @@ def take(state: PlanState, vertex: str, callers: Callers | None) -> None:
 
 def access_of(state: PlanState, key: KeyState, chosen: Mapping[str, Collection[str]] = {}) -> Access:
     """Return the statements about one key. `Access` describes `chosen`."""
-    stated = {vertex: _decode(each.text)[key.index] for vertex, each in state.callers.items()}
+    stated = {vertex: _decode(statement.text)[key.index] for vertex, statement in state.callers.items()}
     return Access(state.content, stated, chosen)
 
 
@@ -130,22 +140,23 @@ def withdrawn(state: PlanState) -> list[KeyState]:
     return [
         key
         for key in idle
-        if not {keeping[each] for each in stated[key.index].callers if each in keeping} <= callers[key.share_id]
+        if not {keeping[position] for position in stated[key.index].callers if position in keeping}
+        <= callers[key.share_id]
     ]
 
 
 def forecast_of(state: PlanState, key: KeyState) -> dict[str, Any]:
     """Return the names of the vertices whose signing a plan changes with default terms, and the holders of its day."""
     plan, names, access = state.content, state.members.names, access_of(state, key)
-    joining = [each for each in plan.joining if each != state.own]
-    passing = [access.stated.get(each) for each in state.present if plan.passes_rules(each)]
-    is_judged = any(each is None or each.judges for each in passing)
-    stating = [each for each in joining if each in access.stated]
+    joining = [vertex for vertex in plan.joining if vertex != state.own]
+    passing = [access.stated.get(vertex) for vertex in state.present if plan.passes_rules(vertex)]
+    is_judged = any(grant is None or grant.judges for grant in passing)
+    stating = [vertex for vertex in joining if vertex in access.stated]
     by_default = access.default_callers if is_judged else set()
-    idle = [each for each in stating if not (by_default - {each} or access.stated[each].callers)]
+    idle = [vertex for vertex in stating if not (by_default - {vertex} or access.stated[vertex].callers)]
     forecast: dict[str, Any] = {
         "sign_for_all": names({*joining} - {*stating}),
-        "sign_for_none": names(each for each in idle if each != plan.initiator),
+        "sign_for_none": names(vertex for vertex in idle if vertex != plan.initiator),
     }
     if plan.kind == "key":
         unproposed = {*access.new_callers(without=state.own)} - access.default_callers
@@ -162,5 +173,11 @@ def forecast_of(state: PlanState, key: KeyState) -> dict[str, Any]:
 
 def merged(forecasts: Sequence[Mapping[str, Any]]) -> dict[str, Any]:
     """Return the forecast of several keys: each vertex that one of them names, and the day that allows the most."""
-    lists = {name: sorted({x for each in forecasts for x in each[name]}) for name in forecasts[0] if name != "day"}
-    return lists | {"day": max((each["day"] for each in forecasts), key=lambda day: day["holders"] / day["threshold"])}
+    lists = {
+        name: sorted({vertex for forecast in forecasts for vertex in forecast[name]})
+        for name in forecasts[0]
+        if name != "day"
+    }
+    return lists | {
+        "day": max((forecast["day"] for forecast in forecasts), key=lambda day: day["holders"] / day["threshold"])
+    }

@@ -71,7 +71,7 @@ class Members:
 
     def find(self, name: str) -> str | None:
         """Return the vertex with this name, ignoring case, or None."""
-        return next((each for each in (self.own, *self.peers) if self.name(each).lower() == name.lower()), None)
+        return next((vertex for vertex in (self.own, *self.peers) if self.name(vertex).lower() == name.lower()), None)
 
     def named(self, name: str, field: str) -> str:
         """Return the vertex that a request's field names. Raise `bad_request_params` if there is none."""

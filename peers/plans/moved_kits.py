@@ -23,13 +23,13 @@ KITS_IN_PLAN = 250_000  # bytes of certificates, so that the plan fits into a le
 def keys_that_fit(keys: Sequence[KeyInPlan]) -> int:
     """Return how many of these keys one plan can have, by the size of their kits' certificates."""
     kits = map(distinct, certificates_of([key.public_key for key in keys], user=None).values())
-    return max(1, KITS_IN_PLAN // max(1, *(sum(map(len, each.values())) // 2 for each in kits)))
+    return max(1, KITS_IN_PLAN // max(1, *(sum(map(len, certificates.values())) // 2 for certificates in kits)))
 
 
 def with_kits(plan: PlanContent) -> PlanContent:
     """Return a move with what this vertex's ledger has about its keys."""
     kits = map(distinct, certificates_of([key.public_key for key in plan.keys], user=None).values())
-    certificates = [bytes.fromhex(each) for found in kits for each in found.values()]
+    certificates = [bytes.fromhex(certificate) for found in kits for certificate in found.values()]
     return replace(plan, certificates=certificates, restored=sorted(_restored(plan)))
 
 

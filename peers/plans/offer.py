@@ -139,11 +139,11 @@ class Offer:
     @cached_property
     def problems(self) -> list[str]:
         """The reasons why operators can't approve these terms."""
-        rules = {id(rule): rule for group in self._groups for each in group.received for rule in each["rules"]}
+        rules = {id(rule): rule for group in self._groups for policy in group.received for rule in policy["rules"]}
         advice = "Choose a policy of this vertex, and don't take the rules that are passed on"
         whys = {why for rule in rules.values() if (why := why_unusable(rule))}
         found = [f"this vertex can't use a rule that is passed on: {why}. {advice}" for why in sorted(whys)[:5]]
-        if self.terms.callers and not all({*self.terms.callers} <= {*self._effective(each)} for each in self._groups):
+        if self.terms.callers and not all({*self.terms.callers} <= {*self._effective(group)} for group in self._groups):
             text = "callers: no rule would judge what they have signed"
             found.append(f"{text}. Choose a policy with such a rule, or set callers_sign_anything")
         if self.waiver and not any(group.callers for group in self._groups):
@@ -160,8 +160,12 @@ class Offer:
         """Return whether this vertex has asked for the key, and has passed on rules that these terms don't give it."""
         if (offered := self.state.rules.get(self.state.own)) is None:
             return False
-        before = [(rule.kind, rule.parameters) for each in offered.by_key[0] for rule in offered.policies[each].rules]
-        now = [(rule["kind"], rule["parameters"]) for each in rules_of_new_key(self.state) for rule in each["rules"]]
+        before = [
+            (rule.kind, rule.parameters) for position in offered.by_key[0] for rule in offered.policies[position].rules
+        ]
+        now = [
+            (rule["kind"], rule["parameters"]) for policy in rules_of_new_key(self.state) for rule in policy["rules"]
+        ]
         return any(rule not in before or rule not in now for rule in before + now)
 
     def check(self) -> None:
@@ -198,7 +202,7 @@ class Offer:
             titles.setdefault(", ".join(names), []).extend(title_of(state.content.keys[key.index]) for key in keys)
             for key in keys if state.plan.kind == "move" else ():
                 new.update(access_of(state, key, {state.own: state.members.vertices(names)}).new_callers())
-        schedules = Counter((each.refresh_days, each.confirms_refresh) for each in self._groups for _ in each.keys)
+        schedules = Counter((group.refresh_days, group.confirms_refresh) for group in self._groups for _ in group.keys)
         return {
             "api_keys_of_owner": owner and api_keys_issued(owner),
             "operator_of_owner": owner and owner.owner_name,

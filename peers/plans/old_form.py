@@ -30,6 +30,6 @@ def check_partners(state: PlanState) -> bool:
         for key in keys:
             state.leave_out(key, state.own_refusal("old_form", about=partners[old.peer_id]))
         return True
-    questions = [(partners[each.peer_id], WhichParties(state.plan.id, {})) for each in doubtful]
-    state.letters += [each for each in questions if each not in state.letters]
+    questions = [(partners[activity.peer_id], WhichParties(state.plan.id, {})) for activity in doubtful]
+    state.letters += [question for question in questions if question not in state.letters]
     return not questions

@@ -89,7 +89,9 @@ def position(state: PlanState, *, with_proofs: bool) -> Position:
         until=int(backups.until.timestamp()) if backups else None,
         proofs={index: proof for index, proof in proofs.items() if proof is not None},
         rules=state.rules.get(state.own) if with_proofs else None,
-        left_out={index: each.cause for index, each in refusals.items() if each and each.cause.vertex == state.own},
+        left_out={
+            index: refusal.cause for index, refusal in refusals.items() if refusal and refusal.cause.vertex == state.own
+        },
         busy=sorted(state.waiting.union(key.index for key in state.in_stage(*IN_FLIGHT))),
         done=[key.index for key in state.in_stage("done")],
         no_grant=state.joins and stage == "ready" and not _grants_initiator(state),
@@ -111,7 +113,7 @@ def _grants_initiator(state: PlanState) -> bool:
     )
     owner = state.plan.owner_id
     default = ApiUser.objects.filter(id=owner).values_list("default_policy", flat=True).first() if owner else None
-    named = [each for each in (*ids, default) if each]
+    named = [policy_id for policy_id in (*ids, default) if policy_id]
     policies = Policy.objects.filter(id__in=named, callers__contains=[name]).prefetch_related("rules")
     granting = {policy.id for policy in policies if effective_callers(policy, policy.rules.all())}
     return default in granting or ids <= granting
@@ -119,7 +121,7 @@ def _grants_initiator(state: PlanState) -> bool:
 
 def open_plan(state: PlanState) -> None:
     """Fix the facts on which operators decide, now that the old quorum has signed its party proofs and rules."""
-    plan, old = state.content, [each for each in state.content.old if each in state.present]
+    plan, old = state.content, [vertex for vertex in state.content.old if vertex in state.present]
     holders = holders_of({facts.keygen_id(party) for key in plan.keys for party in key.parties})
     keeping, unverified, names = set(state.members.names(plan.new)), set[str](), set[str]()
     for key in state.in_stage("idle"):

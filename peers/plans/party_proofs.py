@@ -78,7 +78,7 @@ def _is_too_large(state: PlanState, rules: Rules) -> bool:
 
 def remember_holders(state: PlanState, key: KeyState) -> None:
     """Record which peers hold the parties of a key, so that signatures and pages need not ask for that."""
-    for vertex, proof in sorted(state.proofs[key.index].items(), key=lambda each: state.members.name(each[0])):
+    for vertex, proof in sorted(state.proofs[key.index].items(), key=lambda pair: state.members.name(pair[0])):
         if (peer := state.members.peers.get(vertex)) is not None:
             parties.store_party(bytes.fromhex(proof.party), peer_id=peer.id, identity_key=peer.identity_key)
 

@@ -34,7 +34,7 @@ def refusal_of(state: PlanState) -> PlanRefusal | None:
 
 def outcomes_of(state: PlanState) -> list[dict[str, str]]:
     """Return the name and outcome of each vertex, and the decision that waits there if it is known."""
-    return sorted(_outcomes(state).values(), key=lambda each: each["name"].lower())
+    return sorted(_outcomes(state).values(), key=lambda outcome: outcome["name"].lower())
 
 
 def _outcomes(state: PlanState) -> dict[str, dict[str, str]]:
@@ -100,7 +100,7 @@ def phase_of(state: PlanState) -> str:
     """Return `checking`, `deciding`, `running`, `done` or `failed`. A plan is done if one of its keys is."""
     if state.plan.ended_at is not None:
         return "done" if state.in_stage("done") else "failed"
-    approved = all(each["outcome"] in ("ready", "absent") for each in outcomes_of(state))
+    approved = all(outcome["outcome"] in ("ready", "absent") for outcome in outcomes_of(state))
     if approved or any(key.row.attempts for key in state.keys):
         return "running"
     return "checking" if state.plan.opened_at is None else "deciding"
@@ -123,8 +123,8 @@ def plan_detail(plan: Plan) -> dict[str, Any]:
 def without_grant(state: PlanState) -> list[str]:
     """Return the joining vertices that won't sign if this vertex asks. Only an initiator that stays learns that."""
     asks = state.content.initiator == state.own and state.own in state.content.new
-    joining = [each for each in state.content.joining if asks and each != state.own]
-    return state.members.names(each for each in joining if state.heard[each].no_grant)
+    joining = [vertex for vertex in state.content.joining if asks and vertex != state.own]
+    return state.members.names(vertex for vertex in joining if state.heard[vertex].no_grant)
 
 
 def plan_of_move(move: Move) -> dict[str, Any] | None:
@@ -149,9 +149,9 @@ def plan_names(ids: Collection[str]) -> dict[str, str]:
 def progress_of(operation_id: UUID) -> dict[str, Any]:
     """Return `peers`, `move_ids`, and `decision_id` if this vertex's operators must decide, for a pending call."""
     states = [read(plan) for plan in Plan.objects.filter(operation=operation_id).order_by("created_at")]
-    lines = [(each, state) for state in states if state.plan.ended_at is None for each in outcomes_of(state)]
-    peers = {tuple(each.items()) for each, state in lines if each["name"] != state.members.name(state.own)}
-    own = [each for each, _ in lines if "decision_id" in each and tuple(each.items()) not in peers]
+    lines = [(outcome, state) for state in states if state.plan.ended_at is None for outcome in outcomes_of(state)]
+    peers = {tuple(line.items()) for line, state in lines if line["name"] != state.members.name(state.own)}
+    own = [line for line, _ in lines if "decision_id" in line and tuple(line.items()) not in peers]
     moves = [str(state.plan.id) for state in states if state.plan.kind == "move"]
     more = {name: own[0].get(name) if own else None for name in ("decision_id", "until")} | {"move_ids": moves}
     return {"peers": list(map(dict, sorted(peers)))} | {name: value for name, value in more.items() if value}
@@ -160,7 +160,7 @@ def progress_of(operation_id: UUID) -> dict[str, Any]:
 def unfinished_error(operation_id: UUID) -> ApiError:
     """Return the error for a synchronous call whose plan goes on."""
     state, shown = read(Plan.objects.get(operation=operation_id)), progress_of(operation_id)
-    waits = "decision_id" in shown or any(each["outcome"] == "approval" or "until" in each for each in shown["peers"])
+    waits = "decision_id" in shown or any(peer["outcome"] == "approval" or "until" in peer for peer in shown["peers"])
     if state.plan.kind == "refresh":
         advice = "Repeat the call afterwards, or use Prefer: respond-async"
     else:

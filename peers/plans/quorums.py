@@ -62,7 +62,7 @@ def proposed_callers(members: Members, names: Sequence[str] | None, changes: Seq
     if not any({*change.new} - {*change.old} for change in changes):
         raise ApiError(_BAD, "callers: no vertex joins, so all keep their callers. Change each vertex's policy instead")
     vertices = sorted({members.named(name, "callers") for name in names})
-    if outside := [each for each in vertices if not any(each in change.new for change in changes)]:
+    if outside := [vertex for vertex in vertices if not any(vertex in change.new for change in changes)]:
         raise ApiError(_BAD, f"callers: {members.name(outside[0])} gets no share, so it can't ask for signatures")
     return vertices
 

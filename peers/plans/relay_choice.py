@@ -75,7 +75,7 @@ def _record_failures(state: PlanState) -> None:
             first = state.relays[seen.first_relay]
             first.failed_at = max(first.failed_at, opened)
         if key.stage == "joining" and not seen.filled and seen.relay == chosen(state):
-            waits_since = max(opened, *(each.failed_at for each in state.relays.values()), 0)
+            waits_since = max(opened, *(relay.failed_at for relay in state.relays.values()), 0)
             if now - waits_since >= FILLS_WITHIN * settings.VERTEX_PEER_TIMEOUT:
                 state.relays[chosen(state)].failed_at = now
 
@@ -94,7 +94,9 @@ def _unheard(state: PlanState, url: str) -> set[str]:
     answered, unheard = state.relays[url].answered, set(state.others) - state.relays[url].answered.keys()
     for other in relays.urls():
         since = state.relays[other].unanswered
-        unheard |= {each for each in silent_at(state, other) if other == url or answered.get(each, 0) < since[each]}
+        unheard |= {
+            vertex for vertex in silent_at(state, other) if other == url or answered.get(vertex, 0) < since[vertex]
+        }
     return unheard
 
 
@@ -106,8 +108,8 @@ def is_shared(state: PlanState) -> bool:
 def is_in_doubt(state: PlanState) -> bool:
     """Return whether questions must go through all relays, because another may be better than the chosen one."""
     url = chosen(state)
-    failed_last = any(state.relays[each].failed_at < state.relays[url].failed_at for each in relays.urls())
-    is_unused = any(state.heard[each].at and each not in state.relays[url].answered for each in state.others)
+    failed_last = any(state.relays[other].failed_at < state.relays[url].failed_at for other in relays.urls())
+    is_unused = any(state.heard[vertex].at and vertex not in state.relays[url].answered for vertex in state.others)
     return failed_last or is_unused or relays.has_failed(url) or bool(silent_at(state, url))
 
 

@@ -128,7 +128,7 @@ def replacement_request(
         raise ApiError("bad_request_params", f"from: {members.name(old)} holds no share of any of these keys")
     with transaction.atomic(), audit.recorded_last():
         errors, groups = obstacles(chosen), dict[Quorums, list[KeyInPlan]]()
-        for share in (each for each in chosen if each.id not in errors):
+        for share in (share for share in chosen if share.id not in errors):
             try:
                 groups.setdefault(holders.replacement(share, old, new, absent), []).append(key_in_plan(share))
             except ApiError as error:
@@ -137,7 +137,7 @@ def replacement_request(
             raise_first(errors, chosen)
         left_out = {key_in_plan(share).public_key: errors[share.id].message for share in chosen if share.id in errors}
         states = store_plans(caller, "move", members, in_parts(groups), left_out=left_out, callers=callers)
-        return [each.plan for each in states], left_out
+        return [state.plan for state in states], left_out
 
 
 def in_parts(groups: Mapping[Quorums, list[KeyInPlan]]) -> list[tuple[Quorums, list[KeyInPlan]]]:
@@ -198,7 +198,7 @@ def store_plans(
     states = []
     for change, keys in parts:
         old, new = (list(change.old), change.old_threshold), (list(change.new), change.new_threshold)
-        own = proposed and [each for each in proposed if each in change.new]
+        own = proposed and [vertex for vertex in proposed if vertex in change.new]
         content = PlanContent(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1, own)
         content = replace(content, scheduled=caller.actor == SCHEDULE, **further.get(change, {}))
         content = with_kits(content) if kind == "move" else content

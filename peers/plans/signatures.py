@@ -89,12 +89,12 @@ def sign_rules(digest: bytes, by_key: Sequence[Sequence[Mapping[str, Any]]], cal
     positions: dict[bytes, int] = {}
     listed = [
         [
-            positions.setdefault(msgspec.json.encode(msgspec.convert(each, PassedPolicy)), len(positions))
-            for each in policies
+            positions.setdefault(msgspec.json.encode(msgspec.convert(policy, PassedPolicy)), len(positions))
+            for policy in policies
         ]
         for policies in by_key
     ]
-    distinct = [msgspec.json.decode(each, type=PassedPolicy) for each in positions]
+    distinct = [msgspec.json.decode(encoded, type=PassedPolicy) for encoded in positions]
     if callers is not None:
         distinct.append(PassedPolicy("", [PassedRule("", _ENCLOSED, msgspec.to_builtins(callers))]))
     return Rules(distinct, listed, _sign("plan rules", digest, _encoded(distinct, listed)))
@@ -103,7 +103,7 @@ def sign_rules(digest: bytes, by_key: Sequence[Sequence[Mapping[str, Any]]], cal
 def are_rules_of(pem: str | None, digest: bytes, rules: Rules, *, keys: int) -> bool:
     """Return whether the vertex with this identity key has signed these rules, and operators can decide about them."""
     known = range(len(rules.policies))
-    if len(rules.by_key) != keys or any(position not in known for each in rules.by_key for position in each):
+    if len(rules.by_key) != keys or any(position not in known for positions in rules.by_key for position in positions):
         return False
     try:
         return _is_signed(pem, rules.signature, "plan rules", digest, _encoded(rules.policies, rules.by_key))

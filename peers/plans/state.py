@@ -148,7 +148,7 @@ class PlanState:
     def heard(self) -> dict[str, Heard]:
         """The position of each other vertex of the plan."""
         stored = msgspec.convert(self.plan.positions, dict[str, Heard])
-        return {each: stored.get(each) or Heard() for each in self.content.members if each != self.own}
+        return {vertex: stored.get(vertex) or Heard() for vertex in self.content.members if vertex != self.own}
 
     @cached_property
     def relays(self) -> defaultdict[str, RelayRecord]:
@@ -186,12 +186,12 @@ class PlanState:
     @property
     def present(self) -> list[str]:
         """The vertices that take part, this one included."""
-        return [each for each in self.content.members if each not in self.plan.absent]
+        return [vertex for vertex in self.content.members if vertex not in self.plan.absent]
 
     @property
     def others(self) -> list[str]:
         """The other vertices that take part."""
-        return [each for each in self.present if each != self.own]
+        return [vertex for vertex in self.present if vertex != self.own]
 
     @property
     def stop(self) -> PlanRefusal | None:
@@ -279,5 +279,5 @@ def changing(plan_id: UUID) -> Iterator[PlanState | None]:
 
 
 def _fields(plan: Plan) -> dict[str, Any]:
-    names = (each.attname for each in Plan._meta.concrete_fields)
+    names = (column.attname for column in Plan._meta.concrete_fields)
     return {name: vars(plan)[name] for name in names if name in vars(plan)}

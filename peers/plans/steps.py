@@ -78,7 +78,7 @@ def _change(state: PlanState, news: Callable[[PlanState], None]) -> None:
     if plan.ended_at is None:
         _continue(state)
         if state.drives and (plan.ended_at is not None or (plan.stop is not None and not was_stopped)):
-            state.letters += [(each, ending.end_letter(state, each)) for each in state.heard]
+            state.letters += [(vertex, ending.end_letter(state, vertex)) for vertex in state.heard]
     if not state.drives or state.answers is not None:
         _report(state)
 
@@ -135,10 +135,12 @@ def _schedule(state: PlanState) -> float | None:
 
 def _deliver(state: PlanState) -> None:
     """Send a step's letters. Later steps repeat what gets lost."""
-    letters = [each for each in state.letters if state.members.is_active(each[0])]
+    letters = [addressed for addressed in state.letters if state.members.is_active(addressed[0])]
     chosen, working, not_found = relay_choice.chosen(state), relays.working(), dict[str, set[str]]()
     for url in dict.fromkeys([*working, chosen]):
-        through = [each for each in letters if url in (working if _goes_everywhere(state, *each) else [chosen])]
+        through = [
+            addressed for addressed in letters if url in (working if _goes_everywhere(state, *addressed) else [chosen])
+        ]
         not_found[url] = _send_through(state, url, through)
     unreachable = set.intersection(*(not_found.get(url, set()) for url in relays.urls()))
     if state.drives and any(not state.heard[vertex].unreachable for vertex in unreachable):
@@ -204,5 +206,5 @@ def _drop_declined_rules(state: PlanState, key: KeyState, share_id: UUID) -> Non
         read = facts.passed_on(state)[key.index]
         effects = [(rule["kind"], rule["parameters"]) for policy in read for rule in policy["rules"]]
         rules = [(rule["kind"], rule["parameters"]) for policy in waiting for rule in policy["rules"]]
-        if all(policy["rules"] for policy in waiting) and all(each in effects for each in rules):
+        if all(policy["rules"] for policy in waiting) and all(rule in effects for rule in rules):
             discard_received_rules(shares, _approval(state))

@@ -39,7 +39,9 @@ def conflicts_of(shares: Sequence[KeyShare]) -> dict[UUID, ApiError]:
     """Return the reason for each of these shares that can't be dealt now."""
     sessions = ProtocolSession.objects.filter(share__in=shares, kind="reshare", finished_at=None)
     busy = set(sessions.exclude(state=ProtocolSession.State.SETTLING).values_list("share_id", flat=True))
-    found = {each: ApiError("reshare_conflict", "a reshare of this share is in flight: wait for it") for each in busy}
+    found = {
+        share_id: ApiError("reshare_conflict", "a reshare of this share is in flight: wait for it") for share_id in busy
+    }
     for share in shares:
         try:
             require(share, "reshare")
@@ -131,7 +133,7 @@ def _own_shares(
 def _stored_forms(content: PlanContent) -> list[bytes]:
     """Return the public keys as shares store them. A plan states only the x coordinate of a BIP340 key."""
     stated = [bytes.fromhex(key.public_key) for key in content.keys]
-    return [prefix + each for each in stated for prefix in (b"", b"\x02", b"\x03")]
+    return [prefix + public_key for public_key in stated for prefix in (b"", b"\x02", b"\x03")]
 
 
 def _same_share(content: PlanContent, key: KeyInPlan, candidates: list[KeyShare]) -> KeyShare | None:

@@ -34,13 +34,13 @@ class Successions:
         it. Any other joining peer must be proposed, and then gets a grant only beside a rule that judges.
         """
         plan, ids = self._plan, (share.policy_id, share.user.default_policy_id)
-        policies = [self._policy(each) for each in ids if each is not None and self._stays]
-        granted = {name for each in policies for name in effective_callers(each, each.rules.all())}
+        policies = [self._policy(policy_id) for policy_id in ids if policy_id is not None and self._stays]
+        granted = {name for policy in policies for name in effective_callers(policy, policy.rules.all())}
         lost = sorted(granted.intersection(leaving))
         inherits = bool(lost) and plan.replaces_one
         wanted = plan.joining if inherits and plan.callers is None else {*plan.joining} & {*(plan.callers or ())}
         joining = [name for name in self._names(wanted) if name not in granted]
-        has_waiver = any(each.callers_sign_anything for each in policies)
+        has_waiver = any(policy.callers_sign_anything for policy in policies)
         if not inherits and (has_waiver or not any(map(_judges, policies))):
             joining = []
         return {"leaving": lost, "joining": joining, "sign_anything": bool(joining) and has_waiver}
@@ -59,27 +59,27 @@ def hand_over(state: PlanState, changes: Mapping[UUID, Mapping[str, Any]], *, by
     """Change the callers of new shares, by their ids, as operators have read it from `Successions.of`."""
     shares = lock_keys(changes)
     active = lock_named([peer.name for vertex, peer in state.members.peers.items() if vertex in state.content.joining])
-    ids = {each for share in shares for each in (share.policy_id, share.user.default_policy_id) if each}
-    locked = {each.id: each for each in Policy.objects.select_for_update().filter(id__in=ids).order_by("name")}
+    ids = {policy_id for share in shares for policy_id in (share.policy_id, share.user.default_policy_id) if policy_id}
+    locked = {policy.id: policy for policy in Policy.objects.select_for_update().filter(id__in=ids).order_by("name")}
     # All keys are judged before the first change, because they can share a policy.
     judged = [(share, _granting(state, share, locked, changes[share.id]["leaving"])) for share in shares]
     for share, granting in judged:
         change, policies = changes[share.id], _policies_of(share, locked)
-        has_new_waiver = any(each.callers_sign_anything for each in policies) and not change["sign_anything"]
+        has_new_waiver = any(policy.callers_sign_anything for policy in policies) and not change["sign_anything"]
         joining = [name for name in change["joining"] if name in active and not has_new_waiver]
         if granting is not None:
             _replace(state, share, granting, change["leaving"], joining, by)
 
 
 def _policies_of(share: KeyShare, locked: Mapping[UUID, Policy]) -> list[Policy]:
-    return [locked[each] for each in (share.policy_id, share.user.default_policy_id) if each is not None]
+    return [locked[policy_id] for policy_id in (share.policy_id, share.user.default_policy_id) if policy_id is not None]
 
 
 def _granting(state: PlanState, share: KeyShare, locked: Mapping[UUID, Policy], leaving: list[str]) -> Policy | None:
     """Return the policy that still names a leaving peer, or else one under which proposed callers can ask."""
     policies = _policies_of(share, locked)
-    naming = [each for each in policies if set(leaving) & set(effective_callers(each, each.rules.all()))]
-    judging = [each for each in policies if state.content.callers and not leaving and _judges(each)]
+    naming = [policy for policy in policies if set(leaving) & set(effective_callers(policy, policy.rules.all()))]
+    judging = [policy for policy in policies if state.content.callers and not leaving and _judges(policy)]
     return next(iter(naming + judging), None)
 
 

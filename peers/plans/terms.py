@@ -44,9 +44,9 @@ def waiver_condition(callers: Sequence[str]) -> str:
 
 def lock_terms(state: PlanState, *terms: Terms) -> None:
     """Lock the peers, owners and policies of these terms, in the order in which a signature locks them."""
-    policies = Policy.objects.filter(id__in=[each.policy_id for each in terms if each.policy_id]).order_by("name")
-    named = [*(each.callers or () for each in terms), *policies.values_list("callers", flat=True)]
-    state.lock_peers(name for each in named for name in each)
-    owners = Q(id__in=[each.user_id for each in terms]) | Q(name=state.members.name(state.content.initiator))
+    policies = Policy.objects.filter(id__in=[chosen.policy_id for chosen in terms if chosen.policy_id]).order_by("name")
+    named = [*(chosen.callers or () for chosen in terms), *policies.values_list("callers", flat=True)]
+    state.lock_peers(name for callers in named for name in callers)
+    owners = Q(id__in=[chosen.user_id for chosen in terms]) | Q(name=state.members.name(state.content.initiator))
     list(ApiUser.objects.select_for_update(no_key=True).filter(owners).order_by("id"))
     list(policies.select_for_update())

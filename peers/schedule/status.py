@@ -75,9 +75,9 @@ def overdue_under(policy: Policy) -> QuerySet[KeyShare]:
 
 def obstacle_of(share: KeyShare) -> Obstacle | None:
     """Return the reason why the schedule must not ask for a refresh of this share now, or None."""
-    if parties := [bytes(each).hex() for each in backups_of(share).values_list("party", flat=True)]:
+    if parties := [bytes(party).hex() for party in backups_of(share).values_list("party", flat=True)]:
         known = verified_names(parties)
-        names = ", ".join(sorted({known.get(each, STRANGER) for each in parties}))
+        names = ", ".join(sorted({known.get(party, STRANGER) for party in parties}))
         return Obstacle(Cause.BACKUP, f"a refresh would outdate the backup at {names}")
     if open_moves_of([share]):
         return Obstacle(Cause.MOVE, "a move of this key is open")

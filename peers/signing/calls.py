@@ -99,7 +99,7 @@ class SigningCall:
                 if not self.batch:
                     raise
                 refused[index] = error
-        return CheckedCall(list({each.share.id: each for each in keys.values()}.values()), refused)
+        return CheckedCall(list({key.share.id: key for key in keys.values()}.values()), refused)
 
     def _key(self, named: Any, keys: dict[Any, _RequestsOfShare]) -> _RequestsOfShare:
         if named not in keys:

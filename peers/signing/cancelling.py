@@ -29,7 +29,11 @@ def operation_cancel(operation: Operation, *, actor: str, reason: str = "") -> N
         raise ApiError("bad_request_params", text)
     found = queries.requests_of_call(operation.id)
     with requests.changing(*requests.by_share(found)) as changes:
-        asked = [each for each in requests.with_ids([each for _, each in found]) if not each.history.cancelled_by]
+        asked = [
+            request
+            for request in requests.with_ids([request_id for _, request_id in found])
+            if not request.history.cancelled_by
+        ]
         for request in asked:
             request.history.cancelled_by = actor
             if request.is_in_session:

@@ -99,7 +99,7 @@ def _finish(outcomes: dict[UUID, dict[str, Any] | ApiError]) -> set[UUID]:
 
     A signature, or the chance of one, replaces the error of an earlier attempt.
     """
-    further = [each for each, end in outcomes.items() if not isinstance(end, ApiError) or end.digests]
+    further = [request_id for request_id, end in outcomes.items() if not isinstance(end, ApiError) or end.digests]
     queries.reopen_failed_later(further)
     return operations.finish_each(outcomes)
 

@@ -63,12 +63,14 @@ def count_invited(peer: str, endings: Mapping[UUID, Ending]) -> None:
 
     This vertex can't know whether another attempt will follow. So a request that it signs later counts as `done` too.
     """
-    unsigned = {each: ending.outcome for each, ending in endings.items() if ending.outcome in ("refused", "failed")}
-    count(*(ending for each, ending in endings.items() if each not in unsigned))
+    unsigned = {
+        request_id: ending.outcome for request_id, ending in endings.items() if ending.outcome in ("refused", "failed")
+    }
+    count(*(ending for request_id, ending in endings.items() if request_id not in unsigned))
 
     def count_new() -> None:
         repeated = _repeated(peer, unsigned)
-        count(*(endings[each] for each in unsigned if each not in repeated))
+        count(*(endings[request_id] for request_id in unsigned if request_id not in repeated))
 
     if unsigned:
         transaction.on_commit(count_new, robust=True)
@@ -77,11 +79,11 @@ def count_invited(peer: str, endings: Mapping[UUID, Ending]) -> None:
 def _repeated(peer: str, outcomes: Mapping[UUID, Outcome | None]) -> set[UUID]:
     """Remember the outcomes of these requests, and return the requests that have had the same one before."""
     key = f"{settings.VERTEX_NAME}:counted:{peer}"
-    adding = [("ZADD", key, time.time(), f"{each.hex}:{outcome}") for each, outcome in outcomes.items()]
+    adding = [("ZADD", key, time.time(), f"{request_id.hex}:{outcome}") for request_id, outcome in outcomes.items()]
     try:
         added = redis_commands.send(
             *adding, ("ZREMRANGEBYRANK", key, 0, -REMEMBERED - 1), ("EXPIRE", key, REMEMBERED_FOR)
         )
     except redis.RedisError:
         return set()
-    return {each for each, is_new in zip(outcomes, added, strict=False) if not is_new}
+    return {request_id for request_id, is_new in zip(outcomes, added, strict=False) if not is_new}

@@ -100,7 +100,7 @@ class History(Struct, omit_defaults=True):
         """Record the beginning of an attempt."""
         self.tried = self._tried_for(peers)
         self.step, self.asked, self.relay, self.begun = step, sorted(peers), relay, True
-        self.statuses = {peer: each for peer, each in self.statuses.items() if peer not in self.asked}
+        self.statuses = {peer: status for peer, status in self.statuses.items() if peer not in self.asked}
 
     def relay_for(self, peers: Collection[str], relays: Sequence[str]) -> str:
         """Return the relay for the next attempt with these peers. The first of `relays` are preferred."""
@@ -131,7 +131,9 @@ class History(Struct, omit_defaults=True):
 
     def _forget_unheard(self) -> None:
         self.statuses = {
-            peer: each for peer, each in self.statuses.items() if peer not in self.asked or each.outcome not in UNHEARD
+            peer: status
+            for peer, status in self.statuses.items()
+            if peer not in self.asked or status.outcome not in UNHEARD
         }
 
     @property
@@ -202,7 +204,7 @@ class History(Struct, omit_defaults=True):
 
     def retry_pause(self) -> timedelta | None:
         """Count a wait for a peer that is down or changing, and return its growing pause. Otherwise return None."""
-        if not any(each.outcome in (*UNHEARD, "changing") for each in self.statuses.values()):
+        if not any(status.outcome in (*UNHEARD, "changing") for status in self.statuses.values()):
             return None
         self.retries += 1
         return timedelta(seconds=2 ** min(self.retries, 15))
@@ -210,11 +212,13 @@ class History(Struct, omit_defaults=True):
     @property
     def has_missed_decision(self) -> bool:
         """True if a peer's decision has ended since that peer replied that it waits."""
-        return any(each.outcome == "approval" and peer not in self.decisions for peer, each in self.statuses.items())
+        return any(
+            status.outcome == "approval" and peer not in self.decisions for peer, status in self.statuses.items()
+        )
 
     def begin_again(self) -> None:
         """Forget everything but refusals, after a wait."""
-        self.statuses = {peer: each for peer, each in self.statuses.items() if each.outcome == "refused"}
+        self.statuses = {peer: status for peer, status in self.statuses.items() if status.outcome == "refused"}
         self.step, self.strikes, self.failed, self.local_failures, self.alone = RequestStep.NONE, {}, [], 0, False
         self.tried, self.local_failure, self.rechecked = [], "", True
 
@@ -222,7 +226,7 @@ class History(Struct, omit_defaults=True):
         """Forget everything about the old quorum but the refusals of its policies."""
         self.begin_again()
         self.statuses = {
-            peer: each for peer, each in self.statuses.items() if each.err_type == "policy_validation_failed"
+            peer: status for peer, status in self.statuses.items() if status.err_type == "policy_validation_failed"
         }
         self.asked, self.activated, self.retries, self.begun, self.rechecked = [], {}, 0, False, False
 
@@ -238,7 +242,7 @@ class History(Struct, omit_defaults=True):
 
     def awaits_change(self, candidates: Candidates) -> bool:
         """Return whether a reshare that is completing can still bring a quorum. A peer that is ahead has a new one."""
-        causes = {each.err_type for each in self.statuses.values() if each.outcome == "changing"}
+        causes = {status.err_type for status in self.statuses.values() if status.outcome == "changing"}
         return bool(causes) and (causes != {BEHIND} or self.may_recover(candidates))
 
     def signers(self, candidates: Candidates, *, after_approvals: bool = False) -> list[str] | None:

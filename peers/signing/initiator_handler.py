@@ -247,7 +247,7 @@ def _suspects(
     suspects = fault.suspects
     if fault.cause == OLD_FORM:  # replace the old signer, not the one that has refused it
         old = PartyOffer.objects.filter(party__in=list(map(bytes.fromhex, peers.values())), corrected=False)
-        suspects = frozenset(bytes(each.party) for each in old) or suspects
+        suspects = frozenset(bytes(offer.party) for offer in old) or suspects
     return [name for name, party in peers.items() if bytes.fromhex(party) in suspects], PeerStatus(
         "failed", fault.cause
     )

@@ -62,7 +62,7 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     text = f"{text}: {'; '.join(facts)}"
     if is_changing or outage:
         error = ApiError("not_ready", text)
-    elif own_decision or any(each.get("err_type") == _POLICY for each in peers):
+    elif own_decision or any(peer.get("err_type") == _POLICY for peer in peers):
         error = ApiError(_POLICY, text, retry_after=1 if repeatable else None)  # which frees the Idempotency-Key
     else:
         error = ApiError("executor_result", text)

@@ -15,7 +15,7 @@ def progress_of(operation_id: UUID) -> dict[str, Any]:
     For a batch, `peers` has each different outcome of a peer once, and `decision_id` is one of the open decisions.
     """
     found = queries.requests_of_call(operation_id)
-    asked = requests.with_ids([each for _, each in found])
+    asked = requests.with_ids([request_id for _, request_id in found])
     holders = {share_id: Holders.of(queries.key_with_id(share_id)) for share_id in requests.by_share(found)}
     peers = {
         tuple(_so_far(request, peer).items())

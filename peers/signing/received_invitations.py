@@ -75,7 +75,10 @@ def _handle(received: ReceivedLetter, invitation: Invitation) -> None:
 def _count(received: ReceivedLetter, invitation: Invitation, errors: dict[UUID, ApiError], key_id: UUID | None) -> None:
     """Count the requests that no session has got, by their errors."""
     peer, ids = received.peer.name, {asked.id: valid_request_id(asked.request_id) for asked in invitation.requests}
-    ends = {each: Ending("peers", outcome_of(error), error, key_id, ids[each], peer) for each, error in errors.items()}
+    ends = {
+        request_id: Ending("peers", outcome_of(error), error, key_id, ids[request_id], peer)
+        for request_id, error in errors.items()
+    }
     count_invited(peer, ends)
 
 

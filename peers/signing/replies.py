@@ -27,8 +27,8 @@ SHARES_AT_ONCE = 100  # shares whose requests one sweep plans
 
 def record_answer(peer: str, answer: Answer) -> None:
     """Record a peer's replies to the requests of an attempt."""
-    replies = {each: _status(reply) for each, reply in answer.replies.items()}
-    waiting = {each: reply.decision for each, reply in answer.replies.items() if reply.decision is not None}
+    replies = {request_id: _status(reply) for request_id, reply in answer.replies.items()}
+    waiting = {request_id: reply.decision for request_id, reply in answer.replies.items() if reply.decision is not None}
     others = _status(answer.others) if answer.others is not None else None
     record_status(answer.topic, peer, replies, others=others, decisions=waiting)
     if answer.activated is not None:
@@ -108,7 +108,7 @@ def end_room(share: KeyShare, room: str, url: str, *, size: int, reason: str) ->
 
 def _reason_to_end(asked: list[Request]) -> str:
     """Return the reason for the other signers of a room that can sign nothing. By it they count the requests."""
-    replies = [each.history.statuses.get(peer) for each in asked for peer in each.history.asked]
+    replies = [request.history.statuses.get(peer) for request in asked for peer in request.history.asked]
     if changing := [status for status in replies if status is not None and status.outcome == "changing"]:
         return changing[0].err_type
     outcomes = {outcome_of_peer(status) for status in replies if status is not None and status.out}

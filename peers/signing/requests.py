@@ -117,8 +117,11 @@ class Changes:
         for request_id in self._ended:
             queries.delete_request_later(request_id)
         self._withdraw_decisions()
-        items = {each: ended.row.item | {"key_id": ended.row.share_id} for each, (ended, _) in self._ended.items()}
-        operations.finish_each({each: outcome for each, (_, outcome) in self._ended.items()}, items)
+        items = {
+            request_id: ended.row.item | {"key_id": ended.row.share_id}
+            for request_id, (ended, _) in self._ended.items()
+        }
+        operations.finish_each({request_id: outcome for request_id, (_, outcome) in self._ended.items()}, items)
         for peer, counts in sorted(self._counts.items()):
             queries.count_invited_later(peer, **counts)
         endings = [

@@ -29,8 +29,8 @@ def _listed(operation: Operation, caller: str) -> dict[str, Any]:
 
 def _with_erasures(answers: list[dict[str, Any]]) -> list[dict[str, Any]]:
     """Bring the results of refreshes up to date, and return the answers."""
-    results = [each["result"] for each in answers if each["action"].endswith(".refresh") and each["result"]]
-    erasures = erasures_of([each["key_id"] for each in results]) if results else {}
+    results = [answer["result"] for answer in answers if answer["action"].endswith(".refresh") and answer["result"]]
+    erasures = erasures_of([result["key_id"] for result in results]) if results else {}
     for result in results:
         result.update(erasures.get(result["key_id"], {}))
     return answers

@@ -147,7 +147,7 @@ class MoveSerializer(_TwoWays):
 
     def is_marked(self, data: dict[str, Any]) -> bool:
         keys = data.get("keys")
-        means_key_ids = "from" in data and isinstance(keys, list) and any(isinstance(each, str) for each in keys)
+        means_key_ids = "from" in data and isinstance(keys, list) and any(isinstance(key, str) for key in keys)
         return super().is_marked(data) and not means_key_ids
 
 

@@ -70,7 +70,7 @@ class AlarmCollector(Collector):
         named = list(Reshare.objects.exclude(alarms=[]).values_list("alarms", flat=True))
         alarms = _alarms()
         for alarm in Alarm:
-            alarms.add_metric([alarm], sum(1 for each in named if alarm in each))
+            alarms.add_metric([alarm], sum(1 for raised in named if alarm in raised))
         yield alarms
         suspended = _suspended()
         suspended.add_metric([], KeyShare.objects.exclude(suspended="").filter(erased_at=None).count())

@@ -53,7 +53,7 @@ def statement_of(row: Reshare, party: bytes, share: KeyShare | None, stored: Ite
         "rid": row.attempt,
         "digest": bytes(row.digest).hex() if row.digest is not None else "",
         "deletions_required": row.deletions_required or 0,
-        "stored": sorted(encode_keygen_id(each) for each in stored),
+        "stored": sorted(encode_keygen_id(signer) for signer in stored),
         "exports": [{"time": e.created_at.isoformat(), "caller": e.caller, "kind": e.kind} for e in _exports(share)],
     }
 
@@ -73,7 +73,7 @@ def _quorum(parties: list[str], threshold: int, generation: int, share: KeyShare
 
 def _rows_of(row: Reshare) -> dict[bytes, Deletion]:
     """Return an attempt's rows in the deletion table, by party."""
-    return {bytes(each.party): each for each in queries.deletions_of(row.attempt)}
+    return {bytes(deletion.party): deletion for deletion in queries.deletions_of(row.attempt)}
 
 
 def own_row(row: Reshare, share: KeyShare) -> Deletion:
@@ -111,7 +111,9 @@ def update_from_receipts(row: Reshare, attempt: Attempt, view: View) -> None:
     stored = {receipt.party for receipt in counted if receipt.kind == Kind.STORED}
     complete = attempt.rid in view.facts.stored
     opened = _rows_of(row)
-    changes = opened.keys() < set(attempt.old) or (complete and any(each.ready_at is None for each in opened.values()))
+    changes = opened.keys() < set(attempt.old) or (
+        complete and any(record.ready_at is None for record in opened.values())
+    )
     shares = local_shares(row) if changes else {}
     for party in attempt.old:
         if party == view.me and row.old_share is None:
@@ -165,15 +167,15 @@ def attestation(
     if exports:
         stated = standing().filter(key_id=row.identity_id, gid=gid, party=me, kind="backup").exclude(stated_at=None)
         with transaction.atomic(), audit.recorded_last():
-            for each in stated:
-                declare_destroyed(row.identity, each, at=each.stated_at or each.since)
+            for holding in stated:
+                declare_destroyed(row.identity, holding, at=holding.stated_at or holding.since)
         exports = len(_exports(share))
     deletion, destroyed = _rows_of(row).get(me), False
     # The operators' statement covers only the copies that they were shown.
     if deletion is not None and deletion.exports_destroyed and len(deletion.statement["exports"]) >= exports:
         destroyed, exports = True, len(deletion.statement["exports"])
     known = {encoded: declarations.parse(encoded) for encoded in declarations_about(row.identity_id, gid)}
-    own = [encoded for encoded, each in known.items() if (each.signer, each.gid) == (me, gid)]
+    own = [encoded for encoded, declaration in known.items() if (declaration.signer, declaration.gid) == (me, gid)]
     return {
         **({declarations.FIELD: own} if own else {}),
         "method": method,

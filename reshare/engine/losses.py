@@ -28,10 +28,14 @@ def losses_of(row: Reshare, state: Reshare.State, unerased: Set[bytes], snapshot
     if not snapshot.has_losses:
         return Losses()
     rows = list(standing().filter(origin__in=[row.gid, row.new_gid]))
-    old = [each for each in rows if each.gid == row.gid]
-    new = [each for each in rows if each.gid == (row.new_gid or row.rid)]
+    old = [other for other in rows if other.gid == row.gid]
+    new = [other for other in rows if other.gid == (row.new_gid or row.rid)]
     if state == Reshare.State.ABORTED:
-        parked = {bytes(x.party) for x in new if (x.key_id, x.kind) == (row.identity_id, Holding.Kind.PARKED)}
+        parked = {
+            bytes(holding.party)
+            for holding in new
+            if (holding.key_id, holding.kind) == (row.identity_id, Holding.Kind.PARKED)
+        }
         return Losses(lost_among(new), bool(parked) and parked <= lost_among(new))
     is_final = state == Reshare.State.COMPLETE and bool(unerased) and unerased <= lost_among(old)
     return Losses(lost_among(old) | lost_among(new), is_final and not snapshot.view.old_key)

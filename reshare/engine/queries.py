@@ -149,7 +149,7 @@ def decisions_about_each(attempts: Iterable[UUID]) -> list[list[DecisionRecord]]
                 OR deletion.reason NOT IN (SELECT 'move ' || move_id FROM moves))
          ORDER BY decided_at
     """
-    return [[DecisionRecord(*row) for row in rows] for rows in fetch_each(query, [[each] for each in attempts])]
+    return [[DecisionRecord(*row) for row in rows] for rows in fetch_each(query, [[attempt] for attempt in attempts])]
 
 
 def party_identity(public: bytes) -> PartyIdentity:

@@ -64,8 +64,10 @@ def options_for(row: Reshare) -> RecoveryOptions | None:
     rows = Reshare.objects.filter(identity_id=row.identity_id, gid=row.gid, rid__isnull=False).select_related(
         "identity"
     )
-    attempts = {bytes(each.rid or b""): attempt_of(each) for each in rows}
-    receipts = [receipt for each in rows for receipt in held_rule_receipts(bytes(each.rid or b""), each)]
+    attempts = {bytes(attempt_row.rid or b""): attempt_of(attempt_row) for attempt_row in rows}
+    receipts = [
+        receipt for attempt_row in rows for receipt in held_rule_receipts(bytes(attempt_row.rid or b""), attempt_row)
+    ]
     return options_from_receipts(attempts[bytes(row.rid)], tuple(attempts.values()), receipts, set(row.orders))
 
 

@@ -79,9 +79,13 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     counted = [
         receipt
         for rid, row in rows.items()
-        for receipt in rule_receipts(row, [each for each in signed if each.subject == rid])
+        for receipt in rule_receipts(
+            row, [signed_receipt for signed_receipt in signed if signed_receipt.subject == rid]
+        )
     ]
-    others, more = _attempts_without_row([each for each in signed if each.subject not in rows], rows, record.issued)
+    others, more = _attempts_without_row(
+        [receipt for receipt in signed if receipt.subject not in rows], rows, record.issued
+    )
     view = View(
         me=identity,
         gid=gid,
@@ -97,10 +101,12 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
         overdue=frozenset(_overdue(rows.values(), now)),
     )
     # Search for session keys only while they matter, which is when this party would sign DELETED without them.
-    attests = record.accepted is not None and any(guards.attest(view, each, record.accepted) for each in view.attempts)
+    attests = record.accepted is not None and any(
+        guards.attest(view, attempt, record.accepted) for attempt in view.attempts
+    )
     keys_left = attests and old_share is not None and session_keys_left(old_share)
     view = replace(view, orders=_orders(view, rows, has_orders), session_keys_left=keys_left)
-    return Snapshot(view, rows, old_share, now, signed, any(each.has_losses for each in found))
+    return Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
 
 
 def _attempts(
@@ -110,8 +116,10 @@ def _attempts(
 
     Also return the present time, and whether there may be orders about this generation (`SharingOrder`).
     """
-    rows = {each.rid: each.row for each in found}
-    deletions = {each.rid: DeletionState(each.deletion_state) for each in found if each.deletion_state is not None}
+    rows = {attempt.rid: attempt.row for attempt in found}
+    deletions = {
+        attempt.rid: DeletionState(attempt.deletion_state) for attempt in found if attempt.deletion_state is not None
+    }
     now, has_orders = (found[0].now, found[0].has_orders) if found else (clock.now(), True)
     return rows, deletions, now, has_orders
 
@@ -187,14 +195,16 @@ def _attempts_without_row(
     A row is missing if this party takes no part in the attempt, or if a restored database has lost the row.
     """
     # Skip receipts with k = 0. They belong to the key generation that made these shares, not to a reshare attempt.
-    unknown = [each for each in signed if each.k > 0]
+    unknown = [receipt for receipt in signed if receipt.k > 0]
     others = (
-        other_attempts.attempts_from_preimages(rows.values(), {each.subject for each in unknown}) if unknown else []
+        other_attempts.attempts_from_preimages(rows.values(), {receipt.subject for receipt in unknown})
+        if unknown
+        else []
     )
     counted = [receipt for other in others for receipt in held_rule_receipts(bytes(other.rid or b""), other)]
     # This vertex knows some attempts only from receipts. The commit rule needs the promises among these receipts. It
     # also needs this party's own receipts, or else the party would sign them again.
-    counted += [each for each in map(_converted, unknown) if each.mode is not None or each in issued]
+    counted += [receipt for receipt in map(_converted, unknown) if receipt.mode is not None or receipt in issued]
     return [attempt_of(other) for other in others], counted
 
 

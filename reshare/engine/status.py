@@ -48,9 +48,9 @@ def _record_conflicts(snapshot: Snapshot) -> None:
     found: dict[bytes, dict[tuple[str, ...], list[Any]]] = {}
     for conflict in conflicts(snapshot.view.attempts, snapshot.view.receipts) if snapshot.view.facts.conflicted else ():
         party, pair = encode_keygen_id(conflict.party), sorted([conflict.first, conflict.second], key=repr)
-        proof = [party, *([str(each.kind), each.k, each.rid.hex()] for each in pair)]
-        for rid in {each.rid for each in pair}:
-            found.setdefault(rid, {}).setdefault((party, *(str(each.kind) for each in pair)), proof)
+        proof = [party, *([str(receipt.kind), receipt.k, receipt.rid.hex()] for receipt in pair)]
+        for rid in {receipt.rid for receipt in pair}:
+            found.setdefault(rid, {}).setdefault((party, *(str(receipt.kind) for receipt in pair)), proof)
     for rid, row in snapshot.rows.items():
         # Replace the stored conflicts, because a later receipt can show that two receipts don't contradict each other.
         proofs = sorted(found.get(rid, {}).items())

@@ -26,7 +26,9 @@ def unsigned_parties(row: Reshare, snapshot: Snapshot) -> list[str]:
     """Return the keygen ids of the parties with such receipts, except those about which operators have decided."""
     about = [receipt for receipt in snapshot.signed if receipt.subject == row.rid]
     known = _first_signers(filter(_opens_attempt, about))
-    known |= _first_signers(x for x in snapshot.signed if is_keygen_receipt(x) and x.subject not in snapshot.rows)
+    known |= _first_signers(
+        receipt for receipt in snapshot.signed if is_keygen_receipt(receipt) and receipt.subject not in snapshot.rows
+    )
     if snapshot.old_share is not None:
         known |= _signers_of_reshared(snapshot.old_share.id)
     signers = {(receipt.party, signer_of(receipt)) for receipt in about if receipt.party in known}

@@ -36,11 +36,13 @@ def promises_to_others(row: Reshare) -> list[tuple[bytes, receipts.Receipt]]:
     Each is a pair of the encoded and the decoded receipt.
     """
     parties = [bytes.fromhex(party) for party in row.old_parties]
-    return [each for each in _promises(bytes(row.gid or b""), parties) if each[1].subject != bytes(row.rid or b"")]
+    return [
+        promise for promise in _promises(bytes(row.gid or b""), parties) if promise[1].subject != bytes(row.rid or b"")
+    ]
 
 
 def _promises(gid: bytes, parties: list[bytes]) -> list[tuple[bytes, receipts.Receipt]]:
-    return [each for each in receipts.find_by_gid(gid, parties) if each[1].kind == receipts.PROMISED]
+    return [pair for pair in receipts.find_by_gid(gid, parties) if pair[1].kind == receipts.PROMISED]
 
 
 def outsider_rows(statement: ReshareStatement) -> list[Reshare]:
@@ -58,8 +60,8 @@ def attempts_from_preimages(rows: Collection[Reshare], subjects: Collection[byte
     `subjects` has the `rid`s of these attempts. `rows` are this party's own attempts to replace the same shares.
     """
     kept = Statement.objects.filter(subject__in=list(subjects)).values_list("preimage", flat=True)
-    found = [each for preimage in kept if (each := _row_from_preimage(bytes(preimage))) is not None]
-    return [each for each in found if any(_is_outsider(row, each) for row in rows)]
+    found = [attempt_row for preimage in kept if (attempt_row := _row_from_preimage(bytes(preimage))) is not None]
+    return [pair for pair in found if any(_is_outsider(row, pair) for row in rows)]
 
 
 def _row_from_preimage(preimage: bytes) -> Reshare | None:

@@ -64,9 +64,11 @@ class GenerationEvidence:
     @cached_property
     def attempts(self) -> list[Reshare]:
         """An unsaved row for each described attempt to replace this generation."""
-        rids = {each.subject for each in self.signed if each.k}
+        rids = {receipt.subject for receipt in self.signed if receipt.k}
         public_keys = KeyShare.objects.filter(identity=self.key_id).exclude(public_key=None)
-        own = {(self.gid, bytes(each or b"")) for each in public_keys.values_list("public_key", flat=True)[:1]}
+        own = {
+            (self.gid, bytes(public_key or b"")) for public_key in public_keys.values_list("public_key", flat=True)[:1]
+        }
         found = []
         for rid in sorted(
             set(map(bytes, Statement.objects.filter(subject__in=rids).values_list("subject", flat=True)))
@@ -78,11 +80,11 @@ class GenerationEvidence:
     @cached_property
     def facts(self) -> facts.Facts:
         """The outcomes of the attempts."""
-        decisive = [each for each in self.signed if each.kind in _DECISIVE]
+        decisive = [receipt for receipt in self.signed if receipt.kind in _DECISIVE]
         counted = [
             receipt
             for row in self.attempts
-            for receipt in rule_receipts(row, [each for each in decisive if each.subject == row.rid])
+            for receipt in rule_receipts(row, [signed for signed in decisive if signed.subject == row.rid])
         ]
         return facts.count(list(map(attempt_of, self.attempts)), counted)
 
@@ -104,21 +106,32 @@ class GenerationEvidence:
         shares = KeyShare.objects.filter(identity=self.key_id).exclude(public_key=None)
         share = shares.select_related("user").defer("sealed_share").first()
         found = with_drills(read_kits(Q(public_key=share.public_key), user=share.user)) if share is not None else []
-        return [each for each in found if each.kit.header.gid == self.gid or not self.facts.completed]
+        return [standing for standing in found if standing.kit.header.gid == self.gid or not self.facts.completed]
 
     @cached_property
     def digest(self) -> str:
         """A hash that is equal at two vertices if neither can learn anything decisive from the other."""
         rids = {row.rid for row in self.decided}
-        signed = {(x.subject, x.party, x.kind) for x in self.signed if x.subject in rids and x.kind in _DECISIVE}
-        declared = {(x.gid, x.party, x.kind, x.serial) for x in map(declarations.parse, self.declared)}
-        kits = sorted((each.kit.id, sorted(drill.id for drill in each.drills)) for each in self.kits)
+        signed = {
+            (receipt.subject, receipt.party, receipt.kind)
+            for receipt in self.signed
+            if receipt.subject in rids and receipt.kind in _DECISIVE
+        }
+        declared = {
+            (declaration.gid, declaration.party, declaration.kind, declaration.serial)
+            for declaration in map(declarations.parse, self.declared)
+        }
+        kits = sorted((standing.kit.id, sorted(drill.id for drill in standing.drills)) for standing in self.kits)
         return TH("account", msgspec.msgpack.encode([sorted(signed), sorted(declared), *kits])).hex()
 
     @cached_property
     def drill_days(self) -> str:
         """A hash of the days from which drills count, or "" without drills. Release 0.3.0 computes only `digest`."""
-        days = sorted((x.id, x.dated is not None, x.counts_from) for each in self.kits for x in each.drills)
+        days = sorted(
+            (drill.id, drill.dated is not None, drill.counts_from)
+            for standing in self.kits
+            for drill in standing.drills
+        )
         return TH("drill days", msgspec.msgpack.encode(days)).hex() if days else ""
 
     def entries(self) -> Iterator[LedgerEntry]:
@@ -135,9 +148,9 @@ class GenerationEvidence:
             yield LedgerEntry(
                 self.gid,
                 kits=[bytes(standing.kit.certificate)],
-                drills=[bytes(each.encoded) for each in drills],
-                dated_drills=[bytes(each.dated) for each in drills if each.dated is not None],
-                drills_stored_on={each.id: each.counts_from for each in drills if each.dated is None},
+                drills=[bytes(drill.encoded) for drill in drills],
+                dated_drills=[bytes(drill.dated) for drill in drills if drill.dated is not None],
+                drills_stored_on={drill.id: drill.counts_from for drill in drills if drill.dated is None},
             )
 
     def audience(self) -> set[bytes]:
@@ -152,7 +165,11 @@ class GenerationEvidence:
 
 def _entry_of(row: Reshare) -> LedgerEntry:
     rid, gid, parties = bytes(row.rid or b""), bytes(row.gid or b""), {*row.old_parties, *row.new_parties}
-    fitting = {encoded: each for encoded, each in receipts.find(rid) if each.gid == gid and each.party.hex() in parties}
+    fitting = {
+        encoded: receipt
+        for encoded, receipt in receipts.find(rid)
+        if receipt.gid == gid and receipt.party.hex() in parties
+    }
     chosen, room = [], MAX_RECEIPT_BYTES
     for encoded in _by_weight(fitting, bytes(row.digest or b""))[: receipts.MAX_RECEIPTS]:
         if len(encoded) <= room:

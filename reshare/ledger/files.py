@@ -40,7 +40,7 @@ def accounts_to_carry(key_ids: Collection[UUID]) -> list[GenerationEvidence]:
     )
     return list(
         dict.fromkeys(
-            GenerationEvidence(key_id, bytes(gid or b"")) for each in groups for key_id, gid in each[:MAX_ENTRIES]
+            GenerationEvidence(key_id, bytes(gid or b"")) for group in groups for key_id, gid in group[:MAX_ENTRIES]
         )
     )
 
@@ -50,7 +50,7 @@ def write(accounts: Iterable[GenerationEvidence], limit: int = FILE_BYTES) -> di
     entries: list[LedgerEntry] = []
     size, is_whole = 0, True
     for account in accounts:
-        more = [each for each in account.entries() if each not in entries]
+        more = [entry for entry in account.entries() if entry not in entries]
         size += len(msgspec.json.encode(more))
         if entries and (size > limit or len(entries) + len(more) > MAX_ENTRIES):
             is_whole = False

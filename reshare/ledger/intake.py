@@ -56,17 +56,17 @@ def take(entries: Sequence[LedgerEntry], *, actor: str) -> int:
         try:
             verified.append(found := _verify(entry, verified))
             # Declarations alone name no key, and a leaver doesn't know the generations after its own.
-            is_unknown = number == len(entries) and not any(each.key_ids for each in verified)
+            is_unknown = number == len(entries) and not any(checked.key_ids for checked in verified)
             if is_unknown or (found.attempt is not None and not found.key_ids):
                 raise ApiError("bad_receipt", _OTHER_KEY)
         except (ApiError, declarations.BadDeclaration, Malformed) as error:
             text = f"entry {number}: {error}" if len(entries) > 1 else str(error)
             audit.record_refusal(action="receipts.refused", actor=actor, subject="ledger", data={"error": text})
             raise ApiError("bad_receipt", text) from error
-    named = {kit for each in verified if each.attempt is not None for kit in each.attempt.kits.values()}
-    new = take_kits(named.union(*(each.kits for each in entries)))
-    new += take_drills([drill for each in verified for drill in each.drills], actor=actor)
-    return new + sum(_store(each, actor) for each in _merged(verified))
+    named = {kit for checked in verified if checked.attempt is not None for kit in checked.attempt.kits.values()}
+    new = take_kits(named.union(*(entry.kits for entry in entries)))
+    new += take_drills([drill for checked in verified for drill in checked.drills], actor=actor)
+    return new + sum(_store(checked, actor) for checked in _merged(verified))
 
 
 def _verify(entry: LedgerEntry, earlier: Sequence[_Verified]) -> _Verified:
@@ -75,7 +75,9 @@ def _verify(entry: LedgerEntry, earlier: Sequence[_Verified]) -> _Verified:
         if entry.receipts:
             raise ApiError("bad_receipt", "the description of the reshare (preimage) is missing")
         attempt, key_ids = None, {account.key_id for account in accounts_of(entry.gid)}
-        key_ids.update(*(each.key_ids for each in earlier if each.entry.gid == entry.gid and not each.entry.kits))
+        key_ids.update(
+            *(checked.key_ids for checked in earlier if checked.entry.gid == entry.gid and not checked.entry.kits)
+        )
     else:
         attempt = preimages.verified_statement(entry.preimage)
         if attempt.old.gid != entry.gid:
@@ -102,9 +104,9 @@ def _check_agreed(attempt: ReshareStatement, signed: Sequence[Receipt]) -> None:
 
     One participant can make a second valid description. This vertex would keep it, and ignore the true receipts.
     """
-    about = [each for each in signed if each.subject == attempt.rid]
-    signers = {each.party for each in about if each.digest == attempt.digest}
-    aborted = {each.party for each in about if each.kind == ABORTED}.intersection(attempt.old.identities)
+    about = [receipt for receipt in signed if receipt.subject == attempt.rid]
+    signers = {receipt.party for receipt in about if receipt.digest == attempt.digest}
+    aborted = {receipt.party for receipt in about if receipt.kind == ABORTED}.intersection(attempt.old.identities)
     if len(signers) >= min(attempt.old.t, len(attempt.new_identities)) or len(aborted) >= attempt.old.t:
         return
     if not Statement.objects.filter(digest=attempt.digest).exists():
@@ -116,14 +118,21 @@ def _check_agreed(attempt: ReshareStatement, signed: Sequence[Receipt]) -> None:
 def _merged(verified: Sequence[_Verified]) -> list[_Verified]:
     """Return one entry for each description and generation, with only the last declaration about each holding."""
     groups = defaultdict[tuple[bytes, bytes | None], list[_Verified]](list)
-    for each in verified:
-        if each.attempt is not None or each.declared:
-            groups[each.entry.gid, each.entry.preimage].append(each)
+    for checked in verified:
+        if checked.attempt is not None or checked.declared:
+            groups[checked.entry.gid, checked.entry.preimage].append(checked)
     merged = []
     for (gid, preimage), same in groups.items():
-        declared = sorted((pair for each in same for pair in each.declared.items()), key=lambda pair: pair[1].serial)
-        last = dict({(x.gid, x.party, x.kind): (encoded, x) for encoded, x in declared}.values())
-        entry = LedgerEntry(gid, preimage, sorted({encoded for each in same for encoded in each.entry.receipts}))
+        declared = sorted(
+            (pair for checked in same for pair in checked.declared.items()), key=lambda pair: pair[1].serial
+        )
+        last = dict(
+            {
+                (declaration.gid, declaration.party, declaration.kind): (encoded, declaration)
+                for encoded, declaration in declared
+            }.values()
+        )
+        entry = LedgerEntry(gid, preimage, sorted({encoded for checked in same for encoded in checked.entry.receipts}))
         merged.append(same[-1]._replace(entry=entry, declared=last))
     return merged
 

@@ -52,18 +52,18 @@ class StandingKit:
         Nobody can invent m drills with the same points, so invented ones never take the place of such a set.
         """
         sets = defaultdict[tuple[bytes, ...], dict[int, KitDrill]](dict)
-        for each in self.drills:
-            sets[each.drill.points][each.drill.number] = each
+        for row in self.drills:
+            sets[row.drill.points][row.drill.number] = row
         return max(sets.values(), key=lambda found: (self._end_of(found) or date.min, len(found)), default={})
 
     def _end_of(self, drills: Mapping[int, KitDrill]) -> date | None:
-        days, needed = sorted(each.counts_from for each in drills.values()), self.kit.header.threshold
+        days, needed = sorted(drill.counts_from for drill in drills.values()), self.kit.header.threshold
         return days[-needed] + DRILL_LIFE if len(days) >= needed else None
 
     @property
     def drilled(self) -> set[int]:
         """The numbers of the custodians whose drills agree and still count."""
-        return {number for number, each in self.agreeing.items() if self.today < each.counts_from + DRILL_LIFE}
+        return {number for number, drill in self.agreeing.items() if self.today < drill.counts_from + DRILL_LIFE}
 
     @property
     def lapses_on(self) -> date | None:
@@ -82,7 +82,7 @@ class StandingKit:
 
     def to_pass_on(self) -> list[KitDrill]:
         """Return the drills that another vertex gets. The agreeing ones come first, so that the limit spares them."""
-        return sorted(self.drills, key=lambda each: each not in self.agreeing.values())[:MAX_RECEIVED_DRILLS]
+        return sorted(self.drills, key=lambda drill: drill not in self.agreeing.values())[:MAX_RECEIVED_DRILLS]
 
 
 class CheckedDrill(NamedTuple):
@@ -105,8 +105,8 @@ def _today() -> date:
 def with_drills(kits: Sequence[Kit]) -> list[StandingKit]:
     """Return these kits with their drills."""
     drills, today = defaultdict(list), _today() if kits else date.min
-    for each in KitDrill.objects.filter(kit_id__in=[kit.id for kit in kits]).order_by("since", "id"):
-        drills[each.kit_id].append(each)
+    for drill in KitDrill.objects.filter(kit_id__in=[kit.id for kit in kits]).order_by("since", "id"):
+        drills[drill.kit_id].append(drill)
     return [StandingKit(kit, drills[kit.id], today) for kit in kits]
 
 
@@ -118,12 +118,14 @@ def lapsing_kits() -> list[tuple[KeyShare, StandingKit]]:
     public_keys = {bytes(kit.public_key) for kit in read_kits(Q(id__in=aging), user=None)}
     kits = with_drills(read_kits(Q(public_key__in=public_keys), user=None))
     best = {
-        (each.kit.header.public_key, each.kit.header.chain_code_hash): each
-        for each in sorted(kits, key=lambda each: each.lapses_on or date.min)
+        (standing.kit.header.public_key, standing.kit.header.chain_code_hash): standing
+        for standing in sorted(kits, key=lambda standing: standing.lapses_on or date.min)
     }
     shares = present.filter(public_key__in=public_keys).order_by("created_at")
-    held = {(bytes(each.public_key or b""), chain_code_hash(bytes(each.chain_code or b""))): each for each in shares}
-    return [(held[key], each) for key, each in best.items() if key in held and each.is_lapsing]
+    held = {
+        (bytes(share.public_key or b""), chain_code_hash(bytes(share.chain_code or b""))): share for share in shares
+    }
+    return [(held[key], standing) for key, standing in best.items() if key in held and standing.is_lapsing]
 
 
 def shares_with_kits() -> QuerySet[KeyShare]:
@@ -133,7 +135,7 @@ def shares_with_kits() -> QuerySet[KeyShare]:
 
 def take_kits(certificates: Collection[bytes]) -> int:
     """Store verified certificates, and have a worker journal them. Return the number of new ones."""
-    new = [each for each in certificates if store_kit(each)]
+    new = [certificate for certificate in certificates if store_kit(certificate)]
     if new:
         enqueue_on_commit(journal_kit_task, [certificate.hex() for certificate in new])
     return len(new)
@@ -142,8 +144,8 @@ def take_kits(certificates: Collection[bytes]) -> int:
 @shared_task(name="reshare.journal_kit")
 def journal_kit_task(certificates: list[str]) -> None:
     """Write kits to the journal. If this task is lost, the next start or reshare does so."""
-    for each in certificates:
-        record_kit(bytes.fromhex(each))
+    for certificate in certificates:
+        record_kit(bytes.fromhex(certificate))
 
 
 def _decoded(encoded: bytes) -> CheckedDrill:
@@ -166,11 +168,11 @@ def checked_drills(
             check_drill(headers[drill.kit], drill)
         else:
             check_dated_drill(headers[drill.kit], dated)
-    latest = max((each.dated for each in found if each.dated), key=lambda dated: dated.days, default=None)
+    latest = max((drill.dated for drill in found if drill.dated), key=lambda dated: dated.days, default=None)
     if latest is not None and day_of(latest) > _today() + _CLOCKS:
         whose = f"the drill of custodian {latest.drill.number}"
         raise Malformed(f"{whose} has the future date {day_of(latest)}: set that machine's clock, and repeat the drill")
-    return [each._replace(stored_on=stored_on.get(each.name)) for each in found]
+    return [drill._replace(stored_on=stored_on.get(drill.name)) for drill in found]
 
 
 def add_drills(text: str, *, actor: str) -> int:
@@ -178,13 +180,13 @@ def add_drills(text: str, *, actor: str) -> int:
     check_permission(actor, PROPOSE)
     try:
         blocks = list(dict.fromkeys(files.blocks_in(text, files.DRILL, "the text")))
-        kits = read_kits(Q(id__in={_decoded(each).drill.kit.hex() for each in blocks}), user=None)
+        kits = read_kits(Q(id__in={_decoded(block).drill.kit.hex() for block in blocks}), user=None)
         drills = checked_drills(blocks, {kit.header.id: kit.header for kit in kits})
     except InputError as error:
         raise ApiError("bad_request_params", str(error)) from error
     except Malformed as error:
         raise ApiError("bad_request_params", f"a drill is not valid here: {error}") from error
-    return sum(1 for each in _newest(drills) if _store_drill(each, actor))
+    return sum(1 for drill in _newest(drills) if _store_drill(drill, actor))
 
 
 def take_drills(drills: Sequence[CheckedDrill], *, actor: str) -> int:
@@ -193,21 +195,31 @@ def take_drills(drills: Sequence[CheckedDrill], *, actor: str) -> int:
     A limit applies, except to those that are stored and to a kit's m drills with equal points, which nobody can invent.
     """
     newest = _newest(drills)
-    stored = {x.id: x.drill for x in KitDrill.objects.filter(kit_id__in={each.drill.kit.hex() for each in newest})}
-    agreeing = Counter((x.kit, x.points) for x in (stored | {each.name: each.drill for each in newest}).values())
-    fitting = (
-        each
-        for each in newest
-        if each.name in stored
-        or agreeing[each.drill.kit, each.drill.points] >= len(each.drill.points)
-        or KitDrill.objects.filter(kit_id=each.drill.kit.hex()).count() < MAX_RECEIVED_DRILLS
+    stored = {
+        row.id: row.drill
+        for row in KitDrill.objects.filter(kit_id__in={received.drill.kit.hex() for received in newest})
+    }
+    agreeing = Counter(
+        (drill.kit, drill.points)
+        for drill in (stored | {received.name: received.drill for received in newest}).values()
     )
-    return sum(1 for each in fitting if _store_drill(each, actor))
+    fitting = (
+        received
+        for received in newest
+        if received.name in stored
+        or agreeing[received.drill.kit, received.drill.points] >= len(received.drill.points)
+        or KitDrill.objects.filter(kit_id=received.drill.kit.hex()).count() < MAX_RECEIVED_DRILLS
+    )
+    return sum(1 for drill in fitting if _store_drill(drill, actor))
 
 
 def _newest(drills: Sequence[CheckedDrill]) -> list[CheckedDrill]:
     """Return one drill of each name: the one with the latest date."""
-    return list({each.name: each for each in sorted(drills, key=lambda x: x.dated.days if x.dated else -1)}.values())
+    return list(
+        {
+            drill.name: drill for drill in sorted(drills, key=lambda drill: drill.dated.days if drill.dated else -1)
+        }.values()
+    )
 
 
 @transaction.atomic

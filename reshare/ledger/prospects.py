@@ -43,22 +43,24 @@ class _Change(NamedTuple):
 
 def of_deletions(statements: Statements) -> dict[str, list[str]]:
     """Return the warnings for each deletion. An old party takes no part if it has signed nothing about the attempt."""
-    known = {subject: each for subject, each in statements.items() if {"rid", "old", "key"} <= each.keys()}
-    rows = Receipt.objects.filter(subject__in=[bytes.fromhex(each["rid"]) for each in known.values()])
+    known = {
+        subject: statement for subject, statement in statements.items() if {"rid", "old", "key"} <= statement.keys()
+    }
+    rows = Receipt.objects.filter(subject__in=[bytes.fromhex(statement["rid"]) for statement in known.values()])
     signed = {(bytes(rid).hex(), encode_keygen_id(bytes(party))) for rid, party in rows.values_list("subject", "party")}
     own = Deletion.objects.filter(id__in=uuids_in(known)).values_list("attempt", "keygen_id")
     present = signed | set(own)
-    kits = certificates_of({each["key"]["public_key"] for each in known.values()}, user=None)
+    kits = certificates_of({statement["key"]["public_key"] for statement in known.values()}, user=None)
     return _warnings(
         [
             _Change(
                 subject,
-                each["key"]["gid"],
-                each["old"]["threshold"],
-                frozenset(party for party in each["old"]["parties"] if (each["rid"], party) not in present),
-                [kit.warning() for kit in risks(kits[each["key"]["public_key"]], each["new"])],
+                statement["key"]["gid"],
+                statement["old"]["threshold"],
+                frozenset(party for party in statement["old"]["parties"] if (statement["rid"], party) not in present),
+                [kit.warning() for kit in risks(kits[statement["key"]["public_key"]], statement["new"])],
             )
-            for subject, each in known.items()
+            for subject, statement in known.items()
         ]
     )
 
@@ -82,7 +84,11 @@ def named_absent(share: KeyShare) -> dict[str, datetime]:
     moves = MovedKey.objects.filter(share=share, facts__gid=bytes(share.gid or b"").hex())
     quorums = {str(move_id): old for move_id, old in moves.values_list("move", "facts__old")}
     decisions = Decision.objects.filter(kind=MoveKeys.name, subject__in=list(quorums)).order_by("created_at")
-    return {party: each.created_at for each in decisions for party in _absent(quorums[each.subject], each.statement)}
+    return {
+        party: decision.created_at
+        for decision in decisions
+        for party in _absent(quorums[decision.subject], decision.statement)
+    }
 
 
 def _absent(old: Mapping[str, Any], statement: Mapping[str, Any]) -> frozenset[str]:
@@ -93,35 +99,37 @@ def _absent(old: Mapping[str, Any], statement: Mapping[str, Any]) -> frozenset[s
 
 def of_calls(statements: Statements) -> dict[str, list[str]]:
     """Return the kits' warnings for each call that reshares a key in a room, or deletes a share."""
-    shares = shares_with_kits().filter(id__in=uuids_in([each.get("key_id", "") for each in statements.values()]))
+    shares = shares_with_kits().filter(
+        id__in=uuids_in([statement.get("key_id", "") for statement in statements.values()])
+    )
     by_id = {str(share.id): share for share in shares.select_related("identity").defer("sealed_share")}
     public_keys = {key_id: bytes(share.public_key or b"").hex() for key_id, share in by_id.items()}
     kits, found = certificates_of(set(public_keys.values()), user=None), {}
-    for subject, each in statements.items():
-        if (share := by_id.get(each.get("key_id", ""))) is not None:
+    for subject, statement in statements.items():
+        if (share := by_id.get(statement.get("key_id", ""))) is not None:
             others = {encode_keygen_id(bytes.fromhex(party)) for party in share.parties} - {keygen_id(share)}
-            asked = {"keygen_ids": others, "new_threshold": share.threshold} | each["request"]
+            asked = {"keygen_ids": others, "new_threshold": share.threshold} | statement["request"]
             quorum = {"parties": asked["keygen_ids"], "threshold": asked["new_threshold"]}
-            found[subject] = [kit.warning() for kit in risks(kits[public_keys[each["key_id"]]], quorum)]
+            found[subject] = [kit.warning() for kit in risks(kits[public_keys[statement["key_id"]]], quorum)]
     return found
 
 
 def _warnings(changes: list[_Change]) -> dict[str, list[str]]:
     backups, whole = defaultdict[str, set[str]](set), set[str]()
-    for row in standing().filter(origin__in=[bytes.fromhex(each.gid) for each in changes], kind__in=Holding.COPIES):
+    for row in standing().filter(origin__in=[bytes.fromhex(change.gid) for change in changes], kind__in=Holding.COPIES):
         if row.is_whole_key:
             whole.add(bytes(row.gid).hex())
         else:
             backups[bytes(row.gid).hex()].add(row.keygen_id)
-    names = verified_names(set[str]().union(*backups.values(), *(each.absent for each in changes)))
+    names = verified_names(set[str]().union(*backups.values(), *(change.absent for change in changes)))
     texts = defaultdict[str, Counter[str]](Counter)
-    for each in changes:
-        texts[each.subject].update(_sentences(each, backups[each.gid], names))
-        for text, number in Counter(each.about_kits).items():
-            texts[each.subject][text if number == 1 else f"{text} There are {number} such kits."] += 1
-        if each.gid in whole:
-            texts[each.subject]["A copy of the whole key exists, and no reshare revokes it."] += 1
-    sizes = Counter(each.subject for each in changes)
+    for change in changes:
+        texts[change.subject].update(_sentences(change, backups[change.gid], names))
+        for text, number in Counter(change.about_kits).items():
+            texts[change.subject][text if number == 1 else f"{text} There are {number} such kits."] += 1
+        if change.gid in whole:
+            texts[change.subject]["A copy of the whole key exists, and no reshare revokes it."] += 1
+    sizes = Counter(change.subject for change in changes)
     return {
         subject: [f"{n} of {sizes[subject]} keys: {text}" if sizes[subject] > 1 else text for text, n in found.items()]
         for subject, found in texts.items()

@@ -84,12 +84,12 @@ def _shares() -> QuerySet[KeyShare]:
 def _declare_exports() -> None:
     """Declare the backups and exports that an earlier release has only recorded."""
     exports = defaultdict[UUID, list[ShareExport]](list)
-    for each in ShareExport.objects.order_by("created_at"):
-        exports[each.share_id].append(each)
+    for export in ShareExport.objects.order_by("created_at"):
+        exports[export.share_id].append(export)
     own = Holding.objects.filter(key_id=OuterRef("identity"), gid=OuterRef("gid"), party=OuterRef("identity__public"))
     declared = Subquery(own.filter(kind="backup").exclude(declaration=None).values("count"))
     exported = _shares().filter(id__in=ShareExport.objects.values("share")).annotate(declared=declared)
-    for share in (each for each in exported if (each.declared or 0) < len(exports[each.id])):
+    for share in (share for share in exported if (share.declared or 0) < len(exports[share.id])):
         with suppress(ShareUnusable):  # the party's identity key is destroyed
             _declare_exports_of(share, exports[share.id])
 
@@ -97,8 +97,8 @@ def _declare_exports() -> None:
 def _declare_exports_of(share: KeyShare, exports: list[ShareExport]) -> None:
     held = Holding.objects.filter(key_id=share.identity_id, gid=share.gid).exclude(declaration=None)
     own, is_new = held.filter(party=share.identity.public), False
-    whole = [each for each in exports if each.kind == ShareExport.WHOLE_KEY]
-    backups = [each for each in exports if each not in whole]
+    whole = [export for export in exports if export.kind == ShareExport.WHOLE_KEY]
+    backups = [export for export in exports if export not in whole]
     for recipient in _undeclared_recipients(share) if whole else ():
         copies.declare_copy(share, "export", at=recipient, made=whole[0].created_at)
         # The DELETED receipt of an earlier release doesn't tell exports from backups.
@@ -118,7 +118,7 @@ def _undeclared_recipients(share: KeyShare) -> set[bytes]:
     known = set(map(bytes, held.values_list("party", flat=True)))
     events = Event.objects.filter(action="key.exported", subject=str(share.id))
     return (
-        {bytes.fromhex(each.data["recipient"]) for each in events} or known or {bytes(share.identity.public)}
+        {bytes.fromhex(event.data["recipient"]) for event in events} or known or {bytes(share.identity.public)}
     ) - known
 
 

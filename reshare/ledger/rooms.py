@@ -18,7 +18,7 @@ def messages_for(row: Reshare) -> list[bytes]:
     """Return the declarations about an attempt's old and parked shares, each as a message."""
     gid = bytes(row.gid or b"")
     declared = declarations_about(row.identity_id, gid)
-    return [msgspec.msgpack.encode(LedgerEntry(gid, declarations=[each])) for each in declared]
+    return [msgspec.msgpack.encode(LedgerEntry(gid, declarations=[declaration])) for declaration in declared]
 
 
 def inheritance_of(row: Reshare) -> list[bytes]:
@@ -29,7 +29,7 @@ def inheritance_of(row: Reshare) -> list[bytes]:
     messages = (
         msgspec.msgpack.encode(entry) for gid in origins for entry in GenerationEvidence(row.identity_id, gid).entries()
     )
-    return [each for each in messages if len(each) <= _MAX_BYTES]
+    return [message for message in messages if len(message) <= _MAX_BYTES]
 
 
 def receive_message(message: bytes) -> None:

@@ -44,13 +44,15 @@ class KeyLedger(NamedTuple):
         if share.state not in KeyShare.SIGNING or share.threshold is None:
             return None
         code = chain_code_hash(bytes(share.chain_code or b""))  # another one gives other derived addresses
-        by_kit = any(each.protects and each.kit.header.chain_code_hash == code for each in self.kits)
+        by_kit = any(
+            standing_kit.protects and standing_kit.kit.header.chain_code_hash == code for standing_kit in self.kits
+        )
         return survival_of(share, self.present, self.names, by_kit=by_kit)
 
     @property
     def present(self) -> list[Holding]:
         """The holdings of the generation of `share`."""
-        return [each for each in self.exposure.holdings if bytes(each.gid) == bytes(self.share.gid or b"")]
+        return [holding for holding in self.exposure.holdings if bytes(holding.gid) == bytes(self.share.gid or b"")]
 
 
 def _keygen_ids(share: KeyShare) -> list[str]:
@@ -61,11 +63,11 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
     """Return the ledger of each share's key, as operators or this API user see it."""
     later = later_keys([share.public_key for share in shares])
     found = exposures([share.identity_id for share in shares], later)
-    rows = [row for each in found.values() for row in each.holdings]
+    rows = [row for exposure in found.values() for row in exposure.holdings]
     kits, parties = defaultdict(list), {row.keygen_id for row in rows}.union(*map(_keygen_ids, shares))
-    for each in with_drills(read_kits(Q(public_key__in=[share.public_key for share in shares]), user=user)):
-        kits[bytes(each.kit.public_key)].append(each)
-        parties.update(map(encode_keygen_id, each.kit.header.parties))
+    for standing_kit in with_drills(read_kits(Q(public_key__in=[share.public_key for share in shares]), user=user)):
+        kits[bytes(standing_kit.kit.public_key)].append(standing_kit)
+        parties.update(map(encode_keygen_id, standing_kit.kit.header.parties))
     names = {row.keygen_id: row.holder for row in rows if row.holder} | verified_names(parties)
     unverified = party_names({row.keygen_id for row in rows} - names.keys())
     reported = {party: name for party, name in unverified.items() if isinstance(name, ReportedName)}
@@ -103,7 +105,7 @@ def ledgers_of_keys(key_ids: Collection[UUID], user: ApiUser | None = None) -> l
 def to_data(ledger: KeyLedger) -> dict[str, Any]:
     """Return a key's ledger for the API."""
     share, exposure = ledger.share, ledger.exposure
-    times = [*(row.since for row in exposure.holdings), *(each.kit.since for each in ledger.kits)]
+    times = [*(row.since for row in exposure.holdings), *(standing_kit.kit.since for standing_kit in ledger.kits)]
     return {
         "key_id": str(share.id),
         "name": share.title,
@@ -112,7 +114,7 @@ def to_data(ledger: KeyLedger) -> dict[str, Any]:
         "old_quorum": exposure.has_old_quorum,
         "whole_key": exposure.has_whole_key,
         "since": min(times, default=None),
-        "generations": [_generation(each, ledger) for each in exposure.generations],
+        "generations": [_generation(generation, ledger) for generation in exposure.generations],
         "kits": kits_of(ledger),
         "survives": survival._asdict() if (survival := ledger.survival) else None,
     }
@@ -122,29 +124,29 @@ def kits_of(ledger: KeyLedger) -> list[dict[str, Any]]:
     """Return a key's kits, for the API and for pages."""
     return [
         {
-            "kit_id": each.kit.id,
-            "since": each.kit.since,
-            "threshold": each.kit.header.threshold,
-            "protects": each.protects,
-            "lapses_on": each.lapses_on,
-            "is_lapsing": each.is_lapsing,
-            "custodians": list(_custodians(each, ledger)),
+            "kit_id": standing_kit.kit.id,
+            "since": standing_kit.kit.since,
+            "threshold": standing_kit.kit.header.threshold,
+            "protects": standing_kit.protects,
+            "lapses_on": standing_kit.lapses_on,
+            "is_lapsing": standing_kit.is_lapsing,
+            "custodians": list(_custodians(standing_kit, ledger)),
         }
-        for each in ledger.kits
+        for standing_kit in ledger.kits
     ]
 
 
 def _custodians(listed: StandingKit, ledger: KeyLedger) -> Iterator[dict[str, Any]]:
     share = ledger.share
     present = set(share.parties) - ({bytes(share.identity.public).hex()} if share.state in KeyShare.ENDED else set())
-    for number, each in enumerate(listed.kit.header.custodians, 1):
+    for number, custodian in enumerate(listed.kit.header.custodians, 1):
         day = listed.agreeing[number].counts_from if number in listed.agreeing else None
-        owner = None if each.owner == OUTSIDE else encode_keygen_id(each.owner)
+        owner = None if custodian.owner == OUTSIDE else encode_keygen_id(custodian.owner)
         yield {
-            "fingerprint": fingerprint(each.key),
+            "fingerprint": fingerprint(custodian.key),
             "keygen_id": owner,
             "holder": ledger.names.get(owner or ""),
-            "has_left": owner is not None and each.owner.hex() not in present,
+            "has_left": owner is not None and custodian.owner.hex() not in present,
             "drilled": number in listed.drilled,
             "drilled_on": day,
             "drill_age": max(0, (listed.today - day).days) if day else None,
@@ -158,16 +160,16 @@ def _generation(remains: Remains[Holding], ledger: KeyLedger) -> dict[str, Any]:
         "state": remains.state,
         "threshold": remains.threshold,
         "parties": remains.parties,
-        "holdings": [_entry(each, ledger) for each in as_listed(remains.holdings)],
+        "holdings": [_entry(rows, ledger) for rows in as_listed(remains.holdings)],
     }
 
 
 def _entry(rows: list[Holding], ledger: KeyLedger) -> dict[str, Any]:
     """Return a holding. For an import that several parties may have, prefer this vertex's, and name no holder."""
-    first, *others = possible = sorted((_holding(row, ledger) for row in rows), key=lambda each: not each["here"])
+    first, *others = possible = sorted((_holding(row, ledger) for row in rows), key=lambda holding: not holding["here"])
     if not others:
         return first
-    holders = {each["keygen_id"]: each["holder"] for each in possible}
+    holders = {holding["keygen_id"]: holding["holder"] for holding in possible}
     unnamed = dict.fromkeys(("holder", "reported_holder", "reported_by"))
     return first | unnamed | {"possible_holders": holders, "disputed": any(row.dispute for row in rows)}
 
@@ -187,11 +189,13 @@ def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:
 
 def names(ids: Collection[str]) -> dict[str, str]:
     """Return the key's name for the id of each holding and kit, and for each generation (hex) with holdings."""
-    gids = [bytes.fromhex(each) for each in ids if re.fullmatch("[0-9a-f]{64}", each)]
+    gids = [bytes.fromhex(text) for text in ids if re.fullmatch("[0-9a-f]{64}", text)]
     first = KeyShare.objects.filter(identity=OuterRef("key_id")).order_by("-created_at").values("name")[:1]
     rows = Holding.objects.filter(Q(id__in=uuids_in(ids)) | Q(origin__in=gids)).annotate(name=Subquery(first))
     found = rows.values_list("id", "origin", "name")
     newest = KeyShare.objects.filter(public_key=OuterRef("public_key")).order_by("-created_at").values("name")[:1]
-    kits = Kit.objects.filter(id__in=[each.hex() for each in gids]).values_list("id", Subquery(newest))
+    kits = Kit.objects.filter(id__in=[gid.hex() for gid in gids]).values_list("id", Subquery(newest))
     of_kits = {kit_id: name or "a key" for kit_id, name in kits}
-    return of_kits | {each: name or "a key" for pk, gid, name in found for each in (str(pk), bytes(gid).hex())}
+    return of_kits | {
+        identifier: name or "a key" for pk, gid, name in found for identifier in (str(pk), bytes(gid).hex())
+    }

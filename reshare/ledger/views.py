@@ -51,9 +51,11 @@ class Ledger(ApiView):
             id__in=later.keys() - {after}
         )
         page = paged(request, keys, lambda key: {"id": key.id})
-        ledgers = selectors.ledgers_of_keys([each["id"] for each in page.data["results"]], principal_in(request).user)
+        ledgers = selectors.ledgers_of_keys([row["id"] for row in page.data["results"]], principal_in(request).user)
         # A key's last holding may have ended between the two queries.
-        page.data["results"] = [selectors.to_data(each) for each in ledgers if each.exposure.generations or each.kits]
+        page.data["results"] = [
+            selectors.to_data(ledger) for ledger in ledgers if ledger.exposure.generations or ledger.kits
+        ]
         return page
 
 

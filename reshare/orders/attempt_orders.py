@@ -136,7 +136,7 @@ def may_supersede(share: KeyShare) -> bool:
     This vertex's operators must have ordered that for every open attempt.
     """
     orders = list(_open_attempts(share).values_list("orders", flat=True))
-    return bool(orders) and all(str(OrderKind.SUPERSEDE) in each for each in orders)
+    return bool(orders) and all(str(OrderKind.SUPERSEDE) in kinds for kinds in orders)
 
 
 def _open_attempts(share: KeyShare) -> QuerySet[Reshare]:

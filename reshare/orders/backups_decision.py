@@ -49,7 +49,7 @@ class BackupsDestroyed(DecisionKind):
 
     def carry_out(self, decision: Decision) -> None:
         move = Move.objects.get(id=UUID(decision.subject))
-        shown = {UUID(each["key_id"]): each["count"] for each in decision.statement["exports"]}
+        shown = {UUID(export["key_id"]): export["count"] for export in decision.statement["exports"]}
         moves.record_statement(move, shown)
         transaction.on_commit(lambda: moves.go_on(move.id))
 

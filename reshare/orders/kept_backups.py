@@ -83,4 +83,4 @@ def asked_reshares() -> set[str]:
 
 
 def _reshares_in(decision: Decision) -> set[str]:
-    return {each["rid"] for each in decision.statement["exports"]}
+    return {export["rid"] for export in decision.statement["exports"]}

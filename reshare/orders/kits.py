@@ -31,12 +31,17 @@ class KitRisk(NamedTuple):
     def risks(self) -> Iterator[str]:
         """Yield the ways in which the kit needs less than the new quorum."""
         header = self.header
-        left, outside = header.owned_by_leavers(self.parties), sum(1 for x in header.custodians if x.owner == OUTSIDE)
+        left, outside = (
+            header.owned_by_leavers(self.parties),
+            sum(1 for custodian in header.custodians if custodian.owner == OUTSIDE),
+        )
         if left >= header.threshold:
             yield "Former and departing parties can recover the key alone."
         elif left and left + outside >= header.threshold:
             yield "Former and departing parties can recover the key together with custodians outside."
-        if (fewest := fewest_owners(header.threshold, [each.owner for each in header.custodians])) < self.threshold:
+        if (
+            fewest := fewest_owners(header.threshold, [custodian.owner for custodian in header.custodians])
+        ) < self.threshold:
             owners = "One company" if fewest == 1 else f"{fewest} companies"
             yield f"{owners} can recover the key, although signing takes {self.threshold}."
 
@@ -55,7 +60,7 @@ def header_in(certificate: str) -> Header:
 
 def distinct(kits: Mapping[str, str], known: Iterable[str] = ()) -> dict[str, str]:
     """Return one of a key's kits for each of their terms. Leave out the terms of the `known` certificates."""
-    seen, found = {header_in(each).terms for each in known}, {}
+    seen, found = {header_in(certificate).terms for certificate in known}, {}
     for kit_id, certificate in sorted(kits.items()):
         if (terms := header_in(certificate).terms) not in seen:
             seen.add(terms)
@@ -66,12 +71,12 @@ def distinct(kits: Mapping[str, str], known: Iterable[str] = ()) -> dict[str, st
 def verified_kits(certificates: Iterable[bytes], public_key: str) -> dict[str, str]:
     """Return the `kits` of a key's facts. Raise ApiError unless each certificate is valid, and of this key."""
     try:
-        headers = {each: certified(each) for each in certificates}
+        headers = {certificate: certified(certificate) for certificate in certificates}
     except Malformed as error:
         raise ApiError("bad_request_params", f"kits: a certificate is invalid ({error})") from error
-    if any(each.public_key not in encodings_of(public_key) for each in headers.values()):
+    if any(header.public_key not in encodings_of(public_key) for header in headers.values()):
         raise ApiError("bad_request_params", "kits: a certificate belongs to another key")
-    return {header.id.hex(): each.hex() for each, header in headers.items()}
+    return {header.id.hex(): certificate.hex() for certificate, header in headers.items()}
 
 
 def kit_facts(kits: Mapping[str, str], *, restored: bool) -> dict[str, Any]:
@@ -82,8 +87,8 @@ def kit_facts(kits: Mapping[str, str], *, restored: bool) -> dict[str, Any]:
 def risks(kits: Mapping[str, str], quorum: Facts) -> list[KitRisk]:
     """Return these kits under a new quorum, which has `threshold`, and keygen ids as `parties`."""
     return [
-        KitRisk(header_in(each), set(map(decode_keygen_id, quorum["parties"])), quorum["threshold"])
-        for _, each in sorted(kits.items())
+        KitRisk(header_in(certificate), set(map(decode_keygen_id, quorum["parties"])), quorum["threshold"])
+        for _, certificate in sorted(kits.items())
     ]
 
 
@@ -93,7 +98,7 @@ def risks_in(facts: Facts) -> set[tuple[Hashable, str]]:
 
 
 def _risks(kits: Iterable[KitRisk]) -> set[tuple[Hashable, str]]:
-    return {(each.header.terms, risk) for each in kits for risk in each.risks()}
+    return {(kit.header.terms, risk) for kit in kits for risk in kit.risks()}
 
 
 def kit_lines(facts: Facts) -> Iterator[str]:
@@ -102,7 +107,9 @@ def kit_lines(facts: Facts) -> Iterator[str]:
         header, names = header_in(certificate), facts["old"]["parties"]
         owners = {party: names.get(encode_keygen_id(party), "a former party") for party in header.parties}
         owners[OUTSIDE] = "outside"
-        custodians = ", ".join(f"{fingerprint(each.key)} ({owners[each.owner]})" for each in header.custodians)
+        custodians = ", ".join(
+            f"{fingerprint(custodian.key)} ({owners[custodian.owner]})" for custodian in header.custodians
+        )
         yield f"{facts['name']}, kit {kit_id[:12]}: {header.threshold} of {custodians}"
 
 
@@ -113,7 +120,9 @@ def refuse_risks(share: KeyShare, certificates: Iterable[str], parties: Sequence
     """
     if keeps_quorum(share, parties, threshold):
         return
-    risks = _risks(KitRisk(header_in(each), set(map(bytes.fromhex, parties)), threshold) for each in certificates)
+    risks = _risks(
+        KitRisk(header_in(certificate), set(map(bytes.fromhex, parties)), threshold) for certificate in certificates
+    )
     if risks:
         hanging = MovedKey.objects.filter(
             move__state=Move.State.APPROVED, attempts__old_share=share, attempts__ended_at=None

@@ -66,7 +66,7 @@ class MoveKeys(DecisionKind):
 
     def prepare(self, move: Move, decision: Decision) -> None:
         """Settle which keys an approval covers, and give the joining ones their policies."""
-        named = [each["key_id"] for each in decision.statement.get(CHANGED_KEYS, ())]
+        named = [key["key_id"] for key in decision.statement.get(CHANGED_KEYS, ())]
         move.keys.filter(refused="", facts__key_id__in=named).update(refused=moves.CHANGED)
         moves.leave_out_changed(_undecided(move))
         if move.state == State.WAITING:
@@ -158,25 +158,25 @@ def statement_of(move: Move, keys: list[MovedKey]) -> dict[str, Any]:
     """
     facts = [key.facts for key in keys if not key.refused]
     unusual = {
-        KIT_RISK: [each for each in facts if risks_in(each)],
-        "keys_with_exported_copies": [each for each in facts if each["exports"]],
-        "keys_that_a_policy_refuses_to_move": [each for each in facts if each["refused_by"]],
-        "keys_whose_quorum_changes_its_size": [each for each in facts if _size(each["old"]) != _size(each["new"])],
-        "keys_that_need_a_leaving_vertex": [each for each in facts if _needs_leaver(each)],
-        "keys_without_rules": [each for each in facts if not (each["policies"] or each["received_policies"])],
+        KIT_RISK: [key for key in facts if risks_in(key)],
+        "keys_with_exported_copies": [key for key in facts if key["exports"]],
+        "keys_that_a_policy_refuses_to_move": [key for key in facts if key["refused_by"]],
+        "keys_whose_quorum_changes_its_size": [key for key in facts if _size(key["old"]) != _size(key["new"])],
+        "keys_that_need_a_leaving_vertex": [key for key in facts if _needs_leaver(key)],
+        "keys_without_rules": [key for key in facts if not (key["policies"] or key["received_policies"])],
     }
     rules = RepeatedRules(policy for key in keys for policy in _policies(key.facts))
-    policies = {_encode(rules.brief(policy)): policy for each in facts for policy in _policies(each)}
-    quorums = Counter(f"{_quorum(each['old'])} → {_quorum(each['new'])}" for each in facts)
-    kits = [line for each in facts for line in kit_lines(each)]
+    policies = {_encode(rules.brief(policy)): policy for key in facts for policy in _policies(key)}
+    quorums = Counter(f"{_quorum(key['old'])} → {_quorum(key['new'])}" for key in facts)
+    kits = [line for key in facts for line in kit_lines(key)]
     return {
         **{name: _names(found) for name, found in unusual.items() if found},
         **({"recovery_kits": kits} if kits else {}),
-        "user": move.user.name if move.user else ", ".join(sorted({each["user"] for each in facts if "user" in each})),
+        "user": move.user.name if move.user else ", ".join(sorted({key["user"] for key in facts if "user" in key})),
         "keys": len(facts),
         "quorums": [f"{number} × {quorum}" for quorum, number in quorums.most_common()],
         "vertices": move.vertices,
-        "policies": [rules.once(policies[each]) for each in sorted(policies)],
+        "policies": [rules.once(policies[encoded]) for encoded in sorted(policies)],
         "all_facts": audit.statement_hash({"keys": [key.facts for key in keys]}).hex(),
     }
 
@@ -209,5 +209,5 @@ def _quorum(quorum: Mapping[str, Any]) -> str:
 
 def _names(facts: list[dict[str, Any]]) -> str:
     """Return the names of keys as text, shortened if there are many."""
-    named = ", ".join(f"{each['name']} ({each['public_key'][:12]}…)" for each in facts[:_LISTED])
+    named = ", ".join(f"{key['name']} ({key['public_key'][:12]}…)" for key in facts[:_LISTED])
     return f"{len(facts)}: {named}" + (f" and {len(facts) - _LISTED} more" if len(facts) > _LISTED else "")

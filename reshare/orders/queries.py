@@ -173,7 +173,7 @@ def shares_with_owner_and_exports(
           FROM keys_keyshare AS share JOIN keys_apiuser AS owner ON owner.id = user_id WHERE share.id = %s
     """  # noqa: S608 - all parts are constants
     found = fetch_each(query, [[share_id] for share_id in share_ids], share=KeyShare, owner=ApiUser)
-    return [row for each in found for row in each]
+    return [row for rows in found for row in rows]
 
 
 def ready_deletions(

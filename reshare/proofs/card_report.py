@@ -24,7 +24,7 @@ def distinct(cards: Cards, evidence: Evidence) -> Cards:
     for digits, name in cards.items():
         namesakes[name].add(digits)
     bound = [vertices for key in evidence.keys.values() for vertices in key.vertices().values()]
-    clear = {name for name, same in namesakes.items() if len(same) == 1 or any(same <= each for each in bound)}
+    clear = {name for name, same in namesakes.items() if len(same) == 1 or any(same <= vertices for vertices in bound)}
     return {digits: name if name in clear else f"{name} ({digits})" for digits, name in cards.items()}
 
 

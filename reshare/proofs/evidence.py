@@ -29,7 +29,7 @@ class PartyStatements:
 
     def signed(self, kind: str) -> list[Receipt]:
         """Return the party's receipts of this kind."""
-        return [each for each in self.receipts if each.kind == kind]
+        return [receipt for receipt in self.receipts if receipt.kind == kind]
 
     def add(self, receipt: Receipt) -> None:
         """Add a verified receipt. A bad outcome raises no error, because one party could then prevent every report."""
@@ -55,14 +55,16 @@ class VerifiedAttempt:
     @property
     def is_complete(self) -> bool:
         """True if enough old parties have erased their shares under one ballot."""
-        ballots = ({each.k for each in stated.signed(receipts.DELETED)} for stated in self.parties.values())
-        return max(Counter(k for each in ballots for k in each).values(), default=0) >= self.statement.d
+        ballots = ({receipt.k for receipt in stated.signed(receipts.DELETED)} for stated in self.parties.values())
+        return (
+            max(Counter(k for party_ballots in ballots for k in party_ballots).values(), default=0) >= self.statement.d
+        )
 
     @property
     def is_aborted(self) -> bool:
         """True if a new party has failed, or so many old ones have voted against that the others are too few."""
-        against = sum(1 for each in self.parties.values() if each.signed(receipts.ABORTED))
-        failed = any(each.signed(receipts.FAILED) for each in self.parties.values())
+        against = sum(1 for stated in self.parties.values() if stated.signed(receipts.ABORTED))
+        failed = any(stated.signed(receipts.FAILED) for stated in self.parties.values())
         return not self.is_complete and (failed or against > len(self.statement.old.identities) - self.statement.d)
 
     @property
@@ -104,7 +106,7 @@ class KeyEvidence:
 
     @property
     def completed(self) -> list[VerifiedAttempt]:
-        return [each for each in self.attempts.values() if each.is_complete]
+        return [attempt for attempt in self.attempts.values() if attempt.is_complete]
 
     def vertices(self) -> dict[bytes, set[str]]:
         """Return the digits of the vertices to which each party is bound. A restored party can have had several."""
@@ -128,7 +130,7 @@ class Evidence:
         """Verify and add a key's line, of the proof that begins with `start`. Raise ValueError."""
         key = self.keys.setdefault(line.public_key, KeyEvidence(line.public_key, line.name))
         key.names = {bytes.fromhex(party): name for party, name in line.names.items()} | key.names
-        key.declarations.update(declarations.parse(bytes.fromhex(each)) for each in line.declarations)
+        key.declarations.update(declarations.parse(bytes.fromhex(encoded)) for encoded in line.declarations)
         key.held += line.held
         key.add_kits(map(bytes.fromhex, line.kits))
         key.writers.update(bytes.fromhex(party) for party, name in line.names.items() if start and name == start.vertex)
@@ -140,8 +142,8 @@ class Evidence:
 
     def add_move(self, line: MoveLine) -> None:
         """Add a move's line. Raise Mismatch if it names an unknown key."""
-        for each in line.keys:
-            self._key(each.public_key).named_reshares.update([each.rid] if each.rid else ())
+        for moved in line.keys:
+            self._key(moved.public_key).named_reshares.update([moved.rid] if moved.rid else ())
         self.moves.append(line)
 
     def add_reshare(self, line: ReshareLine) -> None:
@@ -155,16 +157,16 @@ class Evidence:
                 key.undealt[line.rid] = line
             return
         about = _statement_in(line)
-        key.add_kits(each for kit_id, each in about.kits.items() if kit_id not in key.kits)
+        key.add_kits(kit for kit_id, kit in about.kits.items() if kit_id not in key.kits)
         parties = {party: PartyStatements() for party in (*about.old.identities, *about.new_identities)}
         attempt = key.attempts.setdefault(about.digest, VerifiedAttempt(about, line.time, parties))
-        for receipt in (receipts.parse(bytes.fromhex(each)) for each in line.receipts):
+        for receipt in (receipts.parse(bytes.fromhex(encoded)) for encoded in line.receipts):
             if not is_evidence(receipt, about):
                 raise BadProof("a receipt is about another reshare or another key, or its signer is no party of it")
             attempt.parties[receipt.party].add(receipt)
             if receipt.kind == receipts.DELETED:
                 carried = declarations.carried_by(receipt.body).values()
-                key.declarations.update(each for each in carried if each.signer == receipt.party)
+                key.declarations.update(declaration for declaration in carried if declaration.signer == receipt.party)
         for party, records in line.decisions.items():
             _disclose(attempt, bytes.fromhex(party), records)
 

@@ -47,9 +47,9 @@ class Remnant:
 
 def remnants_of(key: KeyEvidence) -> dict[Place, Remnant]:
     """Return all that exists or has existed of a key, besides its present shares."""
-    replaced = {each.statement.old.gid for each in key.completed}
-    activated = {each.statement.gid_new for each in key.completed}
-    found = {each.place: each for each in (*_old_shares(key), *_parked_shares(key))}
+    replaced = {attempt.statement.old.gid for attempt in key.completed}
+    activated = {attempt.statement.gid_new for attempt in key.completed}
+    found = {remnant.place: remnant for remnant in (*_old_shares(key), *_parked_shares(key))}
     # Of two declarations with one serial, the one without a destruction holds.
     for declared in sorted(key.declarations, key=_rank):
         if declared.kind != "parked" or declared.gid not in activated | replaced:
@@ -63,22 +63,22 @@ def remnants_of(key: KeyEvidence) -> dict[Place, Remnant]:
         claimed = Remnant(bytes.fromhex(held.party), bytes.fromhex(held.gid), held.kind, is_claimed=True)
         known = found[claimed.place] if claimed.place in found and found[claimed.place].exists else claimed
         found[claimed.place] = replace(known, since=known.since or held.since, lost_at=held.lost_at or known.lost_at)
-    old = replaced | {bytes.fromhex(each.gid) for each in key.held if each.is_old}
-    present = {bytes.fromhex(each.gid) for each in key.held} - old
+    old = replaced | {bytes.fromhex(holding.gid) for holding in key.held if holding.is_old}
+    present = {bytes.fromhex(holding.gid) for holding in key.held} - old
     thresholds = _thresholds(key)
     return {
         at: replace(
-            each,
-            is_current=each.kind in SHARE_COPIES and each.gid in present,
-            threshold=thresholds.get(each.gid, _NO_THRESHOLD),
+            remnant,
+            is_current=remnant.kind in SHARE_COPIES and remnant.gid in present,
+            threshold=thresholds.get(remnant.gid, _NO_THRESHOLD),
         )
-        for at, each in found.items()
+        for at, remnant in found.items()
     }
 
 
 def open_quorums(key: KeyEvidence, remnants: list[Remnant]) -> list[bytes]:
     """Return the generations of which enough parties have an old share, a new share or an old backup to sign."""
-    exposure = Exposure.of(each for each in remnants if each.exists)
+    exposure = Exposure.of(remnant for remnant in remnants if remnant.exists)
     return [bytes.fromhex(generation.gid) for generation in exposure.generations if generation.is_old_quorum]
 
 
@@ -107,8 +107,8 @@ def _old_shares(key: KeyEvidence) -> Iterator[Remnant]:
     """Yield the replaced shares, and then the erased ones again. A party may have erased for another attempt."""
     for attempt in key.completed:
         yield from (Remnant(party, attempt.statement.old.gid, "share") for party in attempt.statement.old.identities)
-    for each in _deletions(key):
-        yield Remnant(each.party, each.gid, "share", exists=False, ended_at=erased_at(each))
+    for deletion in _deletions(key):
+        yield Remnant(deletion.party, deletion.gid, "share", exists=False, ended_at=erased_at(deletion))
 
 
 def _parked_shares(key: KeyEvidence) -> Iterator[Remnant]:
@@ -121,9 +121,9 @@ def _parked_shares(key: KeyEvidence) -> Iterator[Remnant]:
 
 
 def _undeclared(key: KeyEvidence) -> Iterator[Remnant]:
-    for each in _deletions(key):
-        if count := declarations.undeclared_copies(each.body):
-            yield Remnant(each.party, each.gid, "backup", count=count)
+    for deletion in _deletions(key):
+        if count := declarations.undeclared_copies(deletion.body):
+            yield Remnant(deletion.party, deletion.gid, "backup", count=count)
 
 
 class _Rank(NamedTuple):
@@ -139,7 +139,7 @@ def _rank(declared: Declaration) -> _Rank:
     return _Rank(declared.serial, declared.destroyed_at is None, declared.count, declared.since)
 
 
-def _declared(each: Declaration) -> Remnant:
-    since = datetime.fromtimestamp(each.since, UTC)
-    ended = None if each.destroyed_at is None else datetime.fromtimestamp(each.destroyed_at, UTC)
-    return Remnant(each.party, each.gid, each.kind, ended is None, each.count, since, ended)
+def _declared(declared: Declaration) -> Remnant:
+    since = datetime.fromtimestamp(declared.since, UTC)
+    ended = None if declared.destroyed_at is None else datetime.fromtimestamp(declared.destroyed_at, UTC)
+    return Remnant(declared.party, declared.gid, declared.kind, ended is None, declared.count, since, ended)

@@ -47,7 +47,7 @@ class FirstFormat:
         about = verify_preimage(bytes.fromhex(bundle["preimage"])) if bundle and bundle["preimage"] else None
         if about is not None:
             _check_quorums(about, facts)
-        move = next((each for each in reversed(self._moves) if each.line.move_id == entry["move_id"]), None)
+        move = next((earlier for earlier in reversed(self._moves) if earlier.line.move_id == entry["move_id"]), None)
         if move is None:
             self._stray = self._stray or f"the line of the move {entry['move_id']!r} is missing"
             return
@@ -63,7 +63,7 @@ class FirstFormat:
 
     def _add_reshare(self, move: MoveLine, public_key: str, about: ReshareStatement, bundle: Mapping[str, Any]) -> bool:
         """Add an attempt, and return whether it is complete."""
-        kept = [each for each in bundle["receipts"] if is_evidence(receipts.parse(bytes.fromhex(each)), about)]
+        kept = [encoded for encoded in bundle["receipts"] if is_evidence(receipts.parse(bytes.fromhex(encoded)), about)]
         self._evidence.add_reshare(ReshareLine(public_key, about.rid.hex(), "", move.time, bundle["preimage"], kept))
         return self._evidence.keys[public_key].attempts[about.digest].is_complete
 

@@ -42,7 +42,7 @@ def advice_about(gaps: Collection[Gap], names: ReportNames) -> str:
 def _used_generations(key: KeyEvidence) -> dict[bytes, tuple[bytes, ...]]:
     """Return the parties of each generation that has dealt, or that a complete reshare has made. The newest is last."""
     found = {}
-    for attempt in sorted(key.attempts.values(), key=lambda each: each.time):
+    for attempt in sorted(key.attempts.values(), key=lambda attempt: attempt.time):
         about = attempt.statement
         found[about.old.gid] = about.old.identities
         if attempt.is_complete:
@@ -52,8 +52,8 @@ def _used_generations(key: KeyEvidence) -> dict[bytes, tuple[bytes, ...]]:
 
 def _broken_chain(key: KeyEvidence) -> Iterator[Gap]:
     """Yield each generation without a complete reshare, except the present one."""
-    used, replaced = _used_generations(key), {each.statement.old.gid for each in key.completed}
-    called_old = {bytes.fromhex(each.gid) for each in key.held if each.is_old and each.kind != "parked"}
+    used, replaced = _used_generations(key), {attempt.statement.old.gid for attempt in key.completed}
+    called_old = {bytes.fromhex(holding.gid) for holding in key.held if holding.is_old and holding.kind != "parked"}
     remaining = [gid for gid in used if gid not in replaced]
     for gid in remaining:
         if gid != remaining[-1] or gid in called_old:
@@ -61,7 +61,7 @@ def _broken_chain(key: KeyEvidence) -> Iterator[Gap]:
 
 
 def _named_reshares(key: KeyEvidence) -> Iterator[Gap]:
-    described = {each.statement.rid.hex() for each in key.attempts.values()}
+    described = {attempt.statement.rid.hex() for attempt in key.attempts.values()}
     for rid in sorted(key.named_reshares - described - key.undealt.keys()):
         yield Gap(f"the reshare {rid[:12]}, which it names")
     for rid, line in key.undealt.items():
@@ -72,17 +72,19 @@ def _named_reshares(key: KeyEvidence) -> Iterator[Gap]:
 def _named_generations(key: KeyEvidence) -> Iterator[Gap]:
     """Yield the generations that only declarations, the ledger or kits name."""
     used = _used_generations(key).keys()
-    dealt = used | {each.statement.gid_new for each in key.attempts.values()}
+    dealt = used | {attempt.statement.gid_new for attempt in key.attempts.values()}
     dealt |= set(map(bytes.fromhex, key.undealt))  # the ledger has their new shares under the attempt's id
-    holdings: list[tuple[bytes, str, bytes]] = [(each.gid, each.kind, each.party) for each in key.declarations]
-    holdings += [(bytes.fromhex(each.gid), each.kind, bytes.fromhex(each.party)) for each in key.held]
+    holdings: list[tuple[bytes, str, bytes]] = [
+        (declaration.gid, declaration.kind, declaration.party) for declaration in key.declarations
+    ]
+    holdings += [(bytes.fromhex(holding.gid), holding.kind, bytes.fromhex(holding.party)) for holding in key.held]
     named: dict[bytes, set[bytes]] = {}
     for gid, kind, party in holdings:
         if gid not in (dealt if kind == "parked" else used):
             named.setdefault(gid, set()).add(party)
-    standing = {bytes.fromhex(each.gid) for each in key.held if each.is_old or each.lost_at}
-    held = {bytes.fromhex(each.gid) for each in key.held}
-    moves = (each.statement for each in key.completed)
+    standing = {bytes.fromhex(holding.gid) for holding in key.held if holding.is_old or holding.lost_at}
+    held = {bytes.fromhex(holding.gid) for holding in key.held}
+    moves = (attempt.statement for attempt in key.completed)
     has_joined = any(key.writers.intersection(about.new_identities).difference(about.old.identities) for about in moves)
     for gid, parties in sorted(named.items()):
         # A joiner of release 0.3.0 wrote the declarations that it had inherited, but not their reshares.
@@ -97,13 +99,15 @@ def _named_generations(key: KeyEvidence) -> Iterator[Gap]:
 
 def _joined_after(key: KeyEvidence, kit: Header) -> bool:
     """Return whether the writers joined the key after this kit was made. A reshare names the kits made before it."""
-    later = [each.statement.old.identities for each in key.completed if kit.id in each.statement.kits]
+    later = [attempt.statement.old.identities for attempt in key.completed if kit.id in attempt.statement.kits]
     return bool(key.writers) and any(key.writers.isdisjoint((*kit.parties, *old)) for old in later)
 
 
 def _named_parties(key: KeyEvidence, names: ReportNames) -> Iterator[Gap]:
-    known = {party for each in key.attempts.values() for party in each.parties}
+    known = {party for attempt in key.attempts.values() for party in attempt.parties}
     known |= {party for kit in key.kits.values() for party in kit.parties}
-    known |= {each.party for each in key.declarations} | {bytes.fromhex(each.party) for each in key.held}
+    known |= {declaration.party for declaration in key.declarations} | {
+        bytes.fromhex(holding.party) for holding in key.held
+    }
     if strangers := key.named_parties - known:
         yield Gap(f"the reshares in which {names.listed(strangers)} took part")

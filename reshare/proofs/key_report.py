@@ -30,27 +30,33 @@ class KeyReport:
         self.key, self.names = key, ReportNames(key, cards)
         self.title = f"{claimed(key.name)} {key.public_key[:12]}"
         self._remnants = remnants_of(key)
-        self._in_order = sorted(self._remnants.values(), key=lambda each: (self.names.of(each.party), each.place))
-        self.standing = [each for each in self._in_order if each.exists]
-        self._replaced = Counter(each.statement.old.gid for each in key.completed)
+        self._in_order = sorted(
+            self._remnants.values(), key=lambda remnant: (self.names.of(remnant.party), remnant.place)
+        )
+        self.standing = [remnant for remnant in self._in_order if remnant.exists]
+        self._replaced = Counter(attempt.statement.old.gid for attempt in key.completed)
         self._gaps = gaps_in(key, self.names)
         # The shares and copies that are recorded as lost. A whole key signs alone, so its loss ends nothing.
-        lost = [x for x in self.standing if x.lost_at and not x.is_current and x.kind not in WHOLE_KEY]
-        self._lost = [x for x in lost if x.kind != "share" or x.gid in self._replaced]
+        lost = [
+            remnant
+            for remnant in self.standing
+            if remnant.lost_at and not remnant.is_current and remnant.kind not in WHOLE_KEY
+        ]
+        self._lost = [remnant for remnant in lost if remnant.kind != "share" or remnant.gid in self._replaced]
 
     @property
     def lost_shares(self) -> int:
         """The number of shares that are recorded as lost. A share and its backups count once."""
-        return len({(each.party, each.gid) for each in self._lost})
+        return len({(remnant.party, remnant.gid) for remnant in self._lost})
 
     def problems(self) -> Iterator[str]:
         """Yield the reasons why the key is not settled. Lost shares are one only if they could sign."""
         if not self._replaced or self.key.has_unmoved_shares:
             yield "It has not moved, so its shares are still in use."
         holders = defaultdict(set)
-        for each in self.standing:
-            if not each.is_current and each not in self._lost:
-                holders[each.kind].add(each.party)
+        for remnant in self.standing:
+            if not remnant.is_current and remnant not in self._lost:
+                holders[remnant.kind].add(remnant.party)
         for kind, parties in holders.items():
             where = "at one of" if kind == "import" and len(parties) > 1 else "at"
             yield f"May still exist: {_KINDS[kind]} {where} {self.names.listed(parties)}."
@@ -62,21 +68,21 @@ class KeyReport:
             yield f"Several reshares of generation {short(gid)} are complete, so several quorums can sign."
         for attempt in self.key.attempts.values():
             yield from self._faults(attempt)
-        if gaps := [each for each in self._gaps if not each.is_out_of_scope]:
+        if gaps := [gap for gap in self._gaps if not gap.is_out_of_scope]:
             yield advice_about(gaps, self.names)
 
     def remarks(self) -> Iterator[str]:
         """Yield what the reader must know even if the key has no problem."""
-        for kind in dict.fromkeys(each.kind for each in self._lost):
-            holders = self.names.listed({each.party for each in self._lost if each.kind == kind})
+        for kind in dict.fromkeys(remnant.kind for remnant in self._lost):
+            holders = self.names.listed({remnant.party for remnant in self._lost if remnant.kind == kind})
             yield f"Recorded as lost, and NOT erased: {_KINDS[kind]} at {holders}."
-        if gaps := [each for each in self._gaps if each.is_out_of_scope]:
+        if gaps := [gap for gap in self._gaps if gap.is_out_of_scope]:
             yield f"The verdict covers only a part of its history. {advice_about(gaps, self.names)}"
 
     def _faults(self, attempt: VerifiedAttempt) -> Iterator[str]:
         for party, stated in attempt.parties.items():
             who = f"In reshare {short(attempt.statement.rid)}, {self.names.of(party)}"
-            kinds = {each.kind for each in stated.receipts}
+            kinds = {receipt.kind for receipt in stated.receipts}
             if stated.has_bad_outcome:
                 yield f"{who} sent a forged outcome, which no vertex has signed for this party."
             if kinds >= {CONFIRMED, ABORTED} or kinds >= {STORED, FAILED}:
@@ -91,28 +97,30 @@ class KeyReport:
         parties = {party for attempt in self.key.completed for party in attempt.parties}
         statements = (pair for attempt in self.key.attempts.values() for pair in attempt.parties.items())
         signers = {party for party, stated in statements if stated.vertices or stated.signed(DELETED)}
-        last = (each.statement for each in self.key.completed if each.statement.gid_new not in self._replaced)
+        last = (attempt.statement for attempt in self.key.completed if attempt.statement.gid_new not in self._replaced)
         holders = {party for about in last for party in about.new_identities}
-        silent = {each.party for each in self._lost if each.kind == "share"} - signers - holders
+        silent = {remnant.party for remnant in self._lost if remnant.kind == "share"} - signers - holders
         return {party for party in parties - silent if not self.names.is_proven(party)}
 
     def standing_block(self) -> Block:
         """Return the table of the shares and copies that may still exist."""
         rows = []
         for entry in as_listed(self.standing):
-            holders, first = " or ".join(self.names.of(each.party) for each in entry), entry[0]
+            holders, first = " or ".join(self.names.of(remnant.party) for remnant in entry), entry[0]
             rows.append((holders, _what(first), short(first.gid), _since(first), _basis(first)))
         return Block(f"Key {self.title}", (), ("Holder", "What", "Generation", "Since", "Basis"), rows)
 
     def kit_blocks(self) -> Iterator[Block]:
         """Yield a table of custodians for each recovery kit."""
-        moves = [each.statement for each in self.key.completed]
-        left = {party for each in moves for party in each.old.identities if party not in each.new_identities}
+        moves = [attempt.statement for attempt in self.key.completed]
+        left = {party for move in moves for party in move.old.identities if party not in move.new_identities}
         for kit_id, header in sorted(self.key.kits.items()):
             owners = {
                 party: self.names.of(party) + (", which has left" if party in left else "") for party in header.parties
             }
-            rows = [(fingerprint(each.key), owners.get(each.owner, "outside")) for each in header.custodians]
+            rows = [
+                (fingerprint(custodian.key), owners.get(custodian.owner, "outside")) for custodian in header.custodians
+            ]
             text = f"Any {header.threshold} of these custodians can recover the key, and bypass all policies."
             signed = f"All parties of generation {short(header.gid)} have signed that."
             yield Block(
@@ -121,9 +129,14 @@ class KeyReport:
 
     def proven(self) -> Section:
         """Return what signatures prove about the key."""
-        blocks = [self._attempt(each) for each in sorted(self.key.attempts.values(), key=lambda each: each.time)]
-        ended = [each for each in self._in_order if not each.exists and each.kind != "share"]
-        if rows := [(self.names.of(each.party), _what(each), short(each.gid), when(each.ended_at)) for each in ended]:
+        blocks = [
+            self._attempt(attempt) for attempt in sorted(self.key.attempts.values(), key=lambda attempt: attempt.time)
+        ]
+        ended = [remnant for remnant in self._in_order if not remnant.exists and remnant.kind != "share"]
+        if rows := [
+            (self.names.of(remnant.party), _what(remnant), short(remnant.gid), when(remnant.ended_at))
+            for remnant in ended
+        ]:
             blocks.append(Block("Declared as destroyed", (), ("Holder", "What", "Generation", "Destroyed"), rows))
         sentence = f"Public key {self.key.public_key}" if self.key.attempts else "The file has no reshare of this key."
         return Section(f"What signatures prove: key {claimed(self.key.name)}", [sentence], blocks)
@@ -156,7 +169,7 @@ class KeyReport:
             return "not replaced by this attempt"
         if (share := self._remnants[party, old.gid, "share"]).exists:
             return "MAY STILL EXIST" + (f" {claimed('recorded as lost')}" if share.lost_at else "")
-        copied = any((each.party, each.gid) == (party, old.gid) for each in self.standing)
+        copied = any((remnant.party, remnant.gid) == (party, old.gid) for remnant in self.standing)
         return f"erased {when(share.ended_at)}" + (", but A COPY MAY EXIST" if copied else "")
 
 
@@ -173,12 +186,14 @@ def _part(attempt: VerifiedAttempt, party: bytes) -> str:
 def _decisions(attempt: VerifiedAttempt, party: bytes) -> str:
     stated, joins = attempt.parties[party], party not in attempt.statement.old.identities
     if stated.decisions:
-        return "; ".join(decision_text(*each) for each in sorted(stated.decisions.items(), key=lambda x: x[0].time))
+        return "; ".join(
+            decision_text(*pair) for pair in sorted(stated.decisions.items(), key=lambda pair: pair[0].time)
+        )
     if stated.vertices:
         return "signed that it made no decision about a move or deletion"
     if stated.has_bad_outcome:
         return "FORGED OUTCOME"
-    if any(outcomes.belongs_in(each.kind, joins=joins) for each in stated.receipts):
+    if any(outcomes.belongs_in(receipt.kind, joins=joins) for receipt in stated.receipts):
         return "signed no outcome, like all releases up to 0.2.0"
     return "no outcome has arrived"
 

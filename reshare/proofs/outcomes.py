@@ -98,7 +98,7 @@ def issue(
     """Return the payload and the signature of an outcome with the last of these decisions."""
     public = vertex.public_key().public_bytes(Encoding.X962, PublicFormat.CompressedPoint)
     payload = msgspec.msgpack.encode(
-        VertexOutcome(public, tuple(each.public(party) for each in records[-MAX_DECISIONS:]))
+        VertexOutcome(public, tuple(record.public(party) for record in records[-MAX_DECISIONS:]))
     )
     return [payload, vertex.sign(_message(party, rid, payload), ec.ECDSA(SHA256()))]
 

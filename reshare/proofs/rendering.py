@@ -28,7 +28,7 @@ def _lines(report: Report) -> Iterator[str]:
         yield from ("", f"== {section.title}", *section.sentences)
         for block in section.blocks:
             yield from ("", block.title) if block.title else ()
-            yield from (f"  {each}" for each in block.sentences)
+            yield from (f"  {sentence}" for sentence in block.sentences)
             table = [block.columns, *block.rows] if block.rows else []
             widths = [max(map(len, column)) for column in zip(*table, strict=True)]
             yield from (f"  {'  '.join(map(str.ljust, row, widths))}".rstrip() for row in table)

@@ -65,7 +65,7 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
         warnings.append(_LOSS)
     if kits:
         warnings.append(f"Recovery kits stand: {len(kits)}. No reshare revokes them.")
-    if backups := sum(each.count for key in keys for each in key.standing if each.is_current):
+    if backups := sum(remnant.count for key in keys for remnant in key.standing if remnant.is_current):
         warnings.append(f"Backups of the current shares exist: {backups}.")
     if identities.refusal and unsettled:
         warnings.append(f"Also {identities.refusal}.")
@@ -76,8 +76,8 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
     if evidence.lacks_ledger:
         warnings.append(_NO_LEDGER)
     written = dict.fromkeys(
-        f"About {claimed(each.scope)}, written by {claimed(each.vertex)} at {claimed(when(each.time))}."
-        for each in evidence.starts
+        f"About {claimed(start.scope)}, written by {claimed(start.vertex)} at {claimed(when(start.time))}."
+        for start in evidence.starts
     )
     standing = [key.standing_block() for key in keys if key.standing] + kits
     sections = [
@@ -106,13 +106,13 @@ def _verdict(evidence: Evidence, keys: Sequence[KeyReport], unsettled: int) -> s
     if losses := [key.lost_shares for key in keys if key.lost_shares]:
         shares = "one share" if sum(losses) == 1 else f"{sum(losses)} shares"
         return f"{len(losses)} of {total} keys: {shares} lost, too few to sign. All other old shares are erased"
-    moved = all(any(not each.is_refresh for each in key.completed) for key in evidence.keys.values())
+    moved = all(any(not attempt.is_refresh for attempt in key.completed) for key in evidence.keys.values())
     done = "have moved" if moved or evidence.lacks_ledger else "have new shares"
     return f"{total} of {total} keys {done}, and all their old shares are erased"
 
 
 def _claims(evidence: Evidence, keys: Sequence[KeyReport]) -> Iterator[Block]:
-    complete = {(key.key.public_key, each.statement.rid.hex()) for key in keys for each in key.key.completed}
+    complete = {(key.key.public_key, attempt.statement.rid.hex()) for key in keys for attempt in key.key.completed}
     titles = {key.key.public_key: key.title for key in keys}
     for move in evidence.moves:
         yield _move(move, complete, titles)
@@ -121,17 +121,20 @@ def _claims(evidence: Evidence, keys: Sequence[KeyReport]) -> Iterator[Block]:
             f"Reshare {rid[:12]} of {when(line.time)} is {claimed(line.state)}, and its dealing has not finished."
             for rid, line in key.key.undealt.items()
         ]
-        decided = [f"Reshare {rid[:12]}: {_unsigned(each)}" for each, rid in key.key.unsigned_decisions.items()]
+        decided = [f"Reshare {rid[:12]}: {_unsigned(decision)}" for decision, rid in key.key.unsigned_decisions.items()]
         if undealt or decided:
             yield Block(f"Key {key.title}", (*undealt, *decided))
 
 
 def _move(move: MoveLine, complete: set[tuple[str, str]], titles: dict[str, str]) -> Block:
     """Return a move. Its result follows from the receipts, because the writer's approval alone moves no key."""
-    left = [each for each in move.keys if (each.public_key, each.rid) not in complete]
+    left = [moved_key for moved_key in move.keys if (moved_key.public_key, moved_key.rid) not in complete]
     moved = len(move.keys) - len(left)
     result = f"{moved} of {len(move.keys)} keys moved" if moved else "NOT carried out"
-    reasons = [f"Not moved: {titles[each.public_key]}. {claimed(each.reason or 'not finished')}" for each in left]
+    reasons = [
+        f"Not moved: {titles[moved_key.public_key]}. {claimed(moved_key.reason or 'not finished')}"
+        for moved_key in left
+    ]
     decisions = list(map(_unsigned, move.unsigned_decisions)) or ["The writer's operators have not decided."]
     return Block(f"Move {claimed(move.move_id)} of {when(move.time)}: {result}", (*reasons, *decisions))
 

@@ -46,7 +46,7 @@ class ReportNames:
     def of(self, party: bytes) -> str:
         """Return the name of a party's vertex."""
         if self.is_proven(party):
-            return " and ".join(sorted({self._cards[each] for each in self._vertices[party]}))
+            return " and ".join(sorted({self._cards[vertex] for vertex in self._vertices[party]}))
         return claimed(self._claimed.get(party) or f"party {encode_keygen_id(party)[:12]}")
 
     def listed(self, parties: Iterable[bytes]) -> str:
@@ -78,7 +78,7 @@ def short(identifier: bytes) -> str:
 
 def decision_text(decided: PublicDecision, record: DecisionRecord | None) -> str:
     """Return a decision in words. It names the operators if the proof discloses them."""
-    people = [each.removeprefix("operator:") for each in record.actors] if record and "operator" in decided.by else []
+    people = [actor.removeprefix("operator:") for actor in record.actors] if record and "operator" in decided.by else []
     by = f"{decided.by} ({' and '.join(people)})" if people else decided.by
     time = when(record.time if record else datetime.fromtimestamp(decided.time, UTC))
     return f"{by} {'approved' if decided.approved else 'rejected'} {_ABOUT[decided.about]}, {time}"

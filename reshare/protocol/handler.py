@@ -74,7 +74,7 @@ class ReshareHandler(ReplayedHandler):
             role=cast("QuorumRole", row.role),
             deals=may_deal,
             highest_k=params["highest_k"],
-            receipts=tuple(bytes.fromhex(each) for each in params["receipts"]),
+            receipts=tuple(bytes.fromhex(receipt) for receipt in params["receipts"]),
             expected_pubkey=bytes.fromhex(expected) if expected else None,
             old_threshold=params.get("old_threshold"),
             old_quorum=known,
@@ -92,7 +92,7 @@ class ReshareHandler(ReplayedHandler):
         params = reshare_params(session)
         params |= {
             "highest_k": highest_k(row),
-            "receipts": [each.hex() for each in completion_receipts(row)],
+            "receipts": [receipt.hex() for receipt in completion_receipts(row)],
             "store_by": settings.VERTEX_STORE_BY,
             "vote_by": settings.VERTEX_VOTE_BY,
             "rules": encode_rules(row.old_share).decode() if row.old_share is not None else "",
@@ -142,7 +142,7 @@ class ReshareHandler(ReplayedHandler):
             limits = {"began_at": now_plus(), "store_by": hello.store_by, "vote_by": hello.vote_by}
             begun = {"rid": hello.rid, "hellos": hello.hellos, "run": run, "state": State.RUNNING, **limits}
             is_new = queries.begin_attempt(row.id, begun | preimages.attempt_columns(hello))
-            _keep_from_hellos({each for known in hello.receipts.values() for each in known})
+            _keep_from_hellos({encoded for known in hello.receipts.values() for encoded in known})
             if is_new:
                 row.rid = hello.rid
                 webhook_events.state_changed(row, State.RUNNING)
@@ -201,7 +201,7 @@ class ReshareHandler(ReplayedHandler):
         """
         row = _known_row(session)
         others = queries.other_attempts_of(row)
-        return {bytes(each.rid or b""): {*each.old_parties, *each.new_parties} for each in [row, *others]}
+        return {bytes(attempt.rid or b""): {*attempt.old_parties, *attempt.new_parties} for attempt in [row, *others]}
 
     def keeps_other_receipt(self, session: ProtocolSession, receipt: receipts.Receipt) -> bool:
         is_promise = other_attempts.is_promise_to_sharing(receipt, session.reshare)
@@ -334,5 +334,5 @@ def _keep_from_hellos(received: set[bytes]) -> None:
     for encoded in received:
         with suppress(receipts.BadReceipt):
             verified[encoded] = receipts.parse(encoded)
-    known = queries.each_takes_part((each.subject, each.party) for each in verified.values())
+    known = queries.each_takes_part((receipt.subject, receipt.party) for receipt in verified.values())
     receipts.store_all(dict(compress(verified.items(), known)))

@@ -26,8 +26,8 @@ def highest_k(row: Reshare) -> int:
     attempts = queries.begun_attempts(row.identity_id, gid)
     known = [attempt_of(attempt) for attempt in attempts]
     by_party: dict[bytes, int] = {}
-    for attempt, each in zip(known, attempts, strict=True):
-        for fact in held_rule_receipts(attempt.rid, each):
+    for attempt, stored_attempt in zip(known, attempts, strict=True):
+        for fact in held_rule_receipts(attempt.rid, stored_attempt):
             if fact.party in attempt.old and fact.party != me:
                 by_party[fact.party] = max(fact.k, by_party.get(fact.party, 0))
     issued = [receipt.k for receipt in record.issued]

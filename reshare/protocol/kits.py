@@ -30,21 +30,26 @@ def kit_params(row: Reshare) -> ReshareParams:
 
 def named_by(session: ProtocolSession) -> tuple[bytes, ...]:
     """Return the certificates that this party sends. A replayed session sends the same ones."""
-    return tuple(bytes.fromhex(each) for _, each in sorted(reshare_params(session).get("kits", {}).items()))
+    return tuple(
+        bytes.fromhex(certificate) for _, certificate in sorted(reshare_params(session).get("kits", {}).items())
+    )
 
 
 def accept_kits(session: ProtocolSession, certificates: Mapping[bytes, bytes]) -> None:
     """Record the kits that the participants name. Raise ApiError if the quorum changes, and one was not accepted."""
-    row, named = session.reshare, {record_kit(each).id: each.hex() for each in certificates.values()}
+    row, named = (
+        session.reshare,
+        {record_kit(certificate).id: certificate.hex() for certificate in certificates.values()},
+    )
     old = row.old_share
     if row.run == Reshare.Run.THROUGH or (old is not None and keeps_quorum(old, row.new_parties, row.new_threshold)):
         return
     accepted = reshare_params(session).get("accepted_kits", reshare_params(session).get("kits", ()))
     # A peer's letter may have brought a kit since this party's message.
     unnamed = distinct(certificates_of_share(old), named.values()) if old is not None else {}
-    public_keys = [header_in(each).public_key for each in named.values()]
+    public_keys = [header_in(certificate).public_key for certificate in named.values()]
     shown = read_kits(Q(id__in=accepted, public_key__in=public_keys), user=None)
-    if unseen := sorted(distinct(named, (bytes(each.certificate).hex() for each in shown)) | unnamed):
+    if unseen := sorted(distinct(named, (bytes(kit.certificate).hex() for kit in shown)) | unnamed):
         raise _refusal(row, unseen, named)
     if row.moved_id is None:
         refuse_risks(session.share, named.values(), row.new_parties, row.new_threshold)

@@ -41,7 +41,7 @@ def request_clean_up() -> bool:
 @shared_task(name="reshare.clean_up")
 def clean_up_task() -> None:
     """Delete one batch of ended sessions and one batch of discarded keys."""
-    for session in [each for rows in _ended_sessions() for each in rows.order_by("finished_at")[:BATCH]]:
+    for session in [ended for rows in _ended_sessions() for ended in rows.order_by("finished_at")[:BATCH]]:
         session_material_destroy(session)
         with transaction.atomic():
             Reshare.objects.filter(session=session).delete()

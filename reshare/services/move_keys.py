@@ -85,11 +85,11 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
     if len(shares) != len(keys):
         raise ApiError("key_id_not_exists", "a key does not exist, or is listed twice")
     received, own_lists = list(map(read_list, party_lists)), _own_parties(keys, shares.values())
-    vertices = _vertices([*received, *(each for each in own_lists if each.user == user.name)])
-    names = {party: each.vertex for each in received for party in each.parties}
-    for each in own_lists:  # operators must notice another user, whose name the caller must not learn
-        label = each.vertex if each.user == user.name else f"{each.vertex} (another user)"
-        names |= dict.fromkeys(each.parties, label)
+    vertices = _vertices([*received, *(party_list for party_list in own_lists if party_list.user == user.name)])
+    names = {party: party_list.vertex for party_list in received for party in party_list.parties}
+    for party_list in own_lists:  # operators must notice another user, whose name the caller must not learn
+        label = party_list.vertex if party_list.user == user.name else f"{party_list.vertex} (another user)"
+        names |= dict.fromkeys(party_list.parties, label)
     own = own_facts(shares)
     joining = [key for key in keys if shares[key["key_id"]].gid is None]
     for key, facts in zip(joining, _received_kits(joining, user), strict=True):
@@ -116,8 +116,10 @@ def _received_kits(joining: Sequence[WantedKey], user: ApiUser) -> list[dict[str
     for facts in failed.filter(facts__public_key__in=public_keys).values_list("facts", flat=True):
         known[facts["public_key"]] |= facts[NAMED_BY_DEALERS]
     return [
-        kit_facts(verified_kits(key.get("kits", ()), each) | known[each], restored=key.get("restored", False))
-        for key, each in zip(joining, public_keys, strict=True)
+        kit_facts(
+            verified_kits(key.get("kits", ()), public_key) | known[public_key], restored=key.get("restored", False)
+        )
+        for key, public_key in zip(joining, public_keys, strict=True)
     ]
 
 
@@ -153,10 +155,12 @@ def _identity(party: str) -> bytes:
 def _vertices(lists: Iterable[PartyList]) -> dict[str, str]:
     """Return the digits and the user of each vertex by its name. Raise ApiError if a name has several of them."""
     vertices: dict[str, str] = {}
-    for each in lists:
-        identified = f"{each.digits}, user {each.user}"
-        if vertices.setdefault(each.vertex, identified) != identified:
-            text = f"party_lists: two vertices call themselves {each.vertex}, or its lists are about different users"
+    for party_list in lists:
+        identified = f"{party_list.digits}, user {party_list.user}"
+        if vertices.setdefault(party_list.vertex, identified) != identified:
+            text = (
+                f"party_lists: two vertices call themselves {party_list.vertex}, or its lists are about different users"
+            )
             raise ApiError("bad_request_params", text)
     return vertices
 
@@ -170,7 +174,9 @@ def _moved_key(
     share: KeyShare, key: WantedKey, names: Mapping[str, str], own: dict[str, Any], rules: RepeatedRules
 ) -> MovedKey:
     joins = share.gid is None
-    old = key.get("old_keygen_ids", []) if joins else [encode_keygen_id(bytes.fromhex(each)) for each in share.parties]
+    old = (
+        key.get("old_keygen_ids", []) if joins else [encode_keygen_id(bytes.fromhex(party)) for party in share.parties]
+    )
     threshold = key.get("old_threshold", 0) if joins else share.threshold
     public_key = key.get("public_key", b"").hex() if joins else public_key_hex(share.scheme, share.public_key)
     new = sorted(key["keygen_ids"])
@@ -247,7 +253,11 @@ def move_lines(moves: Sequence[Move]) -> list[dict[str, Any]]:
             "state": move.state,
             "decision_id": str(decisions[str(move.id)]) if str(move.id) in decisions else None,
             "vertices": move.vertices,
-            "peer_names": {name: peers[digits_in(x)] for name, x in move.vertices.items() if digits_in(x) in peers},
+            "peer_names": {
+                name: peers[digits_in(description)]
+                for name, description in move.vertices.items()
+                if digits_in(description) in peers
+            },
             "created_at": move.created_at.isoformat(),
             "approved_at": move.approved_at.isoformat() if move.approved_at is not None else None,
             "stages": dict(stages[move.id]),
@@ -260,7 +270,7 @@ def move_detail(move: Move) -> dict[str, Any]:
     """Return a move with the progress of each key."""
     keys = _progress(move)
     names = verified_names(
-        {party for key in keys for each in ("old", "new") for party in key["facts"][each]["parties"]}
+        {party for key in keys for side in ("old", "new") for party in key["facts"][side]["parties"]}
     )
     for key in keys:
         key["reason"] = key["reason"] and with_peers(key["reason"], names)

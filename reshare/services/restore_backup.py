@@ -182,7 +182,7 @@ def _check_may_return(identity: bytes, share: Share, generation: int) -> None:
     Database and journal are both checked, because each may have lost what the other still has.
     """
     # A backup states its `gid`, and its party would get the receipts about that generation.
-    if KeyShare.objects.filter(gid=share.gid).exclude(parties=[each.hex() for each in share.identities]).exists():
+    if KeyShare.objects.filter(gid=share.gid).exclude(parties=[party.hex() for party in share.identities]).exists():
         raise ApiError("bad_request_params", "key_share: its generation has other parties. Use the original backup")
     here = KeyShare.objects.filter(identity__public=identity)
     known = here.filter(gid=share.gid).first()

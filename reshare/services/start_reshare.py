@@ -95,7 +95,7 @@ def joining_request(
     extra: ReshareOptions = {
         "old_threshold": old_threshold,
         "expected_pubkey": expected_pubkey.hex() if expected_pubkey is not None else None,
-        "accepted_kits": [each.hex() for each in kits],
+        "accepted_kits": [certificate.hex() for certificate in kits],
     }
     return _open(
         operation, share, Role.JOINING, parties, new_threshold, deletions_required, room, actor, move_id, **extra

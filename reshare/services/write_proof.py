@@ -49,7 +49,7 @@ def proof_of(scope: Scope) -> str:
         raise ApiError("not_found", f"there is no reshare or move to report for {scope.text}")
     # Each key comes with its whole ledger, so that no narrow scope hides a share or a copy.
     ledger = list(Holding.objects.filter(key_id__in=public_keys).order_by("since", "id"))
-    holdings = [each for each in ledger if not each.is_present_share]  # such a row only records a loss
+    holdings = [holding for holding in ledger if not holding.is_present_share]  # such a row only records a loss
     kits = certificates_of(titles, user=scope.user)
     kit_gids = {header_in(kit).gid for found in kits.values() for kit in found.values()}
     own, inherited = connecting_attempts(public_keys, rows, holdings, kit_gids)
@@ -58,10 +58,10 @@ def proof_of(scope: Scope) -> str:
     keys = {key: _KeyParts(key, title, list(kits[key].values())) for key, title in titles.items()}
     for row in rows:
         keys[_public_key(row)].attempts.append(row)
-    for each in holdings:
-        keys[public_keys[each.key_id]].holdings.append(each)
+    for holding in holdings:
+        keys[public_keys[holding.key_id]].holdings.append(holding)
     names = _names({party for key in keys.values() for party in key.parties}, moved, ledger)
-    cards = [EndedCard(each.name, each.digits, each.ended_at, each.replaced_by) for each in former_cards()]
+    cards = [EndedCard(card.name, card.digits, card.ended_at, card.replaced_by) for card in former_cards()]
     start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text, cards)
     return lines.encode([start, *(key.line(names) for key in keys.values()), *_reshares(rows), *_moves(moved, rows)])
 
@@ -70,7 +70,7 @@ def report_about(proof: str) -> Report:
     """Verify this vertex's proof as an auditor does, with its own card and its peers' present and former ones."""
     evidence, own = read(proof), vertex_identity.public_pem()
     used = {digits for key in evidence.keys.values() for bound in key.vertices().values() for digits in bound}
-    former = {each.digits: each.name for each in former_cards() if each.digits in used}
+    former = {card.digits: card.name for card in former_cards() if card.digits in used}
     cards = {**former, **peers_by_digits(), **({digits_of(own): settings.VERTEX_NAME} if own else {})}
     return report_of(evidence, cards, "writer")
 
@@ -97,10 +97,10 @@ def _named_key(moved: MovedKey) -> str:
 
 def _keys(scope: Scope, rows: Sequence[Reshare], moved: Sequence[MovedKey]) -> tuple[dict[str, str], dict[UUID, str]]:
     """Return the title of each public key in a proof, and the public key of each of this vertex's keys in it."""
-    titles = {_named_key(each): each.facts["name"] for each in moved}
+    titles = {_named_key(key): key.facts["name"] for key in moved}
     titles = {_public_key(row): "a key" for row in rows} | titles
     public_keys = {row.identity_id: _public_key(row) for row in rows}
-    asked = [each.share.identity_id for each in moved if each.share]
+    asked = [key.share.identity_id for key in moved if key.share]
     shares = KeyShare.objects.filter(identity__in=[*public_keys, *asked, *scope.keys]).exclude(public_key=None)
     for share in shares.order_by("identity", "-created_at").distinct("identity").defer("sealed_share"):
         public_keys[share.identity_id], titles[_public_key(share)] = _public_key(share), share.title
@@ -127,22 +127,22 @@ class _KeyParts:
     def _covered(self) -> list[Holding]:
         """The holdings that stand, and the ended ones of the generations in this proof."""
         gids = {bytes(gid or b"") for row in self.attempts if row.digest for gid in (row.gid, row.new_gid)}
-        return [each for each in self.holdings if not each.ended_at or not gids or bytes(each.gid) in gids]
+        return [holding for holding in self.holdings if not holding.ended_at or not gids or bytes(holding.gid) in gids]
 
     @cached_property
     def parties(self) -> set[str]:
         """The parties (hex) that occur in the key's lines."""
         found = {party for row in self.attempts if row.digest for party in (*row.old_parties, *row.new_parties)}
         found.update(party.hex() for kit in self.kits for party in header_in(kit).parties)
-        return found.union(bytes(each.party).hex() for each in self._covered)
+        return found.union(bytes(holding.party).hex() for holding in self._covered)
 
     def line(self, names: Mapping[str, str]) -> KeyLine:
         return KeyLine(
             public_key=self.public_key,
             name=self.title,
             names={party: names[party] for party in sorted(self.parties) if names[party]},
-            declarations=[bytes(each.declaration).hex() for each in self._covered if each.declaration],
-            held=[_held(each) for each in self._covered if not each.ended_at],
+            declarations=[bytes(holding.declaration).hex() for holding in self._covered if holding.declaration],
+            held=[_held(holding) for holding in self._covered if not holding.ended_at],
             kits=self.kits,
             reshares=list(dict.fromkeys(row.attempt for row in self.attempts)),
         )
@@ -150,10 +150,14 @@ class _KeyParts:
 
 def _names(parties: set[str], moved: Sequence[MovedKey], holdings: Sequence[Holding]) -> dict[str, str]:
     """Return the best name for each party (hex): a peer's, the ledger's, or the one that operators were shown."""
-    quorums = (each.facts[quorum]["parties"] for each in moved for quorum in ("old", "new"))
+    quorums = (key.facts[quorum]["parties"] for key in moved for quorum in ("old", "new"))
     shown = {party: name for quorum in quorums for party, name in quorum.items()}
     names = {party: shown.get(encode_keygen_id(bytes.fromhex(party)), "") for party in parties}
-    return names | {bytes(each.party).hex(): each.holder for each in holdings if each.holder} | verified_names(parties)
+    return (
+        names
+        | {bytes(holding.party).hex(): holding.holder for holding in holdings if holding.holder}
+        | verified_names(parties)
+    )
 
 
 def _held(row: Holding) -> Held:
@@ -163,7 +167,7 @@ def _held(row: Holding) -> Held:
 
 def _reshares(rows: Sequence[Reshare]) -> Iterator[ReshareLine]:
     described = Statement.objects.filter(digest__in=[row.digest for row in rows if row.digest])
-    preimages = {bytes(each.digest): bytes(each.preimage) for each in described}
+    preimages = {bytes(statement.digest): bytes(statement.preimage) for statement in described}
     stored = defaultdict(list)
     receipts = Receipt.objects.filter(subject__in=[row.rid for row in rows]).order_by("id")
     for rid, encoded in receipts.values_list("subject", "encoded"):
@@ -180,7 +184,7 @@ def _reshare(row: Reshare, preimage: bytes | None, stored: list[bytes], records:
             kept.append(encoded.hex())
             if receipt.party == party:
                 own.add(receipt)
-    signed = [each for each in records if each.public(party) in own.decisions]
+    signed = [record for record in records if record.public(party) in own.decisions]
     return ReshareLine(
         public_key=_public_key(row),
         rid=row.attempt,
@@ -189,16 +193,16 @@ def _reshare(row: Reshare, preimage: bytes | None, stored: list[bytes], records:
         preimage=preimage.hex() if preimage else None,
         receipts=kept,
         decisions={party.hex(): signed} if signed else {},
-        unsigned_decisions=[each for each in records if each not in signed and each.about == "deletion"],
+        unsigned_decisions=[record for record in records if record not in signed and record.about == "deletion"],
     )
 
 
 def _moves(moved: Sequence[MovedKey], rows: Sequence[Reshare]) -> Iterator[MoveLine]:
     last = {row.moved_id: row.attempt for row in sorted(rows, key=lambda row: row.completed_at is not None)}
     keys = defaultdict(list)
-    for each in moved:
-        reason = each.refused or (None if each.move.state == Move.State.APPROVED else f"it is {each.move.state}")
-        keys[each.move].append(MovedLine(_named_key(each), last.get(each.pk), reason))
+    for key in moved:
+        reason = key.refused or (None if key.move.state == Move.State.APPROVED else f"it is {key.move.state}")
+        keys[key.move].append(MovedLine(_named_key(key), last.get(key.pk), reason))
     records = defaultdict(list)
     decisions = Decision.objects.filter(kind="move", subject__in=list(map(str, keys))).defer("statement")
     for row in decisions.order_by("decided_at"):
@@ -222,7 +226,7 @@ def connecting_attempts(
     own = {row.attempt: row for row in rows}
     known = {row.attempt: row for row in _inherited(holdings, own.values())} | own
     successors = {_gid(row): bytes(row.new_gid or b"") for row in known.values() if row.state in _COMPLETE}
-    needed = {*map(_gid, asked), *(bytes(each.origin) for each in holdings if not each.ended_at)}
+    needed = {*map(_gid, asked), *(bytes(holding.origin) for holding in holdings if not holding.ended_at)}
     named = needed.union(kit_gids)
     for gid in named:
         path = [gid]
@@ -239,9 +243,9 @@ def _inherited(holdings: Sequence[Holding], own: Collection[Reshare]) -> Iterato
     """Yield the attempts of which this vertex knows only from other vertices' receipts."""
     replaced, dealt = {_gid(row) for row in own if row.state in _COMPLETE}, {bytes(row.new_gid or b"") for row in own}
     unexplained = {
-        GenerationEvidence(each.key_id, bytes(each.origin)): each.since
-        for each in holdings
-        if each.is_old and bytes(each.gid) not in (dealt if each.kind == Holding.Kind.PARKED else replaced)
+        GenerationEvidence(holding.key_id, bytes(holding.origin)): holding.since
+        for holding in holdings
+        if holding.is_old and bytes(holding.gid) not in (dealt if holding.kind == Holding.Kind.PARKED else replaced)
     }
     for account, since in unexplained.items():
         for row in account.decided:

@@ -45,7 +45,7 @@ def addresses_of(user: ApiUser) -> list[str]:
     """
     keys = _shares_of(user).values("public_key").annotate(born=Min("created_at"), signing=Count("id", filter=_CAN_SIGN))
     oldest = keys.filter(signing__gt=0).order_by("born", "public_key")[:MAX_LISTED]
-    own = _by_address(each["public_key"] for each in oldest)
+    own = _by_address(row["public_key"] for row in oldest)
     known = set(Account.objects.filter(user=user, address__in=own).values_list("address", flat=True))
     _add(user, {address: key for address, key in own.items() if address not in known})
     return list(dict.fromkeys([*own, *_registered_addresses(user)]))

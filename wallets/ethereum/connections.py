@@ -121,7 +121,7 @@ class _Pool:
                     return HttpReply(problem=f"sent an answer of more than {MAX_ANSWER >> 20} MiB")
                 if len(reply.body) > LONG_ANSWER:
                     self._long.add(reply)
-                    if sum(len(each.body) for each in self._long) > MAX_HELD:
+                    if sum(len(request.body) for request in self._long) > MAX_HELD:
                         return HttpReply(problem="sent too many long answers at once")
         except BaseException:
             reply.body.clear()  # the traceback keeps this frame until the next garbage collection

@@ -69,7 +69,7 @@ class Rivals:
     def to_exceed(self, market: Market) -> list[Unsigned]:
         """Return the transactions whose prices the vertex's own choice must exceed."""
         usual = max(2 * (market.base_fee or 0) + market.tip, market.gas_price)
-        return [*self.sent, *(each for each in self.untaken if each.max_fee_per_gas <= 2 * usual)]
+        return [*self.sent, *(transaction for transaction in self.untaken if transaction.max_fee_per_gas <= 2 * usual)]
 
 
 def ask_market(chain: ChainClient) -> None:
@@ -107,7 +107,7 @@ def with_fees(request: TransactionRequest, market: Market, above: Sequence[Unsig
 
     geth compares the highest price and the tip, and Besu the effective price. All three rise, so one signature serves.
     """
-    raised_price = max((each.max_fee_per_gas * 9 // 8 + 1 for each in above), default=0)
+    raised_price = max((transaction.max_fee_per_gas * 9 // 8 + 1 for transaction in above), default=0)
     raised_tip = max((tip_of(old) + market.effective_price(old) // 8 + 1 for old in above), default=0)
     if request.type in (0, 1) or (request.type is None and market.base_fee is None):
         proposed = max(market.gas_price, market.next_base_fee + min(market.tip, 1), raised_price)
@@ -128,5 +128,5 @@ def usual_bump(held: Sequence[Unsigned]) -> tuple[int, int]:
     """Return the price and tip with which wallets replace these transactions: a tenth more of both."""
     if not held:
         return 0, 0
-    price, tip = max(each.max_fee_per_gas for each in held), max(map(tip_of, held))
+    price, tip = max(transaction.max_fee_per_gas for transaction in held), max(map(tip_of, held))
     return max(price + 1, price * 11 // 10), max(tip + 1, tip * 11 // 10)

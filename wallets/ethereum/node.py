@@ -151,11 +151,11 @@ def _is_error(error: Any) -> bool:
 def _refusal(error: dict[str, Any], secrets: re.Pattern[str]) -> NodeRefused:
     def cleaned(value: Any) -> Any:
         if isinstance(value, dict):
-            return {cleaned(name): cleaned(each) for name, each in value.items()}
+            return {cleaned(name): cleaned(item) for name, item in value.items()}
         if isinstance(value, list):
-            return [cleaned(each) for each in value]
+            return [cleaned(item) for item in value]
         if isinstance(value, str):
-            return "".join(each if each.isprintable() else " " for each in secrets.sub(HIDDEN, value))
+            return "".join(character if character.isprintable() else " " for character in secrets.sub(HIDDEN, value))
         return value
 
     data = error.get("data") if len(msgspec.json.encode(error.get("data"))) <= MAX_DATA else None

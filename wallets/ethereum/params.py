@@ -56,13 +56,13 @@ class TransactionRequest:
     @property
     def fingerprint(self) -> bytes:
         """The hash (32 bytes) that is equal for the same requests. Gas and fees may differ between them."""
-        numbers = (str(each).encode() for each in (self.chain, self.sender, self.value, self.nonce))
+        numbers = (str(field).encode() for field in (self.chain, self.sender, self.value, self.nonce))
         return TH("payment", *numbers, self.to or b"", self.data)
 
     @property
     def named_fees(self) -> list[str | None]:
         """Gas, price and tip in the form in which a payment stores them."""
-        return [None if each is None else str(each) for each in (self.gas, self.price, self.tip)]
+        return [None if number is None else str(number) for number in (self.gas, self.price, self.tip)]
 
     def unsigned(self) -> Unsigned:
         """Return the transaction for a request that leaves nothing open."""
@@ -89,7 +89,7 @@ class TransactionRequest:
         if self.access_list:
             call["accessList"] = access_list_json(self.access_list)
         if self.blob_hashes:
-            call["blobVersionedHashes"] = [f"0x{each.hex()}" for each in self.blob_hashes]
+            call["blobVersionedHashes"] = [f"0x{blob_hash.hex()}" for blob_hash in self.blob_hashes]
         return call
 
 
@@ -132,18 +132,18 @@ def address(name: str, given: Any) -> bytes:
 
 
 def _hashes(name: str, given: Any) -> tuple[bytes, ...]:
-    found = tuple(data(name, each) for each in given) if isinstance(given, list) else None
-    if found is None or any(len(each) != 32 for each in found):
+    found = tuple(data(name, item) for item in given) if isinstance(given, list) else None
+    if found is None or any(len(blob_hash) != 32 for blob_hash in found):
         raise BadParams(f"{name} must be an array of values of 32 bytes")
     return found
 
 
 def _access_list(name: str, given: Any) -> AccessList:
     if not isinstance(given, list) or not all(
-        isinstance(each, dict) and each.keys() == {"address", "storageKeys"} for each in given
+        isinstance(item, dict) and item.keys() == {"address", "storageKeys"} for item in given
     ):
         raise BadParams(f"{name} must be an array of objects with `address` and `storageKeys`")
-    return tuple((address(name, each["address"]), _hashes("storageKeys", each["storageKeys"])) for each in given)
+    return tuple((address(name, item["address"]), _hashes("storageKeys", item["storageKeys"])) for item in given)
 
 
 _READERS: dict[str, Callable[[str, Any], Any]] = {
@@ -221,7 +221,7 @@ def _type_of(fields: dict[str, Any]) -> int | None:
     special, named = fields.keys() & set().union(*_OF_TYPE.values()), fields.get("type")
     if named is not None and named not in _OF_TYPE:
         raise BadParams(f"type {named} is not supported: use 0, 1, 2 or 3")
-    fitting = [each for each in _OF_TYPE if special <= _OF_TYPE[each] and named in (None, each)]
+    fitting = [tx_type for tx_type in _OF_TYPE if special <= _OF_TYPE[tx_type] and named in (None, tx_type)]
     if not fitting:
         which = "no type of transaction has" if named is None else f"type {named} doesn't have"
         raise BadParams(f"{which} all of the fields {', '.join(sorted(special))}")

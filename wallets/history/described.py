@@ -28,20 +28,21 @@ class DescribedPayment(NamedTuple):
 
 def described(records: Sequence[PaymentRecord]) -> list[DescribedPayment]:
     """Return the description of each row. The number of queries is fixed."""
-    shares = KeyShare.objects.filter(identity__in={each.key_id for each in records}).select_related("user")
+    shares = KeyShare.objects.filter(identity__in={record.key_id for record in records}).select_related("user")
     shares = shares.only("identity", "name", "scheme", "created_at", "public_key", "user__name")
     newest = shares.exclude(public_key=None).exclude(state="discarded").order_by("identity_id", "-created_at")
-    keys = {each.identity_id: each for each in newest.distinct("identity_id")}
-    ids = {each: str(keys[each.key_id].id if each.key_id in keys else each.share_id) for each in records}
-    effects = {each: effects_in({"effects": each.effects}) for each in records}
+    keys = {share.identity_id: share for share in newest.distinct("identity_id")}
+    ids = {record: str(keys[record.key_id].id if record.key_id in keys else record.share_id) for record in records}
+    effects = {record: effects_in({"effects": record.effects}) for record in records}
     words = vocabularies(
-        [(ids[each], effects[each]) for each in records], [(ids[each], each.sender) for each in records if each.sender]
+        [(ids[record], effects[record]) for record in records],
+        [(ids[record], record.sender) for record in records if record.sender],
     )
     return [
         DescribedPayment(
-            each, *_names(keys.get(each.key_id)), Wording(effects[each], words[ids[each]], sender=each.sender)
+            record, *_names(keys.get(record.key_id)), Wording(effects[record], words[ids[record]], sender=record.sender)
         )
-        for each in records
+        for record in records
     ]
 
 

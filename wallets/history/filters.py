@@ -65,7 +65,9 @@ def _position(text: str) -> tuple[datetime, UUID]:
 
 
 def _chain(text: str) -> str:
-    known = {each.name.lower(): str(chain) for chain, each in CHAINS.items()} | {x: x for x in named_chains()}
+    known = {known_chain.name.lower(): str(chain) for chain, known_chain in CHAINS.items()} | {
+        name: name for name in named_chains()
+    }
     if re.fullmatch("[0-9]+", text):
         return str(int(text))
     if text.lower() not in known:
@@ -87,7 +89,7 @@ def callers_named(text: str) -> list[str]:
     if ids := uuids_in([stored_id(name) or ""]):
         return [f"user:{ids[0]}"]
     users = ApiUser.objects.filter(name__regex=whole_pattern(name)).values_list("id", flat=True)
-    return [*{f"peer:{text}", f"peer:{text.lower()}"}, *(f"user:{each}" for each in users)]
+    return [*{f"peer:{text}", f"peer:{text.lower()}"}, *(f"user:{user_id}" for user_id in users)]
 
 
 def _span(text: str) -> tuple[datetime, datetime]:

@@ -42,7 +42,7 @@ def read_log() -> bool:
         if notes := _unlisted(events):
             _add_callers_and_ends(notes)
             recently = clock.now() - _ENDS_WITHIN
-            if running := [each.seq for each, note in notes if note.outcome != "signed" and each.time > recently]:
+            if running := [event.seq for event, note in notes if note.outcome != "signed" and event.time > recently]:
                 cursor.seq, has_more = running[0] - 1, False
             merge(list(_with_versions(notes, until=cursor.seq)))
         cursor.save()
@@ -50,15 +50,17 @@ def read_log() -> bool:
 
 
 def _unlisted(events: Sequence[Event]) -> list[tuple[Event, Note]]:
-    shares = KeyShare.objects.filter(id__in=uuids_in({each.subject for each in events})).only("user", "identity")
-    keys = {str(each.id): each for each in shares}
+    shares = KeyShare.objects.filter(id__in=uuids_in({event.subject for event in events})).only("user", "identity")
+    keys = {str(share.id): share for share in shares}
     notes = [
-        (each, new_note(key, each.data, "may_be_signed", caller="", sender=each.data.get("sender", "")))
-        for each in events
-        if (key := keys.get(each.subject)) and is_payment(effects_in(each.data))
+        (event, new_note(key, event.data, "may_be_signed", caller="", sender=event.data.get("sender", "")))
+        for event in events
+        if (key := keys.get(event.subject)) and is_payment(effects_in(event.data))
     ]
     known = records_with(note.message for _, note in notes)
-    signed = {mark for mark, rows in known.items() if any(x.is_released and x.outcome != "may_be_signed" for x in rows)}
+    signed = {
+        mark for mark, rows in known.items() if any(row.is_released and row.outcome != "may_be_signed" for row in rows)
+    }
     return [(event, note) for event, note in notes if note.message not in signed]
 
 
@@ -68,7 +70,7 @@ def _add_callers_and_ends(notes: Sequence[tuple[Event, Note]]) -> None:
         action__in=("sign.requested", "sign.done"),
         data__session__in={event.data["session"] for event, _ in notes},
     )
-    found = {(each.action, each.data["session"], each.data.get("digest")): each for each in near}
+    found = {(event.action, event.data["session"], event.data.get("digest")): event for event in near}
     for event, note in notes:
         if note.origin and (asked := found.get(("sign.requested", event.data["session"], note.digest))):
             note.origin.caller = asked.actor
@@ -81,11 +83,13 @@ def _add_callers_and_ends(notes: Sequence[tuple[Event, Note]]) -> None:
 def _with_versions(notes: Sequence[tuple[Event, Note]], *, until: int) -> Iterator[tuple[datetime, Note]]:
     """Yield the notes up to an event, each with the note about its wallet's payment if that is still stored."""
     start, end, hour = notes[0][0].time, notes[-1][0].time, timedelta(hours=1)
-    stored = Payment.objects.filter(created_at__lte=end + hour, sender__in={x.data.get("sender") for x, _ in notes})
+    stored = Payment.objects.filter(
+        created_at__lte=end + hour, sender__in={event.data.get("sender") for event, _ in notes}
+    )
     stored = stored.exclude(began_at__lt=start - hour)
-    versions = {each.message: each for each in map(version_note, stored.iterator()) if each}
+    versions = {note.message: note for note in map(version_note, stored.iterator()) if note}
     for event, note in notes:
         if event.seq <= until:
             version = versions.get(note.message)
             note.slots = version.slots if version else []
-            yield from ((event.time, each) for each in (note, version) if each)
+            yield from ((event.time, found_note) for found_note in (note, version) if found_note)

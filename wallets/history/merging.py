@@ -19,7 +19,7 @@ from wallets.models.history import ON_CHAIN, UNSIGNED
 
 BATCH = 500  # notes in one transaction
 _SET_ASIDE = {"failed_in": VERSION}
-_COLUMNS = [each.name for each in PaymentRecord._meta.concrete_fields if not each.primary_key]
+_COLUMNS = [field.name for field in PaymentRecord._meta.concrete_fields if not field.primary_key]
 
 
 @contextmanager
@@ -80,7 +80,9 @@ def merge(notes: Sequence[tuple[datetime, Note]]) -> None:
     names = verified_names({party for _, note in notes for party in note.signers})
     changed: set[PaymentRecord] = set()
     for time, note in notes:
-        record = _record_for(note, [each for mark in note.marks for each in known[mark] if mark in each.terms])
+        record = _record_for(
+            note, [candidate for mark in note.marks for candidate in known[mark] if mark in candidate.terms]
+        )
         if not record.is_released:
             if note.origin is not None:
                 _begin_anew(record, note, note.origin, time)
@@ -105,22 +107,30 @@ def store(changed: Collection[PaymentRecord]) -> None:
     """Store rows with their terms. The list must be `locked`."""
     PaymentRecord.objects.bulk_create(changed, update_conflicts=True, unique_fields=["id"], update_fields=_COLUMNS)
     PaymentTerm.objects.filter(record__in=changed).delete()
-    terms = (PaymentTerm(record_id=each.id, text=text, time=each.time) for each in changed for text in each.terms)
+    terms = (
+        PaymentTerm(record_id=record.id, text=text, time=record.time) for record in changed for text in record.terms
+    )
     PaymentTerm.objects.bulk_create(terms, batch_size=5_000)
 
 
 def _record_for(note: Note, candidates: Sequence[PaymentRecord]) -> PaymentRecord:
     """Return the row that a note is about, which may be a new one."""
-    same = [each for each in candidates if note.message in each.terms or not set(note.slots).isdisjoint(each.slots)]
-    signed = [each for each in same if each.is_released]
+    same = [
+        record for record in candidates if note.message in record.terms or not set(note.slots).isdisjoint(record.slots)
+    ]
+    signed = [record for record in same if record.is_released]
     if note.origin is not None and note.outcome in UNSIGNED:
-        same = [each for each in same if each.caller == note.origin.caller]
+        same = [record for record in same if record.caller == note.origin.caller]
     return (
-        *(each for each in signed if note.message in each.terms),
+        *(record for record in signed if note.message in record.terms),
         *signed,
-        *(each for each in candidates if note.intent in each.terms),
+        *(record for record in candidates if note.intent in record.terms),
         # Equal payments with different ids wait side by side.
-        *(each for each in same if each.outcome != "waiting" or not any(x.startswith(INTENT) for x in each.terms)),
+        *(
+            record
+            for record in same
+            if record.outcome != "waiting" or not any(term.startswith(INTENT) for term in record.terms)
+        ),
         PaymentRecord(outcome="waiting"),
     )[0]
 
@@ -153,7 +163,7 @@ def _advance(record: PaymentRecord, note: Note) -> None:
 
 def _terms(record: PaymentRecord, note: Note) -> set[str]:
     """Return the texts that find a row. Hex has the form of `stored_id`. A signed row no longer has an intent."""
-    addresses = (each.get(name) for each in note.effects for name in ("to", "token_account", "contract"))
+    addresses = (effect.get(name) for effect in note.effects for name in ("to", "token_account", "contract"))
     ids = (record.id, note.digest, note.transaction_hash, note.wallet_payment_id, note.decision_id)
     texts = (*addresses, record.sender, *ids, note.message, *note.slots, "" if record.is_released else note.intent)
-    return {each[2:].lower() if each.startswith("0x") else each for each in map(str, filter(None, texts))}
+    return {text[2:].lower() if text.startswith("0x") else text for text in map(str, filter(None, texts))}

@@ -66,12 +66,12 @@ class Note(msgspec.Struct, omit_defaults=True, kw_only=True):
 
     @property
     def marks(self) -> list[str]:
-        return [each for each in (self.message, self.intent, *self.slots) if each]
+        return [mark for mark in (self.message, self.intent, *self.slots) if mark]
 
 
 def is_payment(effects: Iterable[Effect]) -> bool:
     """Return whether these are the effects of a transaction, or of a message that moves or allows an amount."""
-    return any(each.kind in ("transfer", "approval", "fee") for each in effects)
+    return any(effect.kind in ("transfer", "approval", "fee") for effect in effects)
 
 
 def new_note(share: KeyShare, data: Mapping[str, Any], outcome: str, *, caller: str, sender: str) -> Note:
@@ -107,13 +107,13 @@ def _notes_of(step: SigningStep) -> Iterator[Note]:
     """Yield the note about a payment's step, or about any other request that was not signed."""
     pays = is_payment(effects_in(step.item))
     if not pays and step.outcome in ("released", "done"):
-        for each in step.approvals:  # the approval of a payment also lets its bare digest pass
-            approvers = list(filter(None, (each.proposed_by, each.decided_by)))
+        for approval in step.approvals:  # the approval of a payment also lets its bare digest pass
+            approvers = list(filter(None, (approval.proposed_by, approval.decided_by)))
             yield Note(
                 outcome="may_be_signed",
                 digest=step.item["digest"],
-                message=str(each.id),
-                decision_id=each.id,
+                message=str(approval.id),
+                decision_id=approval.id,
                 approvers=approvers,
             )
         return
@@ -182,15 +182,15 @@ def has_other_version(call: GuardedCall) -> bool:
 def slots_of(user_id: UUID, sender: str, reading: Reading, request: Mapping[str, Any]) -> list[str]:
     """Return the marks of a request's nonce or inputs, each together with what it pays."""
     family = family_of(reading.chain)
-    if not (used := [each for each in family.inputs(reading) or [family.slot(reading, sender)] if each]):
+    if not (used := [slot for slot in family.inputs(reading) or [family.slot(reading, sender)] if slot]):
         return []
     content = _mark("", user_id, _deeds(reading), family.call_data(request))
-    return [_mark("slot:", content, each) for each in used]
+    return [_mark("slot:", content, slot) for slot in used]
 
 
 def _deeds(reading: Reading) -> Sequence[str]:
     """Return the effects without the fee. They are sorted, because a wallet may shuffle the outputs of a fee bump."""
-    return sorted(str(sorted(each.items())) for each in stored_effects(reading.effects) if each["kind"] != "fee")
+    return sorted(str(sorted(effect.items())) for effect in stored_effects(reading.effects) if effect["kind"] != "fee")
 
 
 def _mark(kind: str, *parts: object) -> str:

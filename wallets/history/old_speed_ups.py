@@ -51,7 +51,7 @@ def join_old_speed_ups() -> bool:
 
 def _cheaper_twins(row: PaymentRecord) -> list[PaymentRecord]:
     """Return the latest rows before an Ethereum transfer without a known nonce that pay the same for a lower fee."""
-    kinds = [each["kind"] for each in row.effects]
+    kinds = [effect["kind"] for effect in row.effects]
     if row.slots or not row.is_released or not row.sender.startswith("0x") or kinds != ["transfer", "fee"]:
         return []
     terms = PaymentTerm.objects.filter(
@@ -63,7 +63,7 @@ def _cheaper_twins(row: PaymentRecord) -> list[PaymentRecord]:
         record__outcome__in=("signed", "may_be_signed"),
     )
     latest = terms.exclude(record=row).select_related("record").order_by("-time")[:_TWINS]
-    return [each.record for each in latest if _fee(each.record) < _fee(row)]
+    return [term.record for term in latest if _fee(term.record) < _fee(row)]
 
 
 def _fee(row: PaymentRecord) -> int:
@@ -76,8 +76,12 @@ def _common_transaction(earlier: PaymentRecord, later: PaymentRecord) -> Unsigne
     nonces = range(3 * signed + 32)  # other quorums have used nonces too
     if earlier.slots:  # they reveal its nonce
         limits = _gas_limits(later)
-        tried = (replace(each, nonce=x) for each in islice(_priced(later, limits, ()), 1) for x in nonces[:2_000])
-        known = [each.nonce for each in tried if _slots(later, each) == earlier.slots]
+        tried = (
+            replace(transaction, nonce=nonce)
+            for transaction in islice(_priced(later, limits, ()), 1)
+            for nonce in nonces[:2_000]
+        )
+        known = [transaction.nonce for transaction in tried if _slots(later, transaction) == earlier.slots]
         return _search(later, known, limits, [*_USUAL_TIPS, *_ROUND_TIPS]) if known else None
     for one, other in ((earlier, later), (later, earlier)):
         if found := _search(one, nonces, _gas_limits(one), _USUAL_TIPS):
@@ -97,8 +101,11 @@ def _gas_limits(row: PaymentRecord) -> list[int]:
 
 
 def _search(row: PaymentRecord, nonces: Sequence[int], limits: list[int], tips: Iterable[int]) -> Unsigned | None:
-    tried = (replace(each, nonce=nonce) for each in _priced(row, limits, tips) for nonce in nonces)
-    return next((each for each in islice(tried, _TRIES) if keccak256(each.encode()).hex() == row.digest), None)
+    tried = (replace(transaction, nonce=nonce) for transaction in _priced(row, limits, tips) for nonce in nonces)
+    return next(
+        (transaction for transaction in islice(tried, _TRIES) if keccak256(transaction.encode()).hex() == row.digest),
+        None,
+    )
 
 
 def _priced(row: PaymentRecord, limits: list[int], tips: Iterable[int]) -> Iterator[Unsigned]:

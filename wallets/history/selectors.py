@@ -30,20 +30,20 @@ def page(filters: Filters, limit: int) -> list[PaymentRecord]:
     texts: list[str] = []
     if filters.q:
         texts = terms(filters.q)
-        searched = [each for text in texts for each in _keys(text, filters)]
+        searched = [condition for text in texts for condition in _keys(text, filters)]
         if not stored_id(texts[-1]):
-            searched += [{"caller": each} for each in callers_named(filters.q)]
+            searched += [{"caller": caller} for caller in callers_named(filters.q)]
             if filters.user_id is None:  # API users must not learn the names in the address book
                 entries = NamedAddress.objects.filter(name__regex=whole_pattern(filters.q))
                 texts += entries.values_list("address", flat=True)
-    for caller in [{"caller": each} for each in filters.caller] or [{}]:
+    for caller in [{"caller": caller} for caller in filters.caller] or [{}]:
         for key in of_key:
             conditions = {"is_payment": True, **equal, **caller, **key}
             for named in searched:
                 found.update(_newest(PaymentRecord.objects.filter(**conditions).filter(**named), "id", filters)[:limit])
             for text in texts:
                 found.update(_with_term(replace(filters, q=text), conditions, limit))
-    return sorted(found, key=lambda each: (each.time, each.id), reverse=True)[:limit]
+    return sorted(found, key=lambda record: (record.time, record.id), reverse=True)[:limit]
 
 
 def pages(filters: Filters) -> Iterator[list[PaymentRecord]]:
@@ -74,7 +74,7 @@ def _with_term(filters: Filters, conditions: dict[str, Any], limit: int) -> list
         address = canonical_address(filters.q)[1]
         text = text if address.startswith("0x") else address
     rows = PaymentTerm.objects.filter(text=text, **{f"record__{name}": value for name, value in conditions.items()})
-    return [each.record for each in _newest(rows.select_related("record"), "record_id", filters)[:limit]]
+    return [term.record for term in _newest(rows.select_related("record"), "record_id", filters)[:limit]]
 
 
 def _keys(text: str, filters: Filters) -> list[dict[str, Any]]:
@@ -84,4 +84,4 @@ def _keys(text: str, filters: Filters) -> list[dict[str, Any]]:
     first = list(keys[:_CHUNK])
     if len(first) == _CHUNK or len(set(first)) > _FEW_KEYS:
         return [{"key_id__in": keys}]
-    return [{"key_id": each} for each in set(first)]
+    return [{"key_id": key_id} for key_id in set(first)]

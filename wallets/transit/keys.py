@@ -76,7 +76,7 @@ def _public_key_named(user: ApiUser, name: str) -> PublicKey:
 
 def _kept(shares: QuerySet[KeyShare], named: Q) -> list[bytes]:
     kept = shares.filter(public_key__in=shares.filter(named).values("public_key")).exclude(state__in=_GONE)
-    return [bytes(each or b"") for each in kept.values_list("public_key", flat=True).distinct()[:2]]
+    return [bytes(public_key or b"") for public_key in kept.values_list("public_key", flat=True).distinct()[:2]]
 
 
 def _unknown() -> ApiError:

@@ -52,9 +52,9 @@ class Accounts(UserView):
         share = _ecdsa_key(request, key_id)
         page = paged(request, accounts.accounts_of(share), _shown, serializer=AccountPageSerializer)
         page.data["results"] = [
-            each
-            for each in page.data["results"]
-            if accounts.address_at(share.public_key, share.chain_code, each["derivation_path"]) == each["address"]
+            account
+            for account in page.data["results"]
+            if accounts.address_at(share.public_key, share.chain_code, account["derivation_path"]) == account["address"]
         ]
         return page
 

@@ -31,7 +31,7 @@ class PaymentRecordsQuery(Paged):
     q = _filter("A whole address, transaction hash or id, or a key's name.")
     key = _filter("A key's name, its public key, or the id of any of its shares.")
     chain = _filter("The number of an Ethereum chain, `bitcoin` or `solana`.")
-    outcome = _filter(f"One of {', '.join(f'`{each}`' for each in OUTCOMES)}.")
+    outcome = _filter(f"One of {', '.join(f'`{outcome}`' for outcome in OUTCOMES)}.")
     caller = _filter("`peer:NAME` or `user:ID`, or the name of a peer or an API user.")
     since = _filter("The first day or time, such as `2026-01-31` or `2026-01-31T14:05Z`.")
     until = _filter("The last day or time, which is included.")

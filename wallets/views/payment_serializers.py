@@ -77,7 +77,7 @@ def to_data(status: Status, version: Payment) -> dict[str, Any]:
         "state": status.of(first),
         "cause": status.cause or None,
         "blocked_by": status.blocked_by and str(status.blocked_by),
-        "versions": [_version(status.versions, each) for each in status.versions.rows],
+        "versions": [_version(status.versions, row) for row in status.versions.rows],
     }
 
 

@@ -79,9 +79,11 @@ class Payments(ApiView):
             rows |= Payment.objects.filter(id=query["after"])
         seen = seen_by(principal_in(request), rows).only("original")
         page = paged(request, seen, lambda row: {"row": row}, serializer=PaymentsQuery, **kept)
-        listed = [each["row"] for each in page.data["results"]]
-        found = states.statuses([each.payment_id for each in listed])
-        page.data["results"] = [to_data(found[each.payment_id], each) for each in listed if each.payment_id in found]
+        listed = [result["row"] for result in page.data["results"]]
+        found = states.statuses([payment.payment_id for payment in listed])
+        page.data["results"] = [
+            to_data(found[payment.payment_id], payment) for payment in listed if payment.payment_id in found
+        ]
         return page
 
 

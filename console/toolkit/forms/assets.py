@@ -135,7 +135,7 @@ class AssetsForm(RuleForm):
                 self._mistakes["new_contract"] = error
         if self._mistakes or (stored := self._new_asset(read)) is None:
             return ""
-        if any(_place(each) == _place(stored) for each in self._chosen.values()):
+        if any(_place(asset) == _place(stored) for asset in self._chosen.values()):
             self._mistakes["new_asset"] = "The rule has this asset already."
         elif len(self._chosen) >= typed.MAX_ASSETS:
             self._mistakes["new_asset"] = f"This form takes at most {typed.MAX_ASSETS} assets."

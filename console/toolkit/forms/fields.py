@@ -95,7 +95,7 @@ class Amount(Text):
         try:
             found = amounts.amount(text, asset.decimals, units, grouped=self._previewed)
         except amounts.Ambiguous as error:
-            ways = ", or ".join(f"{each} for {in_words(each)}" for each in error.readings)
+            ways = ", or ".join(f"{reading} for {in_words(reading)}" for reading in error.readings)
             raise ValidationError(f"“{text}” can be read in two ways. Write {ways}.") from error
         except amounts.Misspelt as error:
             advice = f"Write {error.reading} if you mean {in_words(error.reading)}."
@@ -118,7 +118,7 @@ class Lines(forms.CharField):
         self._between = re.compile(rf"[\r\n{separators}]")
 
     def clean(self, value: Any) -> list[str]:
-        return [item for each in self._between.split(super().clean(value)) if (item := each.strip())]
+        return [item for part in self._between.split(super().clean(value)) if (item := part.strip())]
 
 
 class Several(forms.MultipleChoiceField):

@@ -92,8 +92,11 @@ class KitForm(RequestForm):
 
     def __init__(self, data: Any, members: Members, shares: Sequence[KeyShare]) -> None:
         super().__init__(data, members)
-        self._shares, enrolled = shares, [described(each, members) for each in all_custodians()]
-        labels = {x["name"]: f"{x['name']}, {owner_text(x['owner'])}: {x['fingerprint']}" for x in enrolled}
+        self._shares, enrolled = shares, [described(custodian, members) for custodian in all_custodians()]
+        labels = {
+            custodian["name"]: f"{custodian['name']}, {owner_text(custodian['owner'])}: {custodian['fingerprint']}"
+            for custodian in enrolled
+        }
         self.fields = {
             "custodians": vertices_field(
                 "Enrolled custodians",

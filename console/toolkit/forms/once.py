@@ -26,7 +26,7 @@ def form_id(request: HttpRequest) -> str:
 
 def receipt_of(request: HttpRequest) -> str:
     """Return the name of a sent form's outcome. It depends on the operator, the page and all input."""
-    sent = sorted(each for each in request.POST.lists() if each[0] != "csrfmiddlewaretoken")
+    sent = sorted(field for field in request.POST.lists() if field[0] != "csrfmiddlewaretoken")
     return TH("form", json.dumps([request.user.get_username(), request.path, sent]).encode()).hex()
 
 

@@ -57,7 +57,9 @@ class NewKeyForm(TermsForm):
     def clean(self) -> None:
         super().clean()
         given = self.cleaned_data
-        if "parties" in given and (outside := [x for x in given.get("callers", ()) if x not in given["parties"]]):
+        if "parties" in given and (
+            outside := [caller for caller in given.get("callers", ()) if caller not in given["parties"]]
+        ):
             self.add_error("callers", f"{outside[0]} gets no share, so it can't ask for signatures.")
 
     def ask(self, caller: Requester) -> RequestedPlans:

@@ -213,7 +213,9 @@ class RuleServerForm(RuleForm):
         widget=forms.Textarea(attrs={"class": "vx-input", "rows": 5, "spellcheck": "false"}),
     )
     jwt_alg = forms.ChoiceField(
-        label="Algorithm of its answers", choices=[(each, each) for each in ALGORITHMS], widget=forms.RadioSelect
+        label="Algorithm of its answers",
+        choices=[(algorithm, algorithm) for algorithm in ALGORITHMS],
+        widget=forms.RadioSelect,
     )
 
     def __init__(self, *args: Any, **kwargs: Any) -> None:

@@ -51,8 +51,8 @@ class RequestForm(ServiceForm):
 
     def refuse(self, error: ApiError) -> None:
         """Show a service's error beside the field that it names. A key's name may stand before that field."""
-        named = ((self.renamed.get(each[1], each[1]), each) for each in _FIELD.finditer(error.message))
-        field, found = next((each for each in named if each[0] in self.fields), (None, None))
+        named = ((self.renamed.get(match[1], match[1]), match) for match in _FIELD.finditer(error.message))
+        field, found = next((pair for pair in named if pair[0] in self.fields), (None, None))
         text = error.message if found is None else error.message[: found.start()] + error.message[found.end() :]
         text = in_console_words(text).removesuffix(".")
         begins_with_name = self.members.find(text.partition(" ")[0]) is not None or (found and found.start())
@@ -140,7 +140,7 @@ class TermsForm(RequestForm):
             "take_rules": Tick("Take the rules that the other vertices pass on", "They apply beside the policy."),
             "callers": vertices_field(
                 "Peers that may ask for signatures",
-                {name: name for name in members.names(each for each in quorum if each in members.peers)},
+                {name: name for name in members.names(vertex for vertex in quorum if vertex in members.peers)},
                 "If you tick none: those that the policy names, or else the default that the decision shows. "
                 "They can ask only if a rule judges what is signed.",
             ),

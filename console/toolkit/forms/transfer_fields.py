@@ -91,7 +91,8 @@ def offered_assets(tokens: Iterable[NamedAddress]) -> list[Any]:
             asset = NamedAsset(token.chain_id, token.address, token.decimals, token.name)
             of_chain.setdefault(asset.chain, [NamedAsset.coin(asset.chain)]).append(asset)
     groups = [
-        (chain_name(chain), [(key_of(vars(each)), each.title) for each in listed]) for chain, listed in of_chain.items()
+        (chain_name(chain), [(key_of(vars(listed_asset)), listed_asset.title) for listed_asset in listed])
+        for chain, listed in of_chain.items()
     ]
     return [("", "Choose an asset"), *groups]
 

@@ -110,10 +110,10 @@ class TransfersForm(AssetsForm):
         for entry in dict.fromkeys([*entries[:OFFERED], *entries.filter(address__in=filter(str.isalnum, ticked))]):
             self._entries[entry.address].append(entry)
         offered = dict.fromkeys([*self._entries, *ticked])
-        self.fields["named"].choices = [(each, self._label(each)) for each in offered]  # type: ignore[attr-defined]
+        self.fields["named"].choices = [(address, self._label(address)) for address in offered]  # type: ignore[attr-defined]
 
     def _label(self, address: str) -> SafeString:
-        names = [f"{each} ({_chains_of(each)})" if each.chain else each.name for each in self._entries[address]]
+        names = [f"{entry} ({_chains_of(entry)})" if entry.chain else entry.name for entry in self._entries[address]]
         return format_html("<bdi>{}</bdi> {}", ", ".join(names) or "No name any more", whole(address))
 
     def clean_named(self) -> list[str]:

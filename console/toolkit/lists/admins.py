@@ -105,9 +105,13 @@ class ReadOnlyAdmin(ModelAdmin):
 
     def lookup_allowed(self, lookup: str, value: str, request: HttpRequest | None = None) -> bool:
         """Allow only the list's own filters. Django would filter by any column, also by the hash of a password."""
-        columns = [each[0] if isinstance(each, tuple) else each for each in self.list_filter]
+        columns = [
+            list_filter[0] if isinstance(list_filter, tuple) else list_filter for list_filter in self.list_filter
+        ]
         own = [
-            name for each in columns for name in getattr(each, "parameters", [getattr(each, "parameter_name", each)])
+            name
+            for column in columns
+            for name in getattr(column, "parameters", [getattr(column, "parameter_name", column)])
         ]
         return lookup.removesuffix("__exact").removesuffix("__isnull") in own
 
@@ -130,7 +134,7 @@ class ReadOnlyAdmin(ModelAdmin):
         """Return the condition for the rows that have each word of `text` in one of the `search_fields`."""
         found = Q()
         for word in dict.fromkeys(text.split()):
-            forms = "|".join(pattern(each) for each in spellings(word))
+            forms = "|".join(pattern(spelling) for spelling in spellings(word))
             found &= reduce(or_, (Q((f"{name}__regex", forms)) for name in self.search_fields))
         return found
 
@@ -149,7 +153,7 @@ class ReadOnlyAdmin(ModelAdmin):
         except (IncorrectLookupParameters, DisallowedModelAdminLookup) as error:
             raise BadList("Its address has an unknown filter, value or page number.") from error
         rows = list(found.result_list)
-        names = names_of(each for row in rows for each in self.ids_in(row))
+        names = names_of(identifier for row in rows for identifier in self.ids_in(row))
         for row in rows:
             row.names = names
         found.result_list = rows
@@ -222,7 +226,7 @@ class GrowingAdmin(ReadOnlyAdmin):
 
         The id of a reshare attempt (`rid`) also finds the rows that belong to the attempt.
         """
-        found = (self._equals(name, each) for name in self.search_fields for each in spellings(text))
+        found = (self._equals(name, spelling) for name in self.search_fields for spelling in spellings(text))
         return reduce(or_, filter(None, found), Q(pk__in=rows_of_attempt(text, self.opts.label)))
 
 

@@ -55,7 +55,10 @@ class ExportingAdmin(GrowingAdmin):
             raise PermissionDenied(self.who_exports)
         try:
             found: Any = self.get_changelist_instance(request)
-            errors = [found.warning, *(each for spec in found.filter_specs for each in getattr(spec, "errors", ()))]
+            errors = [
+                found.warning,
+                *(message for spec in found.filter_specs for message in getattr(spec, "errors", ())),
+            ]
         except BadList as error:
             errors = [str(error)]
         if any(errors):
@@ -105,7 +108,7 @@ def in_chunks(queryset: QuerySet[Any], size: int = 500) -> Iterator[list[Any]]:
     The query must be ordered by names of its own columns, which are never null. The primary key decides among equals.
     """
     order = list(dict.fromkeys(map(str, queryset.query.order_by)))
-    if not {"pk", queryset.model._meta.pk.name} & {each.removeprefix("-") for each in order}:
+    if not {"pk", queryset.model._meta.pk.name} & {field.removeprefix("-") for field in order}:
         order.append("-pk" if order and order[-1].startswith("-") else "pk")
     ordered = queryset.order_by(*order)
     chunk = list(ordered[:size])
@@ -120,8 +123,8 @@ def in_chunks(queryset: QuerySet[Any], size: int = 500) -> Iterator[list[Any]]:
 def _after(row: Any, order: Sequence[str]) -> list[Q]:
     """Return conditions for the rows after `row`, the nearest first. Joined by OR, they could not use an index."""
     same, conditions = Q(), []
-    for each in order:
-        name = each.removeprefix("-")
-        conditions.append(same & Q((f"{name}__{'gt' if name == each else 'lt'}", getattr(row, name))))
+    for field in order:
+        name = field.removeprefix("-")
+        conditions.append(same & Q((f"{name}__{'gt' if name == field else 'lt'}", getattr(row, name))))
         same &= Q((name, getattr(row, name)))
     return conditions[::-1]

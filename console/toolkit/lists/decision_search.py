@@ -16,13 +16,15 @@ _ROLES = ("", "operator:", "peer:", "user:", "custodian:")
 def decisions_for(text: str) -> Q:
     """Return the condition for the decisions with this id, subject, actor, recipient or other stated id."""
     forms, whole = spellings(text), whole_pattern(text)
-    names = [role + each for role in _ROLES for each in forms]
-    names += [f"operator:{each.username}" for each in Operator.objects.filter(username__regex=pattern(text))]
-    names += [f"peer:{each.name}" for each in Peer.objects.filter(name__regex=whole)]
-    names += [f"user:{each.pk}" for each in ApiUser.objects.filter(name__regex=whole)]
-    ids = [*forms, f"0x{stored_id(text)}", *(each.address for each in NamedAddress.objects.filter(name__regex=whole))]
+    names = [role + form for role in _ROLES for form in forms]
+    names += [f"operator:{operator.username}" for operator in Operator.objects.filter(username__regex=pattern(text))]
+    names += [f"peer:{peer.name}" for peer in Peer.objects.filter(name__regex=whole)]
+    names += [f"user:{user.pk}" for user in ApiUser.objects.filter(name__regex=whole)]
+    ids = [*forms, f"0x{stored_id(text)}", *(entry.address for entry in NamedAddress.objects.filter(name__regex=whole))]
     # This query has no order and no limit, so that PostgreSQL uses the index instead of reading each statement.
-    stating = Decision.objects.alias(ids=STATED_IDS).filter(Q(ids__has_any_keys=[each.lower() for each in ids]))
+    stating = Decision.objects.alias(ids=STATED_IDS).filter(
+        Q(ids__has_any_keys=[identifier.lower() for identifier in ids])
+    )
     found = Q(pk__in=[*uuids_in(forms), *stating.values_list("pk", flat=True)])
     found |= Q(kind__in=list(DECISION_KINDS), subject__in=names)
     return found | Q(asked_by__in=names) | Q(proposed_by__in=names) | Q(decided_by__in=names)

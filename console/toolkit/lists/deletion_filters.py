@@ -44,7 +44,7 @@ def _of(reshares: Q) -> Q:
 def reasons_of(rows: Iterable[Deletion]) -> dict[Any, str]:
     """Return the key of `REMAINING` for each of these deletions that has one, by id."""
     found = Deletion.objects.filter(pk__in=[row.pk for row in rows if row.state != Deletion.State.ERASED])
-    return {pk: each for each in REMAINING for pk in found.filter(remaining(each)).values_list("pk", flat=True)}
+    return {pk: kind for kind in REMAINING for pk in found.filter(remaining(kind)).values_list("pk", flat=True)}
 
 
 def held_by(company: str) -> Q | None:

@@ -30,7 +30,7 @@ _MOST_GENERATIONS = 500  # shares that are read with one query
 
 
 def _column(rows: QuerySet[Any], name: str = "pk") -> list[Any]:
-    return [each for each in rows.values_list(name, flat=True) if each is not None]
+    return [value for value in rows.values_list(name, flat=True) if value is not None]
 
 
 class Term:
@@ -77,7 +77,7 @@ class Term:
     @cached_property
     def attempts(self) -> list[str]:
         """The `rid` of each reshare of the keys, in hex."""
-        return [bytes(each).hex() for each in _column(Reshare.objects.filter(identity__in=self.keys), "rid")]
+        return [bytes(rid).hex() for rid in _column(Reshare.objects.filter(identity__in=self.keys), "rid")]
 
     @cached_property
     def requests(self) -> list[str]:
@@ -89,7 +89,7 @@ class Term:
             for pem in _column(Peer.objects.filter(name__regex=whole_pattern(self.text)), "identity_key"):
                 moves = Plan.objects.filter(kind="move", text__contains=fingerprint(pem))
                 found += _column(moves.order_by("-created_at")[:MOST_KEYS])
-        return uuids_in([str(each) for each in found])
+        return uuids_in([str(identifier) for identifier in found])
 
     @cached_property
     def subjects(self) -> list[str]:
@@ -98,15 +98,20 @@ class Term:
         holdings = Holding.objects.filter(key_id__in=self.keys).values_list("id", "origin")
         reshares = Reshare.objects.filter(identity__in=self.keys).values_list("id", "gid")
         found = [*self.shares, *self.attempts, *self.requests, *_column(shares, "gid")]
-        found += [each for row in (*holdings, *reshares) for each in row if each]
+        found += [value for row in (*holdings, *reshares) for value in row if value]
         found += _column(Deletion.objects.filter(self.rows_of("audit.Deletion")))
         found += _column(Kit.objects.filter(public_key__in=_column(shares, "public_key")))
-        return sorted({each.hex() if isinstance(each, bytes | memoryview) else str(each) for each in found})
+        return sorted(
+            {
+                identifier.hex() if isinstance(identifier, bytes | memoryview) else str(identifier)
+                for identifier in found
+            }
+        )
 
     @property
     def calls(self) -> Q:
         """The condition for the decisions whose statement names one of the shares."""
-        return Q(In(KEY_ID, [str(each) for each in self.shares]))
+        return Q(In(KEY_ID, [str(share_id) for share_id in self.shares]))
 
 
 def _events(term: Term) -> Q:
@@ -131,7 +136,7 @@ def terms_of(request: HttpRequest, text: str) -> list[Term]:
     known: dict[str, list[Term]] = vars(request).setdefault("search_terms", {})
     if text not in known:
         known[text] = [
-            Term(whole) for each in terms(text) if each for whole in whole_forms(each)[:MOST_FORMS] or [each]
+            Term(whole) for word in terms(text) if word for whole in whole_forms(word)[:MOST_FORMS] or [word]
         ]
     return known[text]
 

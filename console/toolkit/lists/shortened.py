@@ -20,10 +20,10 @@ _READ = 500  # maximum number of values with the same beginning that are read fr
 _PUBLIC_KEY = "keys.KeyShare.public_key"
 _PARTIES = ("keys.PartyIdentity.public", "peers.PeerParty.party", "audit.Deletion.party")
 _COLUMNS = (
-    *(f"audit.{each}.id" for each in ("Decision", "Deletion", "Holding", "Kit")),
-    *(f"keys.{each}.id" for each in ("ApiUser", "KeyShare", "Policy", "ProtocolSession", "Rule")),
+    *(f"audit.{model}.id" for model in ("Decision", "Deletion", "Holding", "Kit")),
+    *(f"keys.{model}.id" for model in ("ApiUser", "KeyShare", "Policy", "ProtocolSession", "Rule")),
     *("keys.WebhookDelivery.id", "keys.WebhookEndpoint.id", "keys.KeyShare.gid", "keys.ProtocolSession.room"),
-    *(f"reshare.Reshare.{each}" for each in ("id", "rid", "gid", "new_gid")),
+    *(f"reshare.Reshare.{field}" for field in ("id", "rid", "gid", "new_gid")),
     *("reshare.Move.id", "peers.Plan.id", "wallets.Payment.id", "audit.Event.hash", "audit.Event.subject"),
     _PUBLIC_KEY,
 )
@@ -37,8 +37,8 @@ def whole_forms(text: str) -> list[str]:
     for start in {ends[1], ends[1].lower().removeprefix("0x")}:  # in base58, the case matters
         found.update(_values("wallets.PaymentTerm.text", start))
     # Of several spellings, one with capitals sorts last and stays.
-    unique = {stored_id(each) or each.lower(): each for each in sorted(found, reverse=True)}
-    return sorted(each for stored, each in unique.items() if stored.endswith(ends[2].lower()))
+    unique = {stored_id(value) or value.lower(): value for value in sorted(found, reverse=True)}
+    return sorted(value for stored, value in unique.items() if stored.endswith(ends[2].lower()))
 
 
 def _beginning_with(start: str) -> Iterator[str]:
@@ -47,12 +47,12 @@ def _beginning_with(start: str) -> Iterator[str]:
     if (found := re.fullmatch("(0x|vtx1)?([0-9a-f][0-9a-f-]*)", start)) is None:
         return
     if found[1] == "vtx1":
-        yield from (encode_keygen_id(bytes.fromhex(each)) for name in _PARTIES for each in _values(name, found[2]))
+        yield from (encode_keygen_id(bytes.fromhex(party)) for name in _PARTIES for party in _values(name, found[2]))
         return
     for name in _COLUMNS:
         yield from _values(name, found[2])
     for parity in ("02", "03"):  # a BIP340 key is shown without its first byte
-        yield from (each[2:] for each in _values(_PUBLIC_KEY, parity + found[2]))
+        yield from (public_key[2:] for public_key in _values(_PUBLIC_KEY, parity + found[2]))
 
 
 def _values(column: str, start: str) -> list[str]:
@@ -70,5 +70,5 @@ def _values(column: str, start: str) -> list[str]:
     while len(batch) == _BATCH and len(found) < _READ:
         batch = list(rows.filter(**{f"{name}__gt": batch[-1]})[:_BATCH])
         found = [*found, *batch]
-    texts = (bytes(each).hex() if isinstance(field, BinaryField) else str(each) for each in found)
-    return [each for each in texts if each.startswith(start)]
+    texts = (bytes(value).hex() if isinstance(field, BinaryField) else str(value) for value in found)
+    return [text for text in texts if text.startswith(start)]

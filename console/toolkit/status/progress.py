@@ -56,8 +56,8 @@ class MovedKeys:
         self._signed = {
             party: name
             for key in keys
-            for each in ("old", "new")
-            for party, name in key["facts"][each]["parties"].items()
+            for side in ("old", "new")
+            for party, name in key["facts"][side]["parties"].items()
         }
         self._names = names_of({*self._signed, *(party for key in keys for party in key["keygen_ids"])})
 

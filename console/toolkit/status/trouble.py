@@ -37,26 +37,30 @@ class Trouble:
 
     def of_peer(self, name: str) -> "Trouble":
         """Return a peer's part. A name that operators have typed for a party is not the peer's."""
-        late = [each for each in self.late if each.name == name and not isinstance(each.name, TypedName)]
-        return Trouble(late, [each for each in self.failures if name in (each.caller, *each.signers)], self.known)
+        late = [party for party in self.late if party.name == name and not isinstance(party.name, TypedName)]
+        return Trouble(
+            late, [failure for failure in self.failures if name in (failure.caller, *failure.signers)], self.known
+        )
 
     @property
     def late_lines(self) -> list[dict[str, Any]]:
         """A line for each party and each way in which it was late."""
-        return [{"name": _name(each), "how": each.how, "count": each.count, "last": each.last} for each in self.late]
+        return [
+            {"name": _name(party), "how": party.how, "count": party.count, "last": party.last} for party in self.late
+        ]
 
     @property
     def failure_lines(self) -> list[dict[str, Any]]:
         """A line for each of the last failures. The equal failures of a batch share one."""
-        distinct = {(each.message, each.request_id): each for each in reversed(self.failures)}
+        distinct = {(failure.message, failure.request_id): failure for failure in reversed(self.failures)}
         return [
             {
-                "time": datetime.fromtimestamp(each.time, UTC),
-                "message": _KEYGEN_ID.sub(r"\1…\2", each.message),
-                "request_id": each.request_id,
-                "caller": each.caller,
+                "time": datetime.fromtimestamp(failure.time, UTC),
+                "message": _KEYGEN_ID.sub(r"\1…\2", failure.message),
+                "request_id": failure.request_id,
+                "caller": failure.caller,
             }
-            for each in sorted(distinct.values(), key=lambda each: -each.time)[:_SHOWN]
+            for failure in sorted(distinct.values(), key=lambda failure: -failure.time)[:_SHOWN]
         ]
 
     @property
@@ -78,7 +82,7 @@ class Trouble:
 
     def _parties(self) -> tuple[str, str]:
         for how, tone in (("missing", "bad"), ("slow", "warn")):
-            if names := [_name(each) for each in self.late if each.how == how]:
+            if names := [_name(party) for party in self.late if party.how == how]:
                 more = f" and {len(names) - _NAMED} more" if len(names) > _NAMED else ""
                 return f"{how} in the last hour: {', '.join(names[:_NAMED])}{more}", tone
         return "none was late in the last hour", "good"

@@ -224,13 +224,13 @@ _WAITS_BY_NO_RULE = "This vertex asked for an approval of a call ({action}) of {
 
 def ids_of(event: Event) -> set[str]:
     """Return all texts in an event that could be ids, so that their names can be looked up."""
-    texts = (each for each in event.data.values() if isinstance(each, str))
+    texts = (value for value in event.data.values() if isinstance(value, str))
     return {event.subject, event.actor, *texts, *parties_in(event.subject, event.data)}
 
 
 def names_for(events: Iterable[Event]) -> dict[str, str]:
     """Return the names of everything that these events mention."""
-    return names_of(each for event in events for each in ids_of(event))
+    return names_of(identifier for event in events for identifier in ids_of(event))
 
 
 def vocabularies_for(events: Iterable[Event]) -> Mapping[str, Vocabulary]:
@@ -254,7 +254,10 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     peers = _peers_in(event, names)
     texts = {field: value for field in fields if isinstance(value := values.get(field), str)}
     in_sentence = parties_in("", texts)
-    names = {**names, **{each: peers[party] for each in texts.values() if (party := as_keygen_id(each)) in peers}}
+    names = {
+        **names,
+        **{identifier: peers[party] for identifier in texts.values() if (party := as_keygen_id(identifier)) in peers},
+    }
     if "message" in texts:
         values["message"] = with_peers(texts["message"], peers)
     shown = {field: _shown(field, values.get(field), names) for field in fields}
@@ -279,7 +282,9 @@ def _peers_in(event: Event, names: Mapping[str, str]) -> dict[str, str]:
     known = {**names, **event.data.get(FIELD, {})}
     found = {party: known[party] for party in parties_in(event.subject, event.data) if party in known}
     return {
-        each: name for each, name in found.items() if not isinstance(name, TypedName) and name != settings.VERTEX_NAME
+        identifier: name
+        for identifier, name in found.items()
+        if not isinstance(name, TypedName) and name != settings.VERTEX_NAME
     }
 
 
@@ -299,7 +304,7 @@ def _shown(field: str, value: Any, names: Mapping[str, str]) -> SafeString | str
     if field == "kind" and value in DECISION_KINDS:
         return DECISION_KINDS[value].title
     if isinstance(value, list):
-        return ", ".join(str(each).replace("_", " ") for each in value) or "none"
+        return ", ".join(str(item).replace("_", " ") for item in value) or "none"
     if field == "subject" and str(value).startswith("operator:"):
         return actor_name(str(value), names)
     if value is None or value == "":

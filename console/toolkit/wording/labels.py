@@ -149,11 +149,11 @@ def facts(
         label = f"{prefix}{name.replace('_', ' ')}"
         if isinstance(value, Mapping) and value:
             yield from facts(value, f"{label}: ", names)
-        elif isinstance(value, list) and any(isinstance(each, Mapping) for each in value):
-            for number, each in enumerate(value, 1):
-                yield from facts({f"{name} {number}": each}, prefix, names)
+        elif isinstance(value, list) and any(isinstance(item, Mapping) for item in value):
+            for number, item in enumerate(value, 1):
+                yield from facts({f"{name} {number}": item}, prefix, names)
         elif isinstance(value, list):
-            yield label, format_html_join(" ", "{}", ((_fact(each, names),) for each in value)) or "none"
+            yield label, format_html_join(" ", "{}", ((_fact(item, names),) for item in value)) or "none"
         else:
             yield label, _fact(value, names)
 

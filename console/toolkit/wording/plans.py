@@ -137,10 +137,12 @@ def phase_badge(phase: str) -> SafeString:
 def missing_answers(outcomes: Iterable[Mapping[str, str]]) -> list[Text]:
     """Return whose answer or approval is missing, given the result of `progress.outcomes_of`."""
     names: dict[str, list[str]] = {}
-    for each in outcomes:
-        words = "the statement that old backups are destroyed at {}" if "until" in each else _outcome(each).missing
+    for outcome in outcomes:
+        words = (
+            "the statement that old backups are destroyed at {}" if "until" in outcome else _outcome(outcome).missing
+        )
         if words:
-            names.setdefault(words, []).append(each["name"])
+            names.setdefault(words, []).append(outcome["name"])
     return [format_html(words, listed(vertices)) for words, vertices in names.items()]
 
 
@@ -152,16 +154,16 @@ def missing_text(parts: Sequence[Text]) -> Text:
 def vertex_rows(state: PlanState, outcomes: Iterable[Mapping[str, str]]) -> list[dict[str, Any]]:
     """Return each vertex with its part and its answer. `reported` is true if only the driver has received that."""
     own, driver = state.members.name(state.own), state.members.name(state.plan.driver)
-    roles = {state.members.name(each): facts.role_of(state.content, each) for each in state.content.members}
+    roles = {state.members.name(vertex): facts.role_of(state.content, vertex) for vertex in state.content.members}
     return [
         {
-            "vertex": vertex_label(known([each["name"]])[0]),
-            "here": each["name"] == own,
-            "role": roles[each["name"]] if state.plan.kind == "move" else "",
-            "answer": badge(_outcome(each).words, _outcome(each).tone),
-            "reported": not state.drives and each["name"] not in (own, driver) and each["outcome"] != "suspended",
+            "vertex": vertex_label(known([outcome["name"]])[0]),
+            "here": outcome["name"] == own,
+            "role": roles[outcome["name"]] if state.plan.kind == "move" else "",
+            "answer": badge(_outcome(outcome).words, _outcome(outcome).tone),
+            "reported": not state.drives and outcome["name"] not in (own, driver) and outcome["outcome"] != "suspended",
         }
-        for each in outcomes
+        for outcome in outcomes
     ]
 
 

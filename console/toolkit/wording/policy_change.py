@@ -51,7 +51,7 @@ def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) 
     days_now, days = now.get("refresh_every_days"), then.get("refresh_every_days")
     if shortest(days_now, days) != days:
         yield f"Fewer refreshes: {how_often(days)} instead of {how_often(days_now)}."
-    before, after = (set(each.get("callers", ())) for each in (now, then))
+    before, after = (set(policy.get("callers", ())) for policy in (now, then))
     for peers, change in ((sorted(before - after), "no longer"), (sorted(after - before), "newly")):
         if peers:
             noun = "peers" if len(peers) > 1 else "peer"
@@ -78,7 +78,7 @@ def _ended_rules(now: Content, then: Content) -> Iterator[Text]:
         return
     staying = {sentence for _, sentences in policy_sentences(then)[0] for sentence in sentences}
     for name, sentences in policy_sentences({"rules": ended})[0]:
-        lost = " ".join(_brief(each) for each in sentences if each not in staying)
+        lost = " ".join(_brief(sentence) for sentence in sentences if sentence not in staying)
         yield format_html("The rule {} ends.{}", quoted(name), f" This no longer holds: {lost}" if lost else "")
 
 

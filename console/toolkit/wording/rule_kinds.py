@@ -99,7 +99,7 @@ def _ethereum(parameters: Parameters) -> Iterator[str]:
     if "recipients" not in parameters:
         yield "They may go to any address."
     elif parameters["recipients"]:
-        addresses = (checksum_address(bytes.fromhex(each)) for each in parameters["recipients"])
+        addresses = (checksum_address(bytes.fromhex(recipient)) for recipient in parameters["recipients"])
         yield counted_listing("They may go only to", "this address", "these {} addresses", addresses)
     else:
         yield "They may go to no address."

@@ -93,7 +93,7 @@ def policy_sentences(
 
 def sentences_html(sentences: Iterable[str], *, folded: bool = True) -> SafeString:
     """Return sentences as a list in HTML. Long lists of values are complete, but by default folded."""
-    items = format_html_join("", "<li>{}</li>", ((_sentence_html(each, folded),) for each in sentences))
+    items = format_html_join("", "<li>{}</li>", ((_sentence_html(sentence, folded),) for sentence in sentences))
     return format_html('<ul class="vx-sentences">{}</ul>', items) if items else items
 
 
@@ -187,7 +187,7 @@ def _name_html(name: str, url: str) -> SafeString:
 def _sentence_html(sentence: str, folded: bool) -> SafeString | str:
     if not isinstance(sentence, Listing):
         return printable(sentence)
-    values = format_html_join("", "<li>{}</li>", ((_value_html(each),) for each in sentence.values))
+    values = format_html_join("", "<li>{}</li>", ((_value_html(value),) for value in sentence.values))
     is_short = len(sentence.values) <= _OPEN_VALUES and sum(map(len, sentence.values)) <= _OPEN_CHARACTERS
     if is_short or not folded:
         return format_html("{} <ul>{}</ul>", printable(sentence.lead), values)
@@ -207,6 +207,6 @@ def printable(text: Any) -> str:
 
 def _raw(value: Any) -> str:
     try:
-        return json.dumps(value, default=lambda each: dict(each) if isinstance(each, Mapping) else repr(each))
+        return json.dumps(value, default=lambda item: dict(item) if isinstance(item, Mapping) else repr(item))
     except (RecursionError, TypeError, ValueError):
         return "(no JSON, or nested too deeply)"

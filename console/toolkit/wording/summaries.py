@@ -106,7 +106,7 @@ def register(kind: str, summariser: Summariser, *, load: Loader | None = None, h
 
 def summarised_kinds() -> set[str]:
     """Return the kinds of decisions that have a summariser for all of their statements."""
-    return {kind for kind, entries in _ENTRIES.items() if any(not each.having for each in entries)}
+    return {kind for kind, entries in _ENTRIES.items() if any(not entry.having for entry in entries)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -178,19 +178,21 @@ def readings_of(cases: Sequence[Case], ids: Iterable[str] = ()) -> list[Decision
         replace(case, loaded=loaded[entry.load].get(case.subject)) if entry and entry.load else case
         for case, entry in zip(cases, entries, strict=True)
     ]
-    names = names_of([*ids, *(each for case in cases for each in _ids_in(case))])
+    names = names_of([*ids, *(identifier for case in cases for identifier in _ids_in(case))])
     warned = warnings_about((case.kind, case.subject, case.statement) for case in cases if case.is_open)
-    cases = [replace(x, prospects=warned.get((x.kind, x.subject), ())) if x.is_open else x for x in cases]
+    cases = [
+        replace(case, prospects=warned.get((case.kind, case.subject), ())) if case.is_open else case for case in cases
+    ]
     return [_reading(replace(case, names=names), entry) for case, entry in zip(cases, entries, strict=True)]
 
 
 def _entry_of(case: Case) -> _Entry | None:
-    return next((each for each in _ENTRIES.get(case.kind, ()) if each.having in ("", *case.statement)), None)
+    return next((entry for entry in _ENTRIES.get(case.kind, ()) if entry.having in ("", *case.statement)), None)
 
 
 def _ids_in(case: Case) -> Iterable[str]:
     values = [*case.statement.values(), *(case.loaded.values() if isinstance(case.loaded, Mapping) else ())]
-    texts = (each for each in values if isinstance(each, str))
+    texts = (value for value in values if isinstance(value, str))
     return case.subject, case.asked_by, *texts, *keygen_ids_in([case.statement, case.loaded])
 
 

@@ -23,20 +23,22 @@ _TEXTS = {
 
 def transfer_sentences(parameters: Parameters, book: Book) -> Iterator[str]:
     """Yield all that a rule with these valid parameters enforces. `book` has the names of its addresses."""
-    assets, families = parameters["assets"], [HINTS[each.name] for each in families_in(Allowed.of(parameters))]
-    chains = list(dict.fromkeys(each["chain"] for each in assets))
+    assets, families = parameters["assets"], [HINTS[family.name] for family in families_in(Allowed.of(parameters))]
+    chains = list(dict.fromkeys(asset["chain"] for asset in assets))
     per = "for all keys with this rule together" if parameters.get("daily_limit_of") == "policy" else "for each key"
     for stored in assets:
         yield from _asset(stored, book, per)
     for chain in chains:
-        yield _fee(chain, next((each for each in assets if each["chain"] == chain and "contract" not in each), None))
+        yield _fee(
+            chain, next((asset for asset in assets if asset["chain"] == chain and "contract" not in asset), None)
+        )
     yield "No other asset may be paid." if assets else "No asset may be paid."
     for family in families:
         yield from family.asset_sentences(parameters)
     yield from _recipients(parameters, chains, book)
     for family in families:
         yield from family.recipient_sentences(parameters)
-    if any("max_per_day" in each for each in assets):
+    if any("max_per_day" in asset for asset in assets):
         yield f"Days are UTC days. A vertex counts only what it signs. {ONCE} counts once."
     for family in families:
         yield from family.other_sentences(parameters, book)

@@ -37,7 +37,9 @@ class Vertices:
         peers, own = known or known_digits()
         self._vertices = vertices
         self._others = {
-            name: peers.get(digits) for name, each in vertices.items() if (digits := digits_in(each)) != own
+            name: peers.get(digits)
+            for name, description in vertices.items()
+            if (digits := digits_in(description)) != own
         }
         self._peers = self._others if peers else {}
 
@@ -49,7 +51,7 @@ class Vertices:
 
     def listed(self) -> dict[str, str]:
         """Return the digits and the user of each vertex, by its label."""
-        return {self._long_label(name): each for name, each in self._vertices.items()}
+        return {self._long_label(name): description for name, description in self._vertices.items()}
 
     def _long_label(self, name: str) -> str:
         peer = self._peers.get(name)

@@ -32,7 +32,9 @@ class Judgement:
             yield from self._of_effect(effect)
         for asset, amount in self.amounts(fees=False).items():
             if asset.max_amount is not None and amount > asset.max_amount:
-                is_endless = any(is_unlimited(each) and self._asset(each) == asset for each in self.reading.effects)
+                is_endless = any(
+                    is_unlimited(effect) and self._asset(effect) == asset for effect in self.reading.effects
+                )
                 text = "unlimited" if is_endless else asset.text(amount)
                 yield f"the amount is {text}, which is above `max_amount`, {asset.text(asset.max_amount)}"
 
@@ -99,6 +101,8 @@ def _own(call: GuardedCall, allowed: Allowed) -> Iterator[str]:
 def _is_account_of_recipient(call: GuardedCall, allowed: Allowed, effect: Effect) -> bool:
     """Return whether a token goes to a listed token account, or to the associated one of an allowed owner."""
     listed = allowed.recipients or []
-    owners = chain(_own(call, allowed), (each for each in listed if family_of_address(each) == call.family.name))
+    owners = chain(
+        _own(call, allowed), (address for address in listed if family_of_address(address) == call.family.name)
+    )
     accounts = (call.family.token_account(owner, effect.asset, effect.contract) for owner in owners)
     return effect.token_account in listed or effect.token_account in accounts

@@ -153,7 +153,7 @@ class TransfersParameters(RuleParameters):
         super().check_names(data)
 
     def validate_assets(self, assets: list[dict[str, Any]]) -> list[dict[str, Any]]:
-        for (chain, contract), count in Counter((each["chain"], each.get("contract")) for each in assets).items():
+        for (chain, contract), count in Counter((entry["chain"], entry.get("contract")) for entry in assets).items():
             if count > 1:
                 asset = f"The token {contract}" if contract else "The coin"
                 raise serializers.ValidationError(f"{asset} of chain {chain} is listed twice. Give all limits once.")

@@ -34,7 +34,7 @@ def still_awaited(peer: str, decisions: Collection[UUID]) -> set[UUID]:
     """Return those decisions of a peer for which a payment without a signature waits."""
     unsigned = Payment.objects.filter(Q(message=None, due_at=None) | Q(due_at__isnull=False, signed=None))
     known = unsigned.filter(decisions__has_key=peer).values_list("decisions", flat=True)
-    return {UUID(each) for by_peer in known for each in by_peer[peer]}.intersection(decisions)
+    return {UUID(decision_id) for by_peer in known for decision_id in by_peer[peer]}.intersection(decisions)
 
 
 def withdraw(payment: Payment) -> None:

@@ -109,7 +109,9 @@ class Payer:
             return None
         marks = request.fingerprint, replace(request, nonce=None).fingerprint
         equal = Payment.objects.filter(user=self._asker.user, fingerprint__in=marks, nonce=request.nonce)
-        return max(equal, key=lambda each: (each.is_fixed, each.message is not None, each.created_at), default=None)
+        return max(
+            equal, key=lambda payment: (payment.is_fixed, payment.message is not None, payment.created_at), default=None
+        )
 
     def _attend(self, request: TransactionRequest) -> Payment:
         self._visit.begin()
@@ -132,7 +134,9 @@ class Payer:
             visits = dict(unclosed.order_by(F("nonce").asc(nulls_last=True), "created_at").values_list("id", "visit"))
             ended = Payment.objects.filter(id__in=unproven.keys() - visits.keys(), is_closed=True)
             answered = set(ended.values_list("id", "visit"))  # their clients have waited until the end
-            if unproven and not (unproven := {each: at for each, at in unproven.items() if (each, at) not in answered}):
+            if unproven and not (
+                unproven := {payment_id: at for payment_id, at in unproven.items() if (payment_id, at) not in answered}
+            ):
                 return None
             # All must be proven for one moment. A client that was waiting earlier may since have got an error, repeated
             # its request, and taken this caller's payment instead of its own.
@@ -140,13 +144,15 @@ class Payer:
                 unproven = visits
                 self._visit.forget_proofs()
             presence = self._visit.presence_of(list({visit for visit in unproven.values() if visit is not None}))
-            unproven = {each: at for each, at in unproven.items() if at is None or presence[at] != "waiting"}
+            unproven = {
+                payment_id: at for payment_id, at in unproven.items() if at is None or presence[at] != "waiting"
+            }
             if not unproven:
                 return None
-            for each, visit in unproven.items():
+            for payment_id, visit in unproven.items():
                 is_open = visit is None or presence[visit] == "gone"
-                if is_open and self._continue(unclosed.filter(id=each, visit=visit), visit=self._visit.id):
-                    return Payment.objects.get(id=each)
+                if is_open and self._continue(unclosed.filter(id=payment_id, visit=visit), visit=self._visit.id):
+                    return Payment.objects.get(id=payment_id)
             if self._asker.left < 2 * BEAT:
                 raise ApiError("not_ready", "nothing was signed, because an equal request goes on: repeat this one")
             connection.close()

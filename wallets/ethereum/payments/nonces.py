@@ -57,7 +57,7 @@ def rivals_for(payment: Payment, request: TransactionRequest) -> list[Payment]:
         return []
     others = holders(payment.chain, payment.sender).filter(nonce=request.nonce).exclude(id=payment.id)
     earlier = list(others.order_by("began_at"))
-    if all(each.is_fixed for each in earlier):
+    if all(version.is_fixed for version in earlier):
         return earlier
     if means_to_replace(request, earlier):
         raise _overtaken()
@@ -103,7 +103,9 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation, earli
             given = replace(given, nonce=next(nonce for nonce in count(given.nonce) if nonce not in held))
         _check_funds(given, [held[nonce] for nonce in held if proposal.mined <= nonce < given.nonce], proposal)
         gaps = [
-            each for each, nonce, message in others if (nonce, message) == (given.nonce, None) and each != stored.id
+            version_id
+            for version_id, nonce, message in others
+            if (nonce, message) == (given.nonce, None) and version_id != stored.id
         ]
         for gap in Payment.objects.filter(id__in=gaps) if gaps else ():
             delete_gap(gap)
@@ -151,7 +153,9 @@ def _begin_call(stored: Payment, operation: Operation, *changed: str) -> None:
 def _check_funds(given: Unsigned, earlier: list[bytes], proposal: Proposal) -> None:
     """Raise ApiError if the account can't pay for a transaction after the unmined messages with lower nonces."""
     unmined = list(map(Unsigned.decode, earlier))
-    if (cost := sum(each.value + each.max_fee + proposal.data_fee for each in (given, *unmined))) > proposal.balance:
+    if (
+        cost := sum(unsigned.value + unsigned.max_fee + proposal.data_fee for unsigned in (given, *unmined))
+    ) > proposal.balance:
         others = f" with the earlier payments ({len(unmined)})" if unmined else ""
         needed, there = (amount(wei, [given.chain_id]) for wei in (cost, proposal.balance))
         text = f"value and fee can be {needed}{others}, and the account has {there}"

@@ -44,7 +44,7 @@ class PaymentOrder(DecisionKind):
             raise ApiError("bad_request_params", obstacle)
         leader, effects = versions.leader, []
         with suppress(Unreadable):
-            effects = [each for each in read(bytes(leader.message or b""), None).effects if each.kind != "fee"]
+            effects = [effect for effect in read(bytes(leader.message or b""), None).effects if effect.kind != "fee"]
         statement = {
             "payment_id": subject,
             "user": first.user.name,
@@ -113,6 +113,6 @@ def obey(chain: ChainClient, first: Payment) -> Steps[None]:
 
 def withdraw_proposals(first: Payment) -> None:
     """End the open decisions about a payment whose nonce is used."""
-    about = Decision.objects.filter(kind__in=[each.name for each in KINDS], subject=str(first.payment_id))
+    about = Decision.objects.filter(kind__in=[kind.name for kind in KINDS], subject=str(first.payment_id))
     for decision in about.filter(state=Decision.State.PROPOSED):
         audit.withdraw([decision.id], asked_by=decision.asked_by)

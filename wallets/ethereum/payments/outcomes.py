@@ -63,7 +63,7 @@ def settle(chain: ChainClient, versions: Versions) -> Steps[bool]:
     """Store what the node shows about the payment's nonce. Return whether it is used. Raise NodeError."""
     first = versions.first
     if (yield from chain.count(first.sender)) <= (first.nonce or 0) or not versions.fixed:
-        if any(each.used_at for each in versions.rows):
+        if any(version.used_at for version in versions.rows):
             _undo(first)
         return False
     finality = yield from finality_of(chain)  # this comes first, because a block may be undone in between
@@ -71,7 +71,9 @@ def settle(chain: ChainClient, versions: Versions) -> Steps[bool]:
         mined = yield from _find(chain, versions)
     except NodeError as error:
         with nonces.locked(first):
-            Payment.objects.filter(id__in=[each.id for each in versions.fixed], used_at=None).update(used_at=Now())
+            Payment.objects.filter(id__in=[version.id for version in versions.fixed], used_at=None).update(
+                used_at=Now()
+            )
         if isinstance(error, _NotShown):
             _store_unknown(versions, (yield from _latest_block(chain)))
         raise
@@ -99,8 +101,8 @@ def _undo(first: Payment) -> None:
 def _store(first: Payment, mined: _Mined, finality: Finality) -> None:
     with nonces.locked(first):
         rows, now = list(rows_of([first.payment_id]).select_for_update().order_by("began_at")), clock.now()
-        fixed = [each for each in rows if each.is_fixed]
-        before = [(each.outcome, each.mined_hash, each.is_final) for each in fixed]
+        fixed = [version for version in rows if version.is_fixed]
+        before = [(version.outcome, version.mined_hash, version.is_final) for version in fixed]
         for row in rows:
             approvals.withdraw(row)  # the unused approval of a speed-up would pass another nonce
             if row.is_fixed and not row.is_void:
@@ -113,7 +115,7 @@ def _store(first: Payment, mined: _Mined, finality: Finality) -> None:
                     row.signed, row.is_accepted = mined.signed, True
             row.refusal = ""
             row.save(update_fields=[*UNMINED, "decisions", "signed", "is_accepted", "refusal"])
-        if before != [(each.outcome, each.mined_hash, each.is_final) for each in fixed]:
+        if before != [(version.outcome, version.mined_hash, version.is_final) for version in fixed]:
             note_versions(fixed)
 
 
@@ -122,9 +124,9 @@ def _outcome(version: Payment, fixed: list[Payment], mined: _Mined) -> Outcome:
     if not pays_the_same(found, version.unsigned):
         return Outcome.CANCELLED if is_cancellation(found, version.sender) else Outcome.REPLACED
     # A lagging node can give a payment the nonce of an earlier, equal one. A speed-up is later, and outbids it.
-    outbids = any(each.is_accepted and each.unsigned.max_fee_per_gas < found.max_fee_per_gas for each in fixed)
+    outbids = any(row.is_accepted and row.unsigned.max_fee_per_gas < found.max_fee_per_gas for row in fixed)
     outbids &= mined.time + _CLOCK_SKEW >= (fixed[0].began_at or version.created_at).timestamp()
-    if not (fixed[0].names_nonce or outbids or found in (each.unsigned for each in fixed)):
+    if not (fixed[0].names_nonce or outbids or found in (row.unsigned for row in fixed)):
         return Outcome.UNKNOWN
     return Outcome.REVERTED if mined.has_reverted else Outcome.PAID
 
@@ -134,8 +136,10 @@ def _find(chain: ChainClient, versions: Versions) -> Steps[_Mined]:
 
     A peer that has withheld its last message has a signature that this vertex never saw, with another hash.
     """
-    for each in reversed(versions.rows):
-        if each.signed is not None and (mined := (yield from _if_mined(chain, each.unsigned, bytes(each.signed)))):
+    for version in reversed(versions.rows):
+        if version.signed is not None and (
+            mined := (yield from _if_mined(chain, version.unsigned, bytes(version.signed)))
+        ):
             return mined
     return (yield from _find_in_blocks(chain, versions.first))
 

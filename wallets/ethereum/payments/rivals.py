@@ -29,7 +29,9 @@ def is_known(chain: ChainClient, version: Payment) -> Steps[bool]:
 
 def means_to_replace(request: TransactionRequest, earlier: Sequence[Payment]) -> bool:
     """Return whether a request speeds up or cancels these versions. Any other may have their nonce by mistake."""
-    return any(is_cancellation(request, each.sender) or pays_the_same(request, each.unsigned) for each in earlier)
+    return any(
+        is_cancellation(request, version.sender) or pays_the_same(request, version.unsigned) for version in earlier
+    )
 
 
 def rivals_of(chain: ChainClient, request: TransactionRequest, earlier: Sequence[Payment]) -> Steps[Rivals]:
@@ -40,20 +42,22 @@ def rivals_of(chain: ChainClient, request: TransactionRequest, earlier: Sequence
     if len(earlier) >= MAX_VERSIONS * (2 if is_cancellation(request, request.sender) else 1):
         raise ApiError("executor_result", f"nothing was signed: this payment has {len(earlier)} versions already")
     is_meant = means_to_replace(request, earlier)
-    held = [] if is_meant else [each for each in earlier if not each.is_rejected and each.used_at is None]
+    held = [] if is_meant else [version for version in earlier if not version.is_rejected and version.used_at is None]
     with before_signing():
-        for each in reversed(earlier):
-            if each.signed is not None and (yield from is_known(chain, each)):
-                held.append(each)
+        for version in reversed(earlier):
+            if version.signed is not None and (yield from is_known(chain, version)):
+                held.append(version)
                 break
     if not is_meant and request.price is None:
-        return Rivals([each.unsigned for each in held])
+        return Rivals([version.unsigned for version in held])
     # The node may refuse the vertex's own prices because it has a transaction that the vertex doesn't know.
-    sent = [each.unsigned for each in earlier if each.is_accepted or each in held or not _names_price(each)]
+    sent = [
+        version.unsigned for version in earlier if version.is_accepted or version in held or not _names_price(version)
+    ]
     if earlier and earlier[-1].is_rejected and not held:
         sent += yield from _unknown_rivals(chain, request)
-    untaken = [each.unsigned for each in earlier if not each.is_accepted]
-    return Rivals([each.unsigned for each in held], sent, untaken, fee_ceiling(earlier), is_meant)
+    untaken = [version.unsigned for version in earlier if not version.is_accepted]
+    return Rivals([version.unsigned for version in held], sent, untaken, fee_ceiling(earlier), is_meant)
 
 
 def _unknown_rivals(chain: ChainClient, request: TransactionRequest) -> Steps[list[Unsigned]]:
@@ -72,5 +76,5 @@ def _names_price(version: Payment) -> bool:
 
 def fee_ceiling(earlier: Sequence[Payment]) -> int:
     """Return the highest fee (wei) that the vertex chooses for a new version. It can outbid a caller's higher one."""
-    named = [each for each in earlier if each.is_accepted and None not in (each.named_fees or ())[:2]]
-    return max([settings.VERTEX_ETHEREUM_MAX_FEE, *(each.unsigned.max_fee * 3 // 2 for each in named)])
+    named = [version for version in earlier if version.is_accepted and None not in (version.named_fees or ())[:2]]
+    return max([settings.VERTEX_ETHEREUM_MAX_FEE, *(version.unsigned.max_fee * 3 // 2 for version in named)])

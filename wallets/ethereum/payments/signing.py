@@ -54,7 +54,11 @@ def _propose(
     chain: ChainClient, payment: Payment, request: TransactionRequest, earlier: list[Payment]
 ) -> Steps[Proposal]:
     """Return the transaction for a version, and choose the approval that it needs."""
-    same = [each for each in earlier if pays_the_same(each.unsigned, request) and each.user_id == payment.user_id]
+    same = [
+        version
+        for version in earlier
+        if pays_the_same(version.unsigned, request) and version.user_id == payment.user_id
+    ]
     asked = request
     if same and not same[-1].is_rejected:
         asked = replace(request, gas=(yield from _gas_of_speed_up(chain, request, same[-1].unsigned.gas)))
@@ -62,7 +66,7 @@ def _propose(
         asked = replace(asked, type=0)  # or its tip would have to exceed that whole price
     rivals = Rivals() if payment.fills_gap else (yield from rivals_of(chain, request, earlier))
     proposal = replace((yield from proposals.to_send(chain, asked, rivals)), request=request)
-    approved = max(same, key=lambda each: each.approval_fee, default=None)
+    approved = max(same, key=lambda version: version.approval_fee, default=None)
     if (
         approved
         and (fitted := proposal.within(int(approved.approval_fee))).transaction.max_fee <= approved.approval_fee
@@ -94,10 +98,10 @@ def _gas_of_speed_up(chain: ChainClient, request: TransactionRequest, earlier: i
 def continue_all(asker: Asker, payment: Payment) -> Steps[Versions]:
     """Return a payment's versions after the calls that sign any of them have ended, or the time is over."""
     versions = versions_of(payment)
-    if not (running := [each for each in versions.rows if each.operation is not None]):
+    if not (running := [version for version in versions.rows if version.operation is not None]):
         return versions
-    for each in running:
-        yield from continue_earlier(asker, each)
+    for version in running:
+        yield from continue_earlier(asker, version)
     return versions_of(payment)
 
 

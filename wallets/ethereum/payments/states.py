@@ -70,7 +70,7 @@ def named(name: str) -> QuerySet[Payment]:
 def in_state(rows: QuerySet[Payment], state: str) -> QuerySet[Payment]:
     """Return those of these origins whose payments have this state."""
     if state in UNMINED_STATES:
-        return rows & rows_of([each.id for each in unmined() if each.state == state])
+        return rows & rows_of([status.id for status in unmined() if status.state == state])
     return rows.filter(outcome__in=[state, ""] if state == Payment.Outcome.UNKNOWN else [state], used_at__isnull=False)
 
 
@@ -79,9 +79,9 @@ def unmined(senders: Collection[str] | None = None) -> list[Status]:
     rows = Payment.objects.filter(due_at__isnull=False, used_at=None, message__isnull=False)
     rows = rows if senders is None else rows.filter(sender__in=senders)
     found = versions_by_id(set(rows.values_list(Coalesce("original", "id"), flat=True))).values()
-    waiting = (each for each in found if each.leader.used_at is None)
-    ordered = sorted(waiting, key=lambda each: (each.first.chain, each.first.sender, each.first.nonce))
-    accounts = groupby(ordered, lambda each: (each.first.chain, each.first.sender))
+    waiting = (versions for versions in found if versions.leader.used_at is None)
+    ordered = sorted(waiting, key=lambda versions: (versions.first.chain, versions.first.sender, versions.first.nonce))
+    accounts = groupby(ordered, lambda versions: (versions.first.chain, versions.first.sender))
     now = clock.now() if ordered else None
     return [status for _, queue in accounts for status in _of_account(queue, now)] if now else []
 
@@ -89,7 +89,10 @@ def unmined(senders: Collection[str] | None = None) -> list[Status]:
 def statuses(payment_ids: Collection[UUID]) -> dict[UUID, Status]:
     """Return the status of those of these payments that have a nonce."""
     found = versions_by_id(payment_ids)
-    waiting = {each.id: each for each in unmined({x.first.sender for x in found.values() if not x.leader.used_at})}
+    waiting = {
+        status.id: status
+        for status in unmined({versions.first.sender for versions in found.values() if not versions.leader.used_at})
+    }
     return {pk: waiting.get(pk) or _ended(versions) for pk, versions in found.items()}
 
 
@@ -122,7 +125,7 @@ def _of_account(queue: Iterable[Versions], now: datetime) -> Iterator[Status]:
         elif cause := failed or _cause(versions, is_late=now - changed >= STUCK_AFTER):
             yield (stuck := Status(versions, "stuck", f"{cause}. Speed it up, or cancel it"))
         else:
-            yield Status(versions, "pending" if any(each.signed for each in versions.rows) else "signing")
+            yield Status(versions, "pending" if any(version.signed for version in versions.rows) else "signing")
 
 
 def _follows_gap(version: Payment) -> bool:

@@ -39,12 +39,12 @@ class Versions:
     @property
     def fixed(self) -> list[Payment]:
         """The versions that may be mined at any time."""
-        return [each for each in self.rows if each.is_fixed]
+        return [version for version in self.rows if version.is_fixed]
 
     @property
     def leader(self) -> Payment:
         """The version that the vertex tries to get mined."""
-        living = (each for each in reversed(self.fixed) if not (each.is_void or self.is_superseded(each)))
+        living = (version for version in reversed(self.fixed) if not (version.is_void or self.is_superseded(version)))
         return next(living, self.rows[-1])
 
     @property
@@ -60,8 +60,8 @@ class Versions:
     def origin_of(self, version: Payment) -> Payment:
         """Return the version that this one speeds up or cancels. An original or a replacement is its own origin."""
         until = self.rows[: self.rows.index(version) + 1] if version in self.rows else self.rows
-        paying = [each for each in until if not is_cancellation(each.unsigned, each.sender)]
-        return next((each for each in paying if pays_the_same(each.unsigned, paying[-1].unsigned)), self.first)
+        paying = [other for other in until if not is_cancellation(other.unsigned, other.sender)]
+        return next((other for other in paying if pays_the_same(other.unsigned, paying[-1].unsigned)), self.first)
 
     def is_superseded(self, version: Payment) -> bool:
         """Return whether another version has precedence, so that the vertex no longer sends this one.
@@ -70,13 +70,13 @@ class Versions:
         that the node has taken.
         """
         if version.fills_gap:
-            return any(each.is_accepted for each in self.rows if each != version)
-        later = [each for each in self.rows[self.rows.index(version) + 1 :] if each.is_fixed and not each.is_void]
+            return any(other.is_accepted for other in self.rows if other != version)
+        later = [other for other in self.rows[self.rows.index(version) + 1 :] if other.is_fixed and not other.is_void]
         return any(
-            (each.is_accepted and not version.is_accepted)
-            if each.fills_gap
-            else (each.is_accepted and not each.refusal) or not pays_the_same(each.unsigned, version.unsigned)
-            for each in later
+            (other.is_accepted and not version.is_accepted)
+            if other.fills_gap
+            else (other.is_accepted and not other.refusal) or not pays_the_same(other.unsigned, version.unsigned)
+            for other in later
         )
 
     def may_send(self, version: Payment) -> bool:
@@ -99,14 +99,14 @@ class Versions:
         Programs repeat a call with a new estimate. So without its nonce, it must bump all named prices by a tenth, or
         more than double a number.
         """
-        same = [each for each in self.fixed if pays_the_same(each.unsigned, request)]
+        same = [version for version in self.fixed if pays_the_same(version.unsigned, request)]
         if not any(map(self.may_send, same)):  # a higher bid displaces another payment, but never a cancellation
             leader = self.leader.unsigned
             outbids = request.nonce is not None and (request.price or 0) > leader.max_fee_per_gas
-            is_new = all(each.named_fees != request.named_fees for each in same)
+            is_new = all(version.named_fees != request.named_fees for version in same)
             is_cancelled = self.first.ordered_at is not None or is_cancellation(leader, request.sender)
             return None if outbids and is_new and not is_cancelled else same[0]
-        return next((each for each in same if _answers(each, request)), None)
+        return next((version for version in same if _answers(version, request)), None)
 
 
 def _answers(version: Payment, request: TransactionRequest) -> bool:
