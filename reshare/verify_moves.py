@@ -159,10 +159,6 @@ def main(arguments: list[str] | None = None, prog: str = "python -m reshare.veri
     return run(check, parser, arguments)
 
 
-if __name__ == "__main__":
-    sys.exit(main())
-
-
 def read_cards(paths: Iterable[Path]) -> dict[str, str]:
     """Return the names on the cards in these files, by their digits. Raise InputError.
 
@@ -195,3 +191,7 @@ def _card_at(found: re.Match[str], name: str) -> Card | None:
             return None
         line = found.string.count("\n", 0, found.start()) + 1
         raise InputError(f"{name}, the card in line {line}: {error}") from error
+
+
+if __name__ == "__main__":
+    sys.exit(main())

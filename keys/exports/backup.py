@@ -15,7 +15,7 @@ from audit import services as audit
 from keys.calls import answers, operations, worker_calls
 from keys.calls.caller import check_caller
 from keys.exports.backup_decision import ShareBackup, check_download, may_download
-from keys.kits.backup_container import BACKUP, FORMAT, BackupContent, Container
+from keys.kits.backup_container import BACKUP, FORMAT, Container, Content
 from keys.kits.backup_container import parse_content as parse_content
 from keys.models import ApiUser, KeyShare, Operation, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
@@ -123,7 +123,7 @@ def backup_export(operation_id: str) -> None:
 
 def _container(share: KeyShare, mode: str) -> Container:
     content = encode(
-        BackupContent(
+        Content(
             identity=identity_open(share.identity).reveal(),
             generation=share.generation,
             made_at=int(timezone.now().timestamp()),

@@ -18,7 +18,7 @@ Kind = Literal["plaintext", "encrypted", "vertex"]
 
 
 class Container(Message):
-    """A backup as sent, in base64. ``body``: a `BackupContent`, plain or sealed to the backup key or to one vertex."""
+    """A backup as sent, in base64. ``body``: a `Content`, plain or sealed to the backup key or to one vertex."""
 
     format: Literal["vertex-backup/1"]
     kind: Kind
@@ -39,7 +39,7 @@ class Container(Message):
 Seconds = Annotated[int, Meta(ge=0, lt=2**37)]  # Unix time in seconds
 
 
-class BackupContent(SecretMessage):
+class Content(SecretMessage):
     """The content of a backup: a share with all its data except the state for oblivious transfers.
 
     ``identity``: the secret half of the party's identity key. ``banned``: the banned counterparties, sorted.
@@ -56,12 +56,12 @@ class BackupContent(SecretMessage):
         return datetime.fromtimestamp(self.made_at, UTC)
 
 
-def parse_content(body: bytes) -> tuple[BackupContent, Share]:
+def parse_content(body: bytes) -> tuple[Content, Share]:
     """Decode and check the content of a decrypted backup. Return the content and its share.
 
     Raise Malformed if the content is invalid.
     """
-    content = decode(BackupContent, body)
+    content = decode(Content, body)
     share = content.share.check()
     if content.banned != tuple(sorted({*content.banned} & {*share.identities} - {share.identity})):
         raise Malformed("the bans are not a sorted list of this share's counterparties")

@@ -10,7 +10,7 @@ from typing import NamedTuple
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from keys.backup_open import backup_in, read_backup_key
-from keys.kits.backup_container import BACKUP, BackupContent, Container, parse_content
+from keys.kits.backup_container import BACKUP, Container, Content, parse_content
 from keys.kits.custodians import fingerprint
 from keys.kits.files import SHARE, block, blocks_or_faults_in
 from keys.kits.key_files import confirmed_machine, read_key, unsealed
@@ -147,7 +147,7 @@ def _backups_at(
             yield Backup(name, sent.generation, sent.share.check())
 
 
-def _opened(text: str, name: str, keys: Sequence[Path]) -> tuple[BackupContent, Backup]:
+def _opened(text: str, name: str, keys: Sequence[Path]) -> tuple[Content, Backup]:
     with faults_of(name):
         container = Container.parse(backup_in(text, name))
     with faults_of(f"{name} is damaged"):

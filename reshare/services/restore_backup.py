@@ -19,7 +19,7 @@ from keys.calls import abandoned, operations, worker_calls
 from keys.calls.sealed_secrets import box_public, open_in_worker, seal_to_workers
 from keys.exports import reactivation
 from keys.exports.backup import backup_mode, parse_content
-from keys.kits.backup_container import TO_VERTEX, BackupContent, Container
+from keys.kits.backup_container import TO_VERTEX, Container, Content
 from keys.models import ApiUser, KeyShare, Operation, PartyIdentity, ShareExport
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares.copies import declare_copy
@@ -94,7 +94,7 @@ def _refuse(operation: Operation, error: ApiError) -> None:
     operations.finish(operation_id=operation.id, error=error)
 
 
-def restore(*, operation: Operation, content: BackupContent, share: Share) -> KeyShare:
+def restore(*, operation: Operation, content: Content, share: Share) -> KeyShare:
     """Store a share from its backup. Return its row, which is `active` but suspended.
 
     Raise ApiError if this vertex has the share already, or knows that it was erased or superseded.
@@ -126,7 +126,7 @@ def restore(*, operation: Operation, content: BackupContent, share: Share) -> Ke
 
 
 @transaction.atomic
-def _keep(user: ApiUser, operation: Operation, content: BackupContent, share: Share, refs: list[str]) -> KeyShare:
+def _keep(user: ApiUser, operation: Operation, content: Content, share: Share, refs: list[str]) -> KeyShare:
     """Store the party's identity, the share and its row.
 
     Append the names of new data keys to `refs`, so that the caller can destroy them if this fails.
@@ -157,7 +157,7 @@ def _keep(user: ApiUser, operation: Operation, content: BackupContent, share: Sh
     return _recorded(operation, content, share_row_from_journal(record)[0])
 
 
-def _recorded(operation: Operation, content: BackupContent, share: KeyShare) -> KeyShare:
+def _recorded(operation: Operation, content: Content, share: KeyShare) -> KeyShare:
     ShareExport.objects.create(share=share, caller=operation.caller, kind=ShareExport.RESTORED)
     with audit.recorded_last():
         declare_copy(share, "backup", made=content.time)

@@ -271,7 +271,7 @@ def kit_drilled() -> Act:
 def share_restored() -> Act:
     call, share = operation(scheme="ecdsa"), key("AB", 2)[identity("A").public].share
     unchecked = decode(UncheckedShare, share.encode())
-    content = backup.BackupContent(identity=identity("A").reveal(), generation=1, made_at=1, banned=(), share=unchecked)
+    content = backup.Content(identity=identity("A").reveal(), generation=1, made_at=1, banned=(), share=unchecked)
     return lambda: restore(operation=call, content=content, share=share)
 
 
