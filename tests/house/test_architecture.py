@@ -6,6 +6,7 @@ import re
 from tests.house.test_documents import CHECKOUT, text
 
 PAGE = text("docs/architecture.md")
+FOLDER_ROW = re.compile(r"^\| `(\S+/)` \|(.*)", re.MULTILINE)
 
 
 def exists(file, name):
@@ -18,9 +19,9 @@ def exists(file, name):
 
 
 def test_named_files_and_functions_exist():
-    named = re.findall(r"`(\w+/[\w/]+\.py):?([\w.]*)`", PAGE)
-    for folder, row in re.findall(r"^\| `(\S+/)` \|(.*)", PAGE, re.MULTILINE):
-        named += [(folder + file, "") for file in re.findall(r"`(\w+\.py)`", row)]
+    named = re.findall(r"`(\w+/[\w/]+\.py):?([\w.]*)`", FOLDER_ROW.sub("", PAGE))
+    for folder, row in FOLDER_ROW.findall(PAGE):
+        named += [(folder + file, "") for file in re.findall(r"`([\w/]+\.py)`", row)]
     assert {("reshare/views.py", "Existing.post"), ("keys/signing/batch.py", "")} <= set(named)
     assert [place for place in named if not exists(*place)] == []
 
