@@ -13,7 +13,6 @@ from django.db import transaction
 from audit import models as audit
 from audit.services.decisions import DECISION_KINDS
 from keys import models as keys
-from keys.safeguards.stopping import SUBJECT
 from peers.models import Peer
 from reshare.models import Reshare
 from vertex.errors import ApiError
@@ -46,7 +45,7 @@ def questions():
         "deletion": ids(audit.Deletion),
         "copies_destroyed": ids(audit.Holding) if hasattr(audit, "Holding") else [],
         "resume_peer": [peer.actor for peer in Peer.objects.all()],
-        "start": [SUBJECT],
+        "start": ["vertex"],
     }
     for kinds, listed in subjects.items():
         for kind in DECISION_KINDS.keys() & kinds.split():
