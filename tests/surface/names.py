@@ -72,7 +72,7 @@ def _actions(checkout: Path) -> Iterator[str]:
             yield from filter(ACTION.fullmatch, _texts(*given))
     yield from (f"reshare.{step.name.replace(' ', '_')}" for step in TABLE)
     yield from (f"reshare.{kind.lower()}" for kind in Kind)
-    for module in ("console.toolkit.wording.events", "audit.sentences"):  # the second is its place in 15820cbd
+    for module in ("console.toolkit.wording.events", "console.toolkit.sentences", "audit.sentences"):  # newest first
         if (checkout / f"{module.replace('.', '/')}.py").exists():
             yield from import_module(module).SENTENCES
 
