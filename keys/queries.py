@@ -6,7 +6,7 @@ from uuid import UUID
 
 from keys.models import KeyShare, PartyIdentity
 from keys.validation.key_ids import PublicKey
-from vertex.postgres.rows import attach, database_time, execute, fetch, fetch_each
+from vertex.postgres.rows import attach, database_time, execute, execute_later, fetch, fetch_each
 
 # Two endings of a query for a key's shares. The second sorts all generations, so use it only if the first finds none.
 NOT_GONE = "AND share.state NOT IN ('erased', 'discarded')"
@@ -61,6 +61,14 @@ def shares_with(public_keys: Sequence[PublicKey], *, user_id: UUID | None, schem
 def is_stopped() -> bool:
     """Return whether this vertex is stopped."""
     return bool(execute("SELECT FROM keys_stop"))
+
+
+def fail_if_stopped_later() -> None:
+    """Let the transaction's next statement or its commit raise DivisionByZero if this vertex is stopped.
+
+    Only an error keeps PostgreSQL from a commit that is in the same packet, and plain SQL has no way to raise one.
+    """
+    execute_later("SELECT 1 / (count(*) = 0)::int AS is_running FROM keys_stop")
 
 
 def last_event_of(actions: Iterable[str]) -> tuple[int, bytes] | None:

@@ -3,7 +3,7 @@
 This module stores and ends them. `performing` takes a call from its start to its answer.
 """
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from datetime import timedelta
 from http import HTTPStatus
 from typing import Any
@@ -121,14 +121,20 @@ def finish(
 
 
 def finish_each(
-    outcomes: Mapping[UUID, dict[str, Any] | ApiError], items: Mapping[UUID, Mapping[str, Any]] | None = None
+    outcomes: Mapping[UUID, dict[str, Any] | ApiError],
+    items: Mapping[UUID, Mapping[str, Any]] | None = None,
+    *,
+    even_if_failed: Collection[UUID] = (),
 ) -> set[UUID]:
     """End pending operations as `finish` does, each with its result or its error, but in one round trip.
 
     `items` has the argument `item` of `operation_finished` for each operation. Return the ids of those that ended.
+    The outcome of an operation in `even_if_failed` also replaces an earlier error.
     """
     ids = sorted(outcomes)  # a fixed order of locks
-    ends = queries.end_operations([_outcome(operation_id, outcomes[operation_id]) for operation_id in ids])
+    ends = queries.end_operations(
+        [_outcome(operation_id, outcomes[operation_id]) for operation_id in ids], even_if_failed
+    )
     ended = {operation_id: end.batch_id for operation_id, end in zip(ids, ends, strict=True) if end is not None}
     if whole := [operation_id for operation_id, batch in ended.items() if batch is None]:
         for operation_id in whole:

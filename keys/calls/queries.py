@@ -1,7 +1,7 @@
 """The SQL about the rows of calls."""
 
 import json
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Any, NamedTuple
 from uuid import UUID
 
@@ -52,16 +52,16 @@ def read_outcome(operation_id: UUID) -> tuple[str, int | None, Any] | None:
     return found[0] if found else None
 
 
-def end_operations(outcomes: Sequence[OperationEnd]) -> list[Ended | None]:
-    """Store the outcomes of pending operations and delete their arguments. Return None for each that is not pending."""
+def end_operations(outcomes: Sequence[OperationEnd], even_if_failed: Collection[UUID] = ()) -> list[Ended | None]:
+    """Store the outcomes of pending operations and delete their arguments. Return None for each unchanged one."""
     # Without `IS TRUE`, PostgreSQL would look for the row among all pending ones, and not by its id.
     statement = """
         UPDATE keys_operation SET state = %s, status = %s, result = %s, finished_at = statement_timestamp(),
                arguments = '{}', idempotency_key = CASE WHEN %s THEN NULL ELSE idempotency_key END
-         WHERE id = %s AND (state = 'pending') IS TRUE RETURNING parent_id
+         WHERE id = %s AND (state = 'pending' OR %s AND state = 'failed') IS TRUE RETURNING parent_id
     """
     values = [
-        [outcome.state.value, outcome.status, json.dumps(outcome.result), outcome.free_key, outcome.id]
-        for outcome in outcomes
+        [end.state.value, end.status, json.dumps(end.result), end.free_key, end.id, end.id in even_if_failed]
+        for end in outcomes
     ]
     return [Ended(*found[0]) if found else None for found in fetch_each(statement, values)] if values else []

@@ -260,13 +260,11 @@ def _bindings(share: KeyShare, *, lock: bool = False) -> list[Binding]:
 
     With ``lock``, nobody can change the policies or give the user another one until the commit.
     """
-    if not lock and share.policy_id is None and share.user.default_policy_id is None:
+    if share.policy_id is None and (queries.lock_user(share.user_id) if lock else share.user.default_policy_id) is None:
         return []
-    default = queries.default_policy_id(share.user_id, lock=lock)
-    ids = [policy for policy in (share.policy_id, default) if policy is not None]
-    if not ids:
-        return []
-    return [Binding(*row) for row in queries.rules_of_policies(ids[0], ids[-1], lock=lock)]
+    if lock:
+        queries.lock_policies_later(share.policy_id, share.user_id)
+    return [Binding(*row) for row in queries.rules_of_policies(share.policy_id, share.user_id)]
 
 
 def _each_rule_once(bindings: Iterable[Binding], *, external: bool) -> list[Binding]:

@@ -141,14 +141,16 @@ def check_limits(usages: Sequence[Usage], planned: Planned) -> dict[Usage, int]:
     """
     usages = _in_slots(usages, Slots(dict(planned.common)), planned.marks)
     new = {usage: 0 for usage in usages if usage.common}
-    for usage in usages:
-        if not isinstance(claim := usage.claim, Count) or planned.marks.get(usage.mark, -1) >= usage.largest:
-            continue
-        count_id = usage.count_id(claim)
-        stored, counted = queries.read_count(usage.mark, usage.now, *count_id)
+    claims = {
+        usage: usage.claim
+        for usage in usages
+        if isinstance(usage.claim, Count) and planned.marks.get(usage.mark, -1) < usage.largest
+    }
+    found = queries.read_counts([(usage.mark, usage.now, *usage.count_id(claim)) for usage, claim in claims.items()])
+    for (usage, claim), (stored, counted) in zip(claims.items(), found, strict=True):
         if stored is None or stored < usage.largest:
             new[usage] = claim.amount - max(stored or 0, planned.marks.get(usage.mark, 0))
-            _check_total(usage, max(claim.amount, counted + planned.amounts[count_id] + new[usage]))
+            _check_total(usage, max(claim.amount, counted + planned.amounts[usage.count_id(claim)] + new[usage]))
     return new
 
 

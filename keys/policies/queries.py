@@ -9,8 +9,12 @@ from datetime import datetime
 from uuid import UUID
 
 from keys.models import Policy, Rule
-from vertex.postgres.rows import execute, execute_later, fetch
+from vertex.postgres.rows import execute, execute_later, fetch, fetch_each
 
+# The weakest lock suffices, because `user_policy_set` takes the strongest.
+_LOCK_USER = "SELECT default_policy_id FROM keys_apiuser WHERE id = %s FOR KEY SHARE"
+# PostgreSQL reuses its plan for `IN`, but not for `= ANY`.
+_BOTH = "policy.id IN (%s, (SELECT default_policy_id FROM keys_apiuser WHERE id = %s))"
 _KNOWN = "SELECT amount FROM keys_countedrequest WHERE mark = %s AND ends > %s"
 # One snapshot must show both. Otherwise an equal request could commit in between, and count against its repetition.
 _COUNTED = f"""
@@ -43,32 +47,34 @@ _USE_UP = """
 """
 
 
-def default_policy_id(user_id: UUID, *, lock: bool) -> UUID | None:
-    """Return the id of a user's default policy. With ``lock``, the user can't get another one until the commit."""
-    # The weakest lock suffices, because `user_policy_set` takes the strongest.
-    query = "SELECT default_policy_id FROM keys_apiuser WHERE id = %s"
-    if lock:
-        query += " FOR KEY SHARE"
+def lock_user(user_id: UUID) -> UUID | None:
+    """Keep a user from getting another default policy until the commit. Return the id of the present one."""
     default: UUID | None
-    [(default,)] = fetch(query, [user_id])
+    [(default,)] = fetch(_LOCK_USER, [user_id])
     return default
 
 
-def rules_of_policies(first: UUID, second: UUID, *, lock: bool) -> list[tuple[Policy, Rule, datetime]]:
-    """Return each rule of two policies, with its policy and the database's time, ordered by the names of both.
+def lock_policies_later(policy_id: UUID | None, user_id: UUID) -> None:
+    """Keep this policy and the user's default policy as they are until the commit."""
+    # Separate statements, because none can see what was committed while it waited for a lock.
+    execute_later(_LOCK_USER, [user_id])
+    execute_later(
+        f"SELECT FROM keys_policy AS policy WHERE {_BOTH} ORDER BY name FOR NO KEY UPDATE", [policy_id, user_id]
+    )
 
-    The two ids may be equal. With ``lock``, the policies can't be changed until the commit.
+
+def rules_of_policies(policy_id: UUID | None, user_id: UUID) -> list[tuple[Policy, Rule, datetime]]:
+    """Return each rule of this policy and of the user's default policy, with its policy and the database's time.
+
+    They are ordered by the names of policy and rule.
     """
-    both = [first, second]  # PostgreSQL reuses its plan for `IN`, but not for `= ANY`
-    if lock:  # in a statement of its own, because it can't see a rule that was added while it waited
-        execute_later("SELECT FROM keys_policy WHERE id IN (%s, %s) ORDER BY name FOR NO KEY UPDATE", both)
-    query = """
-        SELECT {policy}, {rule}, statement_timestamp() FROM keys_policy AS policy
+    query = f"""
+        SELECT {{policy}}, {{rule}}, statement_timestamp() FROM keys_policy AS policy
           JOIN keys_policy_rules AS held ON held.policy_id = policy.id
           JOIN keys_rule AS rule ON rule.id = held.rule_id
-         WHERE policy.id IN (%s, %s) ORDER BY policy.name, rule.name
-    """
-    return fetch(query, both, policy=Policy, rule=Rule)
+         WHERE {_BOTH} ORDER BY policy.name, rule.name
+    """  # noqa: S608 - the condition is a constant
+    return fetch(query, [policy_id, user_id], policy=Policy, rule=Rule)
 
 
 def has_waiver_for(peer: str, policy_id: UUID | None, user_id: UUID) -> bool:
@@ -94,11 +100,14 @@ def copy_mark(marks: list[bytes], *, to: bytes, now: int) -> None:
     execute(query, [to, marks, now])
 
 
-def read_count(mark: bytes, now: int, rule_id: UUID, subject: str, period: int) -> tuple[int | None, int]:
-    """Return a mark's amount, or None unless `is_counted`. Also return a rule's count for a subject in a period."""
-    [(stored, counted)] = fetch(_COUNTED, [mark, now, rule_id, subject, period])
+def read_counts(wanted: Sequence[tuple[bytes, int, UUID, str, int]]) -> list[tuple[int | None, int]]:
+    """Return for each mark, time, rule, subject and period the mark's amount and the rule's count, in one round trip.
+
+    The amount is None unless `is_counted`.
+    """
+    found = fetch_each(_COUNTED, wanted) if wanted else []
     # Both as int, because a sum of Decimals would be rounded to 28 digits.
-    return None if stored is None else int(stored), int(counted or 0)
+    return [(None if stored is None else int(stored), int(counted or 0)) for [(stored, counted)] in found]
 
 
 def add_to_counts(

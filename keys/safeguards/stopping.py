@@ -4,12 +4,14 @@ A stopped vertex begins no signature, key generation, reshare, export or backup.
 shares, the vertex still votes, sends receipts and erases old shares. A delay of these steps could lose the key.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 from django.conf import settings
-from django.db import transaction
+from django.db import DataError, transaction
 from django.utils import timezone
+from psycopg.errors import DivisionByZero
 
 from audit import services as audit
 from audit.models import Decision
@@ -21,6 +23,7 @@ from keys.signals import callers_changed
 from vertex.errors import ApiError
 
 SUBJECT = "vertex"
+_STOPPED = "this vertex is stopped: two operators can start it again"
 MAX_REASON = 1000  # characters; a longer reason is cut off, so that the stop never fails
 
 
@@ -31,7 +34,20 @@ def check_running() -> None:
     the event log admits only one transaction at a time.
     """
     if queries.is_stopped():
-        raise ApiError("vertex_stopped", "this vertex is stopped: two operators can start it again")
+        raise ApiError("vertex_stopped", _STOPPED)
+
+
+@contextmanager
+def atomic_unless_stopped() -> Iterator[None]:
+    """Run a transaction that ends with `check_running`, in the commit's round trip. It must record an event."""
+    try:
+        with transaction.atomic():
+            yield
+            queries.fail_if_stopped_later()
+    except DataError as error:
+        if isinstance(error.__cause__, DivisionByZero):
+            raise ApiError("vertex_stopped", _STOPPED) from None
+        raise
 
 
 @transaction.atomic

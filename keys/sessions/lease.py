@@ -29,7 +29,7 @@ class Lease:
 
     session_id: UUID
     fence: int
-    renewed: float = field(default_factory=time.monotonic)
+    renewed: float = field(default_factory=lambda: time.monotonic())  # noqa: PLW0108 - tests replace the clock
 
     def update(self, *, later: bool = False, **fields: Any) -> None:
         """Update the session's row.

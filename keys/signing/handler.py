@@ -16,7 +16,7 @@ from keys.calls.caller import guard_api_key_later
 from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, use_permits
 from keys.policies.waiting import end_if_refused
-from keys.safeguards.stopping import check_running
+from keys.safeguards.stopping import atomic_unless_stopped
 from keys.sessions.handler import OneShotHandler, handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.params import SigningItem, sign_params
@@ -234,7 +234,7 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
     From now on the signature counts for the limits of policies. `checkpoint.items` are the indices of requests.
     """
     event_data = releases_for_log(session, checkpoint.items)
-    with denials_recorded(), queued("share", session.share_id), transaction.atomic():
+    with denials_recorded(), queued("share", session.share_id), atomic_unless_stopped():
         share = queries.lock_share(session.share_id)
         require(share, "sign")
         cast("SignHandler", handler_of(session)).guard_callers(session, checkpoint)
@@ -247,13 +247,12 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
                 if "effects" in asked[index] or approvals:
                     signers = (bytes(session.share.identity.public), *checkpoint.peers)
                     SigningStep(share, asked[index], "released", signers=signers, approvals=approvals).report()
-            if checkpoint.peers and any(map(is_banned, queries.find_pairs(share.id, list(checkpoint.peers)))):
+            lease.enter_round_later(RELEASED)  # the next query raises its error
+            if any(map(is_banned, queries.find_pairs(share.id, list(checkpoint.peers)))):
                 raise Abort("a signer was banned by another session meanwhile")
             if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
                 begin(session, lease, checkpoint.sid)
-            lease.enter_round_later(RELEASED)
         audit.record_each(action="sign.released", actor="system", subject=str(share.id), data=event_data)
-        check_running()
 
 
 def _needs_servers(item: SigningItem) -> bool:

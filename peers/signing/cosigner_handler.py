@@ -99,9 +99,8 @@ def _finish(outcomes: dict[UUID, dict[str, Any] | ApiError]) -> set[UUID]:
 
     A signature, or the chance of one, replaces the error of an earlier attempt.
     """
-    further = [request_id for request_id, end in outcomes.items() if not isinstance(end, ApiError) or end.digests]
-    queries.reopen_failed_later(further)
-    return operations.finish_each(outcomes)
+    further = {call_id for call_id, end in outcomes.items() if not isinstance(end, ApiError) or end.digests}
+    return operations.finish_each(outcomes, even_if_failed=further)
 
 
 def _count(session: ProtocolSession, results: list[Any], ended: set[UUID]) -> None:

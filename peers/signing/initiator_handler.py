@@ -108,11 +108,14 @@ class InitiatorHandler(SignHandler):
 
     def answer_calls(self, session: ProtocolSession, results: list[Any]) -> None:
         with requests.changing(session.share_id) as changes:
-            asked = requests.in_attempt(UUID(session.room))
+            found = queries.requests_in_and_beside(UUID(session.room))
+            asked = {row.operation_id: Request.of(row) for row, _ in found}
             for item, result in zip(items_of(session), results, strict=True):
                 if (request := asked.get(UUID(item["operation"]))) is not None:
                     _settle(session, request, result, changes)
-        after_commit(partial(plan, session.share))
+        # A request that comes later plans itself, and finds this room free.
+        if any(others_wait for _, others_wait in found) or any(isinstance(result, Abort) for result in results):
+            after_commit(partial(plan, session.share))
 
     def fail_calls(self, session: ProtocolSession, error: ApiError) -> None:
         with requests.changing(session.share_id) as changes:

@@ -133,6 +133,16 @@ def requests_in(attempt: UUID) -> list[SigningRequest]:
     return select(SigningRequest, "attempt = %s ORDER BY created_at, operation_id", [attempt])
 
 
+def requests_in_and_beside(attempt: UUID) -> list[tuple[SigningRequest, bool]]:
+    """Return each request of an attempt, and whether its share has a request that no session has."""
+    query = """
+        SELECT {request},
+               EXISTS (SELECT FROM peers_signingrequest WHERE share_id = request.share_id AND due_at IS NOT NULL)
+          FROM peers_signingrequest AS request WHERE attempt = %s
+    """
+    return fetch(query, [attempt], request=SigningRequest)
+
+
 def share_of_attempt(attempt: UUID) -> UUID | None:
     """Return the id of the share that an attempt is about, or None if no request is in this attempt."""
     found = fetch("SELECT share_id FROM peers_signingrequest WHERE attempt = %s LIMIT 1", [attempt])
@@ -223,16 +233,6 @@ def requests_of_call(operation_id: UUID) -> list[tuple[UUID, UUID]]:
 
 
 # --- the invited vertex ---------------------------------------------------------------------------------------------
-
-
-def reopen_failed_later(ids: Sequence[UUID]) -> None:
-    """Make those of these operations pending again that have failed, because a later attempt has got further."""
-    query = """
-        UPDATE keys_operation SET state = 'pending', status = NULL, result = NULL, finished_at = NULL
-         WHERE id = %s AND (state = 'failed') IS TRUE
-    """
-    for operation_id in sorted(ids):
-        execute_later(query, [operation_id])
 
 
 def take_due_notices(*, longest_pause: int) -> list[tuple[str, str, UUID]]:

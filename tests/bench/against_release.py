@@ -1,56 +1,113 @@
-"""The CPU time of a signature in all processes, compared with that of the last release on the same servers."""
+"""The CPU time of signatures and of moved keys in all processes, compared with that of the last release."""
 
+import argparse
 import signal
 import statistics
 import tempfile
+import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
 from itertools import count
 from pathlib import Path
 
+import psycopg
+
 from cluster import peers
-from cluster.bench.figures import Figure
-from cluster.bench.payments import RULES, payment
-from cluster.bench.service import cpu_of_children
+from cluster.bench import move, service
+from cluster.bench.figures import Figure, say
+from cluster.bench.payments import RULES, check_signature, payment
 from cluster.caller import new_room
 from tests.upgrade.checkout import export, resolve
 from tests.upgrade.installation import FourCompanies
 from tests.upgrade.releases import RELEASES
 
-ROUNDS, EACH, BAR = 20, 30, 1.05
+ROUNDS, TURNS = 5, 2
+# Each way to sign: its rules, the vertices that are called, its callers, the signatures of a turn, and its bar.
+WAYS = {
+    "a lone signature through one vertex": (RULES, 1, 1, 25, 0.7),
+    "a signature of 32 callers on one key": (RULES, 1, 32, 128, 0.75),
+    "a lone signature in a room": ({}, 2, 1, 25, 0.8),
+    "a lone signature in a room with three rules": (service.RULES, 2, 1, 25, 0.8),
+}
+MOVE_BAR = 0.8
+TAIL = 2.0  # seconds after a turn in which `listen` still lists its payments
 _NONCES = count()
 
 
-def _cpu(shares, threads):
-    """Return the ms of one signature. With two shares the calls name a room."""
-    before = sum(cpu_of_children().values())
-    for _ in range(EACH):
-        body = payment(next(_NONCES)) | {"key_id": shares[0].public_key} | (new_room(2) if len(shares) > 1 else {})
-        calls = [threads.submit(peers.call, x.vertex, "POST /ecdsa/sign", body, token=x.api_key) for x in shares]
-        assert all(each.result()["der"] for each in calls)
-    return 1000 * (sum(cpu_of_children().values()) - before) / EACH
+def _sign(shares):
+    """Sign a new payment. With two shares the calls name a room."""
+    body = payment(next(_NONCES)) | {"key_id": shares[0].public_key} | (new_room(2) if len(shares) > 1 else {})
+    with ThreadPoolExecutor(2) as threads:
+        answers = threads.map(
+            lambda share: peers.call(share.vertex, "POST /ecdsa/sign", body, token=share.api_key), shares
+        )
+        for answer in answers:
+            check_signature(shares[0].public_key, body, answer)
+
+
+def _signing(cluster, idle, rules, called, callers, signatures):
+    """Return a function that takes a turn with a new 2-of-3 key, and returns the CPU seconds of one signature."""
+    shares = peers.make_key(cluster.vertices[:3])
+    for share in shares if rules else ():
+        peers.allow(share, [cluster.vertices[0].name], rules)
+
+    def sign_all():
+        with ThreadPoolExecutor(callers) as threads:
+            list(threads.map(_sign, [shares[:called]] * signatures))
+        time.sleep(TAIL)
+
+    sign_all()
+    return lambda: sum(move._cpu_of(sign_all, signatures, idle).values())
+
+
+def _move(cluster, idle):
+    """Move new keys through one vertex. Return the CPU seconds of one."""
+    with ExitStack() as stack:
+        urls = [vertex.database_url for vertex in cluster.vertices]
+        databases = [stack.enter_context(psycopg.connect(url, autocommit=True)) for url in urls]
+        keys = move._generate(cluster, databases)
+        for shares in keys:
+            for share in shares:
+                peers.wait_for_names(share)
+        return sum(move._move_many(cluster, databases, keys, idle, "--through", cluster.vertices[0].name).values())
+
+
+def _compare(name, bar, today, release, *, turns):
+    """Show the median ratio of the rounds. The two change places after each turn."""
+    say(name)
+    order, rounds = [today, release], []
+    for _ in range(ROUNDS):
+        used = dict.fromkeys(order, 0.0)
+        for _ in range(turns):
+            for measure in order:
+                used[measure] += 1000 * measure() / turns
+            order.reverse()
+        rounds.append(used)
+    ratios = [used[today] / used[release] for used in rounds]
+    more = {"min": min(ratios), "max": max(ratios), "today ms": statistics.median(used[today] for used in rounds)}
+    Figure(f"cpu of {name}, to {RELEASES[-1].commit}", statistics.median(ratios), "", bar, more).show()
 
 
 def main():
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--only", choices=("signatures", "moves"))
+    only, release = parser.parse_args().only, RELEASES[-1]
     signal.signal(signal.SIGTERM, signal.default_int_handler)
-    release = RELEASES[-1]
-    with tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder, ThreadPoolExecutor(2) as threads:
+    with tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder, ExitStack() as stack:
         old = export(resolve(release.commit), Path(folder, "source"))
-        with FourCompanies(release, old, Path(folder)) as companies:
-            keys = []
-            for name in "ab":
-                companies.upgrade(name)
-            for pair in (companies.vertices[:2], companies.vertices[2:]):
-                peers.introduce(companies, pair)
-                keys.append(peers.make_key(pair))
-                for share in keys[-1]:
-                    peers.allow(share, [pair[0].name], RULES)
-            for way, called in (("through one vertex", 1), ("with a room", 2)):
-                _, *turns = ([_cpu(key[:called], threads) for key in keys] for _ in range(1 + ROUNDS))
-                more = dict(
-                    zip(("today ms", "release ms"), map(statistics.median, zip(*turns, strict=True)), strict=True)
-                )
-                ratio = statistics.median(today / before for today, before in turns)
-                Figure(f"cpu of a signature {way}, to {release.commit}", ratio, "", BAR, more).show()
+        both = [stack.enter_context(FourCompanies(release, old, Path(folder, name))) for name in ("today", "release")]
+        both[0].upgrade_relay()
+        for name in "abcd":
+            both[0].upgrade(name)
+        for cluster in both:
+            peers.introduce(cluster)
+        idle = service.idle_load()
+        for name, (*way, bar) in WAYS.items() if only != "moves" else ():
+            _compare(name, bar, *(_signing(cluster, idle, *way) for cluster in both), turns=TURNS)
+        if only != "signatures":
+            moves = (partial(_move, cluster, idle) for cluster in both)
+            _compare(f"each of {move.AT_ONCE} moved keys", MOVE_BAR, *moves, turns=1)
 
 
 if __name__ == "__main__":

@@ -13,7 +13,7 @@ from audit import services as audit
 from cluster.peers import wait_until
 from keys.accounts.tokens import principal_of
 from keys.models import ApiKey, ApiUser, KeyShare, Policy
-from keys.policies.queries import rules_of_policies
+from keys.policies.changes import lock_policy
 from keys.signing import handler as sign_handler
 from peers.plans import state as plans
 from peers.signing import requests
@@ -107,7 +107,7 @@ def policy_lock(scene):
     @contextmanager
     def lock():
         with transaction.atomic():
-            rules_of_policies(policy.id, policy.id, lock=True)
+            lock_policy(policy.id)
             yield
 
     return lock

@@ -1,6 +1,7 @@
 """Keccak-256, and Ethereum's addresses: their text (EIP-55), and how they follow from a public key or a signature."""
 
 import re
+from functools import lru_cache
 
 from coincurve import PublicKey
 from Crypto.Hash import keccak
@@ -17,6 +18,7 @@ def keccak256(data: bytes) -> bytes:
     return keccak.new(digest_bits=256, data=data).digest()
 
 
+@lru_cache(maxsize=4096)  # because each check of a payment reads its addresses again
 def checksum_address(address: bytes) -> str:
     """Return an address (20 bytes) as wallets show it: `0x` and hex, whose capital letters are a checksum (EIP-55)."""
     digits = address.hex()

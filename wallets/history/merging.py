@@ -13,6 +13,7 @@ from keys.effects import effects_in
 from keys.names import verified_names
 from vertex.outages import is_backend_down
 from vertex.version import VERSION
+from wallets.history import queries
 from wallets.history.notes import INTENT, Note, is_payment
 from wallets.models import PaymentCursor, PaymentNote, PaymentRecord, PaymentTerm
 from wallets.models.history import ON_CHAIN, UNSIGNED
@@ -106,11 +107,7 @@ def merge(notes: Sequence[tuple[datetime, Note]]) -> None:
 def store(changed: Collection[PaymentRecord]) -> None:
     """Store rows with their terms. The list must be `locked`."""
     PaymentRecord.objects.bulk_create(changed, update_conflicts=True, unique_fields=["id"], update_fields=_COLUMNS)
-    PaymentTerm.objects.filter(record__in=changed).delete()
-    terms = (
-        PaymentTerm(record_id=record.id, text=text, time=record.time) for record in changed for text in record.terms
-    )
-    PaymentTerm.objects.bulk_create(terms, batch_size=5_000)
+    queries.replace_terms([record.id for record in changed])
 
 
 def _record_for(note: Note, candidates: Sequence[PaymentRecord]) -> PaymentRecord:
@@ -121,7 +118,7 @@ def _record_for(note: Note, candidates: Sequence[PaymentRecord]) -> PaymentRecor
     signed = [record for record in same if record.is_released]
     if note.origin is not None and note.outcome in UNSIGNED:
         same = [record for record in same if record.caller == note.origin.caller]
-    return (
+    best_first = (
         *(record for record in signed if note.message in record.terms),
         *signed,
         *(record for record in candidates if note.intent in record.terms),
@@ -131,8 +128,8 @@ def _record_for(note: Note, candidates: Sequence[PaymentRecord]) -> PaymentRecor
             for record in same
             if record.outcome != "waiting" or not any(term.startswith(INTENT) for term in record.terms)
         ),
-        PaymentRecord(outcome="waiting"),
-    )[0]
+    )
+    return best_first[0] if best_first else PaymentRecord(outcome="waiting")
 
 
 def _begin_anew(record: PaymentRecord, note: Note, origin: msgspec.Struct, time: datetime) -> None:
