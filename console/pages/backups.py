@@ -17,7 +17,7 @@ from keys.calls.answers import Answer
 from keys.calls.call import Call, Preference
 from keys.calls.performing import perform
 from keys.calls.sealed_secrets import AnswerKey
-from keys.exports.backup import download_request
+from keys.exports.backup import DOWNLOAD, download_request
 from keys.exports.backup_decision import may_download
 from keys.models import KeyShare, Operation
 from vertex.errors import ApiError
@@ -54,7 +54,7 @@ class BackupPage(DecisionPage):
     def _download(self) -> HttpResponse:
         """Wait for a worker's backup, and return the file that `vertex-client backup save` would write."""
         answer_key, wait = AnswerKey(), Preference(respond_async=False, seconds=settings.VERTEX_SYNC_TIMEOUT)
-        call = Call(caller=actor_of(self.request), action="share.backup", time=clock.now(), preference=wait)
+        call = Call(caller=actor_of(self.request), action=DOWNLOAD, time=clock.now(), preference=wait)
 
         def start(operation: Operation, deadline: datetime) -> None:
             download_request(operation=operation, share=self.share, answer_to=answer_key.public)

@@ -32,6 +32,8 @@ from mpc.shares import UncheckedShare
 from mpc.wire import decode, encode
 from vertex.errors import ApiError
 
+DOWNLOAD = "share.backup"  # the action of the operation in which an operator gets a backup
+
 
 def backup_mode() -> str:
     """Return how this vertex makes backups, `encrypted` or `plaintext`.

@@ -8,7 +8,7 @@ from rest_framework.response import Response
 
 from keys.calls.sealed_secrets import AnswerKey
 from keys.expected_key import after_comparison
-from keys.exports.backup import backup_request, download_request, propose_backup
+from keys.exports.backup import DOWNLOAD, backup_request, download_request, propose_backup
 from keys.exports.whole_key import export_request
 from keys.keygen.importing import import_request, importer_request
 from keys.models import Operation
@@ -138,4 +138,4 @@ class OperatorBackup(OperatorDecision):
             propose_backup(share=share, answer=operator_answer(request, fields))
             download_request(operation=operation, share=share, answer_to=answer_key.public)
 
-        return perform_call(request, action="share.backup", start=start, answer_key=answer_key)
+        return perform_call(request, action=DOWNLOAD, start=start, answer_key=answer_key)

@@ -121,12 +121,12 @@ def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
     page.screenshot(path=shots / "clean.png", full_page=True)
 
     # The new quorum signs while a worker waits for a silent mail server. The mail arrives afterwards.
-    smtp.status = "silent"
+    smtp.conduct = "silent"
     store_address(page, vertex, "later@a.test", "Store and send a test")
     assert smtp.stalls.wait(60)
     sign(new)
     assert smtp.texts_to("later@a.test") == []
-    smtp.status = ""
+    smtp.conduct = ""
     until(lambda: any("This is a test" in x or "1 test" in x for x in smtp.texts_to("later@a.test")), True)
     page.close()
     assert refused(parties[0]) == "share_erased"

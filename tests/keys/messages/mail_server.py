@@ -15,14 +15,14 @@ PASSWORD, QUOTED = "s3cret/p@ss", "s3cret%2Fp%40ss"
 class MailServer:
     """A server with STARTTLS, or with `implicit` TLS. Without a context, it accepts logins and mail in plaintext.
 
-    With `status`, it stays `silent`, or `drips` an endless greeting. If it `is_strict`, it demands a full host name
+    With `conduct`, it stays `silent`, or `drips` an endless greeting. If it `is_strict`, it demands a full host name
     and greylists. It answers the commands in `last_words` with those, and hangs up.
     """
 
     def __init__(self, context: ssl.SSLContext | None, *, implicit: bool = False) -> None:
         self.mails: list[EmailMessage] = []
         self.logins: list[bool] = []  # whether each came through TLS
-        self.statuses, self.stalls = "", Event()
+        self.conduct, self.stalls = "", Event()
         self.is_strict = False
         self.last_words: dict[str, str] = {}
         self._seen: set[str] = set()
@@ -70,7 +70,7 @@ class MailServer:
         server.close()
 
     def _protocol(self) -> asyncio.Protocol:
-        if self.statuses:
+        if self.conduct:
             return asyncio.StreamReaderProtocol(asyncio.StreamReader(), self._stall)
         tls = None if self._implicit else self._context
         smtp = SMTP(self, hostname="mail.test", tls_context=tls, authenticator=self._login, auth_require_tls=False)
@@ -84,8 +84,8 @@ class MailServer:
     async def _stall(self, reader, writer) -> None:
         self.stalls.set()
         try:
-            while self.statuses and not writer.is_closing():
-                writer.write(b"220-wait\r\n" * (self.statuses == "drips"))
+            while self.conduct and not writer.is_closing():
+                writer.write(b"220-wait\r\n" * (self.conduct == "drips"))
                 await asyncio.sleep(0.02)
         finally:
             writer.close()

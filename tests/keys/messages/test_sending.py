@@ -57,18 +57,18 @@ def test_plaintext_needs_its_option_and_errors_name_their_cause(start_server, se
     assert attempt() == "the workers have no VERTEX_MAIL_URL"
 
 
-@pytest.mark.parametrize("status", ["silent", "drips"])
-def test_message_outlasts_a_server_that_never_answers_and_doctor_reports_it(smtp, monkeypatch, status):
+@pytest.mark.parametrize("conduct", ["silent", "drips"])
+def test_message_outlasts_a_server_that_never_answers_and_doctor_reports_it(smtp, monkeypatch, conduct):
     recipient_test(person("ann", "approver"))
     Recipient.objects.update(attempts=5_000)
-    smtp.status = status
+    smtp.conduct = conduct
     with monkeypatch.context() as patch:
         patch.setattr(webhooks, "TIMEOUT", 0.2)
         deliver()
     advice = "check the scheme, host and port, and any firewall or network policy"
     assert faults() == [f"mail messages to ann wait (1): no answer within 0 s: {advice}"]
     assert Recipient.objects.get().next_at < timezone.now() + timedelta(minutes=6)
-    smtp.status = ""
+    smtp.conduct = ""
     deliver(after_pause=False)
     assert smtp.mails == []
     deliver()
@@ -81,7 +81,7 @@ def test_webhooks_and_chat_are_sent_while_all_mail_senders_hang(smtp, receiver, 
     for each in (person("ann"), person("ben"), person("cy"), channel(receiver)):
         recipient_test(each)
     new_endpoint(alice, receiver.url)
-    smtp.status, hanging = "silent", []
+    smtp.conduct, hanging = "silent", []
 
     def send():
         with closing(connection):  # as a worker does after each task
@@ -99,7 +99,7 @@ def test_webhooks_and_chat_are_sent_while_all_mail_senders_hang(smtp, receiver, 
             assert [each.path for each in receiver.requests] == ["/hooks/slack", "/hooks"]
             assert not any(each.done() for each in hanging)
         finally:
-            smtp.status = ""
+            smtp.conduct = ""
     deliver()
     assert len(smtp.mails) == 3
 

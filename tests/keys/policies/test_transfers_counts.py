@@ -44,7 +44,7 @@ def only_at_the_release(key: KeyShare, requests: Sequence[Fields]) -> list[bool]
 
 def in_one_batch(key: KeyShare, requests: Sequence[Fields]) -> list[bool]:
     planned = Planned()
-    passed = [_passes(policy_check, key=key, action="sign", fields=each, planned=planned) for each in requests]
+    passed = [_passes(policy_check, share=key, action="sign", fields=each, planned=planned) for each in requests]
     use(key, *(each for each, checked in zip(requests, passed, strict=True) if checked))
     return passed
 

@@ -19,7 +19,7 @@ from django.test.utils import CaptureQueriesContext
 from audit.names import TypedName
 from keys.calls.answers import unfinished_error
 from keys.models import Operation, PairState, PartyName, ProtocolSession
-from keys.sessions import lateness, relays, runner, services, timing, worker
+from keys.sessions import lateness, relays, replay, runner, services, timing, worker
 from keys.sessions.lease import claim
 from keys.sessions.sweep import sweep
 from keys.signing.handler import SignHandler
@@ -319,6 +319,7 @@ def test_parked_session_names_the_party_without_a_worker(vertex, monkeypatch, ki
     ask(vertex, kind, parties, "abc", 3)
     run(c)
     monkeypatch.setattr(runner, "SLOW", 0.0)
+    monkeypatch.setattr(replay, "SLOW", 0.0)
     run(a)
     run(a)
     waiting = without_ids(unfinished_error(session_of(a).operation_id).message, parties)
@@ -347,6 +348,7 @@ def test_party_that_has_waited_does_not_blame_itself_for_a_message_at_the_deadli
     a, b = parties = as_peers([vertex.party(name, SCHEME) for name in "ab"])
     ask(vertex, "keygen", parties, "ab", 2)
     monkeypatch.setattr(runner, "SLOW", 0.0)
+    monkeypatch.setattr(replay, "SLOW", 0.0)
     run(a)
     run(b)
     ProtocolSession.objects.filter(share=a.key_id).update(deadline=F("created_at"))
