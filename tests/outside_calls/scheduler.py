@@ -8,7 +8,7 @@ import math
 import threading
 import time
 from collections.abc import Callable
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -60,7 +60,7 @@ class Scheduler:
         self._replace(patch, time, "monotonic", self.monotonic)
         self._replace(patch, time, "sleep", self.wait)
         self._replace(patch, threading.Thread, "start", lambda thread: self._start_beside(thread.run))
-        self._replace(patch, ThreadPoolExecutor, "submit", lambda _, *call: self._start_beside(partial(*call)))
+        self._replace(patch, ThreadPoolExecutor, "submit", lambda _, *call: self._submit(partial(*call)))
 
     def _replace(self, patch, owner, name, simulated):
         """Replace a function for the scheduler's threads. Those that earlier tests have left keep the real one."""
@@ -87,6 +87,11 @@ class Scheduler:
 
     def _start_beside(self, work):
         self.start(work, self.current.vertex, self.current.process)
+
+    def _submit(self, work):
+        future = Future()
+        self._start_beside(lambda: future.set_result(work()))
+        return future
 
     def _run(self, thread, work):
         self._idents.add(threading.get_ident())

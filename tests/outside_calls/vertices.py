@@ -127,6 +127,7 @@ class Vertex:
 
     def call(self, token, route, body=None, **headers):
         """Return the response to an HTTP request."""
+        self.age_redis()  # or the heartbeats expire in real time during many calls that don't use Redis
         return self.run("web", partial(Api(token).call, route, body, **headers))
 
     def run_task(self, name, arguments, countdown):
