@@ -28,7 +28,10 @@ pytestmark = pytest.mark.check
 
 OWNER = """
 import sys
+from pathlib import Path
+from cluster import rundir
 from cluster.embedded import EmbeddedServers
+rundir.TMPFS = Path(sys.argv[1])
 servers = EmbeddedServers(tmpfs=True)
 print(servers.run_dir, servers.postgres.child.pid, servers.redis.child.pid, flush=True)
 sys.stdin.read()
@@ -170,8 +173,10 @@ def test_failed_start_removes_everything(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 @pytest.mark.parametrize("sig", [signal.SIGKILL, signal.SIGTERM])
-def test_servers_end_with_their_owner_and_their_files_are_removed_later(sig: int) -> None:
-    owner = subprocess.Popen([sys.executable, "-c", OWNER], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+def test_servers_end_with_their_owner_and_their_files_are_removed_later(sig: int, servers: EmbeddedServers) -> None:
+    # The directory is inside another one, where the stages that run beside this one don't remove stale ones.
+    command = [sys.executable, "-c", OWNER, str(servers.run_dir)]
+    owner = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     assert owner.stdin is not None
     assert owner.stdout is not None
     with owner.stdin, owner.stdout:
