@@ -15,6 +15,7 @@ from tests.reshare.test_events_fail import CHECKOUT
 APPS = ("audit", "keys", "reshare", "peers", "wallets", "node", "console", "server", "vertex")
 RECORDER = re.compile(r"\b(_?record|record_each|record_refusal|record_change|AliasEvent)\(")
 NAME = re.compile(r"(?!\w+\.(add|change|delete|view|propose|approve|export)_)[a-z_]+(\.[a-z_]+)+")  # no permission
+TASK = re.compile(r"^@shared_task\(.*\)$", re.MULTILINE)  # its name looks like a kind
 # The values of each expression from which the source composes a kind.
 VALUES = {
     "session.kind": [kind for kind, _ in _handlers],
@@ -25,7 +26,7 @@ VALUES = {
 
 def kinds_in(source: str) -> Iterator[str]:
     """Yield the kinds that a module records. A variable stands for every text of the module that looks like a kind."""
-    nodes = list(ast.walk(ast.parse(source)))
+    nodes = list(ast.walk(ast.parse(TASK.sub("", source))))
     for call in (node for node in nodes if isinstance(node, ast.Call)):
         if not RECORDER.fullmatch(getattr(call.func, "attr", getattr(call.func, "id", "")) + "("):
             continue
