@@ -9,6 +9,7 @@ from uuid import UUID
 from django.conf import settings
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q
+from django.db.models.functions import Collate
 from django.utils import timezone
 
 from audit import services as audit
@@ -20,6 +21,7 @@ from keys.models import ApiKey, ApiUser, KeyShare, Operator, ProtocolSession
 from keys.policies.waiting import end_sessions_of_token
 from keys.validation.name_forms import insert_named
 from vertex.errors import ApiError, get_or_refuse
+from vertex.locks import locked_fairly
 from vertex_input.characters import name_fault
 
 MADE_WITH = "key:"  # prefix of `ApiKey.issued_to` if the key was made with another API key
@@ -220,6 +222,8 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     for member_id in family:  # the loop also visits the ids that it appends
         made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=caller)
         family += made.values_list("public_id", flat=True)
+    in_order = Collate("public_id", "C")  # as a release locks the API keys of its calls
+    list(locked_fairly(ApiKey, no_key=True).filter(public_id__in=family).order_by(in_order))
     with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
         for member_id in family:
             if ApiKey.objects.filter(public_id=member_id, revoked_at=None).update(revoked_at=timezone.now()):

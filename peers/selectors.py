@@ -10,6 +10,7 @@ from keys.cards.signed import digits_of
 from keys.models import ApiUser, KeyShare, Policy
 from peers.models import FormerCard, Peer
 from vertex.errors import ApiError
+from vertex.locks import locked_fairly
 
 NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_.-]{0,63}")
 SUBJECT = "peer:"  # with the peer's name, this is the subject of events and decisions about a peer
@@ -22,7 +23,7 @@ def all_peers() -> QuerySet[Peer]:
 
 def find_peer(name: str, *, lock: bool = False) -> Peer | None:
     """Return the peer with this name, ignoring case, or None. `lock` locks the peer's row until the commit."""
-    rows = Peer.objects.select_for_update() if lock else all_peers()
+    rows = locked_fairly(Peer) if lock else all_peers()
     return rows.filter(name__iexact=name).first() if NAME.fullmatch(name) else None
 
 

@@ -9,12 +9,26 @@ A lock belongs to a database connection, not to a transaction. It is lost if the
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from itertools import compress
+from typing import TypeVar
 
 from django.db import connection
 from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.models import Model, QuerySet
+from django.db.models.expressions import RawSQL
 
 from vertex import queries
 from vertex.postgres.prepared import Connection
+
+M = TypeVar("M", bound=Model)
+
+
+def locked_fairly(model: type[M], *, no_key: bool = False) -> QuerySet[M]:
+    """Return `select_for_update` of a table whose rows releases lock together: policies, API keys and peers.
+
+    A release that comes later waits for this transaction. Read whole rows, because `values` would drop the queue.
+    """
+    queue = queries.row_queue(f"{model._meta.db_table}.{model._meta.pk.column}", shared=False)
+    return model._default_manager.select_for_update(no_key=no_key).annotate(queue=RawSQL(queue, ()))  # noqa: S611
 
 
 def queued(*lock: Hashable) -> AbstractContextManager[None]:

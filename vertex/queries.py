@@ -11,6 +11,17 @@ from vertex.postgres.rows import execute, fetch_each
 
 _TRY_LOCK = "SELECT pg_try_advisory_lock(%s)"
 _UNLOCK = "SELECT pg_advisory_unlock(%s)"
+_ROW_QUEUE = 0x726F_7773  # the first half of the number of a row's queue: "rows" in ASCII
+
+
+def row_queue(primary_key: str, *, shared: bool) -> str:
+    """Return the expression that a query selects to get its rows' locks in the order of arrival.
+
+    PostgreSQL grants `FOR SHARE` even while a writer waits, so readers could hold off the writer for ever. Advisory
+    locks are fair, and are taken before the row's lock. Writers use `vertex.locks.locked_fairly`.
+    """
+    function = "pg_advisory_xact_lock_shared" if shared else "pg_advisory_xact_lock"
+    return f"{function}({_ROW_QUEUE}, hashtext({primary_key}::text))"
 
 
 def lock(number: int) -> None:

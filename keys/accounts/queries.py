@@ -4,6 +4,7 @@ from datetime import datetime, timedelta
 
 from keys.models import ApiKey, ApiUser
 from vertex.postgres.rows import execute, execute_later, fetch
+from vertex.queries import row_queue
 
 # The condition in SQL under which a token is valid.
 _VALID = "revoked_at IS NULL AND (expires_at IS NULL OR expires_at > statement_timestamp())"
@@ -36,5 +37,6 @@ def record_use(public_id: str, *, every: timedelta) -> None:
 
 def lock_valid_token_later(public_id: str, *, if_invalid: Exception) -> None:
     """Lock a token's row with the transaction's next statement, which raises ``if_invalid`` unless it is valid."""
-    query = f"SELECT FROM keys_apikey WHERE public_id = %s AND {_VALID} FOR NO KEY UPDATE"
+    queue = row_queue("public_id", shared=True)
+    query = f"SELECT {queue} FROM keys_apikey WHERE public_id = %s AND {_VALID} FOR SHARE"  # noqa: S608
     execute_later(query, [public_id], if_no_row=if_invalid)

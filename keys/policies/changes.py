@@ -15,6 +15,7 @@ from audit.services import OperatorAnswer, decide
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.shares.generations import other_lines, share_standing_for
 from vertex.errors import ApiError, get_or_refuse
+from vertex.locks import locked_fairly
 
 Authority = Decision | str  # a taken decision, or the one actor who makes a change
 
@@ -102,5 +103,4 @@ def lock_rules(ids: Iterable[UUID]) -> list[Rule]:
 
 def lock_policy(policy_id: UUID) -> Policy:
     """Return a policy, locked until the commit."""
-    rows = Policy.objects.select_for_update()
-    return get_or_refuse(rows, "policy_not_found", "there is no such policy", id=policy_id)
+    return get_or_refuse(locked_fairly(Policy), "policy_not_found", "there is no such policy", id=policy_id)

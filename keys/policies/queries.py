@@ -10,11 +10,15 @@ from uuid import UUID
 
 from keys.models import Policy, Rule
 from vertex.postgres.rows import execute, execute_later, fetch, fetch_each
+from vertex.queries import row_queue
 
 # The weakest lock suffices, because `user_policy_set` takes the strongest.
 _LOCK_USER = "SELECT default_policy_id FROM keys_apiuser WHERE id = %s FOR KEY SHARE"
 # PostgreSQL reuses its plan for `IN`, but not for `= ANY`.
 _BOTH = "policy.id IN (%s, (SELECT default_policy_id FROM keys_apiuser WHERE id = %s))"
+_LOCK_POLICIES = f"""
+    SELECT {row_queue("id", shared=True)} FROM keys_policy AS policy WHERE {_BOTH} ORDER BY name FOR SHARE
+"""  # noqa: S608 - all parts are constants
 _KNOWN = "SELECT amount FROM keys_countedrequest WHERE mark = %s AND ends > %s"
 # One snapshot must show both. Otherwise an equal request could commit in between, and count against its repetition.
 _COUNTED = f"""
@@ -58,9 +62,7 @@ def lock_policies_later(policy_id: UUID | None, user_id: UUID) -> None:
     """Keep this policy and the user's default policy as they are until the commit."""
     # Separate statements, because none can see what was committed while it waited for a lock.
     execute_later(_LOCK_USER, [user_id])
-    execute_later(
-        f"SELECT FROM keys_policy AS policy WHERE {_BOTH} ORDER BY name FOR NO KEY UPDATE", [policy_id, user_id]
-    )
+    execute_later(_LOCK_POLICIES, [policy_id, user_id])
 
 
 def rules_of_policies(policy_id: UUID | None, user_id: UUID) -> list[tuple[Policy, Rule, datetime]]:

@@ -24,6 +24,7 @@ from peers.plans.storing import plan_store
 from reshare.models import Move
 from vertex.http import is_too_deep
 from vertex.liveness import reconciled
+from vertex.locks import locked_fairly
 from vertex.requests import bound_request_id, valid_request_id
 
 log = structlog.get_logger()
@@ -94,7 +95,7 @@ def _store(received: ReceivedLetter, sender: str, letter: Ask) -> bool:
     asked_by = members.peers[content.initiator].actor
     try:
         with transaction.atomic(), audit.recorded_last():
-            Peer.objects.select_for_update(no_key=True).get(id=members.peers[content.initiator].id)
+            locked_fairly(Peer, no_key=True).get(id=members.peers[content.initiator].id)
             if Plan.objects.filter(id=content.id).exists():
                 return True
             if _counted(asked_by, received) >= MAX_OPEN:

@@ -17,6 +17,7 @@ from mpc.hashing import TH
 from peers.as_callers import lock_named
 from peers.models import PlannedKey, StandingApproval
 from peers.plans.state import PlanState
+from vertex.locks import locked_fairly
 
 
 class Successions:
@@ -60,7 +61,7 @@ def hand_over(state: PlanState, changes: Mapping[UUID, Mapping[str, Any]], *, by
     shares = lock_keys(changes)
     active = lock_named([peer.name for vertex, peer in state.members.peers.items() if vertex in state.content.joining])
     ids = {policy_id for share in shares for policy_id in (share.policy_id, share.user.default_policy_id) if policy_id}
-    locked = {policy.id: policy for policy in Policy.objects.select_for_update().filter(id__in=ids).order_by("name")}
+    locked = {policy.id: policy for policy in locked_fairly(Policy).filter(id__in=ids).order_by("name")}
     # All keys are judged before the first change, because they can share a policy.
     judged = [(share, _granting(state, share, locked, changes[share.id]["leaving"])) for share in shares]
     for share, granting in judged:

@@ -10,6 +10,7 @@ from audit import services as audit
 from keys.models import ApiUser, Policy
 from keys.policies.content import content_of
 from peers.plans.state import PlanState
+from vertex.locks import locked_fairly
 
 MAX_KEYS_A_DAY = 1_000_000
 
@@ -44,9 +45,10 @@ def waiver_condition(callers: Sequence[str]) -> str:
 
 def lock_terms(state: PlanState, *terms: Terms) -> None:
     """Lock the peers, owners and policies of these terms, in the order in which a signature locks them."""
-    policies = Policy.objects.filter(id__in=[chosen.policy_id for chosen in terms if chosen.policy_id]).order_by("name")
+    ids = [chosen.policy_id for chosen in terms if chosen.policy_id]
+    policies = Policy.objects.filter(id__in=ids)
     named = [*(chosen.callers or () for chosen in terms), *policies.values_list("callers", flat=True)]
     state.lock_peers(name for callers in named for name in callers)
     owners = Q(id__in=[chosen.user_id for chosen in terms]) | Q(name=state.members.name(state.content.initiator))
     list(ApiUser.objects.select_for_update(no_key=True).filter(owners).order_by("id"))
-    list(policies.select_for_update())
+    list(locked_fairly(Policy).filter(id__in=ids).order_by("name"))

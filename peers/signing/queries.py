@@ -8,6 +8,7 @@ from uuid import UUID
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from peers.models import SigningRequest
 from vertex.postgres.rows import attach, execute, execute_later, fetch, insert, select, update_statement
+from vertex.queries import row_queue
 
 _REQUESTS_LOCK = 0x7369_676E  # the first half of the number of a key's lock
 _KEY = """
@@ -68,10 +69,10 @@ def guard_peer_later(name: str, party: bytes, *, if_barred: Exception) -> None:
 
     Operators then can't suspend or remove the peer until the commit.
     """
-    query = """
-        SELECT FROM peers_peer AS peer JOIN peers_peerparty ON peer_id = peer.id
+    query = f"""
+        SELECT {row_queue("peer.id", shared=True)} FROM peers_peer AS peer JOIN peers_peerparty ON peer_id = peer.id
          WHERE name = %s AND party = %s AND suspended_at IS NULL FOR SHARE OF peer
-    """
+    """  # noqa: S608 - the queue is a constant
     execute_later(query, [name, party], if_no_row=if_barred)
 
 

@@ -71,7 +71,7 @@ def locks_of(sql):
         return [(LIMITED, False)]
     if "audit_append(" in sql:
         return [("event_log", True)]
-    if "pg_advisory_xact_lock" in sql:
+    if "pg_advisory_xact_lock" in sql and not re.search(_STRENGTH, sql):  # a row's queue counts as its lock
         return [("requests_of_key" if "keys_keyshare" in sql else "account", True)]
     waits = not re.search("SKIP LOCKED|NOWAIT", sql)
     read = re.findall(r"\b(?:FROM|JOIN) ([a-z]+_\w+)(?: AS)?(?: ([a-z]\w*|[TU]\d+))?", sql)

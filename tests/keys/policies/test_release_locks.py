@@ -1,20 +1,40 @@
-"""Tests of what must wait while a release holds a policy."""
+"""Tests of what must wait while a release holds its policies, its API key and its peers."""
 
 import pytest
 from django.db import OperationalError, connection, transaction
 
-from keys.models import ApiUser, KeyShare
+from keys.calls.caller import guard_token_later
+from keys.models import ApiUser, KeyShare, PartyIdentity
 from keys.policies import attaching
 from keys.policies.changes import lock_policy
 from keys.policies.check import policy_check, use_permits
+from keys.users import api_key_revoke
+from peers.services.suspending import peer_suspend
+from peers.signing.queries import guard_peer_later
 from tests.keys.policed import SIGN, key, policy_of, rule
-from tests.life import in_parallel
+from tests.life import in_parallel, start_blocked
+from tests.peers.made import new_keys, new_peer
 
 __all__ = ["key"]
 pytestmark = pytest.mark.django_db(transaction=True)
 
 
+PARTY = b"\3" * 32
+CHANGES = {
+    "policy": lambda share: transaction.atomic(lock_policy)(share.policy_id),
+    "API key": lambda share: api_key_revoke(api_key=share.user.api_keys.get().public_id, actor="admin"),
+    "peer": lambda share: peer_suspend(name="b", actor="admin"),
+}
+
+
+@pytest.fixture(autouse=True)
+def peer(transactional_db):
+    new_peer("b", new_keys()).parties.create(party=PARTY)
+
+
 def release(share):
+    guard_token_later(share.user.api_keys.get().public_id)
+    guard_peer_later("b", PARTY, if_barred=AssertionError())
     use_permits([policy_check(share=KeyShare.objects.get(id=share.id), action="sign", fields=SIGN)])
 
 
@@ -47,3 +67,17 @@ def test_release_holds_up_changes_of_its_policy_and_of_its_users_default(key, is
         release(key)
         assert waits(lambda: ApiUser.objects.select_for_update().get(id=key.user_id))
         assert waits(lambda: lock_policy(policy.id))
+
+
+@pytest.mark.parametrize("change", CHANGES)
+def test_releases_of_two_keys_run_together_but_never_pass_a_waiting_change(key, change):
+    policy = policy_of(rule("rate", calls=10, seconds=86_400))
+    KeyShare.objects.update(policy=policy)
+    identity = PartyIdentity.objects.create(public=b"\4" * 32)
+    other = KeyShare.objects.create(user=key.user, identity=identity, scheme="ecdsa", policy=policy)
+    with transaction.atomic():
+        release(key)
+        assert not waits(lambda: release(other))
+        changed = start_blocked(lambda: CHANGES[change](other))
+        assert waits(lambda: release(other))
+    changed.result()
