@@ -80,3 +80,8 @@ def last_event_of(actions: Iterable[str]) -> tuple[int, bytes] | None:
         ) AS last ORDER BY last.seq DESC LIMIT 1
     """
     return next(iter(fetch(query, [list(actions)])), None)
+
+
+def vertex_public_key() -> str | None:
+    """Return the public half of this vertex's identity key (PEM), or None before a worker has made it."""
+    return next((pem for (pem,) in fetch("SELECT public_pem FROM keys_node")), None)

@@ -23,6 +23,7 @@ from django.db import IntegrityError, transaction
 
 from audit import services as audit
 from audit.models import AuditHead
+from keys import queries
 from keys.models import Node
 from keystore import KeystoreError, keystore
 
@@ -38,7 +39,7 @@ def public_pem() -> str | None:
 
     This needs no keystore.
     """
-    return Node.objects.values_list("public_pem", flat=True).first()
+    return queries.vertex_public_key()
 
 
 def ensure_node() -> Node:

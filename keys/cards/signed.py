@@ -9,6 +9,7 @@ import base64
 import hashlib
 import re
 from dataclasses import dataclass
+from functools import lru_cache
 from urllib.parse import quote, unquote
 
 from cryptography.exceptions import InvalidSignature
@@ -112,6 +113,7 @@ def _verify(encoded_name: str, encoded_keys: str) -> Card:
     return Card(_canonical(head, keys, signature), name, pem, letter_key)
 
 
+@lru_cache(maxsize=1024)
 def digits_of(pem: str) -> str:
     """Return 30 digits that identify a vertex's identity key. Operators compare them, for example by phone."""
     number = int.from_bytes(hashlib.sha256(der_of(pem)).digest(), "big") % 10**_DIGITS

@@ -57,7 +57,12 @@ def effective_callers(policy: Policy, rules: Iterable[Rule]) -> list[str]:
 
 def callers_by_share(shares: Collection[KeyShare]) -> dict[UUID, set[str]]:
     """Return the peers that may ask for signatures with each share, by its id. The shares must have their users."""
-    ids = {share.id: set(filter(None, (share.policy_id, share.user.default_policy_id))) for share in shares}
+    return callers_under((share.id, share.policy_id, share.user.default_policy_id) for share in shares)
+
+
+def callers_under(shares: Iterable[tuple[UUID, UUID | None, UUID | None]]) -> dict[UUID, set[str]]:
+    """Return the result of `callers_by_share` from the ids of each share, its policy and its user's default policy."""
+    ids = {share: set(filter(None, policies)) for share, *policies in shares}
     policies = Policy.objects.filter(id__in=set().union(*ids.values())).exclude(callers=[]).prefetch_related("rules")
     granted = {policy.id: effective_callers(policy, policy.rules.all()) for policy in policies}
     return {share: {name for policy_id in own for name in granted.get(policy_id, ())} for share, own in ids.items()}

@@ -95,11 +95,6 @@ def insert_statement_later(*, subject: bytes, digest: bytes, preimage: bytes) ->
     execute_later(statement, [subject, digest, preimage])
 
 
-def vertex_public_key() -> str | None:
-    """Return the public half of this vertex's identity key (PEM), or None before a worker has made it."""
-    return next((pem for (pem,) in fetch("SELECT public_pem FROM keys_node", [])), None)
-
-
 def lock_new_heads() -> list[tuple[PeerHead, PeerHead | None]]:
     """Lock up to 500 heads that were not compared yet. Return each once for every head to compare it with.
 

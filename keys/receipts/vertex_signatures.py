@@ -15,7 +15,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from keys import vertex_identity
 from keys.cards.signed import digits_of
-from keys.receipts import queries, signed
+from keys.receipts import signed
 from keys.receipts.signed import Receipt
 from mpc.hashing import TH
 from mpc.identity import Identity
@@ -26,7 +26,7 @@ _PREFIX = b"vertex-receipt:"
 
 def own_key() -> ec.EllipticCurvePrivateKey | None:
     """Return this vertex's identity key, or None before a worker has made it. Only workers can call this."""
-    pem = queries.vertex_public_key()
+    pem = vertex_identity.public_pem()
     return None if pem is None else _private_key(pem)
 
 

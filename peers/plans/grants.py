@@ -8,7 +8,7 @@ import msgspec
 from msgspec import Meta, Struct, structs
 
 from keys.models import ApiUser, KeyShare, Rule
-from keys.policies.callers import callers_by_share, judges_content
+from keys.policies.callers import callers_by_share, callers_under, judges_content
 from keys.policies.received_rules import why_unusable
 from keys.policies.schedules import refresh_days
 from peers.day_holders import day_holders
@@ -133,8 +133,8 @@ def withdrawn(state: PlanState) -> list[KeyState]:
     plan, idle = state.content, state.in_stage("idle")
     if state.joins or not (idle and plan.joining and state.own in state.callers):
         return []
-    shares = KeyShare.objects.filter(id__in=[key.share_id for key in idle]).select_related("user")
-    callers = callers_by_share(shares.only("policy", "user__default_policy"))
+    shares = KeyShare.objects.filter(id__in=[key.share_id for key in idle])
+    callers = callers_under(shares.values_list("id", "policy", "user__default_policy"))
     stated, names = _decode(state.callers[state.own].text), state.members.name
     keeping = {number: names(vertex) for number, vertex in enumerate(plan.members) if vertex in plan.new}
     return [
