@@ -183,15 +183,17 @@ def _move_many(
     shares: list[list[VertexShare]],
     idle: Mapping[str, float],
     *options: str,
+    back: bool = False,
 ) -> dict[str, float]:
     """Run `vertex-client move` with these options, and approve at each vertex. Return the CPU seconds for each key.
 
-    Raise RuntimeError unless all keys have moved.
+    The fourth vertex replaces the third, or with `back` the reverse. Raise RuntimeError unless all keys have moved.
     """
     keys = [first.public_key for first, *_ in shares]
     vertices, since = cluster.vertices[:PARTIES], datetime.now(UTC)
     command = python("-m", "vertex_client", "--cluster", cluster.run_dir, "move", *keys, *options)
-    command += ["--from", vertices[-2].name, "--to", vertices[-1].name, "--timeout", str(CLIENT_TIMEOUT)]
+    leaver, joiner = (vertices[3], vertices[2]) if back else (vertices[2], vertices[3])
+    command += ["--from", leaver.name, "--to", joiner.name, "--timeout", str(CLIENT_TIMEOUT)]
     environment = base_env() | {"PYTHONPATH": str(Path(vertex_client.__file__).parent.parent)}
 
     def move() -> None:
@@ -211,7 +213,7 @@ def _move_many(
     before = _cpu_of_ended_children()
     used = _cpu_of(move, len(keys), idle) | {"client": (_cpu_of_ended_children() - before) / len(keys)}
     held = [len(queries.active_keys(database).intersection(keys)) for database in databases]
-    if held != [len(keys), len(keys), 0, len(keys)]:
+    if held != [0 if vertex is leaver else len(keys) for vertex in vertices]:
         raise RuntimeError(f"not every key has moved: the vertices hold {held} of them")
     return used
 

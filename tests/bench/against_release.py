@@ -7,8 +7,7 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from functools import partial
-from itertools import count
+from itertools import count, cycle
 from pathlib import Path
 
 import psycopg
@@ -61,16 +60,16 @@ def _signing(cluster, idle, rules, called, callers, signatures):
     return lambda: sum(move._cpu_of(sign_all, signatures, idle).values())
 
 
-def _move(cluster, idle):
-    """Move new keys through one vertex. Return the CPU seconds of one."""
-    with ExitStack() as stack:
-        urls = [vertex.database_url for vertex in cluster.vertices]
-        databases = [stack.enter_context(psycopg.connect(url, autocommit=True)) for url in urls]
-        keys = move._generate(cluster, databases)
-        for shares in keys:
-            for share in shares:
-                peers.wait_for_names(share)
-        return sum(move._move_many(cluster, databases, keys, idle, "--through", cluster.vertices[0].name).values())
+def _moving(cluster, idle, stack):
+    """Return a function that moves new keys there or back through one vertex, and returns the CPU seconds of one."""
+    urls = [vertex.database_url for vertex in cluster.vertices]
+    databases = [stack.enter_context(psycopg.connect(url, autocommit=True)) for url in urls]
+    keys, ways = move._generate(cluster, databases), cycle([False, True])
+    for shares in keys:
+        for share in shares:
+            peers.wait_for_names(share)
+    through = "--through", cluster.vertices[0].name
+    return lambda: sum(move._move_many(cluster, databases, keys, idle, *through, back=next(ways)).values())
 
 
 def _compare(name, bar, today, release, *, turns):
@@ -106,7 +105,7 @@ def main():
         for name, (*way, bar) in WAYS.items() if only != "moves" else ():
             _compare(name, bar, *(_signing(cluster, idle, *way) for cluster in both), turns=TURNS)
         if only != "signatures":
-            moves = (partial(_move, cluster, idle) for cluster in both)
+            moves = (_moving(cluster, idle, stack) for cluster in both)
             _compare(f"each of {move.AT_ONCE} moved keys", MOVE_BAR, *moves, turns=1)
 
 

@@ -1,4 +1,4 @@
-"""The work of a signature, at all vertices together. A change that adds some must change `WORK`."""
+"""The work of a signature and of a moved key, at all vertices together. A change that adds some must change `WORK`."""
 
 import re
 from collections import Counter
@@ -9,7 +9,8 @@ import pytest
 
 from cluster.caller import new_room
 from cluster.transfers import ETHER, transfer
-from tests.outside_calls.calls import ok
+from reshare.engine.unsigned_receipts import _signers_of_reshared
+from tests.outside_calls.calls import Move, ok
 
 pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("heartbeats")]
 
@@ -23,16 +24,19 @@ class Work(NamedTuple):
     exchanges: int
 
 
-# The key is 2-of-3. The signatures are ECDSA payments under two rules with limits.
+# Each key is 2-of-3. The signatures are ECDSA payments under two rules with limits. The moved key is Ed25519.
 WORK = {
     "through one vertex": Work(87, 45, 8, 10),
     "in a room": Work(78, 42, 8, 8),
+    "moved key": Work(799, 567, 160, 39),
 }
 _WRITES = re.compile(r"\b(INSERT|UPDATE|DELETE|SHARE|audit_append)\b")
 _UNFLUSHED = ("'synchronous_commit', 'off'", "INTO keys_partyoffer")  # a signature's claim, and an unchanged offer
+# The steps of a plan serve all its keys, and their number depends on how long operators take.
+_FOR_EACH_KEY = ("keys/sessions/", "keys/shares/", "keys/receipts/", "reshare/protocol/", "reshare/engine/")
 
 
-def work_of(calls):
+def work_of(calls, counts=lambda call: True):
     """Count outside calls. A commit is flushed if its transaction has a statement that can write or lock a row."""
     counted, is_open, has_written = Counter(), False, False
     for call in calls:
@@ -45,7 +49,8 @@ def work_of(calls):
             if not is_open:
                 found["flushed_commits"] += has_written and statement != "ROLLBACK"
                 has_written = False
-        counted += found
+        if counts(call):
+            counted += found
     return Work(*(counted[name] for name in Work._fields))
 
 
@@ -67,3 +72,12 @@ def test_lone_signature_takes_the_listed_work(installed, way, callers):
         world.seams.record(None)
         sign(world, users, callers, nonce=1)
         assert work_of(world.seams.calls) == WORK[way]
+
+
+def test_moved_key_takes_the_listed_work(installed):
+    world, users = installed
+    _signers_of_reshared.cache_clear()  # an earlier test may have moved a share with the same id
+    with world.running(Move.names):
+        calls = Move(world, users, "ed25519").run()
+    work = work_of(calls, lambda call: call.process == "worker" and call.function.startswith(_FOR_EACH_KEY))
+    assert work == WORK["moved key"], "\n".join(map(str, calls))
