@@ -9,7 +9,7 @@ A lock belongs to a database connection, not to a transaction. It is lost if the
 from collections.abc import Hashable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from itertools import compress
-from typing import TypeVar
+from typing import TypeVar, cast
 
 from django.db import connection
 from django.db.backends.base.base import BaseDatabaseWrapper
@@ -28,7 +28,8 @@ def locked_fairly(model: type[M], *, no_key: bool = False) -> QuerySet[M]:
     A release that comes later waits for this transaction. Read whole rows, because `values` would drop the queue.
     """
     queue = queries.row_queue(f"{model._meta.db_table}.{model._meta.pk.column}", shared=False)
-    return model._default_manager.select_for_update(no_key=no_key).annotate(queue=RawSQL(queue, ()))  # noqa: S611
+    rows = model._default_manager.select_for_update(no_key=no_key).annotate(queue=RawSQL(queue, ()))  # noqa: S611
+    return cast("QuerySet[M]", rows)
 
 
 def queued(*lock: Hashable) -> AbstractContextManager[None]:

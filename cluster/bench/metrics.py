@@ -1,4 +1,4 @@
-"""The CPU time that the metrics of one signature cost a signer, compared with that of the signature."""
+"""The CPU time that metrics and a signed request cost a signer, each compared with that of a signature."""
 
 import json
 import statistics
@@ -21,7 +21,7 @@ BAR = 3.0  # percent
 
 
 def measure(cluster: Cluster) -> Iterator[Figure]:
-    """Yield the cost of a signature's metrics in percent of a signer's CPU time for a 2-of-3 ECDSA key over REST.
+    """Yield both costs in percent of a signer's CPU time for a 2-of-3 ECDSA key over REST.
 
     Each process flushes its counts every `EVERY` seconds. The signatures that one client makes meanwhile share that.
     """
@@ -37,18 +37,21 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
                 bench.sign(key[:2])
             seconds, used = time.monotonic() - begun, sum(service.cpu_of_children().values()) - before
             signature = (used - sum(idle.values()) * seconds) / (2 * EACH)
-            times = _record_in_a_loop(cluster.vertices[0])
+            times = _times_of("node.metrics_cost", LOOPS, cluster.vertices[0])
+            times |= _times_of("cluster.bench.signed_requests", LOOPS // 100, cluster.vertices[0])
             flushes = len(PROCESSES) * times["flush"] * seconds / EACH / EVERY
             rounds.append({"signature": signature, "share of flushes": flushes, **times})
     percent = statistics.median(100 * (x["recording"] + x["share of flushes"]) / x["signature"] for x in rounds)
     more = {f"{name} ms": 1000 * statistics.median(each[name] for each in rounds) for name in rounds[0]}
     yield Figure("metrics cpu of a signature", percent, "%", BAR, more)
+    percent = statistics.median(100 * times["signed request"] / times["signature"] for times in rounds)
+    yield Figure("cpu of checking a signed request", percent, "%", BAR)
 
 
-def _record_in_a_loop(vertex: Vertex) -> dict[str, float]:
-    """Return the times of `node.metrics_cost`. It counts under another name, so that the vertex's totals stay true."""
+def _times_of(module: str, loops: int, vertex: Vertex) -> dict[str, float]:
+    """Return the times of a module's `measure`. It runs under another name, so that the vertex's totals stay true."""
     env = vertex.worker_env | {"VERTEX_NAME": "bench-metrics"}
-    program = f"import json; from node.metrics_cost import measure; print(json.dumps(measure({LOOPS})))"
+    program = f"import json; from {module} import measure; print(json.dumps(measure({loops})))"
     argv = manage(vertex.checkout, "shell", "--no-imports", "--command", program)
     done = subprocess.run(argv, env=env, cwd=vertex.checkout, stdout=subprocess.PIPE, check=True)
     return dict(json.loads(done.stdout))

@@ -9,6 +9,7 @@ from django.conf import settings
 from keys import vertex_identity
 from keys.models import KeyShare, Policy
 from keys.policies.callers import callers_by_share, effective_callers
+from keys.policies.signed_by import shares_with_rule
 from peers.parties.statements import last_statements
 from peers.plans.members import fingerprint
 
@@ -61,6 +62,24 @@ def signers_of(share: KeyShare) -> HolderRows | None:
     is_idle = not any(may_get(name, rows) for name in (own, *(rows[0].callers or ())))
     refusing = [peer.name for peer in peers if is_idle and peer.callers is not None and own not in peer.callers]
     return HolderRows(rows, alone, perhaps, refusing)
+
+
+class SignedRequests(NamedTuple):
+    """The holders of a key that have the rule `signed_by`, and the number of them that leaves no quorum without it."""
+
+    holders: list[str]
+    needed: int
+
+    @property
+    def protects(self) -> bool:
+        return len(self.holders) >= self.needed
+
+
+def signed_requests_of(share: KeyShare) -> SignedRequests | None:
+    """Return which holders require signed requests, by their last statements. Return None if none does."""
+    own = [settings.VERTEX_NAME] if shares_with_rule([share.id]) else []
+    peers = sorted(party.peer.name for party in last_statements(share.parties).values() if party.has_signed_by)
+    return SignedRequests(own + peers, len(share.parties) - (share.threshold or 0) + 1) if own or peers else None
 
 
 def callers_of_policy(policy: Policy) -> str:

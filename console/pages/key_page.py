@@ -130,6 +130,7 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         .select_related("share")
         .order_by("created_at"),
         "signers": callers.signers_of(share) if share.state in KeyShare.SIGNING else None,
+        "signed_requests": callers.signed_requests_of(share) if share.state in KeyShare.SIGNING else None,
         **attaching.policies_of_key(request, share),
         "callers": callers.callers_of_key(share),
         "waiver": callers.waiver_of_key(share),

@@ -56,11 +56,12 @@ def call_summary(case: Case) -> Summary:
     }
     caller: list[Fact] = [("API key", statement["api_key"])] if "api_key" in statement else []
     held: list[Fact] = [("held by the rule", statement["rule"])] if statement["rule"] else []
+    signed: list[Fact] = [("request signed by", ", ".join(statement["signed_by"]))] if "signed_by" in statement else []
     return replace(
         summary,
-        facts=[*summary.facts, *held, ("owner", statement["user"]), *facts(request, "request: ", case.names)],
+        facts=[*summary.facts, *signed, *held, ("owner", statement["user"]), *facts(request, "request: ", case.names)],
         ids=[*summary.ids, *caller],
-        replaces=[*summary.replaces, "action", "request", "rule", "user", "api_key", "peer", "asked_by"],
+        replaces=[*summary.replaces, "action", "request", "rule", "user", "api_key", "peer", "asked_by", "signed_by"],
         asked_by=f"peer:{statement['peer']}" if "peer" in statement else statement.get("asked_by", ""),
         until=_open_until(statement),
     )

@@ -25,13 +25,14 @@ from console.toolkit.wording.plans import (
     old_quorum,
     only_asks_itself,
 )
-from console.toolkit.wording.rules import how_often
+from console.toolkit.wording.rules import how_often, signed_by_warnings
 from console.toolkit.wording.summaries import Case, Summary
 from keys.models import ApiUser
 from keys.users import api_keys_issued
 from peers.models import Plan
 from reshare.models import Move
 from reshare.orders.move_decision import CHANGED_KEYS
+from vertex_input.repeated_rules import RepeatedRules
 
 Statement = Mapping[str, Any]
 _UNUSUAL = {
@@ -160,6 +161,7 @@ def _warnings_about_terms(case: Case) -> Iterator[Text]:
         yield format_html(_WAIVER, listed(terms["callers"]))
     if statement["policies"] and not terms["take_rules"]:
         yield "The rules that the other vertices pass on won't apply here."
+    yield from _only_signed_by(statement)
     if issued := terms.get("api_keys_of_owner"):
         yield _api_keys_text(terms["owner"], issued)
     if (closed := terms["keys_without_callers"]) and not only_asks_itself(statement["plan"]):
@@ -177,6 +179,17 @@ def _warnings_about_terms(case: Case) -> Iterator[Text]:
             "This is a standing approval: no operator is asked about further keys like this one. "
             "A rule's limits count for each key, unless it counts all keys together."
         )
+
+
+def _only_signed_by(statement: Statement) -> set[str]:
+    """Return the warning if a key can get a policy in which only `signed_by` judges what is signed."""
+    terms = statement["terms"]
+    own = [terms[field] for field in ("policy", "default_policy") if terms[field]]
+    repeated, own_rules = RepeatedRules([*own, *statement["policies"]]), [r for policy in own for r in policy["rules"]]
+    taken = [policy["rules"] for policy in statement["policies"] if terms["take_rules"]] or [[]]
+    if len(statement["plan"]["keys"]) == 1:  # it gets all of them
+        taken = [list(chain(*taken))]
+    return {text for rules in taken for text in signed_by_warnings({"rules": own_rules + rules}, repeated)}
 
 
 def _number(names: str) -> int:

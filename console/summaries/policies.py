@@ -9,7 +9,7 @@ from django.utils.html import format_html
 from console.summaries.words import key_text, policies_text
 from console.toolkit.wording.labels import Fact, Text, bold, counted, quoted, whole
 from console.toolkit.wording.policy_change import change_warnings, move_advice
-from console.toolkit.wording.rules import how_often, rule_sentences, sentences_html
+from console.toolkit.wording.rules import how_often, rule_sentences, sentences_html, signed_by_warnings
 from console.toolkit.wording.summaries import Case, Summary
 from transactions.amounts import smallest_units
 from transactions.chains import chain_name
@@ -64,7 +64,9 @@ def remove_rule_summary(case: Case) -> Summary:
         "remove the rule {} from the policy {}, which covers {}", *names, counted(statement["keys"], "key")
     )
     final = "The rule can be added again, but what is signed without it stays signed."
-    return Summary(wish, final, facts=_rule_facts(statement), replaces=["removed", "kind", "parameters", "policy"])
+    staying = [rule for rule in statement["policy"]["rules"] if rule["name"] != statement["removed"]]
+    warnings = list(signed_by_warnings({"rules": staying}))
+    return Summary(wish, final, warnings, _rule_facts(statement), replaces=["removed", "kind", "parameters", "policy"])
 
 
 def _rule_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:

@@ -59,6 +59,16 @@ def call_digest(
 
     ``body`` is JSON. ``query`` has the values of each query parameter, and ``path`` has the ids in the URL's path.
     """
-    parts = (msgspec.json.encode(part, order="deterministic") for part in (body, query, path or {}))
+    parts = (msgspec.json.encode(part, order="deterministic") for part in (_unsigned(body), query, path or {}))
     # Include a key in the hash. Otherwise anybody who reads the hash could test guesses of a secret in the request.
     return TH("request", settings.SECRET_KEY.encode(), action.encode(), *parts)
+
+
+def _unsigned(body: Any, *, in_batch: bool = False) -> Any:
+    """Return a body without `request_signatures`, because a request that is signed again is the same request."""
+    if not isinstance(body, dict):
+        return body
+    kept = {name: value for name, value in body.items() if name != "request_signatures"}
+    if not in_batch and isinstance(requests := body.get("sign_requests"), list):
+        kept["sign_requests"] = [_unsigned(request, in_batch=True) for request in requests]
+    return kept

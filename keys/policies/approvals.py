@@ -147,6 +147,8 @@ def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule
         "api_key": call.api_key if rule is None else "",
         **call.origin,
     }
+    if call.signed_by:
+        arguments["signed_by"] = list(call.signed_by)
     if call.not_after is not None:  # no call keeps an approval valid for longer than a proposal stays open
         arguments["not_after"] = max(0, min(call.not_after, int((clock.now() + audit.PROPOSAL_LIFE).timestamp())))
     holding = rule or next(iter(instead_of), None)

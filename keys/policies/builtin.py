@@ -11,6 +11,7 @@ from keys.policies.ethereum import EthereumRule
 from keys.policies.fields import ClockField, TimeZoneField, WeiField, choices_field
 from keys.policies.request import ACTIONS, GuardedCall
 from keys.policies.rule_kind import KINDS_WITH, BuiltIn, RuleParameters
+from keys.policies.signed_by import SignedBy
 from keys.policies.transfers.rule import Transfers
 from keys.policies.windows import WEEKDAYS, is_open
 from keys.validation.fields import HexField, StrictIntegerField, StrictListField
@@ -182,6 +183,7 @@ KINDS: dict[str, BuiltIn] = {
         TimeWindow(),
         Rate(),
         OperatorApproval(),
+        SignedBy(),
     )
 }
 for _kind in KINDS.values():

@@ -19,7 +19,7 @@ from vertex.locks import locked_fairly
 
 PeerFinder = Callable[[Collection[str]], Mapping[str, str]]
 _FINDERS: list[PeerFinder] = []
-_JUDGING = "transfers, ethereum, message_prefix, a rule server, or operator_approval for sign"
+_JUDGING = "transfers, ethereum, message_prefix, signed_by, a rule server, or operator_approval for sign"
 
 
 def register(finder: PeerFinder) -> None:

@@ -25,7 +25,11 @@ from keys.policies.claims import Approval
 from keys.policies.counts import LimitExceeded, Planned, Usage
 from keys.policies.external import NoServerApproval, ask_server
 from keys.policies.request import Action, GuardedCall
+from keys.policies.rule_kind import SharedReason
+from keys.policies.signed_by import SignedBy, signers_of
 from vertex.errors import ApiError
+
+_BESIDE_CALL = ("asker", "request_signatures", "signed_by")  # in a stored permit, where older workers ignore them
 
 
 class Binding(NamedTuple):
@@ -57,14 +61,14 @@ class Permit:
         # Only if they are set, so that a worker of the previous release can read the permits of other calls.
         call |= {name: value for name in ("peer", "not_after") if (value := getattr(self.call, name)) not in ("", None)}
         checks = {"operators": self.operators, "decided": self.decided, "servers": self.servers}
-        asker = {"asker": self.call.asker} if self.call.asker else {}
-        return {"asked": call, "heard": self.approved_until, **checks, **asker}
+        beside = {name: value for name in _BESIDE_CALL if (value := getattr(self.call, name))}
+        return {"asked": call, "heard": self.approved_until, **checks, **beside}
 
     @classmethod
     def from_data(cls, share: KeyShare, data: Mapping[str, Any]) -> "Permit":
         # A session that an older release stored may lack `servers` and `decided`.
         decided, servers = data.get("decided", False), data.get("servers", True)
-        call = GuardedCall(share, **data["asked"], asker=data.get("asker", ""))
+        call = GuardedCall(share, **data["asked"], **{name: data[name] for name in _BESIDE_CALL if name in data})
         return cls(call, data["operators"], decided, data["heard"], servers)
 
 
@@ -79,7 +83,8 @@ class Denied(ApiError):
     ) -> None:
         text = f"rule {rule.name}: {reason}" if rule is not None else reason
         super().__init__("policy_validation_failed", text, decision_id=decision)
-        self._call, self._rule, self.reason, self.waits = call, rule, reason, waits
+        self._call, self._rule, self.reason, self.waits = call, rule, str(reason), waits
+        self.shared_cause = reason.cause if isinstance(reason, SharedReason) else ""
 
     def record(self) -> None:
         """Record this refusal as an audit event.
@@ -142,6 +147,7 @@ def policy_check(
     bindings = _bindings(share)
     with denials_recorded():
         _check_peers([call], bindings)
+        call = _with_signers(call, bindings)
         _check_rules(call, bindings)
         planned = Planned() if planned is None else planned
         operators = operators or _needs_operators(call, bindings)
@@ -288,6 +294,14 @@ def _check_peers(calls: Iterable[GuardedCall], bindings: Sequence[Binding]) -> N
         granted.add(call.peer)
 
 
+def _with_signers(call: GuardedCall, bindings: Iterable[Binding]) -> GuardedCall:
+    """Return the call with the names of the listed keys that have signed it."""
+    if not call.request_signatures:
+        return call
+    by_rule = (signers_of(call, rule.parameters, now) for _, rule, now in bindings if rule.kind == SignedBy.name)
+    return replace(call, signed_by=sorted(set[str]().union(*by_rule)))
+
+
 def _check_rules(call: GuardedCall, bindings: Iterable[Binding]) -> None:
     """Raise Denied if a rule refuses the call because of its fields or the time."""
     for binding in bindings:
@@ -374,7 +388,7 @@ def _reason_now(call: GuardedCall, binding: Binding) -> str | None:
     policy, rule, _ = binding
     try:
         if (reason := _refusal(call, binding)) is not None:
-            return reason
+            return str(reason)
         if _escapes_rule(call, binding):
             free = f"the rule doesn't bind the new quorum, and policy {policy.name} doesn't allow that"
             return f"two operators must approve: {free}"

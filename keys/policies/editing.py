@@ -26,6 +26,7 @@ from keys.policies.changes import (
 )
 from keys.policies.content import callers_of, content_of
 from keys.policies.external import check_key
+from keys.policies.signed_by import SignedBy
 from keys.policies.spent import take_over_counts
 from keys.policies.waiting import end_refused_sessions
 from keys.signals import callers_changed
@@ -145,6 +146,7 @@ def policy_rule_add(*, policy_id: UUID, rule_id: UUID, actor: str) -> None:
         check_added_rule(policy, rule)
         policy.rules.add(rule)
         take_over_counts([rule], keys_under(policy))
+        _inform_holders(policy, rule)
         record_change("policy.rule_added", actor, str(policy.id), rule=str(rule.id))
         end_refused_sessions(keys_under(policy))
 
@@ -206,7 +208,13 @@ class RemoveRule(DecisionKind):
 def _remove(policy: Policy, rule: Rule, by: Authority) -> None:
     actor = actor_of(by, loosens=is_used(policy))
     policy.rules.remove(rule)
+    _inform_holders(policy, rule)
     record_change("policy.rule_removed", actor, str(policy.id), rule=str(rule.id))
+
+
+def _inform_holders(policy: Policy, changed: Rule) -> None:
+    if changed.kind == SignedBy.name:
+        callers_changed.send(sender=Policy, shares=keys_under(policy))
 
 
 def _check_held(policy: Policy, rule: Rule) -> None:

@@ -44,7 +44,8 @@ class GuardedCall:
     name of the peer that asks for a signature, or empty. ``not_after``: the time until which the call stays open
     for approvals, in Unix seconds by the database's clock. ``asker``: the actor that has asked all vertices for a
     refresh or a move, or empty if that is the key's user. It needs no grant, and has counts and approvals of its own.
-    For a backup, it is the operator who downloads it.
+    For a backup, it is the operator who downloads it. ``request_signatures`` are not part of ``request``, which logs
+    and decisions keep, because their reader could send them again. ``signed_by``: the listed keys that have made them.
     """
 
     share: KeyShare
@@ -55,6 +56,8 @@ class GuardedCall:
     peer: str = ""
     not_after: int | None = None
     asker: str = ""
+    request_signatures: Sequence[str] = ()
+    signed_by: Sequence[str] = ()
 
     @classmethod
     def from_fields(
@@ -71,7 +74,8 @@ class GuardedCall:
         """Return the call that has these validated fields."""
         request = plain({name: value for name, value in fields.items() if name != "room_size"})
         asker = "" if asker == f"user:{share.user_id}" else asker
-        return cls(share, action, request, request.pop("extra_data", None), api_key, peer, not_after, asker)
+        extra_data, signatures = request.pop("extra_data", None), request.pop("request_signatures", ())
+        return cls(share, action, request, extra_data, api_key, peer, not_after, asker, signatures)
 
     @property
     def actor(self) -> str:

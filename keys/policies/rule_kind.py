@@ -2,7 +2,7 @@
 
 from collections.abc import Mapping
 from datetime import datetime
-from typing import Any, ClassVar
+from typing import Any, ClassVar, Self
 
 from rest_framework import serializers
 
@@ -44,6 +44,18 @@ class RuleParameters(RequestSerializer):
                 text = f"It belongs to a rule of kind {' or '.join(KINDS_WITH[name])}. This kind has: "
                 raise serializers.ValidationError({name: [f"{text}{', '.join(self.fields)}."]})
         super().check_names(data)
+
+
+class SharedReason(str):
+    """The reason for a refusal, with a `cause` that a peer may learn. The cause reveals none of the rule's values."""
+
+    __slots__ = ("cause",)
+    cause: str
+
+    def __new__(cls, text: str, cause: str) -> Self:
+        reason = super().__new__(cls, text)
+        reason.cause = cause
+        return reason
 
 
 class BuiltIn:

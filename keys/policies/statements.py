@@ -76,6 +76,7 @@ def statement_of(share: KeyShare, arguments: Mapping[str, Any]) -> dict[str, Any
         "rule": arguments["rule"],
         **({} if origin else {"api_key": arguments["api_key"] or "any of this user"}),
         **({} if not_after is None else {"open_until": f"{datetime.fromtimestamp(not_after, UTC):%F %T} UTC"}),
+        **({"signed_by": arguments["signed_by"]} if "signed_by" in arguments else {}),
         **arguments.get("shown", {}),
         **describe_call(call),
     }

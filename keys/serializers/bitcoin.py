@@ -6,7 +6,7 @@ from typing import Any
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
 
-from keys.serializers.calls import SignersField
+from keys.serializers.calls import RequestSignaturesField, SignersField
 from keys.serializers.rooms import NOT_COMPARED
 from keys.validation.fields import HexField, KeyIdField
 from keys.validation.unknown_fields import OFF, RequestSerializer, UnsupportedField
@@ -52,3 +52,4 @@ class PsbtSerializer(RequestSerializer):
     psbt = PsbtField(help_text="Version 0 or 2. All inputs must be this key's.")
     signers = SignersField()
     extra_data = HexField(required=False, allow_null=True)
+    request_signatures = RequestSignaturesField()

@@ -23,6 +23,7 @@ from keys.validation.fields import (
 )
 from keys.validation.unknown_fields import OFF, RequestSerializer, UnsupportedField
 from vertex.errors import ApiError
+from vertex_input.signed_requests import MAX_LENGTH, MAX_SIGNATURES
 
 MAX_MESSAGE = 65_536  # maximum length of a message for Ed25519 and BIP340, in bytes; ECDSA signs a hash
 NO_TWEAK = UnsupportedField("Only BIP340 keys take a tweak. Leave it out, or use a key of the routes /bip340.", ("0x",))
@@ -50,6 +51,20 @@ class KeygenSerializer(IdListMixin, RoomSerializer):
 
     num_parties = QuorumField()
     threshold = QuorumField()
+
+
+class RequestSignaturesField(StrictListField):
+    """The callers' signatures of a request. Only the rule `signed_by` reads them."""
+
+    def __init__(self) -> None:
+        long = {"max_length": "A request signature may have at most {max_length} characters."}
+        super().__init__(
+            child=StrictCharField(max_length=MAX_LENGTH, error_messages=long),
+            max_length=MAX_SIGNATURES,
+            required=False,
+            allow_null=True,
+            help_text="For keys with the rule `signed_by`: a compact JWS of this request from each caller.",
+        )
 
 
 class SignersField(StrictListField):
@@ -83,6 +98,7 @@ class SignSerializer(RoomSerializer):
     )
     # Data for rule servers, deleted when the call ends.
     extra_data = HexField(required=False, allow_null=True)
+    request_signatures = RequestSignaturesField()
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         if not isinstance(self, InBatch):  # a batch checks its requests together with the fields beside them

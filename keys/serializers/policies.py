@@ -12,6 +12,7 @@ from keys.policies.external import ALGORITHMS
 from keys.policies.request import ACTIONS
 from keys.policies.rule_kind import PARAMETER_SYNONYMS
 from keys.serializers.bitcoin import PsbtField, PsbtSerializer
+from keys.serializers.calls import RequestSignaturesField
 from keys.serializers.effects import Described
 from keys.serializers.ethereum import EthereumFields, check_ethereum_fields
 from keys.validation.fields import (
@@ -166,6 +167,7 @@ class EvaluatedSignSerializer(EthereumFields):
     derivation_path = PathField(required=False, allow_null=True)
     tweak = TweakField(required=False, allow_null=True)
     extra_data = HexField(required=False, allow_null=True)
+    request_signatures = RequestSignaturesField()
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         check_ethereum_fields(attrs)
@@ -188,6 +190,7 @@ class EvaluatedPsbtSerializer(RequestSerializer):
 
     psbt = PsbtField()
     extra_data = HexField(required=False, allow_null=True)
+    request_signatures = RequestSignaturesField()
 
 
 class EvaluateSerializer(RequestSerializer):

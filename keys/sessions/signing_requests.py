@@ -146,13 +146,18 @@ def digests_for_log(session: ProtocolSession, indices: Iterable[int]) -> list[di
 
 
 def releases_for_log(session: ProtocolSession, indices: Sequence[int]) -> list[dict[str, Any]]:
-    """Return the data for the events `sign.released`: those of `digests_for_log`, with each request's effects."""
+    """Return the data for the events `sign.released`: those of `digests_for_log`, with effects and callers' names."""
     items = items_of(session)
     accepted = [items[index] for index in indices if "error" not in items[index]]
     return [
-        data | effects_for_log(session.share, item, item.get("path", ()))
+        data | effects_for_log(session.share, item, item.get("path", ())) | _signed_by(item)
         for data, item in zip(digests_for_log(session, indices), accepted, strict=True)
     ]
+
+
+def _signed_by(item: SigningItem) -> dict[str, list[str]]:
+    names = item.get("permit", {}).get("signed_by")
+    return {"signed_by": names} if names else {}
 
 
 def params_without_messages(session: ProtocolSession) -> dict[str, Any]:

@@ -20,7 +20,8 @@ class RequestedSignature(Struct, frozen=True, omit_defaults=True):
     """One request for a signature. `body` has the fields of the call that state what is signed.
 
     With `may_wait`, the request stays open until `not_after` if operators must approve it. `request_id` is the
-    caller's X-Request-Id, which the recipient must validate.
+    caller's X-Request-Id, which the recipient must validate. `request_signatures` stand beside `body`, because
+    release 0.3.0 refuses a body with an unknown field.
     """
 
     id: UUID
@@ -28,6 +29,7 @@ class RequestedSignature(Struct, frozen=True, omit_defaults=True):
     not_after: Time
     may_wait: bool = False
     request_id: str = ""
+    request_signatures: list[str] = []
 
 
 class Invitation(Letter, frozen=True, tag="sign"):
@@ -47,11 +49,15 @@ class Invitation(Letter, frozen=True, tag="sign"):
 
 
 class Reply(Struct, frozen=True, omit_defaults=True):
-    """A vertex's reply to one request. It never contains rules or amounts. `decision` is the approval that waits."""
+    """A vertex's reply to one request. It never contains rules or amounts. `decision` is the approval that waits.
+
+    `cause` is one of `keys.policies.signed_by.CAUSES`, or empty.
+    """
 
     outcome: Literal["ready", "approval", "refused", "clock"]
     err_type: Annotated[str, Meta(pattern=r"\A[a-z_]{0,64}\Z")] = ""
     decision: UUID | None = None
+    cause: Annotated[str, Meta(pattern=r"\A[a-z_]{0,64}\Z")] = ""
 
 
 class Answer(Letter, frozen=True, tag="answer"):
@@ -93,11 +99,15 @@ class Settled(Letter, frozen=True, tag="settled"):
 
 
 class Stated(Struct, frozen=True):
-    """The sender's statement that these parties of its own sign for exactly these vertices, at a time by its clock."""
+    """The sender's statement that these parties of its own sign for exactly these vertices, at a time by its clock.
+
+    With `has_signed_by`, they sign only signed requests.
+    """
 
     parties: Annotated[list[Hex32], Meta(max_length=MAX_LISTED)]
     callers: Vertices
     at: Annotated[datetime, Meta(tz=True)]
+    has_signed_by: bool = False
 
 
 Statements = Annotated[list[Stated], Meta(max_length=MAX_LISTED)]

@@ -110,6 +110,7 @@ class PeerParty(models.Model):
     peer = models.ForeignKey(Peer, on_delete=models.CASCADE, related_name="parties")
     # The peer's last statement: the fingerprints of the vertices for which this party signs. Null if it has made none.
     callers = models.JSONField(null=True)
+    has_signed_by = models.BooleanField(default=False, db_default=False)  # whether it states that it has this rule
     stated_at = models.DateTimeField(null=True)  # by the peer's clock
 
     class Meta:

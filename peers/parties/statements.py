@@ -14,6 +14,7 @@ from django.db.models import Q, QuerySet
 from keys import clock
 from keys.models import KeyShare
 from keys.policies.callers import callers_by_share
+from keys.policies.signed_by import shares_with_rule
 from peers.letters.kinds import MAX_LISTED, Stated
 from peers.letters.opening import MAX_SKEW, ReceivedLetter
 from peers.models.peers import CallersChange, PeerParty
@@ -43,9 +44,11 @@ def statements_for(peer: str, parties: Collection[bytes]) -> list[Stated]:
     if not shared:
         return []
     callers, members, groups = callers_by_share(shared), Members.read(), defaultdict(list)
+    with_rule = shares_with_rule([share.id for share in shared])
     for share in shared:
-        groups[tuple(members.vertices(callers[share.id]))].append(bytes(share.identity.public).hex())
-    return [Stated(alike, list(vertices), now) for vertices, alike in groups.items()]
+        vertices = tuple(members.vertices(callers[share.id]))
+        groups[vertices, share.id in with_rule].append(bytes(share.identity.public).hex())
+    return [Stated(alike, list(vertices), now, has_rule) for (vertices, has_rule), alike in groups.items()]
 
 
 def held_by(peer: str, parties: Collection[bytes]) -> set[bytes]:
@@ -59,7 +62,7 @@ def store(received: ReceivedLetter, statements: Iterable[Stated]) -> None:
         if abs(stated.at - received.now) <= timedelta(seconds=MAX_SKEW):
             rows = PeerParty.objects.filter(peer=received.peer, party__in=list(map(bytes.fromhex, stated.parties)))
             older = rows.filter(Q(stated_at=None) | Q(stated_at__lt=stated.at))
-            older.update(callers=sorted(set(stated.callers)), stated_at=stated.at)
+            older.update(callers=sorted(set(stated.callers)), has_signed_by=stated.has_signed_by, stated_at=stated.at)
 
 
 def last_statements(parties: Iterable[str]) -> dict[str, PeerParty]:

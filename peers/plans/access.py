@@ -26,6 +26,7 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     * `former`, `threshold`: the number of further parties that have held the key today, and today's smallest t.
     * `refused`: those that are missing in the last statement of a holder that the plan doesn't name.
     * `refresh_days`, `confirms_refresh`: its schedule, and whether a refresh deletes its share without an operator.
+    * `knows_signed_by`: whether a joining vertex can enforce that rule.
     """
 
     callers: list[int] = []
@@ -37,6 +38,7 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     refused: list[int] = []
     refresh_days: Annotated[int, Meta(ge=1, le=Policy.MAX_REFRESH_DAYS)] | None = None
     confirms_refresh: bool = False
+    knows_signed_by: bool = False
 
 
 @dataclass(frozen=True)

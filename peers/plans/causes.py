@@ -43,6 +43,10 @@ _CODES = {
         "{about} offers only the old multiplication, which {vertex} refuses: upgrade {about}. "
         "To allow the old form, set VERTEX_CORRECTED_ONLY=0 at {vertex} and restart it",
     ),
+    "old_joiner": (
+        _POLICY,
+        "{vertex} requires signed requests, which the release of {about} can't check: upgrade {about}, and ask again",
+    ),
     "many_kits": (_BAD, "this key has as many kits as a reshare can carry: repeat the custodians of one of them"),
     "released": (_FAILED, "{vertex} has sent its part as often as one approval allows: find the fault, and ask again"),
     "stored_there": (_FAILED, "the session has failed at {vertex}, but {about} reports a kit: download it there"),

@@ -11,8 +11,10 @@ from keys.sessions.params import SigningItem
 from keys.views.base import valid
 from vertex.errors import ApiError, as_api_error
 
+SIGNATURES = "request_signatures"
 FIELDS = frozenset(
     {"msg", "hash_algo", "derivation_path", "tweak", "extra_data", "document", "recipient_path", "payment", "psbt"}
+    | {SIGNATURES}
 )
 MAX_BODIES = 700_000  # bytes of all bodies in one letter, which its encoding makes a third longer
 _BESIDE_BODY = 180  # bytes of a request's other fields
@@ -21,7 +23,7 @@ _BESIDE_BODY = 180  # bytes of a request's other fields
 def body_of(item: SigningItem) -> dict[str, Any]:
     """Return the body of the request that has these parameters of a session."""
     call = item["permit"]["asked"]
-    fields = call["request"] | {"extra_data": call["extra_data"]}
+    fields = call["request"] | {"extra_data": call["extra_data"], SIGNATURES: item["permit"].get(SIGNATURES)}
     return {name: value for name, value in fields.items() if name in FIELDS and value is not None}
 
 

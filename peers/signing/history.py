@@ -39,6 +39,7 @@ class PeerStatus(Struct, frozen=True, omit_defaults=True):
     err_type: str = ""
     out: bool = False
     is_changing: bool = False  # a flag, because 0.2.0 can't read a stored request with another outcome
+    cause: str = ""  # as in `Reply`
 
     @classmethod
     def changing(cls, err_type: str, *, out: bool) -> "PeerStatus":

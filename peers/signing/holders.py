@@ -24,6 +24,7 @@ class Holders:
     parties: dict[str, str]
     unnamed: int
     signs: bool = True
+    scheme: str = ""
 
     @classmethod
     def of(cls, share: KeyShare) -> Self:
@@ -34,7 +35,7 @@ class Holders:
         names = list(dict.fromkeys(name for name, _, _ in rows))
         suspended = {name for name, is_suspended, _ in rows if is_suspended}
         unnamed, signs = len(others) - len(held), share.state in KeyShare.SIGNING
-        return cls((share.threshold or 0) - 1, names, suspended, dict(held), unnamed, signs)
+        return cls((share.threshold or 0) - 1, names, suspended, dict(held), unnamed, signs, share.scheme)
 
     def candidates(self, allowed: Collection[str] | None) -> Candidates:
         """Return the peers that may sign. `allowed` are those that the caller has named, or None for all."""

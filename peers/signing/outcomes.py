@@ -6,10 +6,11 @@ from urllib.parse import urlsplit
 from django.conf import settings
 
 from keys.models import KeyShare
+from keys.policies.signed_by import sentence_of
 from keys.sessions import relays
 from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED
 from peers.letters.opening import MAX_SKEW
-from peers.signing.history import NO_LETTERBOX, Candidates, History
+from peers.signing.history import NO_LETTERBOX, Candidates, History, PeerStatus
 from peers.signing.holders import Holders
 from peers.signing.requests import Request
 from vertex.errors import ApiError
@@ -43,7 +44,7 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     history, own_decision = request.history, request.row.decision
     peers = peer_outcomes(request, holders)
     facts = [f"{settings.VERTEX_NAME} {_DID['approval']} (decision {own_decision})"] if own_decision else []
-    facts += map(_sentence, peers)
+    facts += (_sentence(peer, history.statuses.get(peer["name"]), holders.scheme) for peer in peers)
     candidates = holders.candidates(request.row.signers)
     if holders.unnamed and history.signers(candidates, after_approvals=True) is None:
         facts.append(f"{holders.unnamed} of the key's parties could not be matched with a peer: check the cards")
@@ -123,7 +124,9 @@ def _unheard(name: str, history: History) -> str:
     return "unknown" if name in history.strikes or name in history.asked else "not_asked"
 
 
-def _sentence(peer: dict[str, str]) -> str:
+def _sentence(peer: dict[str, str], status: PeerStatus | None, scheme: str) -> str:
     cause = f"decision {peer['decision_id']}" if "decision_id" in peer else peer.get("err_type")
+    if status is not None and peer["outcome"] == "refused":
+        cause = sentence_of(status.cause, scheme) or cause
     did = _DID[peer["outcome"]].format(relays=_hosts(relays.urls()))
     return f"{peer['name']} {did}" + (f" ({_CAUSES.get(cause, cause)})" if cause else "")

@@ -23,7 +23,7 @@ from peers.letters.kinds import Answer, Invitation, Reply, RequestedSignature
 from peers.letters.opening import ReceivedLetter
 from peers.parties import exchange as parties
 from peers.signing import activation, queries
-from peers.signing.bodies import body_of, fields_of
+from peers.signing.bodies import SIGNATURES, body_of, fields_of
 from peers.signing.calls import LONGEST_OPEN
 from peers.signing.counting import count_invited
 from peers.signing.outcomes import left_error
@@ -150,14 +150,17 @@ class _Checked:
         if asked.not_after < self.received.sent:
             raise ApiError("executor_result", "the request has expired")
         not_after = int((self.received.now + self._left(asked)).timestamp()) if asked.may_wait else None
-        fields, peer = fields_of(self.share, asked.body), self.received.peer.name
+        fields, peer = (
+            fields_of(self.share, asked.body | {SIGNATURES: asked.request_signatures}),
+            self.received.peer.name,
+        )
         if "psbt" in fields:
             check_inputs(self.share, fields, signers=len(self.invitation.signers))
         return check_request(share=self.share, fields=fields, planned=planned, peer=peer, not_after=not_after).params
 
     def _reply(self, asked: RequestedSignature, error: ApiError) -> Reply:
         if not (isinstance(error, Denied) and error.waits and error.decision_id):
-            return Reply("refused", error.err_type)
+            return Reply("refused", error.err_type, cause=error.shared_cause if isinstance(error, Denied) else "")
         if asked.may_wait:
             peer, until = self.received.peer, self.received.now + self._left(asked)
             queries.await_decision(error.decision_id, peer_id=peer.id, relay=self.received.relay, until=until)

@@ -53,7 +53,7 @@ def record_parties(topic: UUID, peer: str, *, holds: bool) -> None:
 
 
 def _status(reply: Reply) -> PeerStatus:
-    return PeerStatus(reply.outcome, reply.err_type, out=reply.outcome != "ready")
+    return PeerStatus(reply.outcome, reply.err_type, out=reply.outcome != "ready", cause=reply.cause)
 
 
 def record_status(

@@ -13,7 +13,7 @@ from peers.letters.kinds import MAX_LISTED, Content, Invitation, RequestedSignat
 from peers.letters.sending import PEER_SUSPENDED, send, send_if_possible
 from peers.parties import exchange as parties
 from peers.signing import queries, requests
-from peers.signing.bodies import body_of
+from peers.signing.bodies import SIGNATURES, body_of
 from peers.signing.history import PeerStatus, RequestStep
 from peers.signing.holders import Holders
 from peers.signing.replies import record_local_failure, record_status
@@ -24,15 +24,18 @@ def invitations(
     share: KeyShare, topic: UUID, peers: Mapping[str, str], items: Sequence[SigningItem], *, room: bool
 ) -> dict[str, Content]:
     """Return an invitation for each peer. `peers` has their parties (hex), and `items` the requests' parameters."""
-    asked = [
-        RequestedSignature(
-            UUID(item["operation"]), body_of(item), item["not_after"], item["may_wait"], item["request_id"]
-        )
-        for item in items
-    ]
+    asked = list(map(_requested, items))
     signers = [bytes(share.identity.public).hex(), *peers.values()]
     gid, membership = bytes(share.gid or b"").hex(), parties.membership(share.identity).hex()
     return {name: Invitation(topic, room, gid, party, signers, membership, asked) for name, party in peers.items()}
+
+
+def _requested(item: SigningItem) -> RequestedSignature:
+    body = body_of(item)
+    signatures = body.pop(SIGNATURES, [])
+    return RequestedSignature(
+        UUID(item["operation"]), body, item["not_after"], item["may_wait"], item["request_id"], signatures
+    )
 
 
 def post(topic: UUID, contents: Mapping[str, Content], relay: str) -> dict[str, str]:

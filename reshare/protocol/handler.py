@@ -40,7 +40,7 @@ from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
 from reshare.protocol import kits, queries
-from reshare.protocol.hello import completion_receipts, highest_k, old_quorum_of
+from reshare.protocol.hello import KNOWS_SIGNED_BY, check_joiners, completion_receipts, highest_k, old_quorum_of
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, now_plus
 
@@ -90,9 +90,10 @@ class ReshareHandler(ReplayedHandler):
             raise ApiError("reshare_conflict", "this share is suspended until an operator decides about its use")
         _check_bans(row)
         params = reshare_params(session)
+        sent = [KNOWS_SIGNED_BY] if row.old_share is None else completion_receipts(row)
         params |= {
             "highest_k": highest_k(row),
-            "receipts": [receipt.hex() for receipt in completion_receipts(row)],
+            "receipts": [receipt.hex() for receipt in sent],
             "store_by": settings.VERTEX_STORE_BY,
             "vote_by": settings.VERTEX_VOTE_BY,
             "rules": encode_rules(row.old_share).decode() if row.old_share is not None else "",
@@ -115,6 +116,8 @@ class ReshareHandler(ReplayedHandler):
         row = session.reshare
         try:
             _check_may_deal(session)
+            if row.old_share is not None and row.run != Run.THROUGH:
+                check_joiners(row.old_share, hello)
         except ApiError:
             # The other parties have all hellos too, and need the votes of old parties to abort the attempt.
             if row.old_share is not None:

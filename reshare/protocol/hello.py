@@ -1,16 +1,36 @@
-"""Data about earlier reshares in a hello message: the highest known ballot number, receipts, and the old quorum."""
+"""The data in a reshare's hello message: the highest known ballot number, receipts, and the old quorum."""
 
 from keys.keygen.receipts import sid_of
 from keys.models import KeyShare
+from keys.policies.signed_by import shares_with_rule
 from keys.receipts import receipts
 from keys.receipts.storage_proofs import keygen_statement
+from mpc.identity import encode_keygen_id
 from mpc.keygen import verify_preimage
+from mpc.reshare import HelloComplete
 from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, MAX_RECEIPTS, Description
 from reshare.engine.snapshot import attempt_of, held_rule_receipts
 from reshare.evidence import acceptor_record, preimages
 from reshare.models import Reshare
 from reshare.protocol import queries
 from reshare.rule.facts import tolerated_liars
+from vertex.errors import ApiError
+
+# A joining party sends this in place of receipts. Older releases ignore it there, and would refuse a new field.
+KNOWS_SIGNED_BY = b"rule:signed_by"
+
+
+def check_joiners(share: KeyShare, hello: HelloComplete) -> None:
+    """Raise ApiError if the share has the rule `signed_by`, and a joining party doesn't know that rule.
+
+    Such a party's release advises its operators to drop the rule.
+    """
+    joining = [party for party in hello.new_identities if party not in hello.old_identities]
+    too_old = [party for party in joining if KNOWS_SIGNED_BY not in hello.receipts[party]]
+    if too_old and shares_with_rule([share.id]):
+        parties = ", ".join(map(encode_keygen_id, too_old))
+        text = f"this key requires signed requests, which the release of these joining parties can't check: {parties}"
+        raise ApiError("policy_validation_failed", f"{text}. Ask them to upgrade")
 
 
 def highest_k(row: Reshare) -> int:

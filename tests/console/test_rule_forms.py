@@ -16,6 +16,7 @@ from tests.audit.console import client_of
 from tests.console.pages import visible
 from tests.console.test_key_pages import url
 from tests.console.test_rule_sentences import ADDRESS, SERVER
+from tests.keys.callers import LISTED, TWO_OF_THREE
 from tests.keys.policed import UUID, rule
 from tests.keys.policies.called import new_peers
 
@@ -48,6 +49,10 @@ TYPED: dict[str, tuple[Fields, Fields]] = {
         {"weekdays": ["monday"], "begin": "09:00", "end": "17:30", "timezone": "Europe/Berlin", **SIGN},
     ),
     "allowed_actions": (SIGN, SIGN),
+    "signed_by": (
+        {"keys": "\r\n".join(f"{key['name']}:\r\n{key['public_key']}" for key in LISTED), "required": "2"},
+        TWO_OF_THREE,
+    ),
     "message_prefix": ({"prefixes": "0xDEAD\r\n\r\n00"}, {"prefixes": ["dead", "00"]}),
     "hash_algorithms": ({"algorithms": ["sha256"]}, {"algorithms": ["sha256"]}),
     "external": (
@@ -100,6 +105,11 @@ MISTAKES: list[tuple[str, Fields, str, str]] = [
     ("time_window", {"end": "09:00"}, "end", "equals “From”"),
     ("time_window", {"weekdays": []}, "weekdays", "Tick at least one"),
     ("time_window", {"timezone": "Berlin"}, "timezone", "Europe/Berlin"),
+    ("signed_by", {"keys": LISTED[0]["public_key"]}, "keys", "with its name"),
+    ("signed_by", {"keys": f"Alice\n{LISTED[0]['public_key']}Bob"}, "keys", "missing or cut off"),
+    ("signed_by", {"keys": f"Alice\n{LISTED[0]['public_key']}" * 2}, "keys", "listed twice"),
+    ("signed_by", {"keys": f"Alice\n{LISTED[0]['public_key'].replace('PUBLIC', 'PRIVATE')}"}, "keys", "private key"),
+    ("signed_by", {"required": "4"}, "required", "exceeds the number of keys"),
     ("message_prefix", {"prefixes": "de ad"}, "prefixes", "not a hex digit"),
     ("message_prefix", {"prefixes": "0x"}, "prefixes", "must not be empty"),
     ("external", {"url": "https://other.test/"}, "url", "VERTEX_RULE_HOSTS"),

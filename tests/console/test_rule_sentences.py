@@ -10,6 +10,7 @@ from console.toolkit.forms.rules import RULE_FORMS
 from console.toolkit.wording.rules import KNOWN_KINDS, policy_html, rule_sentences
 from keys.models import Rule
 from keys.policies.builtin import KINDS
+from tests.keys.callers import LISTED, TWO_OF_THREE
 from tests.keys.policies.test_external import OTHER, OURS, RSA, pem
 from transactions.ethereum import checksum_address
 from vertex_input.repeated_rules import RepeatedRules
@@ -29,6 +30,7 @@ VARIED: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
     ),
     "time_window": ({}, {"weekdays": ["sunday"], "begin": "00:01", "end": "23:59", "timezone": "Asia/Tokyo", **SIGN}),
     "rate": ({"calls": 5, "seconds": 60}, {"calls": 6, "seconds": 61, **SIGN}),
+    "signed_by": (TWO_OF_THREE, {"keys": LISTED[:2], "required": 1}),
     "operator_approval": ({}, {"above": "0", **SIGN}),
     "transfers": (
         {"assets": [{"chain": 1, "max_fee": "1", "max_per_day": "1"}, {"chain": "solana", "max_fee": "1"}]},

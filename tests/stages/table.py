@@ -54,7 +54,7 @@ STAGES = (
         "ethereum",
         "check",
         "ethereum",
-        f"{PAYMENTS} README docs/ethereum docs/policies docs/wallets",
+        f"{PAYMENTS} README docs/ethereum docs/policies docs/wallets docs/signed-requests",
         real=True,
         heavy=True,
     ),

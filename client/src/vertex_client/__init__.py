@@ -3,6 +3,7 @@
 from vertex_client.compat.names import add_earlier_names as _add_earlier_names
 from vertex_client.errors import BadAnswer, MoveRejected, QuorumError, StillPending, Unreachable, VertexError
 from vertex_client.quorum import AsyncQuorum, Key, Progress, Quorum, Reshared, Share
+from vertex_client.request_keys import RequestKey, sign_request
 from vertex_client.routes.signing import ToSign
 from vertex_client.vertex import AsyncVertex, Vertex
 from vertex_client.wallets import WalletKey, read_wallet_key
@@ -18,6 +19,7 @@ __all__ = [
     "Progress",
     "Quorum",
     "QuorumError",
+    "RequestKey",
     "Reshared",
     "Share",
     "StillPending",
@@ -27,6 +29,7 @@ __all__ = [
     "VertexError",
     "WalletKey",
     "read_wallet_key",
+    "sign_request",
 ]
 
 _add_earlier_names()

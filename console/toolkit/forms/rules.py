@@ -1,5 +1,6 @@
 """A form for each kind of rule. An empty field never turns a guard off: the operator must choose "No limit"."""
 
+import re
 from typing import Any
 
 from django import forms
@@ -24,6 +25,7 @@ from keys.policies import editing
 from keys.policies.builtin import KINDS
 from keys.policies.external import ALGORITHMS
 from keys.policies.request import ACTIONS
+from keys.policies.signed_by import ListedKey
 from keys.policies.windows import WEEKDAYS
 from keys.serializers.policies import MAX_PEM, MAX_URL
 from transactions.chains import CHAINS, chain_name
@@ -121,6 +123,34 @@ class OperatorApprovalForm(RuleForm):
         if self.cleaned_data.get("above") is not None and "sign" not in self.cleaned_data.get("actions", ACTIONS):
             self.add_error("above", "No payment would need an approval. Tick “Signatures”, or delete this amount.")
         return super().parameters()
+
+
+class SignedByForm(RuleForm):
+    kind = "signed_by"
+    title = "Signed requests"
+    purpose = "Sign only what callers have signed with keys of their own, so that a stolen API key can't pay."
+
+    keys = forms.CharField(
+        label="The callers' public keys",
+        help_text="For each caller, write its name on a line. Below it, paste its key in PEM: Ed25519 or P-256.",
+        max_length=MAX_PEM,
+        widget=forms.Textarea(attrs={"class": "vx-input", "rows": 12, "spellcheck": "false"}),
+    )
+    required = Number(label="How many of them must sign a request")
+
+    def clean_keys(self) -> list[dict[str, str]]:
+        *parts, rest = re.split(r"(-----BEGIN [A-Z ]+-----[^-]*-----END [A-Z ]+-----)", self.cleaned_data["keys"])
+        if rest.strip():
+            raise forms.ValidationError("A key is missing or cut off. Paste each from -----BEGIN to its last -----.")
+        keys = []
+        for number, (name, pem) in enumerate(zip(parts[::2], parts[1::2], strict=True), 1):
+            if len(name.strip().splitlines()) != 1:
+                raise forms.ValidationError(f"Key {number} needs exactly one line above it, with its name.")
+            key = ListedKey(data={"name": name.strip().removesuffix(":"), "public_key": pem})
+            if not key.is_valid():
+                raise forms.ValidationError([f"Key {number}: {texts[0]}" for texts in key.errors.values()])
+            keys.append(key.validated_data)
+        return keys
 
 
 class RateForm(RuleForm):

@@ -263,6 +263,8 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     shown = {field: _shown(field, values.get(field), names) for field in fields}
     others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
     shown["whole_subject"] = whole(event.subject)
+    if event.action == "sign.released" and "signed_by" in event.data:
+        text, shown["signed_by"] = f"{text}, on a request signed by {{signed_by}}", ", ".join(event.data["signed_by"])
     if effects := effects_in(event.data):
         wording = Wording(effects, (known or vocabularies_for([event]))[event.subject], sender=_sender(event))
         text, shown["effects"] = f"{text}. The request: {{effects}}", html(wording.phrase())

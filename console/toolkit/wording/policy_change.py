@@ -11,7 +11,7 @@ from django.utils.html import format_html
 from audit.services import PROPOSAL_LIFE
 from console.toolkit.wording.labels import Text, counted, quoted
 from console.toolkit.wording.rule_kinds import Listing, actions_text, joined
-from console.toolkit.wording.rules import how_often, policy_sentences, printable
+from console.toolkit.wording.rules import how_often, policy_sentences, printable, signed_by_warnings
 from keys.models import KeyShare
 from keys.policies.schedules import shortest
 from reshare.models import Move, MovedKey, Reshare
@@ -42,6 +42,7 @@ def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) 
     """Yield the warnings about a change between two results of `content_of`."""
     now, then = now or _NO_POLICY, then or _NO_POLICY
     yield from _ended_rules(now, then)
+    yield from signed_by_warnings(then)
     if granted := set(then["allows"]) - set(now["allows"]):
         yield f"Newly granted: {actions_text(granted)} may bypass the rules about signatures."
     if of_key and then["confirms_deletion"] and not now["confirms_deletion"]:

@@ -169,6 +169,15 @@ def _operator_approval(parameters: Parameters) -> Iterator[str]:
             yield f"Its exemption of transfers up to {limit} has no effect, because it holds no signature."
 
 
+def _signed_by(parameters: Parameters) -> Iterator[str]:
+    keys = [Labelled(key["name"], "".join(key["public_key"].splitlines()[1:-1])) for key in parameters["keys"]]
+    names = joined([f"“{key.label}”" for key in keys])
+    who = names if parameters["required"] == len(keys) else f"{parameters['required']} of {names}"
+    yield f"Each request for a signature must be signed by {who}."
+    yield counted_listing("Requests are checked with", "this public key", "these {} public keys", keys)
+    yield "Wallets' calls over JSON-RPC and Transit are refused, and so are speed-ups and cancellations."
+
+
 def _external(parameters: Parameters) -> Iterator[str]:
     yield Listing(f"This server must approve each {actions_text(ACTIONS, plural=False)}:", [parameters["url"]])
     key = " ".join(parameters["pubkey"].split())
@@ -184,5 +193,6 @@ SENTENCES: dict[str, Callable[[Parameters], Iterator[str]]] = {
     "time_window": _time_window,
     "rate": _rate,
     "operator_approval": _operator_approval,
+    "signed_by": _signed_by,
     Rule.EXTERNAL: _external,
 }

@@ -16,6 +16,7 @@ from keys.models import KeyShare, Policy, Rule
 from keys.policies.builtin import KINDS
 from keys.policies.external import ALGORITHMS, check_key
 from keys.policies.request import ACTIONS, GuardedCall
+from keys.policies.signed_by import SignedBy
 from vertex.errors import ApiError
 from vertex_input.characters import escaped
 from vertex_input.repeated_rules import RepeatedRules
@@ -88,7 +89,20 @@ def policy_sentences(
         rules.append((str(rule["name"]), sentences))
     bypasses -= set(content.get("allows", ()))
     overall = [*_without_rules(content), *_bypass_sentences(bypasses, "these rules", grants_known="allows" in content)]
-    return rules, [*overall, *_grant_sentences(content, judged=judged)]
+    return rules, [*signed_by_warnings({"rules": written}), *overall, *_grant_sentences(content, judged=judged)]
+
+
+def signed_by_warnings(content: Mapping[str, Any], repeated: RepeatedRules | None = None) -> Iterator[str]:
+    """Yield a warning if rules `signed_by` are the only ones of a well-formed policy that judge what is signed."""
+    listed = [_written_out(rule, content, repeated) for rule in content["rules"]]
+    others = (rule for rule in listed if rule["kind"] != SignedBy.name)
+    if any(rule["kind"] == SignedBy.name for rule in listed) and not any(map(_judges, others)):
+        yield "The callers' listed keys can get anything signed under this policy: no other rule judges what is signed."
+
+
+def _judges(rule: Mapping[str, Any]) -> bool:
+    kind, checked = rule["kind"], _checked(rule["kind"], rule.get("parameters"))
+    return checked is not None and (kind == Rule.EXTERNAL or KINDS[kind].judges_content(checked))
 
 
 def sentences_html(sentences: Iterable[str], *, folded: bool = True) -> SafeString:

@@ -2,7 +2,7 @@
 
 import hashlib
 import sys
-from base64 import b64decode
+from base64 import b64decode, b64encode
 from dataclasses import replace
 from functools import partial
 from pathlib import Path
@@ -15,9 +15,11 @@ from vertex_client.answers import SignedPsbt
 from vertex_client.cli import through as one
 from vertex_client.cli.failures import USAGE, error_console
 from vertex_client.cli.psbt_files import PsbtFile, check_writable, signed_name, write_new
+from vertex_client.cli.request_keys import Commands, KeyFiles, lifetime, request_signers
 from vertex_client.cli.session import IdempotencyKey, Session, Signers, Through, Wait
 from vertex_client.cli.show import as_json
 from vertex_client.quorum import Key
+from vertex_client.request_keys import sign_request
 from vertex_client.vertex import Vertex
 from vertex_input.errors import InputError
 from vertex_input.files import MAX_FILE, read_bytes
@@ -40,6 +42,8 @@ def psbt(
     signer: Signers = None,
     wait: Wait = None,
     idempotency_key: IdempotencyKey = None,
+    request_key: KeyFiles = None,
+    request_command: Commands = None,
 ) -> None:
     """Sign a Bitcoin payment (PSBT) through one vertex, and save it in a new file of the same form."""
     session: Session = context.obj
@@ -51,6 +55,11 @@ def psbt(
             if chosen is None:
                 raise ValueError(f"there are several vertices: name one of {', '.join(quorum.vertices)} with --through")
             call = partial(Vertex.sign_psbt, chosen.key_id, unsigned.psbt, signers=one.signer_names(signer))
+            body = {"key_id": key, "psbt": b64encode(unsigned.psbt).decode()}
+            callers = request_signers(request_key, request_command)
+            call = partial(
+                call, request_signatures=sign_request(chosen.scheme, body, callers, valid_for=lifetime(wait))
+            )
             signed = one.send(session, chosen, lambda name: call(idempotency_key=name), wait, idempotency_key)
         _hand_over(session, signed, replace(unsigned, psbt=b64decode(signed.psbt)), target)
 

@@ -1,5 +1,6 @@
 """The command `sign`: its options, and the choice between one vertex and a room."""
 
+import re
 from collections.abc import Callable
 from pathlib import Path
 from typing import Annotated, Any, cast
@@ -9,6 +10,7 @@ import typer
 from vertex_client import arguments
 from vertex_client.answers import Signature
 from vertex_client.cli import through as one
+from vertex_client.cli.request_keys import Commands, KeyFiles, lifetime, request_signers
 from vertex_client.cli.session import (
     By,
     IdempotencyKey,
@@ -22,7 +24,8 @@ from vertex_client.cli.session import (
 )
 from vertex_client.cli.show import as_json
 from vertex_client.quorum import Quorum
-from vertex_client.routes.signing import HASH_ALGOS, HashAlgo
+from vertex_client.request_keys import RequestSigner
+from vertex_client.routes.signing import HASH_ALGOS, HashAlgo, ToSign
 from vertex_input.errors import InputError
 from vertex_input.files import read_bytes
 
@@ -48,6 +51,8 @@ def sign(
     signer: Signers = None,
     wait: Wait = None,
     idempotency_key: IdempotencyKey = None,
+    request_key: KeyFiles = None,
+    request_command: Commands = None,
 ) -> None:
     """Sign a message. A single vertex asks its peers. Of several, as many are called as the key needs."""
     session: Session = context.obj
@@ -61,24 +66,34 @@ def sign(
         }
 
     with session.quorum() as quorum, one.chosen_key(session, quorum, public_key, through, by) as key:
+        callers = request_signers(request_key, request_command)
+        if callers and not re.fullmatch("(0x)?[0-9a-f]{64,66}", public_key.strip().lower()):
+            raise InputError("a signed request must name the whole public key, or a vertex could choose another key")
         if key is not None:
-            signature = one.sign(session, key, fields(key.scheme), signer, wait, idempotency_key)
+            asked = fields(key.scheme)
+            signed = ToSign(public_key, **asked).signed(key.scheme, *callers, valid_for=lifetime(wait))
+            asked["request_signatures"] = signed.request_signatures
+            signature = one.sign(session, key, asked, signer, wait, idempotency_key)
         else:
             options = {"--signer": signer, "--wait": wait, "--idempotency-key": idempotency_key}
             refuse_without_through("a signature", options)
-            signature = _sign_in_a_room(quorum, public_key, by, fields)
+            signature = _sign_in_a_room(quorum, public_key, by, fields, callers)
         session.line(as_json(signature) if session.json else _signature_text(signature))
 
 
 def _sign_in_a_room(
-    quorum: Quorum, public_key: str, by: str | None, fields: Callable[[str], dict[str, Any]]
+    quorum: Quorum,
+    public_key: str,
+    by: str | None,
+    fields: Callable[[str], dict[str, Any]],
+    callers: list[RequestSigner],
 ) -> Signature:
     key = quorum.find(public_key)
     signers = None if by is None else split_names(quorum, by)
     if signers is not None and len(set(signers)) < key.threshold:
         raise ValueError(f"{key.threshold} vertices must sign. Name more of them: --by {' '.join(key.usable)}")
     options = fields(key.scheme)
-    return quorum.sign(key, options.pop("msg"), by=signers, **options)
+    return quorum.sign(key, options.pop("msg"), by=signers, request_keys=callers, **options)
 
 
 def _message(scheme: str, text: str | None, digits: str | None, file: Path | None) -> bytes:

@@ -1,6 +1,7 @@
 """Signatures and derived public keys of a quorum."""
 
 from collections.abc import Coroutine, Sequence
+from dataclasses import replace
 from typing import Any
 
 from vertex_client import arguments
@@ -9,6 +10,7 @@ from vertex_client.compat.errors import TooFewSigners
 from vertex_client.errors import DISAGREEMENT
 from vertex_client.quorum.keys import Key
 from vertex_client.quorum.members import Members, new_room, require_agreement
+from vertex_client.request_keys import RequestSigner
 from vertex_client.routes.signing import Document, HashAlgo, Path, Payment, ToSign
 from vertex_client.vertex import AsyncVertex
 
@@ -29,16 +31,18 @@ class Signing(Members):
         document: Document | None = None,
         recipient_path: Path | None = None,
         payment: Payment | None = None,
+        request_keys: Sequence[RequestSigner] = (),
     ) -> Signature:
         """Sign a message. `by` names the vertices that sign, by default as many as the key needs.
 
-        `ToSign` describes the other arguments."""
+        `request_keys` sign the request, for the rule `signed_by`. `ToSign` describes the other arguments."""
         signers = self._signers(key, by)
         common = _common_fields(key, len(signers), hash_algo, derivation_path, tweak, extra_data)
         common |= {"document": document, "recipient_path": recipient_path, "payment": payment}
+        request = ToSign(key.public_key, msg, **common).signed(key.scheme, *request_keys)
 
         def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, Signature]:
-            return vertex.sign(key.scheme, ToSign(key.at(name).key_id, msg, **common))
+            return vertex.sign(key.scheme, replace(request, key_id=key.at(name).key_id))
 
         return require_agreement((await self.call_each(signers, call, one_protocol=True)).all("sign"), "signatures")
 
@@ -52,14 +56,16 @@ class Signing(Members):
         derivation_path: Path | None = None,
         tweak: bytes | None = None,
         extra_data: bytes | None = None,
+        request_keys: Sequence[RequestSigner] = (),
     ) -> tuple[Signature | Problem, ...]:
         """Sign several messages in one room. Returns a signature or an error for each."""
         messages = arguments.listed("messages", messages)
         signers = self._signers(key, by)
         common = _common_fields(key, len(signers), hash_algo, derivation_path, tweak, extra_data)
+        requests = [ToSign(key.public_key, msg, **common).signed(key.scheme, *request_keys) for msg in messages]
 
         def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, tuple[Signature | Problem, ...]]:
-            return vertex.batch_sign(key.scheme, [ToSign(key.at(name).key_id, msg, **common) for msg in messages])
+            return vertex.batch_sign(key.scheme, [replace(request, key_id=key.at(name).key_id) for request in requests])
 
         signed = (await self.call_each(signers, call, one_protocol=True)).all("batch-sign")
         return tuple(_merged(each) for each in zip(*signed.values(), strict=True))

@@ -2,8 +2,8 @@
 
 from base64 import b64encode
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, field
-from typing import Any, Literal, TypeVar
+from dataclasses import dataclass, field, replace
+from typing import Any, Literal, Self, TypeVar
 from uuid import UUID
 
 from vertex_client import arguments
@@ -20,6 +20,7 @@ from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.compat.errors import EmptyRoom
 from vertex_client.decoding import decode, read
 from vertex_client.errors import BadAnswer
+from vertex_client.request_keys import VALID_FOR, RequestSigner, sign_request
 from vertex_input.errors import InputError
 
 S = TypeVar("S")
@@ -46,7 +47,9 @@ class ToSign:
     to `msg`, as a dictionary or JSON text. `recipient_path` is the recipient's path below this key. `payment` has `id`
     (a UUID) and `max_fee` (wei): an approval then passes one nonce, with any fee up to that.
 
-    An Ed25519 request with a Solana transaction takes `recipient_path` too."""
+    An Ed25519 request with a Solana transaction takes `recipient_path` too.
+
+    `request_signatures` are for a key with the rule `signed_by`. `signed` makes them."""
 
     key_id: str
     msg: bytes
@@ -61,6 +64,16 @@ class ToSign:
     document: Document | None = field(default=None, kw_only=True)
     recipient_path: Path | None = field(default=None, kw_only=True)
     payment: Payment | None = field(default=None, kw_only=True)
+    request_signatures: Sequence[str] = field(default=(), kw_only=True, repr=False)
+
+    def signed(self, scheme: Scheme, *keys: RequestSigner, valid_for: float = VALID_FOR) -> Self:
+        """Return this request with the signatures of these callers added. `key_id` must be the public key.
+
+        `valid_for` is in seconds, and must cover any wait for operators."""
+        if not keys:
+            return self
+        added = sign_request(scheme, self.body(), keys, valid_for=valid_for)
+        return replace(self, request_signatures=(*(_signatures(self.request_signatures) or ()), *added))
 
     def body(self) -> dict[str, Any]:
         """Return the request's body. Raises ValueError if it is unclear whether the request has a room."""
@@ -79,6 +92,7 @@ class ToSign:
             document=dict(self.document) if isinstance(self.document, Mapping) else self.document,
             recipient_path=None if recipient is None else arguments.steps(recipient, "recipient_path"),
             payment=None if self.payment is None else {name: str(value) for name, value in self.payment.items()},
+            request_signatures=_signatures(self.request_signatures),
         )
 
     def _room(self) -> str | None:
@@ -91,6 +105,10 @@ class ToSign:
         if self.signers is not None:
             raise InputError("signers is only for a request without a room: leave out signers or room_uuid")
         return self.room_uuid
+
+
+def _signatures(given: Sequence[str]) -> list[str] | None:
+    return arguments.listed("request_signatures", given) or None
 
 
 def _signers(names: Sequence[str] | None) -> list[str] | None:
@@ -184,16 +202,19 @@ class SigningRoutes:
         *,
         signers: Sequence[str] | None = None,
         extra_data: bytes | None = None,
+        request_signatures: Sequence[str] = (),
         idempotency_key: str | None = None,
     ) -> Call[SignedPsbt]:
         """Sign all inputs of a Bitcoin payment through this vertex. `psbt` is binary, or text in base64.
 
-        An ECDSA key spends P2WPKH outputs, and a BIP340 key P2TR outputs. `signers` names the peers that sign."""
+        An ECDSA key spends P2WPKH outputs, and a BIP340 key P2TR outputs. `signers` names the peers that sign.
+        `sign_request` makes `request_signatures`."""
         body = without_none(
             key_id=key_id,
             psbt=psbt if isinstance(psbt, str) else b64encode(bytes.fromhex(arguments.to_hex("psbt", psbt))).decode(),
             signers=_signers(signers),
             extra_data=None if extra_data is None else arguments.to_hex("extra_data", extra_data),
+            request_signatures=_signatures(request_signatures),
         )
         return _call("/wallets/bitcoin/psbt", read(SignedPsbt), body, idempotency_key)
 

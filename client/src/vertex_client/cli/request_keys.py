@@ -1,0 +1,51 @@
+"""The options by which `sign` and `psbt` sign their requests."""
+
+import shlex
+import subprocess
+from functools import partial
+from pathlib import Path
+from typing import Annotated
+
+import typer
+
+from vertex_client.request_keys import VALID_FOR, NeedsPassword, RequestKey, RequestSigner
+from vertex_input.errors import InputError
+from vertex_input.files import decode
+from vertex_input.signed_requests import MAX_LIFE
+
+KeyFiles = Annotated[
+    list[Path] | None, typer.Option(help="Sign the request with this private key (PEM). Repeat it for more keys")
+]
+Commands = Annotated[
+    list[str] | None,
+    typer.Option(help="Sign the request with a program that reads its claims and prints a JWS", metavar="COMMAND"),
+]
+
+
+def request_signers(files: list[Path] | None, commands: list[str] | None) -> list[RequestSigner]:
+    """Return the signers that the options name. Ask for the passwords of encrypted files."""
+    return [*map(_key_in, files or ()), *(partial(_run, command) for command in commands or ())]
+
+
+def lifetime(wait: float | None) -> float:
+    """Return the seconds for which a request's signatures must last, if the command waits this long."""
+    return min(MAX_LIFE, VALID_FOR + (wait or 0))
+
+
+def _key_in(file: Path) -> RequestKey:
+    try:
+        return RequestKey.from_file(file)
+    except NeedsPassword:
+        return RequestKey.from_file(file, typer.prompt(f"Password of {file}", hide_input=True, err=True))
+
+
+def _run(command: str, claims: bytes) -> str:
+    if not (words := shlex.split(command)):
+        raise InputError("--request-command is empty: name a program, or leave it out")
+    try:
+        ended = subprocess.run(words, input=claims, stdout=subprocess.PIPE, check=False)
+    except OSError as error:
+        raise InputError(f"--request-command can't start {words[0]}: {error.strerror}") from None
+    if ended.returncode:
+        raise InputError(f"--request-command: {words[0]} ended with {ended.returncode}, so nothing was requested")
+    return decode(ended.stdout, f"the output of {words[0]}").strip()

@@ -1,0 +1,202 @@
+"""The rule `signed_by`: listed keys must have signed each request for a signature, each with a JWS (RFC 7515)."""
+
+from collections.abc import Collection
+from contextlib import suppress
+from datetime import datetime
+from functools import lru_cache
+from typing import Any
+from uuid import UUID
+
+import jwt
+import msgspec
+from cryptography.exceptions import UnsupportedAlgorithm
+from cryptography.hazmat.primitives.asymmetric.ec import SECP256R1, EllipticCurvePublicKey
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
+from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_public_key
+from django.db.models import Q
+from nacl.bindings import crypto_core_ed25519_is_valid_point
+from nacl.exceptions import CryptoError
+from nacl.signing import VerifyKey
+from rest_framework import serializers
+
+from keys.models import KeyShare, Policy
+from keys.policies.request import GuardedCall
+from keys.policies.rule_kind import BuiltIn, RuleParameters, SharedReason
+from keys.selectors import public_key_hex
+from keys.validation.fields import NameField, StrictCharField, StrictIntegerField, StrictListField
+from keys.validation.unknown_fields import RequestSerializer
+from vertex_input.signed_requests import MAX_LIFE, MAX_SIGNATURES, Binding, binding_of
+
+MAX_KEYS = 20
+MAX_SKEW = 300  # seconds by which a caller's clock may be ahead
+# The causes of refusals. If a request has several, the first one here is reported.
+CAUSES = {
+    "expired": "a request signature has expired: sign the request again",
+    "early": "a request signature is not valid yet: check its signer's clock, and write times in seconds",
+    "long_lived": "a request signature lasts longer than seven days: choose an earlier exp",
+    "other_request": "a request signature was made for another request: sign exactly this one",
+    "bad_claims": "a request signature has missing, unknown or invalid claims: correct them",
+    "malformed": "a request signature is no compact JWS with the algorithm EdDSA or ES256",
+    "foreign": "a request signature is from no listed key, or is damaged",
+    "too_few": "too few of the listed keys have signed the request: add their signatures",
+    "unsigned": (
+        "the request is not signed: send request_signatures with POST /{scheme}/sign or /wallets/bitcoin/psbt, "
+        "because JSON-RPC and Transit can't carry them"
+    ),
+}
+_EDDSA = ("EdDSA", "Ed25519")  # the second name is that of RFC 9864
+_JWS = jwt.PyJWS()
+
+
+class _Claims(Binding, frozen=True, kw_only=True):
+    """All claims of a request signature. The last three have no effect."""
+
+    iat: float
+    exp: float
+    nbf: float = 0
+    iss: str = ""
+    sub: str = ""
+    jti: str = ""
+
+
+class _NotCounted(Exception):
+    def __init__(self, cause: str, detail: str = "") -> None:
+        super().__init__(cause)
+        self.cause, self.detail = cause, detail
+
+
+class ListedKey(RequestSerializer):
+    closed = True
+
+    name = NameField(max_length=64)
+    public_key = StrictCharField(max_length=4_000)
+
+    def validate_public_key(self, pem: str) -> str:
+        """Return the key's one canonical PEM, so that no key can be listed in two forms."""
+        if "PRIVATE KEY" in pem:
+            raise serializers.ValidationError("This is a private key. Make a new one, and give only its public key.")
+        if pem.count("-----BEGIN") > 1:
+            raise serializers.ValidationError("This has several keys. List each under a name of its own.")
+        return _key_of(pem).public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode()
+
+
+class SignedBy(BuiltIn):
+    """A rule that allows a signature only if `required` of the listed `keys` have signed its request."""
+
+    name = "signed_by"
+
+    class Parameters(RuleParameters):
+        keys = StrictListField(child=ListedKey(), min_length=1, max_length=MAX_KEYS)
+        required = StrictIntegerField(min_value=1, max_value=MAX_SIGNATURES)  # type: ignore[assignment]
+
+        def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
+            keys = attrs["keys"]
+            if len({key["public_key"] for key in keys}) < len(keys):
+                raise serializers.ValidationError({"keys": "A key is listed twice, but would count only once."})
+            if len({key["name"].casefold() for key in keys}) < len(keys):
+                raise serializers.ValidationError({"keys": "Two keys have the same name. Rename one."})
+            if attrs["required"] > len(keys):
+                raise serializers.ValidationError({"required": f"It exceeds the number of keys, which is {len(keys)}."})
+            return attrs
+
+    def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
+        if call.action != "sign":
+            return None
+        if not call.request_signatures:
+            return SharedReason(sentence_of("unsigned", call.share.scheme), "unsigned")
+        names, faults = _judge(call, parameters, now)
+        if len(names) >= parameters["required"]:
+            return None
+        cause = next((cause for cause in CAUSES if cause in faults), "too_few")
+        details = filter(None, [faults.get(cause), f"{len(names)} valid, {parameters['required']} required"])
+        return SharedReason(f"{CAUSES[cause]} ({'; '.join(details)})", cause)
+
+    def judges_content(self, parameters: dict[str, Any]) -> bool:
+        return True
+
+
+def sentence_of(cause: str, scheme: str) -> str:
+    """Return the sentence for a cause. It is empty for an unknown one, which a peer may send."""
+    return CAUSES.get(cause, "").format(scheme=scheme)
+
+
+def signers_of(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> set[str]:
+    """Return the names of a rule's keys that have signed a call."""
+    return _judge(call, parameters, now)[0]
+
+
+def shares_with_rule(share_ids: Collection[UUID]) -> set[UUID]:
+    """Return those shares whose policy, or whose user's default policy, has a rule of this kind."""
+    policies = Policy.objects.filter(rules__kind=SignedBy.name)
+    under = Q(policy__in=policies) | Q(user__default_policy__in=policies)
+    return set(KeyShare.objects.filter(under, id__in=share_ids).values_list("id", flat=True))
+
+
+def _judge(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> tuple[set[str], dict[str, str]]:
+    """Return the names that count, and the details of other signatures by cause. Those may count at other vertices."""
+    share, listed = call.share, {key["public_key"]: key["name"] for key in parameters["keys"]}
+    binding = binding_of(share.scheme, public_key_hex(share.scheme, share.public_key) or "", call.request)
+    names, faults = set(), {}
+    for signature in call.request_signatures:
+        try:
+            pem, payload = _verified(signature, tuple(listed))
+            _check_claims(payload, binding, now.timestamp())
+        except _NotCounted as fault:
+            faults[fault.cause] = fault.detail
+        else:
+            names.add(listed[pem])
+    return names, faults
+
+
+@lru_cache(maxsize=1024)
+def _verified(signature: str, pems: tuple[str, ...]) -> tuple[str, bytes]:
+    """Return the key that has made a JWS, and its payload. Cached, because a vertex checks each call several times."""
+    try:
+        parts = _JWS.decode_complete(signature, options={"verify_signature": False})
+    except (jwt.PyJWTError, ValueError, RecursionError) as error:
+        raise _NotCounted("malformed") from error
+    algorithm, signed = parts["header"].get("alg"), signature.rpartition(".")[0].encode()
+    if algorithm not in (*_EDDSA, "ES256"):
+        raise _NotCounted("malformed")
+    for pem in pems:
+        if _has_signed(_key_of(pem), algorithm, signed, parts["signature"]):
+            return pem, parts["payload"]
+    raise _NotCounted("foreign")
+
+
+def _has_signed(key: Ed25519PublicKey | EllipticCurvePublicKey, algorithm: str, data: bytes, signature: bytes) -> bool:
+    """Verify a signature with the key's own algorithm. The header's `algorithm` can only make it fail."""
+    if isinstance(key, EllipticCurvePublicKey):
+        return algorithm == "ES256" and _JWS.get_algorithm_by_name("ES256").verify(data, key, signature)
+    try:  # libsodium takes a third of OpenSSL's time
+        return algorithm in _EDDSA and VerifyKey(key.public_bytes_raw()).verify(data, signature) == data
+    except CryptoError:
+        return False
+
+
+def _check_claims(payload: bytes, binding: Binding, now: float) -> None:
+    try:
+        claims = msgspec.json.decode(payload, type=_Claims)
+    except (msgspec.MsgspecError, ValueError) as error:
+        raise _NotCounted("bad_claims", ascii(str(error)[:100])) from error
+    if differing := [name for name in Binding.__struct_fields__ if getattr(claims, name) != getattr(binding, name)]:
+        raise _NotCounted("other_request", f"it differs in {', '.join(differing)}")
+    if max(claims.iat, claims.nbf) > now + MAX_SKEW:
+        raise _NotCounted("early")
+    # Measured from `iat`. From now, a signature that is refused today would pass in its last seven days.
+    if claims.exp - claims.iat > MAX_LIFE:
+        raise _NotCounted("long_lived")
+    if claims.exp <= now:
+        raise _NotCounted("expired")
+
+
+@lru_cache(maxsize=1024)
+def _key_of(pem: str) -> Ed25519PublicKey | EllipticCurvePublicKey:
+    with suppress(ValueError, UnsupportedAlgorithm):
+        key = load_pem_public_key(pem.encode())
+        # Anybody can sign for a point of small order.
+        if isinstance(key, Ed25519PublicKey) and crypto_core_ed25519_is_valid_point(key.public_bytes_raw()):
+            return key
+        if isinstance(key, EllipticCurvePublicKey) and isinstance(key.curve, SECP256R1):
+            return key
+    raise serializers.ValidationError("It must be an Ed25519 or P-256 key in PEM, as `openssl pkey -pubout` prints it.")
