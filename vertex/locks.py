@@ -26,6 +26,7 @@ def locked_fairly(model: type[M], *, no_key: bool = False) -> QuerySet[M]:
     """Return `select_for_update` of a table whose rows releases lock together: policies, API keys and peers.
 
     A release that comes later waits for this transaction. Read whole rows, because `values` would drop the queue.
+    Lock at most 1,000 rows, because each takes one of PostgreSQL's shared locks, of which it has 6,400 by default.
     """
     queue = queries.row_queue(f"{model._meta.db_table}.{model._meta.pk.column}", shared=False)
     rows = model._default_manager.select_for_update(no_key=no_key).annotate(queue=RawSQL(queue, ()))  # noqa: S611

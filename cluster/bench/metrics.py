@@ -44,8 +44,9 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     percent = statistics.median(100 * (x["recording"] + x["share of flushes"]) / x["signature"] for x in rounds)
     more = {f"{name} ms": 1000 * statistics.median(each[name] for each in rounds) for name in rounds[0]}
     yield Figure("metrics cpu of a signature", percent, "%", BAR, more)
-    percent = statistics.median(100 * times["signed request"] / times["signature"] for times in rounds)
-    yield Figure("cpu of checking a signed request", percent, "%", BAR)
+    for keys in "Ed25519", "P-256":
+        percent = statistics.median(100 * times[keys] / times["signature"] for times in rounds)
+        yield Figure(f"cpu of checking a request signed with {keys}", percent, "%", BAR)
 
 
 def _times_of(module: str, loops: int, vertex: Vertex) -> dict[str, float]:

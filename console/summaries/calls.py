@@ -11,7 +11,7 @@ from django.utils.html import format_html
 from audit.names import uuids_in
 from console.pages.payments import load_vocabularies, signature_summary
 from console.summaries.words import key_text
-from console.toolkit.wording.labels import Fact, facts
+from console.toolkit.wording.labels import Fact, all_quoted, facts
 from console.toolkit.wording.parties import (
     change_of,
     keygen_ids,
@@ -56,7 +56,7 @@ def call_summary(case: Case) -> Summary:
     }
     caller: list[Fact] = [("API key", statement["api_key"])] if "api_key" in statement else []
     held: list[Fact] = [("held by the rule", statement["rule"])] if statement["rule"] else []
-    signed: list[Fact] = [("request signed by", ", ".join(statement["signed_by"]))] if "signed_by" in statement else []
+    signed: list[Fact] = [("request signed by", all_quoted(statement["signed_by"]))] if "signed_by" in statement else []
     return replace(
         summary,
         facts=[*summary.facts, *signed, *held, ("owner", statement["user"]), *facts(request, "request: ", case.names)],

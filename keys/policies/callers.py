@@ -15,7 +15,6 @@ from keys.policies.builtin import KINDS
 from keys.policies.changes import Authority, actor_of, keys_under, record_change
 from keys.signals import callers_changed
 from vertex.errors import ApiError
-from vertex.locks import locked_fairly
 
 PeerFinder = Callable[[Collection[str]], Mapping[str, str]]
 _FINDERS: list[PeerFinder] = []
@@ -101,7 +100,8 @@ def remove_caller(*, name: str, actor: str) -> None:
     the peer's own spelling. The caller ends the peer's open requests.
     """
     # Lock all before the first event, and in the order in which a signature locks its two policies.
-    for policy in list(locked_fairly(Policy).filter(callers__contains=[name]).order_by("name")):
+    # `locked_fairly` would exceed its limit if each of very many keys has its own policy.
+    for policy in list(Policy.objects.select_for_update().filter(callers__contains=[name]).order_by("name")):
         policy.callers = [caller for caller in policy.callers if caller != name]
         policy.callers_sign_anything = policy.callers_sign_anything and bool(policy.callers)
         policy.save(update_fields=["callers", "callers_sign_anything"])

@@ -295,11 +295,14 @@ def _check_peers(calls: Iterable[GuardedCall], bindings: Sequence[Binding]) -> N
 
 
 def _with_signers(call: GuardedCall, bindings: Iterable[Binding]) -> GuardedCall:
-    """Return the call with the names of the listed keys that have signed it."""
+    """Return the call with the names of the listed keys that have signed it. The oldest rule names a key."""
     if not call.request_signatures:
         return call
-    by_rule = (signers_of(call, rule.parameters, now) for _, rule, now in bindings if rule.kind == SignedBy.name)
-    return replace(call, signed_by=sorted(set[str]().union(*by_rule)))
+    names: dict[str, str] = {}
+    for _, rule, now in sorted(bindings, key=lambda binding: binding.rule.created_at, reverse=True):
+        if rule.kind == SignedBy.name:
+            names |= signers_of(call, rule.parameters, now)
+    return replace(call, signed_by=sorted(names.values()))
 
 
 def _check_rules(call: GuardedCall, bindings: Iterable[Binding]) -> None:

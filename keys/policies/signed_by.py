@@ -31,13 +31,13 @@ MAX_KEYS = 20
 MAX_SKEW = 300  # seconds by which a caller's clock may be ahead
 # The causes of refusals. If a request has several, the first one here is reported.
 CAUSES = {
-    "expired": "a request signature has expired: sign the request again",
+    "expired": "a request signature has expired: sign the request again, and use a new Idempotency-Key",
     "early": "a request signature is not valid yet: check its signer's clock, and write times in seconds",
     "long_lived": "a request signature lasts longer than seven days: choose an earlier exp",
     "other_request": "a request signature was made for another request: sign exactly this one",
     "bad_claims": "a request signature has missing, unknown or invalid claims: correct them",
     "malformed": "a request signature is no compact JWS with the algorithm EdDSA or ES256",
-    "foreign": "a request signature is from no listed key, or is damaged",
+    "foreign": "too few of the listed keys have signed, and a request signature is from no listed key, or is damaged",
     "too_few": "too few of the listed keys have signed the request: add their signatures",
     "unsigned": (
         "the request is not signed: send request_signatures with POST /{scheme}/sign or /wallets/bitcoin/psbt, "
@@ -120,8 +120,8 @@ def sentence_of(cause: str, scheme: str) -> str:
     return CAUSES.get(cause, "").format(scheme=scheme)
 
 
-def signers_of(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> set[str]:
-    """Return the names of a rule's keys that have signed a call."""
+def signers_of(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> dict[str, str]:
+    """Return the names of a rule's keys that have signed a call, by their PEM."""
     return _judge(call, parameters, now)[0]
 
 
@@ -132,25 +132,27 @@ def shares_with_rule(share_ids: Collection[UUID]) -> set[UUID]:
     return set(KeyShare.objects.filter(under, id__in=share_ids).values_list("id", flat=True))
 
 
-def _judge(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> tuple[set[str], dict[str, str]]:
-    """Return the names that count, and the details of other signatures by cause. Those may count at other vertices."""
+def _judge(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> tuple[dict[str, str], dict[str, str]]:
+    """Return the keys that count, and the details of other signatures by cause. Those may count at other vertices."""
     share, listed = call.share, {key["public_key"]: key["name"] for key in parameters["keys"]}
     binding = binding_of(share.scheme, public_key_hex(share.scheme, share.public_key) or "", call.request)
-    names, faults = set(), {}
+    names, faults = {}, {}
     for signature in call.request_signatures:
         try:
             pem, payload = _verified(signature, tuple(listed))
+            if pem is None:
+                raise _NotCounted("foreign")
             _check_claims(payload, binding, now.timestamp())
         except _NotCounted as fault:
             faults[fault.cause] = fault.detail
         else:
-            names.add(listed[pem])
+            names[pem] = listed[pem]
     return names, faults
 
 
 @lru_cache(maxsize=1024)
-def _verified(signature: str, pems: tuple[str, ...]) -> tuple[str, bytes]:
-    """Return the key that has made a JWS, and its payload. Cached, because a vertex checks each call several times."""
+def _verified(signature: str, pems: tuple[str, ...]) -> tuple[str | None, bytes]:
+    """Return the key that has made a JWS, if any, and its payload. Cached, because each call has several checks."""
     try:
         parts = _JWS.decode_complete(signature, options={"verify_signature": False})
     except (jwt.PyJWTError, ValueError, RecursionError) as error:
@@ -158,10 +160,8 @@ def _verified(signature: str, pems: tuple[str, ...]) -> tuple[str, bytes]:
     algorithm, signed = parts["header"].get("alg"), signature.rpartition(".")[0].encode()
     if algorithm not in (*_EDDSA, "ES256"):
         raise _NotCounted("malformed")
-    for pem in pems:
-        if _has_signed(_key_of(pem), algorithm, signed, parts["signature"]):
-            return pem, parts["payload"]
-    raise _NotCounted("foreign")
+    signers = (pem for pem in pems if _has_signed(_key_of(pem), algorithm, signed, parts["signature"]))
+    return next(signers, None), parts["payload"]
 
 
 def _has_signed(key: Ed25519PublicKey | EllipticCurvePublicKey, algorithm: str, data: bytes, signature: bytes) -> bool:

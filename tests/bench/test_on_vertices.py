@@ -42,8 +42,9 @@ def test_cost_of_a_signature_over_rest_is_compared_with_that_in_memory(cluster: 
 
 def test_cost_of_the_metrics_is_compared_with_that_of_a_signature(cluster: Cluster) -> None:
     with patch.multiple(metrics, ROUNDS=1, EACH=3, LOOPS=100), patch.object(service, "idle_load", dict):
-        [figure] = metrics.measure(cluster)
-    signature, flushes, recording, _ = figure.more.values()
+        figure, *checks = metrics.measure(cluster)
+    signature, flushes, recording, _, *times = figure.more.values()
+    assert [check.value for check in checks] == pytest.approx([100 * time / signature for time in times])
     assert min(figure.more.values()) > 0
     assert (figure.value, figure.bar) == (pytest.approx(100 * (recording + flushes) / signature), 3)
 

@@ -5,16 +5,19 @@ import time
 import pytest
 from django.contrib.auth import get_user_model
 from django.db import transaction
+from django.utils.html import strip_tags
 from pytest_django import Settings
 
 from audit import services as audit
-from audit.models import Decision
+from audit.models import Decision, Event
+from console.toolkit.wording.events import sentence
 from keys.models import KeyShare, Policy, ProtocolSession
-from keys.policies import attaching
+from keys.policies import attaching, editing
 from tests.audit.console import PASSWORD, client_of
 from tests.console.pages import visible
 from tests.console.test_key_pages import url
 from tests.console.test_payments import PAY, SHOWN, key, page_of
+from tests.keys.callers import TWO_OF_THREE, signed
 from tests.keys.policed import rule
 from tests.keys.policies.called import attach, denial, policy_for
 from tests.keys.policies.test_ethereum import dynamic
@@ -116,3 +119,36 @@ def test_daily_limit_is_shown_for_vertices_that_are_taken_over(
     KeyShare.objects.update(threshold=threshold, parties=[f"{7 + n:02x}" * 32 for n in range(parties)])
     page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
     assert f"{in_all} ETH in all, if each of the {parties} vertices allows 1 ETH {taken_over}" in page
+
+
+def test_approver_and_event_log_name_the_callers_of_a_signed_request(key):
+    key.policy.rules.add(rule("signed_by", **TWO_OF_THREE))
+    denial(key, **signed("ecdsa", {"key_id": key.public_key.hex(), "msg": "00", "hash_algo": "sha256"}))
+    assert "signed by “Alice”, “Bob”" in visible(
+        client_of("approver").get(page_of(Decision.objects.get()), follow=True)
+    )
+    event = Event(action="sign.released", actor="system", subject=str(key.id), data={"signed_by": ["<i>{x}"]})
+    assert "signed by “&lt;i&gt;{x}”" in strip_tags(sentence(event, {}))
+
+
+def test_approver_is_warned_if_only_signed_by_will_judge_messages(key, settings):
+    settings.VERTEX_TWO_PERSON = True
+    other, callers = key.policy.rules.get(), rule("signed_by", **TWO_OF_THREE)
+    key.policy.rules.add(callers)
+    by, alone = {"actor": "operator:operator"}, policy_for("b", rules=(callers,), name="alone")
+    proposals = [
+        editing.policy_rule_remove(policy_id=key.policy_id, rule_id=callers.id, **by),
+        editing.policy_rule_remove(policy_id=key.policy_id, rule_id=other.id, **by),
+        attaching.key_policy_set(key_id=key.id, policy_id=alone.id, **by),
+    ]
+    pages = [visible(client_of("approver").get(page_of(proposal), follow=True)) for proposal in proposals]
+    assert ["can get anything signed" in page.partition("Rule by hand")[0] for page in pages] == [False, True, True]
+
+
+@pytest.mark.parametrize(("threshold", "text"), [(2, "2 holders need the rule"), (3, "no quorum signs an unsigned")])
+def test_key_page_states_whether_enough_holders_require_signed_requests(key, threshold, text):
+    KeyShare.objects.update(threshold=threshold, parties=[digit * 64 for digit in "123"])
+    client, page = client_of("viewer"), url(KeyShare, "change", key.pk)
+    assert "unsigned request" not in visible(client.get(page))
+    key.policy.rules.add(rule("signed_by", **TWO_OF_THREE))
+    assert text in visible(client.get(page))

@@ -15,6 +15,7 @@ from tests.audit.console import client_of
 from tests.console.at_a import confirm, decision_page, error_at, filled, operator, progress_text
 from tests.console.cases import policy
 from tests.console.pages import buttons, visible
+from tests.keys.callers import TWO_OF_THREE
 from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene, scene
 
 pytestmark = pytest.mark.check
@@ -217,3 +218,10 @@ def test_keys_without_rules_come_first_and_have_no_callers(
     assert f"{CLOSED}: 1 of 2 keys." in text
     assert "signatures b and c, but only with 1 of 2 keys" in text
     assert text.index("Keys that come without rules 1: wallet 2") < text.index(RULE)
+
+
+@pytest.mark.parametrize("others", [[], JUDGING])
+def test_joiner_is_warned_if_only_signed_by_judges_messages(operator, scene, others):
+    passed = {"name": "signed", "rules": [{"name": "callers", "kind": "signed_by", "parameters": TWO_OF_THREE}]}
+    text = unfolded(operator, scene.waiting("move", "joining", passed_on=[passed, *others]))
+    assert ("can get anything signed" in text.partition("Rule callers")[0]) == (not others)

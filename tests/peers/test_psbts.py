@@ -23,6 +23,7 @@ from peers.signing.calls import SigningCall
 from peers.signing.cancelling import unfinished_error
 from peers.signing.received_invitations import handle_invitation
 from tests.api import Api
+from tests.keys.callers import TWO_OF_THREE, signed
 from tests.keys.policed import policy_of, rule
 from tests.peers.waiting import _new_operation, new_key
 from tests.transactions.bitcoin import samples
@@ -63,9 +64,9 @@ def invite(key: KeyShare, monkeypatch: pytest.MonkeyPatch) -> Any:
     answers = []
     monkeypatch.setattr(ReceivedLetter, "answer", lambda _, content: answers.append(content))
 
-    def send(*bodies: dict[str, str]) -> list[str | None]:
+    def send(*bodies: dict[str, str], **beside: Any) -> list[str | None]:
         now, (own, other) = timezone.now(), key.parties
-        asked = [RequestedSignature(uuid4(), each, int(now.timestamp()) + 60) for each in bodies]
+        asked = [RequestedSignature(uuid4(), each, int(now.timestamp()) + 60, **beside) for each in bodies]
         invitation = Invitation(uuid4(), True, bytes(key.gid).hex(), own, [other, own], "00" * 64, asked)
         handle_invitation(
             ReceivedLetter(Peer.objects.get(), relays.resolve(None), invitation, int(now.timestamp()), now), invitation
@@ -181,3 +182,11 @@ class TestSession:
         [item] = params_without_messages(session)["items"]
         assert not {"inputs", "permit"} & set(item)
         assert [each["kind"] for each in item["effects"]] == ["transfer", "fee"]
+
+
+def test_peer_with_signed_by_takes_only_the_psbt_that_callers_have_signed(key, invite):
+    key.policy.rules.add(rule("signed_by", **TWO_OF_THREE))
+    asked = body(inputs=3)
+    signatures = signed("bip340", asked | {"key_id": WALLET.public_key[1:].hex()})["request_signatures"]
+    assert invite(asked) == invite(body(inputs=2), request_signatures=signatures) == ["policy_validation_failed"]
+    assert invite(asked, request_signatures=signatures) == [None]

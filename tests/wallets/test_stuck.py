@@ -5,6 +5,7 @@ import pytest
 from audit import services as audit
 from audit.models import Decision
 from tests.api import error_of
+from tests.keys.callers import TWO_OF_THREE
 from tests.keys.policed import bind, decide_waiting_call, rule
 from tests.wallets.cases import COUNT, HOUR, ONCE, REFUSED, SEND, limit
 from tests.wallets.pool import ETHER, GWEI, SENDER
@@ -145,3 +146,16 @@ def test_order_does_not_pass_on_to_a_payment_that_operators_have_not_seen(scene)
     other = scene.pay(to=OTHER, nonce=0, maxFeePerGas=50 * GWEI)
     scene.work(2)
     assert (scene.pool[0].hash, Payment.objects.get(original=None).order) == (other, "")
+
+
+@pytest.mark.parametrize("kind", ["speed-up", "cancel"])
+def test_new_versions_and_gap_fillers_get_no_exemption_from_signed_requests(scene, kind):
+    scene.become("nitro")
+    scene.pay(nonce=1)
+    scene.work(later=STUCK_AFTER)
+    bind(scene.key, rule("signed_by", **TWO_OF_THREE))
+    scene.order(kind, scene.signed[0].hash)
+    order("cancel_payment")
+    scene.work(2)
+    assert len(scene.signed) == 1
+    assert "POST /ecdsa/sign" in Payment.objects.get(original=None, nonce=1).order_error

@@ -18,7 +18,7 @@ from audit.names import TypedName, names_of
 from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
 from audit.services.decisions import DECISION_KINDS
 from console.toolkit.wording.effects import html
-from console.toolkit.wording.labels import begins_with_own_word, named, short, whole
+from console.toolkit.wording.labels import all_quoted, begins_with_own_word, named, short, whole
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_in
@@ -264,7 +264,7 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
     shown["whole_subject"] = whole(event.subject)
     if event.action == "sign.released" and "signed_by" in event.data:
-        text, shown["signed_by"] = f"{text}, on a request signed by {{signed_by}}", ", ".join(event.data["signed_by"])
+        text, shown["signed_by"] = f"{text}, on a request signed by {{signed_by}}", all_quoted(event.data["signed_by"])
     if effects := effects_in(event.data):
         wording = Wording(effects, (known or vocabularies_for([event]))[event.subject], sender=_sender(event))
         text, shown["effects"] = f"{text}. The request: {{effects}}", html(wording.phrase())

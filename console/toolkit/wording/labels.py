@@ -71,6 +71,11 @@ def bold(name: str) -> SafeString:
     return format_html('<b class="vx-name">{}</b>', name)
 
 
+def all_quoted(names: Iterable[str]) -> SafeString:
+    """Return several names as `quoted` does, so that a name with a comma can't pass for two."""
+    return format_html_join(", ", "{}", ((quoted(name),) for name in names))
+
+
 def quoted(name: str) -> SafeString:
     """Return a name that somebody chose freely, such as a key's. The marks set it apart from the sentence around it."""
     return format_html("“{}”", bold(name.replace("“", '"').replace("”", '"')))
