@@ -28,7 +28,7 @@ class Work(NamedTuple):
 WORK = {
     "through one vertex": Work(87, 45, 8, 10),
     "in a room": Work(78, 42, 8, 8),
-    "moved key": Work(799, 567, 160, 39),
+    "moved key": Work(883, 614, 162, 39),
 }
 _WRITES = re.compile(r"\b(INSERT|UPDATE|DELETE|SHARE|audit_append)\b")
 _UNFLUSHED = ("'synchronous_commit', 'off'", "INTO keys_partyoffer")  # a signature's claim, and an unchanged offer
@@ -37,11 +37,15 @@ _FOR_EACH_KEY = ("keys/sessions/", "keys/shares/", "keys/receipts/", "reshare/pr
 
 
 def work_of(calls, counts=lambda call: True):
-    """Count outside calls. A commit is flushed if its transaction has a statement that can write or lock a row."""
+    """Count outside calls. A commit is flushed if its transaction has a statement that can write or lock a row.
+
+    A transaction counts whole if one of its calls `counts`, because a statement can be sent with the next function's.
+    """
+    found, is_wanted = Counter(), False
     counted, is_open, has_written = Counter(), False, False
     for call in calls:
         server, _, text = call.text.partition(" ")
-        found = Counter(exchanges=server == "relay", round_trips=server == "SQL")
+        found.update(exchanges=server == "relay", round_trips=server == "SQL")
         for statement in text.split("; ") if server == "SQL" else ():
             found["statements"] += 1
             has_written |= bool(_WRITES.search(statement)) and not any(mark in statement for mark in _UNFLUSHED)
@@ -49,8 +53,10 @@ def work_of(calls, counts=lambda call: True):
             if not is_open:
                 found["flushed_commits"] += has_written and statement != "ROLLBACK"
                 has_written = False
-        if counts(call):
-            counted += found
+        is_wanted |= counts(call)
+        if not is_open:
+            counted += found if is_wanted else Counter()
+            found, is_wanted = Counter(), False
     return Work(*(counted[name] for name in Work._fields))
 
 
@@ -80,4 +86,4 @@ def test_moved_key_takes_the_listed_work(installed):
     with world.running(Move.names):
         calls = Move(world, users, "ed25519").run()
     work = work_of(calls, lambda call: call.process == "worker" and call.function.startswith(_FOR_EACH_KEY))
-    assert work == WORK["moved key"], "\n".join(map(str, calls))
+    assert work == WORK["moved key"]
