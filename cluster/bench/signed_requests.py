@@ -40,7 +40,7 @@ def _seconds(
     begun, now = time.process_time(), datetime.now(UTC)
     for _ in range(loops):
         signed_by._verified.cache_clear()
-        signed_by.signers_of(call, parameters, now)
+        signed_by.with_signers(call, [parameters], now)
         if reason := signed_by.SignedBy().refusal(call, parameters, now):
             raise RuntimeError(reason)
     return (time.process_time() - begun) / loops

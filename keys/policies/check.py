@@ -26,7 +26,7 @@ from keys.policies.counts import LimitExceeded, Planned, Usage
 from keys.policies.external import NoServerApproval, ask_server
 from keys.policies.request import Action, GuardedCall
 from keys.policies.rule_kind import SharedReason
-from keys.policies.signed_by import SignedBy, signers_of
+from keys.policies.signed_by import SignedBy, with_signers
 from vertex.errors import ApiError
 
 _BESIDE_CALL = ("asker", "request_signatures", "signed_by")  # in a stored permit, where older workers ignore them
@@ -294,15 +294,12 @@ def _check_peers(calls: Iterable[GuardedCall], bindings: Sequence[Binding]) -> N
         granted.add(call.peer)
 
 
-def _with_signers(call: GuardedCall, bindings: Iterable[Binding]) -> GuardedCall:
-    """Return the call with the names of the listed keys that have signed it. The oldest rule names a key."""
-    if not call.request_signatures:
+def _with_signers(call: GuardedCall, bindings: Sequence[Binding]) -> GuardedCall:
+    """Return the call with its signers. The oldest rule names a key, so that one operator's new rule renames none."""
+    rules = sorted((rule for _, rule, _ in bindings if rule.kind == SignedBy.name), key=lambda rule: rule.created_at)
+    if not (rules and call.request_signatures):
         return call
-    names: dict[str, str] = {}
-    for _, rule, now in sorted(bindings, key=lambda binding: binding.rule.created_at, reverse=True):
-        if rule.kind == SignedBy.name:
-            names |= signers_of(call, rule.parameters, now)
-    return replace(call, signed_by=sorted(names.values()))
+    return with_signers(call, [rule.parameters for rule in rules], bindings[0].now)
 
 
 def _check_rules(call: GuardedCall, bindings: Iterable[Binding]) -> None:

@@ -1,9 +1,11 @@
 """The rule `signed_by`: listed keys must have signed each request for a signature, each with a JWS (RFC 7515)."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from functools import lru_cache
+from heapq import nlargest
 from typing import Any
 from uuid import UUID
 
@@ -104,11 +106,11 @@ class SignedBy(BuiltIn):
             return None
         if not call.request_signatures:
             return SharedReason(sentence_of("unsigned", call.share.scheme), "unsigned")
-        names, faults = _judge(call, parameters, now)
-        if len(names) >= parameters["required"]:
+        valid, faults = _judge(call, parameters, now)
+        if len(valid) >= parameters["required"]:
             return None
         cause = next((cause for cause in CAUSES if cause in faults), "too_few")
-        details = filter(None, [faults.get(cause), f"{len(names)} valid, {parameters['required']} required"])
+        details = filter(None, [faults.get(cause), f"{len(valid)} valid, {parameters['required']} required"])
         return SharedReason(f"{CAUSES[cause]} ({'; '.join(details)})", cause)
 
     def judges_content(self, parameters: dict[str, Any]) -> bool:
@@ -120,9 +122,19 @@ def sentence_of(cause: str, scheme: str) -> str:
     return CAUSES.get(cause, "").format(scheme=scheme)
 
 
-def signers_of(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> dict[str, str]:
-    """Return the names of a rule's keys that have signed a call, by their PEM."""
-    return _judge(call, parameters, now)[0]
+def with_signers(call: GuardedCall, rules: Iterable[dict[str, Any]], now: datetime) -> GuardedCall:
+    """Return the call with the names of the keys that have signed it. It stays open only while enough of them count.
+
+    `rules` are the parameters of its rules of this kind. The first that lists a key names it.
+    """
+    names: dict[str, str] = {}
+    not_after = call.not_after
+    for parameters in rules:
+        expiries, _ = _judge(call, parameters, now)
+        names = {key["public_key"]: key["name"] for key in parameters["keys"] if key["public_key"] in expiries} | names
+        if not_after is not None:
+            not_after = min([not_after, *nlargest(parameters["required"], expiries.values())])
+    return replace(call, signed_by=sorted(names.values()), not_after=not_after)
 
 
 def shares_with_rule(share_ids: Collection[UUID]) -> set[UUID]:
@@ -132,22 +144,21 @@ def shares_with_rule(share_ids: Collection[UUID]) -> set[UUID]:
     return set(KeyShare.objects.filter(under, id__in=share_ids).values_list("id", flat=True))
 
 
-def _judge(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> tuple[dict[str, str], dict[str, str]]:
-    """Return the keys that count, and the details of other signatures by cause. Those may count at other vertices."""
-    share, listed = call.share, {key["public_key"]: key["name"] for key in parameters["keys"]}
+def _judge(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> tuple[dict[str, int], dict[str, str]]:
+    """Return until when each key counts, by its PEM, and the details of the other signatures by cause."""
+    share, listed = call.share, tuple(key["public_key"] for key in parameters["keys"])
     binding = binding_of(share.scheme, public_key_hex(share.scheme, share.public_key) or "", call.request)
-    names, faults = {}, {}
+    expiries: dict[str, int] = {}
+    faults = {}
     for signature in call.request_signatures:
         try:
-            pem, payload = _verified(signature, tuple(listed))
+            pem, payload = _verified(signature, listed)
             if pem is None:
                 raise _NotCounted("foreign")
-            _check_claims(payload, binding, now.timestamp())
+            expiries[pem] = max(_expiry_of(payload, binding, now.timestamp()), expiries.get(pem, 0))
         except _NotCounted as fault:
             faults[fault.cause] = fault.detail
-        else:
-            names[pem] = listed[pem]
-    return names, faults
+    return expiries, faults
 
 
 @lru_cache(maxsize=1024)
@@ -174,7 +185,8 @@ def _has_signed(key: Ed25519PublicKey | EllipticCurvePublicKey, algorithm: str, 
         return False
 
 
-def _check_claims(payload: bytes, binding: Binding, now: float) -> None:
+def _expiry_of(payload: bytes, binding: Binding, now: float) -> int:
+    """Return the expiry of claims that count now for this request. Raise _NotCounted for others."""
     try:
         claims = msgspec.json.decode(payload, type=_Claims)
     except (msgspec.MsgspecError, ValueError) as error:
@@ -188,6 +200,7 @@ def _check_claims(payload: bytes, binding: Binding, now: float) -> None:
         raise _NotCounted("long_lived")
     if claims.exp <= now:
         raise _NotCounted("expired")
+    return int(claims.exp)
 
 
 @lru_cache(maxsize=1024)

@@ -228,3 +228,9 @@ def test_form_of_a_policy_offers_the_newest_rules_and_a_chosen_one(client: Clien
     assert re.findall(r'name="rules" value="([^"]+)"[^>]* checked', html) == [str(oldest.pk)]
     client.post(url(Policy, "add"), {"name": "new", "rules": [oldest.pk]})
     assert Policy.objects.get().rules.get() == oldest
+
+
+def test_form_for_signed_requests_does_not_show_a_pasted_private_key(db):
+    form = RULE_FORMS["signed_by"]({"name": "r", "required": "1", "keys": "A\n-----BEGIN PRIVATE KEY-----\nc2VjcmV0"})
+    assert list(form.errors) == ["keys"]
+    assert "c2VjcmV0" not in str(form["keys"])

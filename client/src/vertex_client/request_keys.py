@@ -12,7 +12,7 @@ from typing import Any, Literal, Self
 import msgspec
 
 from vertex_input.errors import InputError
-from vertex_input.files import read_text
+from vertex_input.files import decode, read_bytes
 from vertex_input.signed_requests import MAX_LIFE, binding_of
 
 # A function that takes a request's claims as JSON, and returns their compact JWS. A `RequestKey` is one.
@@ -40,7 +40,11 @@ class RequestKey:
         from cryptography.hazmat.primitives import hashes, serialization
         from cryptography.hazmat.primitives.asymmetric import ec, ed25519
 
-        pem = read_text(Path(file)).encode()
+        if (saved := read_bytes(Path(file))).startswith(b"0") and b"-----" not in saved:
+            raise InputError(f"{file} is not in PEM: convert it with `openssl pkey -inform DER`")
+        pem = decode(saved, str(file)).encode()
+        if b"PUBLIC KEY" in pem and b"PRIVATE KEY" not in pem:
+            raise InputError(f"{file} is a public key: name the file with its private key")
         if (is_encrypted := b"ENCRYPTED" in pem) and not password:
             raise NeedsPassword(f"{file} is encrypted: give its password")
         try:
@@ -75,6 +79,8 @@ def sign_request(
     """
     if not keys:
         return []
+    if not all(map(callable, keys)):
+        raise InputError("each caller must be a RequestKey, such as RequestKey.from_file(name), or a function")
     public_key, digits = body["key_id"].strip().lower().removeprefix("0x"), 66 if scheme == "ecdsa" else 64
     if not re.fullmatch(f"[0-9a-f]{{{digits}}}", public_key):
         raise InputError(f"a signed request must name the whole public key: write all its {digits} hex digits")

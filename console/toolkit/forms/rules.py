@@ -33,6 +33,7 @@ from transactions.chains import CHAINS, chain_name
 _ACTIONS = {action: NOUNS[action][1].capitalize() for action in ACTIONS}
 _LIMITS = ("max_value", "max_value_per_day", "max_fee")
 _WITH_FEES = {"max_value": "one transaction", "max_value_per_day": "a day"}
+_NAMED_KEY = "Payments service\n-----BEGIN PUBLIC KEY-----\n…\n-----END PUBLIC KEY-----"
 _ONE_ETH = 10**18
 
 
@@ -128,17 +129,22 @@ class OperatorApprovalForm(RuleForm):
 class SignedByForm(RuleForm):
     kind = "signed_by"
     title = "Signed requests"
-    purpose = "Sign only what callers have signed with keys of their own, so that a stolen API key can't pay."
+    purpose = "Sign only requests that listed keys have signed, so that a stolen API key can't pay."
 
     keys = forms.CharField(
-        label="The callers' public keys",
-        help_text="For each caller, write its name on a line. Below it, paste its key in PEM: Ed25519 or P-256.",
+        label="The public keys that may sign requests",
+        help_text="For each, write a name on a line. Below it, paste the key in PEM: Ed25519 or P-256.",
         max_length=MAX_PEM,
-        widget=forms.Textarea(attrs={"class": "vx-input", "rows": 12, "spellcheck": "false"}),
+        widget=forms.Textarea(
+            attrs={"class": "vx-input", "rows": 12, "spellcheck": "false", "placeholder": _NAMED_KEY}
+        ),
     )
     required = Number(label="How many of them must sign a request")
 
     def clean_keys(self) -> list[dict[str, str]]:
+        if "PRIVATE KEY" in self.cleaned_data["keys"]:
+            self.data = {name: self.data[name] for name in self.data if name != "keys"}  # so that no page shows it
+            raise forms.ValidationError("You pasted a private key. Make a new one, and paste only its public key.")
         *parts, rest = re.split(r"(-----BEGIN [A-Z ]+-----[^-]*-----END [A-Z ]+-----)", self.cleaned_data["keys"])
         if rest.strip():
             raise forms.ValidationError("A key is missing or cut off. Paste each from -----BEGIN to its last -----.")

@@ -172,7 +172,7 @@ def _operator_approval(parameters: Parameters) -> Iterator[str]:
 def _signed_by(parameters: Parameters) -> Iterator[str]:
     keys = [Labelled(key["name"], "".join(key["public_key"].splitlines()[1:-1])) for key in parameters["keys"]]
     names = joined([f"“{key.label}”" for key in keys])
-    who = names if parameters["required"] == len(keys) else f"{parameters['required']} of {names}"
+    who = names if parameters["required"] == len(keys) else f"{parameters['required']} of these: {names}"
     yield f"Each request for a signature must be signed by {who}."
     yield counted_listing("Requests are checked with", "this public key", "these {} public keys", keys)
     yield "Wallets' calls over JSON-RPC and Transit are refused, and so are speed-ups and cancellations."

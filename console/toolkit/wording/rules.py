@@ -97,7 +97,7 @@ def signed_by_warnings(content: Mapping[str, Any], repeated: RepeatedRules | Non
     listed = [_written_out(rule, content, repeated) for rule in content["rules"]]
     others = (rule for rule in listed if rule["kind"] != SignedBy.name)
     if any(rule["kind"] == SignedBy.name for rule in listed) and not any(map(_judges, others)):
-        yield "The callers' listed keys can get anything signed under this policy: no other rule judges what is signed."
+        yield "The keys that sign requests can get anything signed under this policy: no other rule checks messages."
 
 
 def _judges(rule: Mapping[str, Any]) -> bool:

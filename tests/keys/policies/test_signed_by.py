@@ -16,6 +16,7 @@ from keys.models import KeyShare
 from keys.policies.builtin import KINDS
 from keys.policies.check import policy_check
 from keys.policies.request import GuardedCall
+from keys.policies.signed_by import with_signers
 from keys.serializers.calls import SIGNED
 from tests.keys.callers import ALICE, BOB, CAROL, LISTED, PRIVATE, STRANGER, TWO_OF_THREE, pem_of, signed
 from tests.keys.policed import UUID, bind, key, passes, rule
@@ -185,3 +186,11 @@ def test_key_that_two_rules_list_is_named_once_as_the_older_rule_names_it(key):
 @pytest.mark.parametrize("name", ["request_signature", "RequestSignature", "requestSignatures"])
 def test_older_programs_own_field_is_still_ignored(name):
     assert SIGNED["ecdsa"](data=BODY | {"key_id": UUID, name: "its own"}).is_valid()
+
+
+@pytest.mark.parametrize(("asked", "shown"), [(None, None), (NOW + 5, NOW + 5), (NOW + 99, NOW + 20)])
+def test_call_stays_open_for_approvers_only_while_enough_signatures_last(asked, shown):
+    body = BODY | {"request_signatures": [jws(ALICE, exp=NOW + 10), jws(BOB, exp=NOW + 20), jws(CAROL, exp=NOW + 30)]}
+    share = KeyShare(scheme="ecdsa", public_key=bytes.fromhex(PUBLIC))
+    call = GuardedCall.from_fields(share, "sign", body, not_after=asked)
+    assert with_signers(call, [TWO_OF_THREE], datetime.fromtimestamp(NOW, UTC)).not_after == shown

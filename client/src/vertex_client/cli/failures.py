@@ -66,6 +66,8 @@ PEER_STEPS = {
     "clock": "correct the clocks of both vertices",
     "suspended": "two operators can resume it: vertex-client peers resume NAME",
 }
+_ABOUT_SIGNATURES = re.compile("request is not signed|request signature|too few of the listed keys")
+_SIGN_REQUEST = "sign the request with enough of the listed keys: add --request-key FILE for each"
 
 
 def failure_data(error: VertexError) -> dict[str, object]:
@@ -109,8 +111,11 @@ def print_failure(
         console.print(json.dumps({"failures": {"": data}}))
         return
     console.print(printable(_line(at, error)))
+    if _ABOUT_SIGNATURES.search(error.err_msg):
+        steps = [_SIGN_REQUEST, *steps]
     for peer in error.peers:
-        step = peer_steps.get(peer.outcome)
+        is_explained = re.search(rf" {re.escape(peer.name)} refused \(\w+ ", error.err_msg)  # more than an error type
+        step = None if is_explained else peer_steps.get(peer.outcome)
         console.print(printable(f"  {peer}: {step}" if step else f"  {peer}"))
     for step in steps:
         console.print(printable(f"→ {step}"))
@@ -174,5 +179,10 @@ def print_failures(console: Console, failures: Mapping[str, VertexError], as_jso
     # A vertex reports a party's silence as "not … in time". Any other error is the cause, and waiting doesn't mend it.
     if len(err_types) > 1 or any(" in time" not in error.err_msg for error in unadvised):
         err_types.pop("executor_result", None)
+    messages = " ".join(error.err_msg for error in unadvised)
+    if _ABOUT_SIGNATURES.search(messages):
+        console.print(f"→ {_SIGN_REQUEST}")
+    if _ABOUT_SIGNATURES.search(messages) or "requires signed requests" in messages:  # no approval would help
+        err_types.pop("policy_validation_failed", None)
     for err_type in err_types:
         console.print(f"→ {NEXT_STEPS[err_type]}")

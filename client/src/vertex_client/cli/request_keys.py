@@ -2,6 +2,7 @@
 
 import shlex
 import subprocess
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Annotated
@@ -24,6 +25,8 @@ Commands = Annotated[
 
 def request_signers(files: list[Path] | None, commands: list[str] | None) -> list[RequestSigner]:
     """Return the signers that the options name. Ask for the passwords of encrypted files."""
+    if files and len(set(files)) < len(files):
+        raise InputError("--request-key names a file twice, but each key counts once: name another caller's key")
     return [*map(_key_in, files or ()), *(partial(_run, command) for command in commands or ())]
 
 
@@ -36,11 +39,17 @@ def _key_in(file: Path) -> RequestKey:
     try:
         return RequestKey.from_file(file)
     except NeedsPassword:
-        return RequestKey.from_file(file, typer.prompt(f"Password of {file}", hide_input=True, err=True))
+        with suppress(typer.Abort):
+            return RequestKey.from_file(file, typer.prompt(f"Password of {file}", hide_input=True, err=True))
+        raise
 
 
 def _run(command: str, claims: bytes) -> str:
-    if not (words := shlex.split(command)):
+    try:
+        words = shlex.split(command)
+    except ValueError as error:
+        raise InputError(f"--request-command can't be read: {error}") from None
+    if not words:
         raise InputError("--request-command is empty: name a program, or leave it out")
     try:
         ended = subprocess.run(words, input=claims, stdout=subprocess.PIPE, check=False)

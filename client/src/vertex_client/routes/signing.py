@@ -8,6 +8,7 @@ from uuid import UUID
 
 from vertex_client import arguments
 from vertex_client.answers import (
+    SCHEMES,
     EcdsaPublicKey,
     EcdsaSignature,
     Problem,
@@ -70,6 +71,8 @@ class ToSign:
         """Return this request with the signatures of these callers added. `key_id` must be the public key.
 
         `valid_for` is in seconds, and must cover any wait for operators."""
+        if scheme not in SCHEMES:
+            raise InputError("name the key's scheme before the callers' keys, as in signed(\"ecdsa\", alice)")
         if not keys:
             return self
         added = sign_request(scheme, self.body(), keys, valid_for=valid_for)
