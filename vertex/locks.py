@@ -14,7 +14,6 @@ from typing import TypeVar, cast
 from django.db import connection
 from django.db.backends.base.base import BaseDatabaseWrapper
 from django.db.models import Model, QuerySet
-from django.db.models.expressions import RawSQL
 
 from vertex import queries
 from vertex.postgres.prepared import Connection
@@ -28,8 +27,8 @@ def locked_fairly(model: type[M], *, no_key: bool = False) -> QuerySet[M]:
     A release that comes later waits for this transaction. Read whole rows, because `values` would drop the queue.
     Lock at most 1,000 rows, because each takes one of PostgreSQL's shared locks, of which it has 6,400 by default.
     """
-    queue = queries.row_queue(f"{model._meta.db_table}.{model._meta.pk.column}", shared=False)
-    rows = model._default_manager.select_for_update(no_key=no_key).annotate(queue=RawSQL(queue, ()))  # noqa: S611
+    queue = queries.writers_queue(model)
+    rows = model._default_manager.select_for_update(no_key=no_key).annotate(queue=queue)
     return cast("QuerySet[M]", rows)
 
 

@@ -5,6 +5,8 @@ from typing import Any
 
 import psycopg
 from django.db.backends.base.base import BaseDatabaseWrapper
+from django.db.models import Model
+from django.db.models.expressions import RawSQL
 
 from vertex.postgres.prepared import ReadOnly
 from vertex.postgres.rows import execute, fetch_each
@@ -22,6 +24,11 @@ def row_queue(primary_key: str, *, shared: bool) -> str:
     """
     function = "pg_advisory_xact_lock_shared" if shared else "pg_advisory_xact_lock"
     return f"{function}({_ROW_QUEUE}, hashtext({primary_key}::text))"
+
+
+def writers_queue(model: type[Model]) -> RawSQL:
+    """Return `row_queue` for a writer of this model's rows, as an expression of Django."""
+    return RawSQL(row_queue(f"{model._meta.db_table}.{model._meta.pk.column}", shared=False), ())  # noqa: S611
 
 
 def lock(number: int) -> None:

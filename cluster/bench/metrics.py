@@ -38,7 +38,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
             seconds, used = time.monotonic() - begun, sum(service.cpu_of_children().values()) - before
             signature = (used - sum(idle.values()) * seconds) / (2 * EACH)
             times = _times_of("node.metrics_cost", LOOPS, cluster.vertices[0])
-            times |= _times_of("cluster.bench.signed_requests", LOOPS // 100, cluster.vertices[0])
+            times |= _times_of("node.signed_request_cost", LOOPS // 100, cluster.vertices[0])
             flushes = len(PROCESSES) * times["flush"] * seconds / EACH / EVERY
             rounds.append({"signature": signature, "share of flushes": flushes, **times})
     percent = statistics.median(100 * (x["recording"] + x["share of flushes"]) / x["signature"] for x in rounds)

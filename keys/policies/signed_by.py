@@ -27,7 +27,7 @@ from keys.policies.rule_kind import BuiltIn, RuleParameters, SharedReason
 from keys.selectors import public_key_hex
 from keys.validation.fields import NameField, StrictCharField, StrictIntegerField, StrictListField
 from keys.validation.unknown_fields import RequestSerializer
-from vertex_input.signed_requests import MAX_LIFE, MAX_SIGNATURES, Binding, binding_of
+from vertex_input.signed_requests import MAX_LIFE, MAX_SIGNATURES, bound_claims
 
 MAX_KEYS = 20
 MAX_SKEW = 300  # seconds by which a caller's clock may be ahead
@@ -50,7 +50,20 @@ _EDDSA = ("EdDSA", "Ed25519")  # the second name is that of RFC 9864
 _JWS = jwt.PyJWS()
 
 
-class _Claims(Binding, frozen=True, kw_only=True):
+class _Bound(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """The claims that decide what is signed. Unknown ones are refused, or a misspelt path would mean the key itself."""
+
+    purpose: str
+    scheme: str
+    public_key: str
+    derivation_path: list[int] = []
+    tweak: str | None = None
+    hash_algo: str | None = None
+    msg_sha256: str | None = None
+    psbt_sha256: str | None = None
+
+
+class _Claims(_Bound, frozen=True, kw_only=True):
     """All claims of a request signature. The last three have no effect."""
 
     iat: float
@@ -147,7 +160,7 @@ def shares_with_rule(share_ids: Collection[UUID]) -> set[UUID]:
 def _judge(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> tuple[dict[str, int], dict[str, str]]:
     """Return until when each key counts, by its PEM, and the details of the other signatures by cause."""
     share, listed = call.share, tuple(key["public_key"] for key in parameters["keys"])
-    binding = binding_of(share.scheme, public_key_hex(share.scheme, share.public_key) or "", call.request)
+    bound = _Bound(**bound_claims(share.scheme, public_key_hex(share.scheme, share.public_key) or "", call.request))
     expiries: dict[str, int] = {}
     faults = {}
     for signature in call.request_signatures:
@@ -155,7 +168,7 @@ def _judge(call: GuardedCall, parameters: dict[str, Any], now: datetime) -> tupl
             pem, payload = _verified(signature, listed)
             if pem is None:
                 raise _NotCounted("foreign")
-            expiries[pem] = max(_expiry_of(payload, binding, now.timestamp()), expiries.get(pem, 0))
+            expiries[pem] = max(_expiry_of(payload, bound, now.timestamp()), expiries.get(pem, 0))
         except _NotCounted as fault:
             faults[fault.cause] = fault.detail
     return expiries, faults
@@ -185,13 +198,13 @@ def _has_signed(key: Ed25519PublicKey | EllipticCurvePublicKey, algorithm: str, 
         return False
 
 
-def _expiry_of(payload: bytes, binding: Binding, now: float) -> int:
+def _expiry_of(payload: bytes, bound: _Bound, now: float) -> int:
     """Return the expiry of claims that count now for this request. Raise _NotCounted for others."""
     try:
         claims = msgspec.json.decode(payload, type=_Claims)
     except (msgspec.MsgspecError, ValueError) as error:
         raise _NotCounted("bad_claims", ascii(str(error)[:100])) from error
-    if differing := [name for name in Binding.__struct_fields__ if getattr(claims, name) != getattr(binding, name)]:
+    if differing := [name for name in _Bound.__struct_fields__ if getattr(claims, name) != getattr(bound, name)]:
         raise _NotCounted("other_request", f"it differs in {', '.join(differing)}")
     if max(claims.iat, claims.nbf) > now + MAX_SKEW:
         raise _NotCounted("early")

@@ -13,7 +13,7 @@ import msgspec
 
 from vertex_input.errors import InputError
 from vertex_input.files import decode, read_bytes
-from vertex_input.signed_requests import MAX_LIFE, binding_of
+from vertex_input.signed_requests import MAX_LIFE, bound_claims
 
 # A function that takes a request's claims as JSON, and returns their compact JWS. A `RequestKey` is one.
 RequestSigner = Callable[[bytes], str]
@@ -86,9 +86,9 @@ def sign_request(
         raise InputError(f"a signed request must name the whole public key: write all its {digits} hex digits")
     if not 1 <= valid_for <= MAX_LIFE:
         raise InputError(f"valid_for must be from 1 to {MAX_LIFE:,} seconds, which are seven days")
-    binding = binding_of(scheme, public_key, {**body, "derivation_path": _indices(body.get("derivation_path") or ())})
+    bound = bound_claims(scheme, public_key, {**body, "derivation_path": _indices(body.get("derivation_path") or ())})
     now = int(time.time())
-    claims = msgspec.json.encode(msgspec.to_builtins(binding) | {"iat": now, "exp": now + int(valid_for)})
+    claims = msgspec.json.encode(bound | {"iat": now, "exp": now + int(valid_for)})
     signatures = [key(claims) for key in keys]
     if not all(isinstance(signature, str) and _COMPACT.fullmatch(signature) for signature in signatures):
         raise InputError("a signer returned no compact JWS: it must return header, claims and signature, with two dots")
