@@ -12,14 +12,12 @@ from typing import Any, ClassVar
 
 from rest_framework import serializers
 
-from keys.validation.hints import FieldNames, is_own_data, letters, may_refer, wrapped
+from keys.validation.hints import FieldNames, is_own_data, may_refer, wrapped
 from keys.validation.synonyms import SYNONYMS
 
 MAX_UNKNOWN = 100  # unknown fields in one object
 MAX_ITEMS = 1000  # items that are compared with a field beside their list; longer lists are refused anyway
 _OWN_DATA = "Put your own data into `metadata`."
-# Older programs may send these as their own data. The rule that needs `request_signatures` names that field itself.
-_OWN_SIGNATURE = ("requestsignature", "requestsignatures")
 _EMPTY: tuple[Any, ...] = (None, "", [], {})
 
 
@@ -76,7 +74,6 @@ class RequestSerializer(serializers.Serializer[Any]):
     def check_names(self, data: Mapping[str, Any]) -> None:
         """Raise ValidationError if an unknown field of `data` must not be ignored."""
         unknown = [name for name in data if name not in self.known.names and name not in self.harmless]
-        unknown = [name for name in unknown if self.closed or letters(name) not in _OWN_SIGNATURE]
         if len(unknown) > MAX_UNKNOWN:
             raise serializers.ValidationError({"non_field_errors": [f"Send at most {MAX_UNKNOWN} unknown fields."]})
         if errors := {name: [fault] for name in unknown if (fault := self._fault(name, data))}:

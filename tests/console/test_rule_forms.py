@@ -108,7 +108,6 @@ MISTAKES: list[tuple[str, Fields, str, str]] = [
     ("signed_by", {"keys": LISTED[0]["public_key"]}, "keys", "with its name"),
     ("signed_by", {"keys": f"Alice\n{LISTED[0]['public_key']}Bob"}, "keys", "missing or cut off"),
     ("signed_by", {"keys": f"Alice\n{LISTED[0]['public_key']}" * 2}, "keys", "listed twice"),
-    ("signed_by", {"keys": f"Alice\n{LISTED[0]['public_key'].replace('PUBLIC', 'PRIVATE')}"}, "keys", "private key"),
     ("signed_by", {"required": "4"}, "required", "exceeds the number of keys"),
     ("message_prefix", {"prefixes": "de ad"}, "prefixes", "not a hex digit"),
     ("message_prefix", {"prefixes": "0x"}, "prefixes", "must not be empty"),
@@ -233,4 +232,4 @@ def test_form_of_a_policy_offers_the_newest_rules_and_a_chosen_one(client: Clien
 def test_form_for_signed_requests_does_not_show_a_pasted_private_key(db):
     form = RULE_FORMS["signed_by"]({"name": "r", "required": "1", "keys": "A\n-----BEGIN PRIVATE KEY-----\nc2VjcmV0"})
     assert list(form.errors) == ["keys"]
-    assert "c2VjcmV0" not in str(form["keys"])
+    assert (form["keys"].value(), form["name"].value()) == ("A\n", "r")

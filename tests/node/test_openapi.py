@@ -215,6 +215,7 @@ def test_documentation_page_loads_files_only_from_its_vertex(anonymous: Api) -> 
 def test_sign_requests_are_documented_for_each_scheme(document: dict[str, Any]) -> None:
     schemas = document["components"]["schemas"]
     shared = {"key_id", "room_uuid", "room_size", "relay_address", "signers", "msg", "derivation_path", "extra_data"}
+    shared.add("request_signatures")
     assert set(schemas["EcdsaSignRequest"]["properties"]) == shared | {
         "hash_algo",
         "document",

@@ -34,6 +34,7 @@ _ACTIONS = {action: NOUNS[action][1].capitalize() for action in ACTIONS}
 _LIMITS = ("max_value", "max_value_per_day", "max_fee")
 _WITH_FEES = {"max_value": "one transaction", "max_value_per_day": "a day"}
 _NAMED_KEY = "Payments service\n-----BEGIN PUBLIC KEY-----\n…\n-----END PUBLIC KEY-----"
+_PRIVATE_KEY = re.compile(r"-+BEGIN [A-Z ]*PRIVATE KEY.*?(PRIVATE KEY-*|\Z)", re.DOTALL)
 _ONE_ETH = 10**18
 
 
@@ -143,7 +144,8 @@ class SignedByForm(RuleForm):
 
     def clean_keys(self) -> list[dict[str, str]]:
         if "PRIVATE KEY" in self.cleaned_data["keys"]:
-            self.data = {name: self.data[name] for name in self.data if name != "keys"}  # so that no page shows it
+            shown = _PRIVATE_KEY.sub("", self.cleaned_data["keys"])
+            self.data = dict(self.data.items()) | {"keys": shown}
             raise forms.ValidationError("You pasted a private key. Make a new one, and paste only its public key.")
         *parts, rest = re.split(r"(-----BEGIN [A-Z ]+-----[^-]*-----END [A-Z ]+-----)", self.cleaned_data["keys"])
         if rest.strip():

@@ -17,9 +17,8 @@ from keys.policies.builtin import KINDS
 from keys.policies.check import policy_check
 from keys.policies.request import GuardedCall
 from keys.policies.signed_by import with_signers
-from keys.serializers.calls import SIGNED
 from tests.keys.callers import ALICE, BOB, CAROL, LISTED, PRIVATE, STRANGER, TWO_OF_THREE, pem_of, signed
-from tests.keys.policed import UUID, bind, key, passes, rule
+from tests.keys.policed import bind, key, passes, rule
 from vertex.errors import ApiError
 from vertex_input.signed_requests import MAX_LENGTH
 
@@ -181,11 +180,6 @@ def test_key_that_two_rules_list_is_named_once_as_the_older_rule_names_it(key):
     renamed = [LISTED[0] | {"name": "CFO"}]
     bind(key, rule("signed_by", "older", keys=LISTED, required=1), rule("signed_by", "newer", keys=renamed, required=1))
     assert policy_check(share=key, action="sign", fields=signed("ecdsa", BODY, [ALICE])).call.signed_by == ["Alice"]
-
-
-@pytest.mark.parametrize("name", ["request_signature", "RequestSignature", "requestSignatures"])
-def test_older_programs_own_field_is_still_ignored(name):
-    assert SIGNED["ecdsa"](data=BODY | {"key_id": UUID, name: "its own"}).is_valid()
 
 
 @pytest.mark.parametrize(("asked", "shown"), [(None, None), (NOW + 5, NOW + 5), (NOW + 99, NOW + 20)])
