@@ -72,7 +72,7 @@ def test_signature_is_printed_as_text_and_as_json(monkeypatch: pytest.MonkeyPatc
     assert quorum.calls[1] == (
         "sign",
         (KEY, b"\x00\xff"),
-        {"by": ["a", "b"], "hash_algo": "none", "derivation_path": "m/0/7", "tweak": None},
+        {"by": ["a", "b"], "hash_algo": "none", "derivation_path": "m/0/7", "tweak": None, "request_keys": []},
     )
 
 
