@@ -4,8 +4,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
 
+from audit.risks import Risk
+
 Statement = Mapping[str, Any]
-Prospects = Callable[[Mapping[str, Statement]], Mapping[str, list[str]]]  # both by subject
+Prospects = Callable[[Mapping[str, Statement]], Mapping[str, list[Risk]]]  # both by subject
 
 _BY_KIND: dict[str, Prospects] = {}
 
@@ -15,8 +17,8 @@ def register(kind: str, prospects: Prospects) -> None:
     _BY_KIND[kind] = prospects
 
 
-def warnings_about(decisions: Iterable[tuple[str, str, Statement]]) -> dict[tuple[str, str], list[str]]:
-    """Return sentences by kind and subject. Each decision is given by its kind, subject and statement."""
+def warnings_about(decisions: Iterable[tuple[str, str, Statement]]) -> dict[tuple[str, str], list[Risk]]:
+    """Return warnings by kind and subject. Each decision is given by its kind, subject and statement."""
     asked = defaultdict[str, dict[str, Statement]](dict)
     for kind, subject, statement in decisions:
         if kind in _BY_KIND:

@@ -144,7 +144,7 @@ def _bind_decisions() -> None:
     from peers.kits.custodians import EnrolCustodian
     from peers.kits.decision import MakeKit
     from peers.plans.decisions import NewKey, PlannedMove
-    from peers.services.accepting import AcceptPeer
+    from peers.services.accepting import AcceptPeer, AcceptPeers
     from peers.services.suspending import ResumePeer
     from reshare.ledger.decisions import DESTROYED
     from reshare.ledger.losses import FOUND, LOST
@@ -156,6 +156,6 @@ def _bind_decisions() -> None:
     access = StartDecision(), NewApiKey(), OperatorGroups(), RemovePasskeys()
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
     reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed(), DESTROYED, LOST, FOUND
-    peers = AcceptPeer(), ResumePeer(), NewKey(), MakeKit(), EnrolCustodian()
+    peers = AcceptPeer(), AcceptPeers(), ResumePeer(), NewKey(), MakeKit(), EnrolCustodian()
     for decision_kind in (*shares, *access, *policies, *reshares, *peers, *orders.KINDS):
         register(decision_kind)

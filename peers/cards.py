@@ -22,10 +22,11 @@ def check_digits(card: Card, digits: str) -> None:
     if other := re.search("[^0-9]", given):
         raise ApiError("bad_request_params", f"digits: the character {pasting.named(other[0])} is no digit. Correct it")
     if len(given) != len(own):
-        text = f"digits: you gave {len(given)} digits, and a card has {len(own)}. Check what you have typed"
+        text = f"digits: you gave {len(given)} digits, and a fingerprint has {len(own)}. Check what you have typed"
         raise ApiError("bad_request_params", text)
     if given != own:
-        raise ApiError("bad_request_params", "digits: the card has other digits. Ask that vertex's operators for it")
+        text = "digits: the card has another fingerprint. Have it read to you again. If it differs, don't use this card"
+        raise ApiError("bad_request_params", text)
 
 
 def keep_card(peer: Peer, *, replaced_by: Card | None = None) -> None:

@@ -87,8 +87,8 @@ class Holding(models.Model):
         """The words for what this is."""
         if self.is_present_share:
             return "present share"
-        if self.kind == self.Kind.PARKED and not self.is_old:
-            return "new share"
+        if self.kind == self.Kind.PARKED:
+            return "unused share" if self.is_old else "new share"
         return "share" if self.kind == self.Kind.RESTORED and self.dispute else str(self.Kind(self.kind).label)
 
     @property

@@ -30,6 +30,7 @@ from vertex.errors import ApiError
 LIFE = timedelta(days=7)  # a proposal that nobody approves expires after this time
 State = Decision.State
 KIT_RISK = "keys_whose_kit_needs_less_than_the_quorum"  # each operator must accept this entry of a statement
+REQUEST_REASON = "request_reason"  # this entry of a statement has a `text`, and the vertex that it is `given_by`
 
 
 class ConfirmedCustodian(NamedTuple):

@@ -90,9 +90,9 @@ class DeleteShare(DecisionKind):
 
     name = "deletion"
     title = "Confirm deletion"
-    meaning = "The old share is erased as soon as enough parties have confirmed. This can't be taken back."
-    done = "Confirmed: the share is erased as soon as enough parties have confirmed."
-    reject_title = "Reject the reshare"
+    meaning = "The old share is erased as soon as enough holders have confirmed. This can't be taken back."
+    done = "Confirmed: the share is erased as soon as enough holders have confirmed."
+    reject_title = "Reject the change"
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         deletion = _own_locked(UUID(subject))
@@ -175,7 +175,7 @@ def _check_open(deletion: Deletion) -> None:
     if deletion.state in (_STATE.CONFIRMED, _STATE.ERASED):
         raise ApiError("already_voted", "the deletion of this share is confirmed already")
     if deletion.ready_at is None:
-        raise ApiError("deletion_not_ready", "a party of the new quorum has not stored its share yet: confirm later")
+        raise ApiError("deletion_not_ready", "a holder of the new quorum has not stored its share yet: confirm later")
 
 
 def _decide(deletion: Deletion, state: str, actor: str, reason: str) -> None:

@@ -72,13 +72,13 @@ class EthereumHints(Hints):
     def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
         request = statement["request"]
         if wording.text is not None:
-            yield "the caller's text", callers_box(wording.text)
+            yield "the requester's text", callers_box(wording.text)
         elif "document" in request:
-            yield "the caller's document", callers_box(_laid_out(request["document"]))
+            yield "the requester's document", callers_box(_laid_out(request["document"]))
         elif "payment" in request:
             yield "data", _data(statement["data"])
             yield "the approval covers", coverage_of(statement)
-            yield "the caller's reference", whole(request["payment"]["id"])
+            yield "the requester's reference", whole(request["payment"]["id"])
         elif wording.effects[-1].kind == "fee":
             transaction = Unsigned.decode(bytes.fromhex(request["msg"]))
             yield "data", _data(f"0x{transaction.data.hex()}")

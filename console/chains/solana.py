@@ -56,4 +56,4 @@ class SolanaHints(Hints):
 
     def message_facts(self, statement: Mapping[str, Any], wording: Wording) -> Iterator[Fact]:
         if wording.text:
-            yield "the caller's memo", callers_box(wording.text)
+            yield "the requester's memo", callers_box(wording.text)

@@ -15,6 +15,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
 from audit.models import Decision
+from audit.risks import ranked
 from console.pages.policy_pages import (
     change,
     check_may_write,
@@ -58,7 +59,7 @@ class _WaiverForm(forms.Form):
     def __init__(self, data: Any, waiver: str) -> None:
         super().__init__(data)
         if waiver:
-            unticked = {"required": "Tick this to confirm the waiver, or choose another policy."}
+            unticked = {"required": "Tick this to confirm the permission to sign anything, or choose another policy."}
             self.fields["waiver"] = forms.BooleanField(label=f"I confirm that {waiver}", error_messages=unticked)
 
 
@@ -101,7 +102,7 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
     of_key = isinstance(holder.row, KeyShare)
     warnings = list(change_warnings(before, after, of_key=of_key))
     warnings += move_advice(before, after, holder=holder.row.pk, of_key=of_key)
-    return page(form=form, present=present, chosen=then, warnings=warnings)
+    return page(form=form, present=present, chosen=then, warnings=ranked(warnings))
 
 
 def policies_of_key(request: HttpRequest, share: KeyShare) -> dict[str, Any]:

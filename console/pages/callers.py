@@ -88,9 +88,9 @@ def callers_of_policy(policy: Policy) -> str:
         return "none"
     names = ", ".join(policy.callers)
     if policy.callers_sign_anything:
-        return f"{names}, for anything: no rule has to judge what is signed"
+        return f"{names}, for anything: no rule has to check what is signed"
     if not effective_callers(policy, policy.rules.all()):
-        return f"{names}, once a rule of this policy judges what is signed"
+        return f"{names}, once a rule of this policy checks what is signed"
     return names
 
 
@@ -106,7 +106,7 @@ def waiver_of_key(share: KeyShare) -> str:
     if not peers:
         return ""
     unless = ", unless one of its rules refuses it" if any(policy.rules.exists() for policy in policies) else ""
-    return f"{peers} can have anything signed with this key{unless}. No rule has to judge what is signed."
+    return f"{peers} can have anything signed with this key{unless}. No rule has to check what is signed."
 
 
 def _policies(share: KeyShare) -> list[Policy]:

@@ -21,7 +21,7 @@ from peers.plans.state import PlanState
 from reshare.models import Move, Reshare
 
 _Words = tuple[Text, str, Text]  # a change's heading, its phase, and the sentence about what is missing
-_IN_ROOM = "Missing: the other parties, in the room."
+_IN_ROOM = "Missing: the other holders, in the room."
 _PHASES: dict[str, str] = {
     Reshare.State.VOTING: plan_words.UNERASED,
     Reshare.State.COMMITTED: plan_words.UNERASED,
@@ -95,9 +95,9 @@ def _reshare(row: Reshare, names: Mapping[str, str]) -> _Words:
         heading = format_html("Refresh of the key {} with the quorum {}.", key, quorum)
     elif old:
         change = change_of(old, new, (threshold, row.new_threshold), names)
-        heading = format_html("Reshare of the key {}: {}.", key, change)
+        heading = format_html("Quorum change of the key {}: {}.", key, change)
     else:
-        heading = format_html("Reshare of the key {} to the quorum {}.", key, quorum)
+        heading = format_html("Quorum change of the key {} to the quorum {}.", key, quorum)
     missing = _IN_ROOM if row.state == Reshare.State.WAITING else missing_in_reshare(row)
     is_lost = row.state == Reshare.State.COMPLETE and row.lost_at is not None
     return heading, plan_words.LOST if is_lost else _PHASES.get(row.state, row.state), missing
@@ -111,5 +111,5 @@ def _new_key(share: KeyShare, names: Mapping[str, str]) -> _Words:
     quorum = quorum_text(share.threshold or 0, list(map(names.get, _parties(share))))
     heading = format_html("New {} with the quorum {}.", key, quorum)
     if share.state == KeyShare.State.QUARANTINED:
-        return heading, "running", "Missing: the receipts that all parties have stored their shares."
+        return heading, "running", "Missing: the receipts that all holders have stored their shares."
     return heading, "failed" if share.state == KeyShare.State.DISCARDED else "done", ""

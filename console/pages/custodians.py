@@ -33,6 +33,7 @@ class CustodianAdmin(ReadOnlyAdmin):
     change_list_template = "console/custodians.html"
     list_after_template = "console/parts/kit_files.html"
     search_fields = ["name"]
+    ordering = ["name"]
     list_display = ["custodian", "shown_fingerprint"]
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[Custodian]:

@@ -208,7 +208,8 @@ class DecisionAdmin(ExportingAdmin):
     def title(self, decision: Any) -> SafeString:
         reading = decision.reading
         stakes = format_html('<small class="vx-stakes">{}</small>', reading.stakes) if reading.stakes else ""
-        warnings = format_html_join("", '<small class="vx-warning">{}</small>', zip(reading.warnings))
+        risks = ((risk.rank.name.lower(), risk.text) for risk in reading.warnings)
+        warnings = format_html_join("", '<small class="vx-warning vx-rank-{}">{}</small>', risks)
         return format_html('<span class="vx-summary">{}{}{}</span>', reading.heading, stakes, warnings)
 
     def ids_in(self, decision: Decision) -> Iterable[str]:
@@ -265,7 +266,6 @@ class DecisionAdmin(ExportingAdmin):
         """Show the current facts if there is something to decide, else the facts of the past decision."""
         case = (page.case() if page else None) or (Case.of(decision) if decision else None)
         reading = readings_of([case], self.ids_in(decision) if decision else ())[0] if case else None
-        facts, ids = reading.facts() if reading else ([], [])
         context = {
             **self.admin_site.each_context(request),
             "title": "Decision",
@@ -275,8 +275,8 @@ class DecisionAdmin(ExportingAdmin):
             "past": decision if decision is not None and decision.state != State.PROPOSED else None,
             "open_until": case.statement.get("open_until") if case else None,
             "reading": reading,
-            "facts": facts,
-            "ids": ids,
+            "warnings": reading.page_warnings() if reading else (),
+            **(reading.sections()._asdict() if reading else {}),
             "names": reading.case.names if reading else {},
             **(page.context() if page else {}),
             **_notes(page, decision),

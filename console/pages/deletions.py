@@ -35,9 +35,12 @@ from console.toolkit.lists.period import CreationFilter
 from console.toolkit.status.progress import PartyProgress, missing_parties
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge
-from console.toolkit.wording.parties import UNVERIFIED, is_verified, quorum_text, vertex_label
+from console.toolkit.wording.parties import UNVERIFIED, is_verified, vertex_label
 from console.toolkit.wording.summaries import Case, readings_of
 from mpc.identity import decode_keygen_id
+from peers.models import Plan
+from peers.plans.facts import reason_of
+from peers.plans.state import read
 from reshare.models import Reshare
 from reshare.selectors import progress
 
@@ -77,12 +80,13 @@ def party_rows(deletion: Deletion, reshare: Reshare | None) -> list[PartyProgres
 class DeletionAdmin(ExportingAdmin):
     """The console's list of old shares to delete. Operators decide only about this vertex's shares."""
 
-    empty_text = "When a reshare replaces shares, the old ones appear here until they are erased."
+    empty_text = "When a quorum change or a refresh replaces shares, the old ones appear here until they are erased."
     list_display = ["key", "generation", "state_badge", "whose", "decided", "created_at", "erased_at"]
     list_filter = [CompanyFilter, "state", RemainingFilter, "own", CreationFilter]
     search_fields = ["id", "attempt", "key_id"]
-    search_help_text = "Key, company or rid"
+    search_help_text = "Key, company or id"
     ordering = ["-own", "-created_at"]
+    order_text = "This vertex's shares first, then the others, each with the newest first"
     list_before_template = "console/parts/whole_ledger.html"
     csv_name = "old-shares"
     csv_times = ("created_at", "confirmed_at", "erased_at")
@@ -178,30 +182,33 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     statement, proposal = DeletionStatement.parse(deletion.statement), page.proposal if page else None
     case = Case.of(proposal) if proposal is not None else Case(DeleteShare.name, str(deletion.pk), {})
     people = (deletion.decided_by or "", *(export.caller for export in statement.exports))
-    (reading,) = readings_of([replace(case, statement=deletion.statement)], people)
+    asks = deletion.own and deletion.state == Deletion.State.PENDING
+    is_open = asks or (page is not None and page.question is not None)
+    (reading,) = readings_of([replace(case, statement=deletion.statement, is_open=is_open)], people)
     names = with_signed(reading.case.names, reading.case.loaded["signed"])
     reshares = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)).select_related("identity")
     reshare = min(reshares, key=lambda row: row.old_share_id != deletion.key_id, default=None)
-    parties, old, new = party_rows(deletion, reshare), statement.old, statement.new
+    parties = party_rows(deletion, reshare)
+    plans = Plan.objects.filter(keys__share=deletion.key_id, keys__room__in=reshares.values("session__room"))
+    plan = plans.exclude(reason="").first() if deletion.own else None
     has_ended = (
         reshare.state in _ENDED or bool(reshare.lost_at) if reshare else deletion.state == Deletion.State.ABORTED
     )
     key = key_text(reading.case, reading.case.loaded["key_id"])
     holder = "this vertex" if deletion.own else vertex_label(names.get(deletion.keygen_id))
     change = deletion_change(statement, names)
-    asks = deletion.own and deletion.state == Deletion.State.PENDING
-    is_open = asks or (page is not None and page.question is not None)
     stated = format_html(
         _HEADINGS[Deletion.State(deletion.state)] + ": {change}.", key=key, holder=holder, change=change
     )
     return {
         "heading": reading.heading if asks else stated,
-        "stakes": reading.stakes if is_open else "",
-        "warnings": reading.summary.warnings if reading.summary else (),
-        "advice": reading.advice() if is_open else (),
+        "stakes": reading.stakes,
+        "warnings": reading.page_warnings(),
+        "is_open": is_open,
+        "stays": deletion.keygen_id in statement.new.parties,
+        **(reason_of(read(plan)) if plan is not None else {}),
         "waits_for": "" if has_ended else missing_parties(parties, statement.deletions_required, names),
-        "quorums": [quorum_text(quorum.threshold, list(map(names.get, quorum.parties))) for quorum in (old, new)],
-        "ids": reading.facts()[1],
+        **reading.sections()._asdict(),
         "names": names,
         "deletion": deletion,
         "reshare": reshare,

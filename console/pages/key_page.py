@@ -1,17 +1,20 @@
-"""The content of a key's page: its holders, its limits, its last signatures, and its generations."""
+"""The content of a key's page: its warnings, holders, limits, addresses and history."""
 
 import re
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db.models import Q
 from django.http import Http404, HttpRequest
+from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from audit.models import Decision
 from audit.names import TypedName, names_of
 from audit.peer_names import keygen_ids_in
+from audit.risks import Risk, caution, danger, note, ranked
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
 from console.chains.bitcoin import watching_facts
@@ -22,38 +25,47 @@ from console.pages.plans import lines_of
 from console.toolkit.drawings import ring
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.status import skipped
+from console.toolkit.status.key_warnings import link, operating_warnings
 from console.toolkit.wording.events import names_for, sentence, vocabularies_for
-from console.toolkit.wording.labels import plain_name
-from console.toolkit.wording.parties import quorum_text
+from console.toolkit.wording.labels import Fact, Text, plain_name, whole, with_capital
+from console.toolkit.wording.parties import parties_text, quorum_text, vertex_label
+from console.toolkit.wording.summaries import Case, readings_of
+from console.toolkit.wording.survival import loss_warning
 from keys import selectors
 from keys.chains.table import FAMILIES
 from keys.exports import reactivation
 from keys.exports.backup_decision import ShareBackup, may_download
-from keys.models import KeyShare, ShareExport
+from keys.models import KeyShare, Rule, ShareExport
 from keys.names import verified_names
+from keys.policies.conflicts import refuses_payments
+from keys.policies.content import content_of_rule
 from keys.selectors import public_key_hex
 from keys.shares import bans
 from keys.shares.generations import generations_of, share_standing_for
 from keys.shares.wallet_facts import wallet_facts
 from mpc.identity import decode_keygen_id, encode_keygen_id
-from peers.models import PeerParty, Plan
+from peers.models import Peer, PeerParty, Plan, SigningRequest
 from peers.schedule.status import status_of
 from reshare.ledger.decisions import HOLDER
 from reshare.ledger.losses import LOST
 from reshare.ledger.prospects import named_absent
+from reshare.ledger.survival import Condition
 from reshare.models import Reshare
 
 _MEANING = {
-    "created": "It exists here only by name. Its parties have not generated the key yet.",
-    "quarantined": "The share is stored, and can't sign yet: the other parties must store or erase theirs.",
+    "created": "It exists here only by name. Its holders have not generated the key yet.",
+    "quarantined": "The share is stored, and can't sign yet: the other holders must store or erase theirs.",
     "active": "",
-    "retiring": "The share is in use. A reshare is about to replace it.",
+    "retiring": "The share is in use. A new one is about to replace it.",
     "superseded": "This vertex no longer holds the key. Its share is about to be erased.",
     "erased": "This vertex no longer holds the key: its last share is erased. The quorum below is that share's.",
-    "parked": "The reshare that made this share was aborted. It is kept in case that other parties have completed it.",
+    "parked": (
+        "The quorum change that made this share was aborted. It is kept in case that other holders have completed it."
+    ),
     "discarded": "The share was destroyed before it was ever used.",
 }
 _HISTORY = 200  # number of latest audit events that a key's page searches for events about the key
+_WAITING = 3  # open decisions that the first tab lists
 _NEWEST, _OLDER = 5, 100  # the shares that the page lists at first, with their events, and on each further page
 
 
@@ -73,8 +85,21 @@ class PartyRow:
         return bool(self.name) and not isinstance(self.name, TypedName)
 
     @property
-    def tone(self) -> str:
-        return "bad" if self.banned else "busy" if self.here else "gone"
+    def label(self) -> SafeString:
+        return vertex_label(self.name or None)
+
+    def tone(self, lost: Collection[str]) -> str:
+        """Return the colour of this party in the picture, given the keygen ids of the lost ones."""
+        return "bad" if self.banned or self.keygen_id in lost else "busy" if self.here else "gone"
+
+
+class Address(NamedTuple):
+    """A key's address on a family of chains, what wallets need for it, and what its rules may refuse."""
+
+    chain: str
+    facts: list[Fact]
+    caveats: list[Risk]
+    is_refused: bool
 
 
 class GenerationRow(NamedTuple):
@@ -111,18 +136,19 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         if ledger["survival"]
         else []
     )
-    return {
+    rules, holders = spending.rules_of(share), [party.name for party in parties if party.verified]
+    by_name = sorted(parties, key=lambda party: (not party.here, not party.verified, party.name.lower()))
+    nodes = [(party.name or None, party.tone(ledger["lost"]), plain_name(party.keygen_id, names)) for party in by_name]
+    context = {
         "title": share.title,
         "original": share,
         "share": share,
         "meaning": _MEANING[share.state],
         "public_key": public_key_hex(share.scheme, share.public_key),
-        "parties": parties,
+        "parties": by_name,
         "unverified": [party for party in parties if not party.verified],
         "names": names,
-        "ring": ring(
-            share.threshold, [(party.number, party.tone, plain_name(party.keygen_id, names)) for party in parties]
-        ),
+        "ring": ring(share.threshold, nodes),
         **_listed_generations(request, share, shares),
         "open_reshare": reshares.filter(state__in=Reshare.OPEN).order_by("created_at").last(),
         "has_left": share.state in KeyShare.ENDED,
@@ -138,8 +164,14 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "ledger": ledger,
         "losable": [(party, decision_url(LOST.name, HOLDER + party.keygen_id)) for party in others],
         "absent": _absent(share, [party.keygen_id for party in others]),
-        "daily_limits": spending.daily_limits(share),
-        **address_context(share),
+        "has_rules": bool(rules),
+        "daily_limits": spending.daily_limits(share, rules),
+        "has_uncounted_ways": spending.has_uncounted_ways(rules),
+        "addresses": list(_addresses(share, rules)),
+        "decisions": (decisions := _open_decisions(newest))[:_WAITING],
+        "has_more_decisions": len(decisions) > _WAITING,
+        "waiting_calls": SigningRequest.objects.filter(share__in=newest, history__step="wait").count(),
+        "of_old_release": Peer.objects.filter(name__in=holders, activity__corrected=False).order_by("name"),
         "signed": signatures.last_calls(share, events),
         "history": [(event.time, sentence(event, names, known)) for event in history],
         "may_propose": request.user.has_perm(PROPOSE),
@@ -153,6 +185,49 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "restored": reactivation.pending_reactivation(share),
         "choices": links({bans.KIND: str(share.id), reactivation.KIND: str(share.id)}),
     }
+    return context | {"warnings": ranked([*_warnings(share, context), *operating_warnings(share, holders)])}
+
+
+def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
+    """Yield the warnings that follow from the variables of a key's page, whichever tab has the details."""
+    ledger, names, signers, requests = page["ledger"], page["names"], page["signers"], page["signed_requests"]
+    if (found := ledger["losses"]) and (found.recorded_lost or found.condition != Condition.WORKS):
+        lost = format_html("Recorded as lost: {}. ", parties_text(ledger["lost"], names)) if ledger["lost"] else ""
+        risk = loss_warning(found)
+        yield risk._replace(text=format_html("{}{}", lost, risk.text))
+    if page["absent"]:
+        text = "A quorum change has named {} as absent, and this page still counts that share."
+        advice = link("#losses", "If that vertex is gone for good, record it as lost")
+        yield caution(format_html(text, parties_text(page["absent"], names)), advice)
+    if ledger["verdict"][1] == "bad":
+        yield danger(ledger["verdict"][0], link("#ledger", "See who has what"))
+    elif any(row.is_old and not row.lost_at for _, remains, _ in ledger["generations"] for row in remains.holdings):
+        yield note("Old shares or their backups still exist, too few to sign.", link("#ledger", "Have them erased"))
+    if any(kit["is_lapsing"] for kit in ledger["kits"]):
+        yield caution("A recovery kit needs new drills.", link("#ledger", "Ask its custodians"))
+    if page["waiver"]:
+        yield danger(with_capital(page["waiver"]), link("#rules", "Attach a policy that checks what is signed"))
+    elif share.state in KeyShare.SIGNING and not page["has_rules"]:
+        yield caution("No rule limits what this vertex signs with this key.", link("#rules", "Attach a policy"))
+    if signers and signers.refusing:
+        advice = f"Before you send money to this key, ask {', '.join(signers.refusing)} for permission to ask."
+        yield caution("This vertex gets no signature from its peers.", advice)
+    if requests and not requests.protects:
+        text = f"This key may still sign unsigned requests. {requests.needed} holders need the rule for signed requests"
+        yield caution(f"{text}, but it is stated only by {', '.join(requests.holders)}.", "Add it at more holders.")
+    if page["schedule"] and page["schedule"].is_overdue:
+        yield caution("The scheduled refresh is overdue.", link("#schedule", "See why"))
+
+
+def _open_decisions(share_ids: Collection[UUID]) -> list[tuple[Text, str]]:
+    """Return the sentence and the URL of the oldest open decisions about these shares."""
+    ids = list(map(str, share_ids))
+    about = Q(statement__key_id__in=ids) | Q(subject__in=ids)
+    rows = list(Decision.objects.filter(about, state=Decision.State.PROPOSED).order_by("created_at")[: _WAITING + 1])
+    return [
+        (text.heading, decision_url(text.case.kind, text.case.subject))
+        for text in readings_of(list(map(Case.of, rows)))
+    ]
 
 
 def parties_of(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:
@@ -206,8 +281,21 @@ def _generations(shares: Sequence[KeyShare]) -> list[GenerationRow]:
     ]
 
 
-def address_context(share: KeyShare) -> dict[str, Any]:
-    """Return the variables of a key's page: its `accounts` by chain, and the facts of its `bitcoin` wallet."""
-    facts = wallet_facts(share)
-    accounts = {chain: address for chain, address in facts["addresses"].items() if FAMILIES[chain].has_sender}
-    return {"accounts": accounts, "bitcoin": list(watching_facts(facts)) if facts["xpub"] else []}
+def _addresses(share: KeyShare, rules: Sequence[Rule]) -> Iterator[Address]:
+    wallet, contents = wallet_facts(share), list(map(content_of_rule, rules))
+    kinds = {rule.kind for rule in rules}
+    for name, address in wallet["addresses"].items():
+        family, caveat = FAMILIES[name], None
+        is_refused = refuses_payments(contents, share.scheme, family)
+        if is_refused:
+            text = f"This vertex's rules allow no payment on {family.title}."
+            caveat = caution(text, "Send nothing to this address before the holders have changed their policies.")
+        elif kinds & {"ethereum", "transfers"}:
+            caveat = note("The rules allow only some chains and assets.", link("#rules", "Send only those"))
+        elif kinds & {"message_prefix", "hash_algorithms", Rule.EXTERNAL}:
+            caveat = caution("A rule may refuse payments from this address.", "Try a small amount first.")
+        account = format_html("{} <small>without a derivation path</small>", whole(address))
+        facts: list[Fact] = (
+            [(f"{family.title} address", account)] if family.has_sender else list(watching_facts(wallet))
+        )
+        yield Address(family.title, facts, [caveat] if caveat else [], is_refused)

@@ -39,9 +39,9 @@ from reshare.orders.decisions import Discard
 PAGE = "keys"  # the query's parameter for the page of keys
 _SHOWN, _READ = 10, 1_000  # keys
 _TITLES = {
-    "present": "The present generation",
-    "waiting": "A reshare under way",
-    "parked": "A reshare that did not complete",
+    "present": "Present shares",
+    "waiting": "New shares that wait",
+    "parked": "A quorum change that did not complete",
 }
 
 
@@ -68,9 +68,11 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
     if exposure.has_old_quorum:
         return "An old quorum could still sign. Have these shares and copies destroyed, or move the funds.", "bad"
     if exposure.has_whole_key:
-        return "A copy of the whole key could sign. No reshare revokes it.", "bad"
+        return "A copy of the whole key could sign. No quorum change revokes it.", "bad"
     quorums = {generation.state: generation for generation in exposure.generations if generation.is_quorum}
-    sentences = ["The custodians of a recovery kit could sign, and no reshare revokes that."] if ledger.kits else []
+    sentences = (
+        ["The custodians of a recovery kit could sign, and no quorum change revokes that."] if ledger.kits else []
+    )
     if "present" in quorums and any(row.lost_at for row in quorums["present"].holdings):
         sentences.append("What is lost could sign, alone or with the backups listed here, if somebody finds it.")
     elif "present" in quorums:
@@ -80,12 +82,17 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
             else "The backups of the present shares could sign together, so keep them apart."
         )
     if (waiting := quorums.get("waiting")) is not None:
-        sentences.append(f"New shares wait for a reshare to complete. Any {waiting.threshold} of them give the key.")
+        sentences.append(
+            f"New shares wait for the old holders to confirm. Any {waiting.threshold} of them give the key."
+        )
     if sentences:
         return " ".join(sentences), "warn"
+    if any(row.is_old and row.lost_at is None for row in exposure.holdings):
+        advice = "Ask their holders to start their vertices and destroy old backups. If one is gone, record it as lost."
+        return f"Old shares or backups remain, but too few to sign. {advice}", "busy"
     if exposure.generations:
         return "What exists besides the present shares is too little to sign.", "busy"
-    return "The ledger has no old share, no parked share and no copy of this key.", "good"
+    return "Only the present shares. This vertex knows of no other share and no copy of this key.", "good"
 
 
 def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str, Any]]:
@@ -104,6 +111,7 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
             "share": ledger.share,
             "verdict": verdict_of(ledger),
             "survival": survival_note(ledger),
+            "losses": ledger.survival,
             "lost": set(map(encode_keygen_id, lost_among(ledger.present))),
             "may_download": bool(urls) and request.user.has_perm(PROPOSE),
             "kits": [
@@ -148,7 +156,7 @@ def _title(remains: Remains[Holding], ledger: KeyLedger) -> str:
     if remains.state != "old":
         return _TITLES[remains.state]
     number = ledger.numbers.get(remains.gid)
-    return f"Old generation {number}" if number else "An old generation without this vertex"
+    return f"Old shares of generation {number}" if number else "Old shares from a quorum without this vertex"
 
 
 def _actions(rows: Collection[Holding]) -> dict[UUID, Action]:
@@ -206,7 +214,7 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
 
 
 def _what(kind: str, state: str) -> str:
-    return "present share" if state == "present_lost" else Holding.Kind(kind).label
+    return "present share" if state == "present_lost" else Holding(kind=kind, is_old=True).label
 
 
 def alarms() -> Iterator[tuple[str, str, datetime]]:
@@ -216,7 +224,7 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
         yield title, "Have the shares and copies destroyed, or move the funds", quorums[0].since
     if (disputed := holdings.disputed().order_by("since").first()) is not None:
         title = "A statement about a share or a copy was signed, but not by its vertex"
-        yield title, "Somebody has read a backup. Remove its party from the quorum, or move the funds", disputed.since
+        yield title, "Somebody has read a backup. Remove its holder from the quorum, or move the funds", disputed.since
     if due := [total for total in holdings.totals() if total["state"] == "due" and total["kind"] in Holding.COPIES]:
         title = f"Old backups or whole keys still count: {sum(total['number'] for total in due)}"
         yield title, "Their holders must destroy them, and state that", min(total["oldest"] for total in due)

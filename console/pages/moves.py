@@ -43,17 +43,20 @@ from reshare.services.move_keys import UNSIGNED, move_detail
 from vertex.errors import ApiError
 
 _SHOWN = 200  # maximum number of keys that the page lists
-_DECIDE = {Move.State.WAITING.value: "Decide about this move", Move.State.PAUSED.value: "Continue this paused move"}
+_DECIDE = {
+    Move.State.WAITING.value: "Decide about this quorum change",
+    Move.State.PAUSED.value: "Continue this paused quorum change",
+}
 
 
 @admin.register(Move)
 class MoveAdmin(GrowingAdmin):
-    empty_text = "“Change quorum” on a key's page and “Replace this peer” on a peer's page ask for a move."
+    empty_text = "“Change quorum” on a key's page and “Replace this peer” on a peer's page ask for a quorum change."
     change_list_template = "console/reported_list.html"
     list_display = ["title", "user", "state_badge", "created_at"]
     list_filter = ["state"]
     search_fields = ["id"]
-    search_help_text = "Key, or id of a move"
+    search_help_text = "Key, or id of a quorum change"
     list_select_related = ["user"]
     ordering = ["-created_at"]
 
@@ -75,7 +78,7 @@ class MoveAdmin(GrowingAdmin):
         keys = MovedKey.objects.filter(move=OuterRef("pk")).values("move").annotate(n=Count("pk")).values("n")
         return super().get_queryset(request).annotate(number=Coalesce(Subquery(keys), 0))  # a join reads all moves
 
-    @display(description="move")
+    @display(description="quorum change")
     def title(self, move: Any) -> SafeString:
         colon = ": " if move.change else ""
         is_named = move.number == 1 and move.key_name
@@ -100,7 +103,7 @@ class MoveAdmin(GrowingAdmin):
         plan = Plan.objects.filter(move=move).defer("rules").first()
         if request.method != "POST":
             live = _live(move, read(plan) if plan is not None else None)
-            return plans.progress_page(self, request, "request_progress", title="Move", **live)
+            return plans.progress_page(self, request, "request_progress", title="Quorum change", **live)
         if not request.user.has_perm(PROPOSE):
             raise PermissionDenied
         try:
@@ -115,12 +118,12 @@ def _order(request: HttpRequest, move: Move, plan: Plan | None) -> None:
     change = request.POST.get("change", "pause")
     if change == "pause":
         moves.pause(move, actor=actor_of(request))
-        messages.success(request, "Paused. Reshares that are committed go on.")
+        messages.success(request, "Paused. Keys whose change is committed go on.")
     elif change == "continue":
         absent = request.POST.getlist("absent")
         plan_continue(plan_id=move.id, absent=absent, actor=actor_of(request))
         without = f", without {', '.join(absent)}" if absent else ""
-        messages.success(request, f"This vertex continues the move{without}.")
+        messages.success(request, f"This vertex continues the quorum change{without}.")
     elif change == "cancel" and plan is not None:
         plans.cancel(request, plan)
     else:
@@ -151,7 +154,7 @@ def summary_of(move: Move, state: PlanState | None) -> tuple[Text, str, Text]:
     live = _live(move, state)
     heading, stages = live["heading"], set(live["numbers"])
     if state is None and len(live["keys"]) == 1:
-        heading = format_html("Move of 1 key, {}: {}.", quoted(live["keys"][0]["name"]), live["change"])
+        heading = format_html("Quorum change of the key {}: {}.", quoted(live["keys"][0]["name"]), live["change"])
     phase = live["phase"] if state is not None else _phase_in_rooms(move, stages)
     if phase == plan_words.SKIPPED and move.keys.filter(share__sealed_share__isnull=False).exists():
         return heading, phase, plan_words.missing_text(["the deletion of old shares at this vertex"])
@@ -181,7 +184,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     stages = [f"{number} {'left out' if stage == 'refused' else stage}" for stage, number in detail["stages"].items()]
     unfinished = any(key["stage"] not in ("moved", "refused") for key in keys) and move.state != Move.State.REJECTED
     live = {
-        "label": "Move",
+        "label": "Quorum change",
         "move": move,
         "stages": ", ".join(stages),
         "numbers": detail["stages"],
@@ -199,7 +202,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         **_about_backups(move, detail),
         "hung": _hung(move) if "stored" in detail["stages"] or "refused" in detail["stages"] else [],
         "digits": vertices.listed(),
-        "ids": [("id of the move", str(move.id))],
+        "ids": [("id of the quorum change", str(move.id))],
     }
     if state is not None:
         live |= plans.progress_of(state, missing) | _of_plan(state, about, live)
@@ -208,7 +211,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     waits = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
     return live | {
         "change": change,
-        "heading": format_html("Move of {}: {}.", counted(len(keys), "key"), change),
+        "heading": format_html("Quorum change of {}: {}.", counted(len(keys), "key"), change),
         "state": badge(move.state),
         "asked_by": f"the API user {move.user.name}" if move.user is not None else "",
         "missing": plan_words.missing_text([*waits, *missing]),
@@ -243,7 +246,7 @@ def _of_plan(state: PlanState, about: Mapping[str, Any], live: Mapping[str, Any]
     spared = [leaver for leaver in leavers if works_without(content, [*plan.absent, leaver])]
     is_paused = plan.move is not None and plan.move.state == Move.State.PAUSED
     return {
-        "label": f"Move. This vertex {facts.role_of(content, state.own)}",
+        "label": f"Quorum change. This vertex {facts.role_of(content, state.own)}",
         "quorums": format_html("{} → {}", plan_words.old_quorum(about), plan_words.new_quorum(about)),
         "absent": plan_words.absent_text(about, joins=state.joins),
         "refresh": live["refresh"] or (3 if plan.ended_at is None else 0),

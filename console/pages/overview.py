@@ -16,6 +16,7 @@ from django.utils.text import capfirst
 
 from audit.models import Decision, Deletion, Event
 from audit.names import names_of
+from audit.risks import Risk, caution, ranked
 from audit.services import DeleteShare, revived
 from audit.services.decisions import DECISION_KINDS
 from audit.services.people import PROPOSE
@@ -61,9 +62,9 @@ PARTS = {
 ALARMS = {
     "hung": "has had no result for too long",
     "deletions_overdue": "old shares should be gone by now: have their vertices started, or record them as lost here",
-    "two_faces": "a party signed statements that contradict each other",
+    "two_faces": "a holder signed statements that contradict each other",
     "restored": "this vertex's keystore was restored from an older copy, or a backup's reader signs in its name",
-    "unsigned_receipt": "a receipt lacks the signature of its party's vertex",
+    "unsigned_receipt": "a receipt lacks the signature of its holder's vertex",
 }
 SHOWN_FOR = timedelta(days=30)  # the other holders need not ever let this vertex join again
 
@@ -79,7 +80,7 @@ class Item:
     url: str
     mine: bool = True  # false if the signed-in operator has proposed this already, or may not decide it
     stakes: Text = ""  # sentences about what can't be undone, and until when operators can decide
-    warnings: Sequence[Text] = ()
+    warnings: Sequence[Risk] = ()
     missing: str = ""  # a sentence about the people whose answer is still needed
 
 
@@ -147,6 +148,7 @@ def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[
             if proposal.kind == "deletion"
             else decision_url(proposal.kind, proposal.subject)
         )
+        revival = [caution(proposal.restore_warning, "")] if proposal.restore_warning else []
         yield Item(
             title=reading.heading,
             about="",
@@ -155,7 +157,7 @@ def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[
             url=url,
             mine=step is not None,
             stakes=reading.stakes,
-            warnings=[*filter(None, [proposal.restore_warning]), *reading.warnings],
+            warnings=ranked([*revival, *reading.warnings]),
             missing=missing(agreement, actor_of(request)) if question else f"It can only be rejected: {closed}.",
         )
 
@@ -216,7 +218,7 @@ def _late() -> list[Item]:
     )
     for session in waiting.select_related("share").order_by("created_at")[:_SHOWN]:
         url = reverse("admin:keys_protocolsession_change", args=[session.pk])
-        text = f"{session.kind.capitalize()} waits for other parties"
+        text = f"{session.kind.capitalize()} waits for other holders"
         late.append(
             Item(text, session.share.title, f"{session.room_size or 'All'} must join its room", session.created_at, url)
         )

@@ -6,8 +6,9 @@ from typing import Any
 
 from django.utils.html import format_html
 
+from audit.risks import Risk, danger
 from console.chains.table import hints_of
-from console.toolkit.wording.effects import callers_box, html
+from console.toolkit.wording.effects import callers_box, effect_warnings, html
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Fact, Text, bold, whole
 from console.toolkit.wording.summaries import Case, Summary
@@ -61,14 +62,14 @@ def signature_summary(case: Case, key: Text) -> Summary:
     if "payment" in statement["request"] and "open_until" not in statement:
         final += " Nothing is signed or sent until the program repeats its call."
     facts = [*effect_facts(wording), *_message_facts(statement, wording)]
-    return Summary(wish, final, list(map(html, wording.warnings())), facts, replaces=_REPLACED)
+    return Summary(wish, final, effect_warnings(wording), facts, replaces=_REPLACED)
 
 
-def _why_unreadable(request: Mapping[str, Any]) -> Iterator[Text]:
+def _why_unreadable(request: Mapping[str, Any]) -> Iterator[Risk]:
     try:
         reading_of(request)
     except Unreadable as error:
-        yield f"This vertex can't read what the message does: {error}."
+        yield danger(f"This vertex can't read what the message does: {error}.", "Reject, unless you can read it.")
 
 
 def _ed25519_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
@@ -82,7 +83,7 @@ def _ed25519_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
         yield "not read", f"If the message is a Solana transaction, this vertex can't read what it does: {error}."
         return
     if reading.form == "text" and reading.text is not None:
-        yield "the caller's text", callers_box(reading.text)
+        yield "the requester's text", callers_box(reading.text)
 
 
 def _text(statement: Mapping[str, Any]) -> str | None:

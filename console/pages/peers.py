@@ -19,8 +19,9 @@ from audit.searching import cleaned
 from audit.selectors import last_events
 from audit.services.people import PROPOSE
 from console.pages import requests
-from console.pages.cards import CardForm, large_digits
 from console.pages.decisions import decision_url, links
+from console.summaries.cards import large_digits
+from console.toolkit.forms.cards import CardForms, CardsRefused
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import ReadOnlyAdmin
 from console.toolkit.status.trouble import Trouble
@@ -37,7 +38,6 @@ from peers.cards import own_card, read_card
 from peers.models import Peer
 from peers.plans.members import Members
 from peers.plans.standing import all_standing, standing_end, standing_line
-from peers.services.accepting import peer_request
 from peers.services.suspending import ResumePeer, peer_remove, peer_suspend
 from reshare.ledger.decisions import HOLDER
 from reshare.ledger.losses import FOUND, LOST
@@ -50,7 +50,7 @@ _SEARCHED = 500  # number of the newest keys in which a peer's page looks for it
 def _why_no_effect(policy: Policy, *, is_used: bool) -> str:
     """Return the reason why a policy lets none of its callers ask. It is empty if the policy has an effect."""
     if not effective_callers(policy, policy.rules.all()):
-        return "None of its rules judges what is signed."
+        return "None of its rules checks what is signed."
     return "" if is_used else "No key in use and no user has it."
 
 
@@ -67,10 +67,11 @@ def _standing_approvals(peer: Peer) -> list[tuple[Any, dict[str, Any], SafeStrin
 @admin.register(Peer)
 class PeerAdmin(ReadOnlyAdmin):
     empty_text = "Send your card to the operators of another vertex, and accept theirs."
-    list_display = ["name", "state_and_contact", "signatures"]  # more columns don't fit on a phone
+    order_text = "By name"
+    list_display = ["name", "state_and_contact", "signatures"]
     list_after_template = "console/parts/cards.html"
     search_fields = ["name", "id"]
-    search_help_text = "Name, or keygen id of a party"
+    search_help_text = "Name, or a holder's id"
 
     def matches(self, text: str) -> Q:
         return super().matches(text) | Q(name__in=list(holders_of([text.lower()]).values()))
@@ -90,31 +91,27 @@ class PeerAdmin(ReadOnlyAdmin):
 
     def changelist_view(self, request: HttpRequest, extra_context: dict[str, Any] | None = None) -> HttpResponse:
         """Show the peers and this vertex's card. Lead an operator who has pasted a card to the decision about it."""
-        may_propose, form = request.user.has_perm(PROPOSE), CardForm(request.POST if request.method == "POST" else None)
-        if form.is_bound and not may_propose:
+        may_propose, cards = request.user.has_perm(PROPOSE), CardForms(request.POST)
+        if request.method == "POST" and not may_propose:
             raise PermissionDenied
-        if form.is_valid() and (answer := self._request_decision(request, form)) is not None:
+        if cards.is_sent and (answer := self._request_decision(request, cards)) is not None:
             return answer
-        context: dict[str, Any] = {"card_form": form if may_propose else None, "former_cards": selectors.former_cards()}
+        context: dict[str, Any] = {"cards": cards if may_propose else None, "former_cards": selectors.former_cards()}
         with suppress(ApiError):  # no worker has made the card yet
             card = own_card()
             context |= {"card": card, "digits": large_digits(card.digits)}
         return super().changelist_view(request, context)
 
     @staticmethod
-    def _request_decision(request: HttpRequest, form: CardForm) -> HttpResponse | None:
-        """Return the redirect to the decision. If the card is refused, add the reason to the form, and return None."""
+    def _request_decision(request: HttpRequest, cards: CardForms) -> HttpResponse | None:
+        """Return the redirect to the decision, or None if a card is refused."""
         try:
-            decision = peer_request(
-                **{name: cleaned(text) for name, text in form.cleaned_data.items()}, actor=actor_of(request)
-            )
-        except ApiError as error:
-            field, _, text = error.message.partition(": ")
-            form.add_error(*((field, text) if field in form.fields else ("card", error.message)))
-            messages.error(request, "The card was refused. The form below has the reason.")
+            decision = cards.ask(actor_of(request))
+        except CardsRefused:
+            messages.error(request, "Nothing was asked, because a card was refused. The form below has the reason.")
             return None
         if decision is None:
-            messages.success(request, "This card is accepted already.")
+            messages.success(request, "Each card that you sent is accepted already.")
             return HttpResponseRedirect(request.path)
         return HttpResponseRedirect(decision_url(decision.kind, decision.subject))
 

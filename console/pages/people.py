@@ -57,6 +57,7 @@ def for_each(request: HttpRequest, chosen: QuerySet[Any], service: Callable[[Any
 
 @admin.register(Operator)
 class OperatorAdmin(ReadOnlyAdmin):
+    ordering = ["username"]
     list_display = ["username", "group_names", "state", "last_login"]
     fields = ["username", "email", "group_names", "state", "last_login", "date_joined"]
     search_fields = ["username"]
@@ -123,6 +124,7 @@ class ApiUserAdmin(ReadOnlyAdmin):
     The operator who creates an API user becomes its owner, and can't approve deletions that this user requests.
     """
 
+    ordering = ["name"]
     list_display = ["name", "id_short", "owner", "default_policy", "share_count", "created_at"]
     fields = ["name"]
     search_fields = ["name", "id", "default_policy__id"]

@@ -77,7 +77,10 @@ def lines_of(plans: QuerySet[Plan]) -> list[dict[str, Any]]:
         plan = state.plan
         missing = plan_words.missing_text(plan_words.missing_answers(progress.outcomes_of(state)))
         if not missing and state.in_stage("stored"):
-            missing = "New shares are stored, and wait for the old holders to confirm. See the reshares under way."
+            missing = (
+                "New shares are stored, and wait for the old holders to confirm. See “Shares being replaced” on the "
+                "overview."
+            )
         detail = "It has ended." if plan.ended_at or plan.stop else missing or "No answer or approval is missing."
         heading = plan_words.heading_of(state)
         lines.append({"heading": heading, "detail": detail, "since": plan.created_at, "url": progress_url(plan)})
@@ -98,6 +101,7 @@ def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str
         "state": plan_words.phase_badge(phase),
         "asked_by": _asker(plan.asked_by, names_of([plan.asked_by])),
         "plan": plan,
+        **facts.reason_of(state),
         "is_open": is_open,
         "reason": refusal.text if refusal is not None and state.in_stage("left_out", "idle") else "",
         "end_is_reported": refusal is not None and refusal.cause.vertex != state.own and not state.drives,

@@ -34,6 +34,7 @@ from vertex.errors import ApiError
 @admin.register(Policy)
 class PolicyAdmin(ReadOnlyAdmin):
     empty_text = "A policy is a set of rules for keys. Write its rules first, under “Rules”."
+    ordering = ["name"]
     list_display = ["name", "rule_names", "peers", "grants", "created_at"]
     search_fields = ["name", "id"]
 
@@ -156,7 +157,7 @@ def _change(request: HttpRequest, policy: Policy) -> HttpResponse | None:
         listed = reverse("admin:keys_policy_changelist")
         return change(request, partial(editing.policy_delete, **given), done="The policy is deleted.", then=listed)
     if asked == "remove_grants":
-        done = "The policy has no grants and no callers now."
+        done = "The policy has no permissions now."
         return change(request, partial(editing.grants_remove, **given), done=done, then=request.path)
     rule = row_or_404(Rule.objects.all(), request.POST.get("rule", ""))
     remove, kind = partial(editing.policy_rule_remove, **given, rule_id=rule.pk), editing.RemoveRule

@@ -119,7 +119,9 @@ def _download(
 ) -> HttpResponse:
     content = files.write(accounts, limit)
     if not content["entries"]:
-        messages.error(request, "There is no file to download, because no reshare has ended and no copy was made.")
+        messages.error(
+            request, "There is no file to download, because no quorum change has ended and no copy was made."
+        )
         return HttpResponseRedirect(reverse("admin:audit_deletion_receipts"))
     if not content["is_whole"]:
         messages.warning(request, "Not all receipts fitted into the file. Add its answer, and then download the next.")

@@ -46,7 +46,6 @@ class RecipientAdmin(ManagedAdmin):
     empty_text = "Enter your mail address in your account, or add a chat channel."
     who_adds = "Only the group “operator” can add chat channels. Enter your mail address in your account."
     list_display = ["name", "format", "address", "state", "sent_at"]
-    stacks = True
     fields = list_display
     search_fields = ["name", "server", "operator__email"]
     list_select_related = ["operator"]

@@ -17,15 +17,17 @@ from console.pages.plans import lines_of, progress_url
 from console.pages.policy_pages import page_url, render
 from console.toolkit.forms import once
 from console.toolkit.forms.decision import actor_of
+from console.toolkit.forms.fields import Printable
 from console.toolkit.forms.kits import KitForm
 from console.toolkit.forms.requests import NewKeyForm, QuorumForm, RefreshForm, ReplacementForm
 from console.toolkit.forms.terms import in_console_words
 from console.toolkit.lists.admins import BadList, ReadOnlyAdmin
 from console.toolkit.wording.labels import bold, counted, quoted
+from console.toolkit.wording.plans import KIT_COST
 from keys.models import KeyShare
 from keys.selectors import public_key_hex
-from peers.kits.decision import COST
 from peers.models import Peer, Plan
+from peers.plans.content import MAX_REQUEST_REASON
 from peers.plans.members import Members
 from peers.plans.requests import IN_USE, Requester
 from vertex.errors import ApiError
@@ -85,7 +87,7 @@ def replace_peer(peers: ReadOnlyAdmin, request: HttpRequest, peer: Peer) -> Http
     texts: dict[str, Any] = {
         "lead": "Another peer takes its place in all keys that it shares with this vertex. Public keys and thresholds "
         "stay the same. The operators of each vertex decide, also here.",
-        "button": "Ask to move these keys",
+        "button": "Ask for this change",
         "closed": "" if shares else f"{peer.name} holds no share of a key that is in use here.",
     }
     form = partial(ReplacementForm, peer=peer, shares=shares)
@@ -105,7 +107,7 @@ def make_kits(keys: ReadOnlyAdmin, request: HttpRequest, key_id: UUID | None = N
     shares = [share for share in found if share.state in IN_USE]
     texts: dict[str, Any] = page | {
         "heading": f"Make a recovery kit of {counted(len(shares), 'key')}",
-        "lead": f"With a kit, the funds survive the loss of all vertices. {COST} "
+        "lead": f"With a kit, the funds survive the loss of all vertices. {KIT_COST} "
         "The operators of each vertex decide, also here. Then the file must go to the custodians, who drill it.",
         "button": "Ask for the kit",
         "closed": "" if shares else "None of these keys is in use.",
@@ -149,11 +151,14 @@ def _page(
         form = make_form(request.POST if request.method == "POST" else None, Members.read())
     except ApiError as error:
         return page(closed=f"Nothing can be asked: {error.message}.")
+    why = "Optional. The operators of all companies read it when they decide."
+    form.fields["reason"] = Printable(label="Reason", required=False, max_length=MAX_REQUEST_REASON, help_text=why)
     receipt = once.receipt_of(request)
     outcome = once.outcome_of(receipt) if form.is_bound else None
     if outcome is None and form.is_valid():
+        caller = Requester(actor_of(request), reason=form.cleaned_data.pop("reason"))
         try:
-            outcome = once.once(receipt, partial(_ask, form, Requester(actor_of(request)), shares))
+            outcome = once.once(receipt, partial(_ask, form, caller, shares))
         except ApiError as error:
             form.refuse(error)
     if outcome is None:

@@ -100,12 +100,12 @@ def as_text(bundle: Bundle) -> str:
 
 @admin.register(Reshare)
 class ReshareAdmin(GrowingAdmin):
-    empty_text = "A reshare gives one key a new quorum, or refreshes its shares."
+    empty_text = "Each attempt to give one key a new quorum, or to refresh its shares, appears here."
     change_list_template = "console/reported_list.html"
     list_display = ["key", "title", "state_badge", "alarm_badges", "part", "created_at"]
     list_filter = ["state", "role"]
     search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
-    search_help_text = "Key, or id or rid of a reshare"
+    search_help_text = "Key, or id of a quorum change"
     list_select_related = ["old_share", "new_share"]
     ordering = ["-created_at"]
 
@@ -209,7 +209,7 @@ class ReshareAdmin(GrowingAdmin):
             **self.admin_site.each_context(request),
             **live,
             "ids": _ids(live["detail"], live["names"]),
-            "title": "Reshare",
+            "title": "Change of one key",
             "opts": self.opts,
             "media": self.media + form.media,
             "choices": choices,
@@ -225,14 +225,15 @@ class ReshareAdmin(GrowingAdmin):
 def _state_badge(row: Reshare) -> SafeString:
     if row.lost_at is None:
         return badge(row.state, _TONES[row.state])
-    return phase_badge(LOST) if row.completed_at else badge("aborted, parked share lost", "gone")
+    return phase_badge(LOST) if row.completed_at else badge("aborted, unused share lost", "gone")
 
 
 def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> dict[str, Text]:
     """Return the sentence about who leaves and who joins, and the quorums as far as they are known."""
     old, new = detail["old_quorum"], detail["new_quorum"]
     texts = [quorum_text(quorum["threshold"], list(map(names.get, quorum["parties"]))) for quorum in (old, new)]
-    title = format_html("Reshare of the key {}", quoted(row.key_title))
+    is_refresh = (old["threshold"], set(old["parties"])) == (new["threshold"], set(new["parties"]))
+    title = format_html("{} of the key {}", "Refresh" if is_refresh else "Quorum change", quoted(row.key_title))
     if not (old["threshold"] and old["parties"]):
         return {"heading": title, "quorums": format_html("New quorum: {}", texts[1]) if new["parties"] else ""}
     change = change_of(old["parties"], new["parties"], (old["threshold"], new["threshold"]), names)
@@ -250,7 +251,7 @@ def _party_row(party: dict[str, Any], own: Deletion | None, *, is_lost: bool) ->
 
 def _ids(detail: dict[str, Any], names: dict[str, str]) -> list[Fact]:
     labels = {
-        "rid": "id of the reshare (rid)",
+        "rid": "id of the change (rid)",
         "k": "ballot",
         "gid": "id of the old shares (gid)",
         "digest": "digest",
@@ -265,9 +266,9 @@ def _ring(detail: dict[str, Any], names: dict[str, str], which: str) -> Ring:
     """Draw the old or the new quorum. A party is green if its old share is erased, or its new share stored."""
     done = "deleted" if which == "old" else "stored"
     parties = []
-    for number, party in enumerate(detail["parties"], 1):
+    for party in detail["parties"]:
         if party[done] is not None:
             tone = "good" if party[done] else "bad" if which == "new" and party["failed"] else "gone"
             name = plain_name(party["keygen_id"], names)
-            parties.append((number, tone, f"{name}: {_TITLES[done, party[done]]}"))
+            parties.append((names.get(party["keygen_id"]), tone, f"{name}: {_TITLES[done, party[done]]}"))
     return ring(detail[f"{which}_quorum"]["threshold"], parties)

@@ -25,6 +25,7 @@ from vertex.errors import ApiError
 @admin.register(Rule)
 class RuleAdmin(ReadOnlyAdmin):
     empty_text = "A rule refuses calls. It takes effect in a policy that is attached to a key or an API user."
+    ordering = ["name"]
     list_display = ["name", "about", "created_at"]
     list_filter = ["kind"]
     search_fields = ["name", "id"]

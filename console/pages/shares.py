@@ -39,7 +39,6 @@ class KeyShareAdmin(GrowingAdmin):
     change_list_template = "console/keys.html"
     list_after_template = "console/parts/make_kits.html"
     list_display = ["title", "state_badge", "quorum", "user", "policy", "generation", "public", "changed"]
-    stacks = True  # on a phone, each row is a small card
     list_filter = ["state", "scheme"]
     search_fields = ["id", "user", "policy"]
     search_help_text = "Name, id, public key, address or user"
@@ -111,7 +110,7 @@ class KeyShareAdmin(GrowingAdmin):
         """Store the names that an operator gave to this key's parties."""
         parties = [party for party in key_page.parties_of(share, set()) if not party.here]
         if known := [party.name for party in parties if party.verified and party.keygen_id in request.POST]:
-            messages.error(request, f"No name was stored: the party of {known[0]} has a verified name already.")
+            messages.error(request, f"No name was stored: the share of {known[0]} has a verified name already.")
             return HttpResponseRedirect(request.path)
         given = {party.keygen_id: request.POST.get(party.keygen_id) for party in parties}
         names = {party: _printable(name) for party, name in given.items() if name is not None}

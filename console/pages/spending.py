@@ -6,13 +6,13 @@ from typing import NamedTuple
 
 from django.utils.html import format_html
 
+from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.day_totals import day_total
 from console.toolkit.wording.effects import html
 from console.toolkit.wording.labels import Text
 from keys.address_book.book import Book
 from keys.address_book.vocabulary import Vocabulary
 from keys.address_book.wording import Wording
-from keys.chains.phrases import capitalized
 from keys.chains.table import family_of
 from keys.models import KeyShare, Rule
 from keys.policies.claims import Limit
@@ -22,6 +22,18 @@ from transactions.chains import ETHEREUM, amount, chain_name
 from transactions.effects import ChainId, Effect
 
 
+class LimitRow(NamedTuple):
+    """A row of the table of limits. `limit`, `spent` and `left` are of this vertex, and `total` is of all holders."""
+
+    asset: Text
+    limit: Text = "no limit"
+    spent: Text = ""
+    left: Text = ""
+    total: Text = ""
+    details: Sequence[Text] = ()  # how the total comes about, and what it is if vertices are taken over
+    remarks: Sequence[Text] = ()
+
+
 class _Day(NamedTuple):
     """A key with today's holders, and with each of its limits and the part of it that is used."""
 
@@ -29,62 +41,80 @@ class _Day(NamedTuple):
     holders: DayHolders
     used: list[tuple[Limit, int]]
 
-    def lines(self, here: int, assets: Collection[tuple[ChainId, str]], shown: Callable[[int], Text]) -> list[Text]:
-        """Return the totals for this vertex's lowest limit of some assets, and what is spent and left under it."""
+    def row(
+        self, name: Text, here: int, assets: Collection[tuple[ChainId, str]], shown: Callable[[int], Text]
+    ) -> LimitRow:
+        """Return the row for this vertex's lowest limit of some assets."""
         if not self.share.threshold:
-            return [format_html("{} at this vertex. The total depends on the key's quorum", shown(here))]
-        lines, usual = _totals(self.holders, here, shown), DayHolders(len(self.share.parties), self.share.threshold)
+            return LimitRow(name, shown(here), total="depends on the key's quorum")
+        details, usual = _totals(self.holders, here, shown), DayHolders(len(self.share.parties), self.share.threshold)
         if self.holders != usual:
             text = "That is for today, whose former holders count too. From midnight (UTC) on: {} in all"
-            lines.append(format_html(text, shown(day_total(here, *usual))))
+            details.append(format_html(text, shown(day_total(here, *usual))))
         left, spent = min((limit.most - used, used) for limit, used in self.used if limit.covers.intersection(assets))
-        today = format_html("<b>Today at this vertex: {} spent, {} left</b>", shown(spent), shown(max(0, left)))
-        return [*lines, today]
+        total = shown(day_total(here, *self.holders))
+        return LimitRow(name, shown(here), shown(spent), shown(max(0, left)), total, details)
 
 
-def daily_limits(share: KeyShare) -> list[Text]:
-    """Return the most that this key can send in a day, as text, for each asset that a rule limits or lists."""
+def rules_of(share: KeyShare) -> list[Rule]:
+    """Return the rules of a key's own policy and of its user's default policy."""
     policies = [policy for policy in (share.policy, share.user.default_policy) if policy is not None]
-    rules = [rule for policy in policies for rule in policy.rules.all()]
-    lines: list[Text] = []
+    return [rule for policy in policies for rule in policy.rules.all()]
+
+
+def daily_limits(share: KeyShare, rules: Sequence[Rule]) -> list[LimitRow]:
+    """Return a row for each asset that one of a key's rules limits or lists."""
+    rows = []
     day = _Day(share, day_holders([share])[share.id], used_limits(share, rules))
     if limits := [rule.parameters for rule in rules if rule.parameters.get("max_value_per_day") is not None]:
         lowest = min(limits, key=lambda limit: int(limit["max_value_per_day"]))
         chains = lowest.get("chain_ids", [ETHEREUM])
-        coins = [(chain, "") for chain in chains]
-        lines += day.lines(int(lowest["max_value_per_day"]), coins, lambda wei: amount(wei, chains))
-    return [*lines, *_asset_limits(day, [rule for rule in rules if rule.kind == "transfers"])] or ["no limit"]
+        name, coins = ", ".join(NamedAsset.coin(chain).title for chain in chains), [(chain, "") for chain in chains]
+        rows.append(day.row(name, int(lowest["max_value_per_day"]), coins, lambda wei: amount(wei, chains)))
+    return [*rows, *_asset_limits(day, [rule for rule in rules if rule.kind == "transfers"])]
 
 
-def _asset_limits(day: _Day, rules: Sequence[Rule]) -> Iterator[Text]:
-    """Yield a heading and the totals for each of the key's assets that all of these rules `transfers` list."""
+def has_uncounted_ways(rules: Sequence[Rule]) -> bool:
+    """Return whether all rules about amounts allow calls or messages that can send what no limit counts."""
+    given = [rule.parameters for rule in rules if rule.kind in ("ethereum", "transfers")]
+    ways = ("calls", "typed_data", "calldata")
+    return all(parameters.get("texts") == "any" or any(map(parameters.get, ways)) for parameters in given)
+
+
+def _asset_limits(day: _Day, rules: Sequence[Rule]) -> Iterator[LimitRow]:
+    """Yield a row for each of the key's assets that all of these rules `transfers` list."""
     listed = [
         {(entry["chain"], entry.get("contract", "")): entry for entry in rule.parameters["assets"]} for rule in rules
     ]
     common = [asset for asset in (listed[0] if listed else ()) if all(asset in by_asset for by_asset in listed)]
     assets = [asset for asset in common if day.share.scheme in family_of(asset[0]).schemes]
-    if common and not assets:
-        yield "nothing, because its rules list only assets that a key of this scheme can't hold"
+    if rules and not assets:
+        yield LimitRow("Any asset", "nothing", remarks=["Its rules allow no asset that this key can hold."])
     decimals = {asset: {by_asset[asset]["decimals"] for by_asset in listed} for asset in assets if asset[1]}
     wording = Wording((), Vocabulary(Book.of(contract for _, contract in assets), decimals))
     for asset in assets:
         chain, contract = asset
-        name = ("the token ", *wording.party(contract, chain)) if contract else ("the coin",)
-        yield format_html(
-            '<span class="vx-limit-of">{}</span>', html(capitalized((*name, f" on {chain_name(chain)}:")))
-        )
+        shown, entries = partial(_amount, wording, chain, contract), [by_asset[asset] for by_asset in listed]
+        row, remarks = LimitRow(_name(wording, chain, contract)), list[Text]()
+        for field, text in (("max_amount", "At most {} in one payment."), ("approve_above", "Approval above {}.")):
+            if amounts := [int(entry[field]) for entry in entries if entry.get(field) is not None]:
+                remarks.append(format_html(text, shown(min(amounts))))
         limits = [
-            (int(by_asset[asset]["max_per_day"]), rule.parameters.get("daily_limit_of") == "policy")
-            for rule, by_asset in zip(rules, listed, strict=True)
-            if by_asset[asset].get("max_per_day") is not None
+            (int(entry["max_per_day"]), rule.parameters.get("daily_limit_of") == "policy")
+            for rule, entry in zip(rules, entries, strict=True)
+            if entry.get("max_per_day") is not None
         ]
-        if not limits:
-            yield "no limit"
-            continue
-        here, is_shared = min(limits)
-        yield from day.lines(here, [asset], partial(_amount, wording, chain, contract))
-        if is_shared:
-            yield "Other keys with this rule use up the same limit"
+        if limits:
+            here, is_shared = min(limits)
+            row = day.row(row.asset, here, [asset], shown)
+            remarks += ["Other keys with this rule use up the same limit."] if is_shared else []
+        yield row._replace(remarks=remarks)
+
+
+def _name(wording: Wording, chain: ChainId, contract: str) -> Text:
+    if not contract:
+        return NamedAsset.coin(chain).title
+    return html(("The token ", *wording.party(contract, chain), f" on {chain_name(chain)}"))
 
 
 def _amount(wording: Wording, chain: ChainId, contract: str, units: int) -> Text:

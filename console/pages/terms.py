@@ -17,11 +17,8 @@ from peers.plans.decisions import PlannedMove, terms_of, terms_set
 from peers.plans.state import read
 from vertex.errors import ApiError
 
-_MEANING_OF_MOVES = (
-    "The keys move once the operators of all vertices have approved. Keep the backups of your shares: if you have any, "
-    "you are asked to destroy them once the new shares are stored."
-)
-_CHOOSE = "change the terms first: choose the peers that may ask for signatures, or “No peer”"
+_MEANING_OF_MOVES = "Addresses and funds stay as they are. Approve only if your company has agreed to this change."
+_CHOOSE = "change the settings first: choose the peers that may ask for signatures, or “No peer”"
 
 
 class TermsPage(DecisionPage):
@@ -69,7 +66,7 @@ class TermsPage(DecisionPage):
         if not self.may_decide:
             raise PermissionDenied
         if self.terms_form is None:
-            messages.error(self.request, "Nothing was changed: this decision has no terms to choose now.")
+            messages.error(self.request, "Nothing was changed: this decision has no settings to choose now.")
             return HttpResponseRedirect(self.request.path)
         if not self.terms_form.is_valid():
             return None
@@ -78,7 +75,7 @@ class TermsPage(DecisionPage):
         except ApiError as error:
             self.terms_form.refuse(error)
             return None
-        messages.success(self.request, "The terms are stored. Read them, and decide. Only answers about them count.")
+        messages.success(self.request, "The settings are stored. Read them, and decide. Only answers about them count.")
         return HttpResponseRedirect(f"{self.request.path}#top")  # a browser would stay at the form, below the warnings
 
     def context(self) -> dict[str, Any]:
@@ -88,7 +85,7 @@ class TermsPage(DecisionPage):
             context["decision_kind"] = kind = copy(self.decision_kind)
             vars(kind)["meaning"] = _MEANING_OF_MOVES  # that of the kind asks to compare digits, which peers don't need
         if statement.get("terms", {}).get("problems"):
-            context |= {"may_confirm": False, "refusal": "change the terms first"}
+            context |= {"may_confirm": False, "refusal": "change the settings first"}
         elif self._must_choose_callers:
             context |= {"may_confirm": False, "refusal": _CHOOSE}
         if self.terms_form is not None:

@@ -1,9 +1,9 @@
 """A summariser for each kind of decision. `console.toolkit.wording.summaries` describes them."""
 
-from console.pages.cards import card_summary
 from console.summaries import (
     access,
     calls,
+    cards,
     holdings,
     kit_making,
     moves,
@@ -47,5 +47,6 @@ def register_summarisers() -> None:
     register("operator_groups", access.operator_groups_summary)
     register("remove_passkeys", access.remove_passkeys_summary)
     register("start", access.start_summary)
-    register("peer", card_summary)
+    register("peer", cards.card_summary)
+    register("peers", cards.cards_summary)
     register("resume_peer", access.resume_peer_summary)

@@ -2,9 +2,9 @@
 
 from django.utils.html import format_html
 
-from console.pages.cards import large_digits
+from console.summaries.cards import large_digits
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import Fact, bold, counted, joined
+from console.toolkit.wording.labels import Change, Fact, bold, counted, joined
 from console.toolkit.wording.summaries import Case, Summary
 
 
@@ -23,7 +23,9 @@ def operator_groups_summary(case: Case) -> Summary:
     in_groups = format_html("the {} {}", noun, joined(groups)) if groups else "no group"
     text = "put the operator {} into {}" if statement["enabled"] else "enable the operator {} again, in {}"
     final = "An operator can be disabled again, but the decisions made until then stay."
-    return Summary(format_html(text, bold(statement["operator"]), in_groups), final)
+    changes = [Change("groups", joined(statement["groups_now"]) or "none", joined(groups) or "none")]
+    wish = format_html(text, bold(statement["operator"]), in_groups)
+    return Summary(wish, final, changes=changes, replaces=["groups_now", "groups_then"])
 
 
 def remove_passkeys_summary(case: Case) -> Summary:
@@ -44,7 +46,7 @@ def resume_peer_summary(case: Case) -> Summary:
     """Return the summary of the decision to end a peer's suspension."""
     statement = case.statement
     facts: list[Fact] = [
-        ("digits", large_digits(statement["digits"])),
+        ("fingerprint", large_digits(statement["digits"])),
         ("suspended by", actor_name(statement["suspended_by"], case.names)),
         ("policies that let it ask", ", ".join(statement["policies"]) or "none"),
     ]

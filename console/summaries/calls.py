@@ -9,6 +9,7 @@ from django.utils import timezone
 from django.utils.html import format_html
 
 from audit.names import uuids_in
+from audit.risks import danger
 from console.pages.payments import load_vocabularies, signature_summary
 from console.summaries.words import key_text
 from console.toolkit.wording.labels import Fact, all_quoted, facts
@@ -17,6 +18,7 @@ from console.toolkit.wording.parties import (
     keygen_ids,
     party_ids,
     party_label,
+    quorum_change,
     quorum_text,
     stranger_warnings,
     vertex_label,
@@ -90,18 +92,18 @@ def _reshare(case: Case) -> Summary:
     new_quorum = quorum_text(threshold, [names.get(party) for party in new])
     # The key with which a vertex joins has no old quorum. Its parties, once it has some, are the new ones.
     old = case.loaded["parties"] if case.loaded is not None and request.get("role") != "joining" else []
-    shown: list[Fact] = [("new quorum", new_quorum)]
+    changes = []
     if old:
         change = change_of(old, new, (case.loaded["threshold"], threshold), names)
-        shown.insert(0, ("quorum now", quorum_text(case.loaded["threshold"], [names.get(party) for party in old])))
+        changes.append(quorum_change(old, new, (case.loaded["threshold"], threshold), names))
     else:
         change = format_html("the new quorum is {}", new_quorum)
     return Summary(
-        format_html("reshare {}: {}", key_text(case), change),
-        "A share that is dealt can't be taken back.",
+        format_html("change the quorum of {}: {}", key_text(case), change),
+        "A share that is handed out can't be taken back.",
         stranger_warnings([party for party in new if party not in old], names),
-        shown,
-        party_ids([*old, *new], names),
+        changes=changes,
+        ids=party_ids([*old, *new], names),
         replaces=["keygen_ids", "new_threshold", "role"],
     )
 
@@ -125,7 +127,8 @@ def _delete(case: Case) -> Summary:
     if case.loaded is None:
         return Summary(wish, final)
     threshold, parties = case.loaded["threshold"], case.loaded["parties"]
-    lost = ["The key needs all of its shares. Without this one it can never sign again."]
+    text = "The key needs all of its shares. Without this one it can never sign again."
+    lost = [danger(text, "Approve only if it holds no funds, and will get none.")]
     shown: list[Fact] = [("quorum", quorum_text(threshold, [case.names.get(party) for party in parties]))]
     return Summary(wish, final, lost if threshold == len(parties) else [], shown, party_ids(parties, case.names))
 

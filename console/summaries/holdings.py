@@ -6,6 +6,7 @@ from typing import Any
 from django.utils.html import format_html
 
 from audit.models import Holding
+from audit.risks import caution
 from console.toolkit.wording.labels import Fact, Text, quoted, whole
 from console.toolkit.wording.parties import party_label, vertex_label
 from console.toolkit.wording.summaries import Case, Summary
@@ -13,7 +14,7 @@ from console.toolkit.wording.summaries import Case, Summary
 _REPLACED = ("number", "holdings")
 _ONE = {
     "share": "an old share of the key {}",
-    "parked": "a parked share of the key {}",
+    "parked": "an unused share of the key {}",
     "backup": "all backups of one share of the key {}",
     "restored": "a restored share of the key {}",
     "export": "the exported private key of {}",
@@ -27,7 +28,7 @@ def destroyed_summary(case: Case) -> Summary:
     present = [
         holding for holding in case.statement["holdings"] if not holding["is_old"] and holding["kind"] == "backup"
     ]
-    warnings = ["The present share then has no backup."] if present else []
+    warnings = [caution("The present share then has no backup.", "Make a new one if you need it.")] if present else []
     return Summary(
         wish, "The signed statement can't be taken back.", warnings, _facts(case), _ids(case), replaces=_REPLACED
     )
@@ -38,7 +39,8 @@ def lost_summary(case: Case) -> Summary:
     wish = format_html("record {} as lost with {}", _what(case), _holder(case))
     final = "No alarm then reminds you of a deletion there, until two operators record it as found."
     is_restored = any(holding["kind"] == "restored" for holding in case.statement["holdings"])
-    warnings = ["This includes a share that a new vertex has restored from a backup."] if is_restored else []
+    text = "This includes a share that a new vertex has restored from a backup."
+    warnings = [caution(text, "Check that the new vertex is gone too.")] if is_restored else []
     return Summary(wish, final, warnings, _facts(case), _ids(case), replaces=_REPLACED)
 
 
@@ -80,7 +82,7 @@ def _facts(case: Case) -> Iterator[Fact]:
         holder = party_label(holding["party"], _names(case))
         made = f" ({holding['count']} were made)" if holding["count"] > 1 else ""
         text = format_html("{} at {}, since {}{}", quoted(holding["key"]), holder, holding["since"], made)
-        yield "present share" if _is_present_share(holding) else str(Holding.Kind(holding["kind"]).label), text
+        yield Holding(kind=holding["kind"], is_old=holding["is_old"]).label, text
     if more := case.statement["number"] - len(listed):
         yield "further", f"{more} more, which the page Old shares lists"
 

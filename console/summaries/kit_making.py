@@ -6,10 +6,11 @@ from typing import Any
 
 from django.utils.html import format_html
 
+from audit.risks import danger, note
 from console.toolkit.forms.kits import owner_text
 from console.toolkit.wording.labels import Fact, bold, counted, joined, quoted, short, whole
 from console.toolkit.wording.parties import quorum_text
-from console.toolkit.wording.plans import kit_text, known
+from console.toolkit.wording.plans import KIT_COST, kit_text, known
 from console.toolkit.wording.summaries import Case, Summary
 from keys.models import Scheme
 from peers.kits.decision import new_custodians
@@ -30,16 +31,18 @@ def kit_summary(case: Case) -> Summary:
     text = kit_text([key["name"] for key in about["keys"]], about["threshold"], len(about["custodians"]))
     if about["few_owners"]:
         owners = counted(about["fewest_owners"], "owner")
-        warnings.append(f"{owners} alone can take the funds, although {about['key_threshold']} companies must sign.")
+        risk = f"{owners} alone can take the funds, although {about['key_threshold']} companies must sign."
+        warnings.append(danger(risk, "Reject, unless you trust them with all funds."))
     if earlier := sum(len(key["kits"]) for key in about["keys"]):
-        warnings.append(f"A new kit doesn't revoke the {'earlier kit' if earlier == 1 else f'{earlier} earlier kits'}.")
+        risk = f"A new kit doesn't revoke the {'earlier kit' if earlier == 1 else f'{earlier} earlier kits'}."
+        warnings.append(note(risk, "To shut a custodian out, pay the funds to a new key instead."))
     return Summary(
         format_html("make a recovery kit {}", text),
-        about["cost"],
+        KIT_COST,
         warnings,
         _facts(about),
         ids=[
-            *((f"digits of {name}", digits) for name, digits in about["vertices"].items()),
+            *((f"fingerprint of {name}", digits) for name, digits in about["vertices"].items()),
             *((f"public key of {new['name']}", whole(new["public_key"])) for new in new_custodians(about)),
         ],
         replaces=about.keys() - {"digest"},
@@ -54,7 +57,9 @@ def _facts(about: Mapping[str, Any]) -> Iterator[Fact]:
         owner = owner_text(custodian["owner"])
         yield f"custodian {number}", format_html("{}, {}<br>{}", bold(custodian["name"]), owner, note)
     owners = counted(about["fewest_owners"], "owner")
-    yield "can recover", f"any {about['threshold']} of them, so at least {owners}. All outside count as one owner."
+    is_outside = any(custodian["owner"] is None for custodian in about["custodians"])
+    outside = " All custodians outside count as one owner." if is_outside else ""
+    yield "can recover", f"any {about['threshold']} of them, so at least {owners}.{outside}"
     yield "must sign", quorum_text(about["key_threshold"], known(sorted(about["vertices"])))
     for key in about["keys"]:
         shown = quoted(key["name"]), "" if key["kits"] else ", without a kit so far", whole(key["public_key"])

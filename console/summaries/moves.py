@@ -7,13 +7,16 @@ from datetime import datetime
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from django.conf import settings
 from django.utils.html import format_html, format_html_join
 
 from audit.names import uuids_in
-from console.summaries.words import policies_text
+from audit.risks import Risk, caution, danger
+from console.summaries.quorum_risks import NO_RULES, UNUSUAL, move_warnings
+from console.summaries.words import may_fold, policies_text
 from console.toolkit.wording.day_totals import totals_of_move
-from console.toolkit.wording.labels import Fact, Text, bold, counted, joined, quoted, whole
-from console.toolkit.wording.parties import ClaimedName, change_text, is_verified, quorum_text, vertex_label
+from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
+from console.toolkit.wording.parties import QUORUM, ClaimedName, change_text, is_verified, quorum_text, vertex_label
 from console.toolkit.wording.summaries import Case, Summary
 from console.toolkit.wording.vertices import Vertices, known_digits
 from reshare.models import Move, MovedKey
@@ -24,14 +27,6 @@ from reshare.services.move_keys import UNSIGNED
 _QUORUMS = re.compile(r"(\d+) × (\d+) of (.*) → (\d+) of (.*)")
 _COMMA = re.compile(r", (?![^()]*\))")  # not one in a remark such as "(x, y)"
 _OPEN_KEYS = 20  # a longer list of keys is folded
-EXPORTED = "This vertex's shares have backups, which you need not destroy before the new shares are stored"
-_UNUSUAL = {
-    "keys_with_exported_copies": EXPORTED,
-    "keys_that_a_policy_refuses_to_move": "A policy refuses the move",
-    "keys_whose_quorum_changes_its_size": "The threshold or the number of shares changes",
-    "keys_that_need_a_leaving_vertex": "A vertex that leaves must take part",
-    "keys_without_rules": "No rule limits what is signed",
-}
 
 
 class _Change(NamedTuple):
@@ -77,15 +72,18 @@ def move_summary(case: Case) -> Summary:
         leavers += [name for name in _absent(case) if name is None or name not in leavers]
     joiners = [vertices.name_of(name) for name in sorted(joining)]
     change = change_text(leavers, joiners, [(quorums.old_threshold, quorums.new_threshold) for quorums in changes])
-    verb = "continue the paused move of" if case.is_open and case.loaded["paused"] else "move"
+    verb = "continue the paused quorum change of" if case.is_open and case.loaded["paused"] else "change the quorum of"
+    leaves = all(name.partition(" (")[0] != settings.VERTEX_NAME for quorums in changes for name in quorums.new)
     return Summary(
         format_html("{} {}: {}", verb, counted(statement["keys"], "key"), change),
         "The old shares are then erased, which can't be undone.",
-        [*changed_warnings(statement), *_warnings(statement, joiners, len(changes))],
-        _facts(case, changes, vertices),
+        [*_warnings(joiners, len(changes)), *move_warnings(statement, without=(NO_RULES,) if leaves else ())],
+        _facts(case, vertices),
         changed_ids(statement),
-        replaces=["keys", "quorums", "vertices", "policies", "user", CHANGED_KEYS, *_UNUSUAL],
+        replaces=["keys", "quorums", "vertices", "policies", "user", CHANGED_KEYS, *UNUSUAL],
         advice=left_out_advice(case.subject),
+        changes=_rows(case, changes, vertices),
+        unchanged=_policies(statement, folded=True),
     )
 
 
@@ -95,19 +93,16 @@ def _absent(case: Case) -> list[str | None]:
     return list(dict.fromkeys(name if is_verified(name) else None for name in names)) or [None]
 
 
-def _warnings(statement: Mapping[str, Any], joiners: Iterable[str | None], changes: int) -> Iterator[Text]:
+def _warnings(joiners: Iterable[str | None], changes: int) -> Iterator[Risk]:
     for name in joiners:
         if isinstance(name, ClaimedName):
-            yield format_html("Shares go to {}. Compare its digits with its operators.", vertex_label(name))
+            text = format_html("Shares go to {}.", vertex_label(name))
+            yield danger(text, "Call the company that should get them, and compare the fingerprint below.")
     if changes > 1:
-        yield f"The keys change their quorums in {changes} different ways."
-    for entry, text in _UNUSUAL.items():
-        if entry in statement:
-            yield f"{text}: {counted(int(statement[entry].partition(':')[0]), 'key')}."
+        yield caution(f"The keys change their quorums in {changes} different ways.", "Check each one below.")
 
 
-def _facts(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterator[Fact]:
-    statement = case.statement
+def _rows(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterator[Change]:
     absent = _absent(case)
 
     def quorum(threshold: int, names: list[str]) -> Text:
@@ -116,28 +111,32 @@ def _facts(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterat
 
     for change in changes:
         old, new = quorum(change.old_threshold, change.old), quorum(change.new_threshold, change.new)
-        yield f"quorum of {counted(change.keys, 'key')}", format_html("{} → {}", old, new)
+        yield Change(f"{QUORUM}, for {counted(change.keys, 'key')}", old, new)
         day = (Counter(change.old) | Counter(change.new)).total(), min(change.old_threshold, change.new_threshold)
-        yield from totals_of_move(
-            statement["policies"], that_day=day, afterwards=(len(change.new), change.new_threshold)
-        )
+        before, afterwards = (len(change.old), change.old_threshold), (len(change.new), change.new_threshold)
+        yield from totals_of_move(case.statement["policies"], before=before, that_day=day, afterwards=afterwards)
+
+
+def _facts(case: Case, vertices: Vertices) -> Iterator[Fact]:
+    statement = case.statement
     for name, digits in statement["vertices"].items():
         known = vertices.name_of(name)
         remark = f" It calls itself “{name}”." if known != name else ""
-        yield "digits", format_html("{}: {}.{}", vertex_label(known), digits, remark)
-    if peers := [name for name in absent if name is not None]:
+        yield "fingerprint", format_html("{}: {}.{}", vertex_label(known), digits, remark)
+    if peers := [name for name in _absent(case) if name is not None]:
         yield "absent peers", ", ".join(sorted(peers))
     yield "owner", statement["user"]
     yield from _keys(case)
-    yield from ((entry.replace("_", " "), statement[entry]) for entry in _UNUSUAL if entry in statement)
-    yield "policies", policies_text(statement["policies"])
+    yield from ((label, statement[entry]) for entry, (label, _) in UNUSUAL.items() if entry in statement)
+    yield from _policies(statement, folded=False)
 
 
-def changed_warnings(statement: Mapping[str, Any]) -> Iterator[Text]:
-    """Yield the warning about the keys that an approval leaves out."""
-    if changed := statement.get(CHANGED_KEYS):
-        text = "{} will not move: {}. Share, policies, copies or kits have changed since the request, so ask again."
-        yield format_html(text, counted(len(changed), "key"), joined(quoted(key["name"]) for key in changed))
+def _policies(statement: Mapping[str, Any], *, folded: bool) -> Iterator[Fact]:
+    """Yield the policies in their part of the page. A joiner's come from its API user, so they stay in sight."""
+    policies = statement["policies"]
+    is_holder = all(settings.VERTEX_NAME in change.old for change in _changes(statement))
+    if folded == (is_holder and may_fold(policies)):
+        yield "policies", policies_text(policies)
 
 
 def changed_ids(statement: Mapping[str, Any]) -> Iterator[Fact]:
@@ -146,11 +145,11 @@ def changed_ids(statement: Mapping[str, Any]) -> Iterator[Fact]:
         yield format_html("key id of {}", quoted(key["name"])), whole(key["key_id"])
 
 
-def left_out_advice(move_id: str) -> Iterator[Text]:
+def left_out_advice(move_id: str) -> Iterator[Risk]:
     """Yield the keys that a move has left out so far, with the reasons."""
     keys = MovedKey.objects.filter(move=UUID(move_id)).exclude(refused="")
     if rows := sorted(keys.values_list("facts__name", "facts__public_key", "refused"), key=str):
-        yield format_html("Left out {}", key_list(rows))
+        yield caution(format_html("Left out {}", key_list(rows)), "Remove the cause, and ask again for these.")
 
 
 def _keys(case: Case) -> Iterator[Fact]:
@@ -167,7 +166,7 @@ def _keys(case: Case) -> Iterator[Fact]:
         yield label, key_list([(name, public_key, "") for name, public_key, _ in listed])
 
 
-def key_list(keys: Sequence[tuple[str, str, str]]) -> Text:
+def key_list(keys: Sequence[tuple[str, str, Text]]) -> Text:
     """Return a list of keys, each given by its name, its public key and a remark. A long one is folded."""
     lines = ((bold(name), whole(key) if key else "", remark) for name, key, remark in keys)
     listed = format_html('<ul class="vx-keys">{}</ul>', format_html_join("", "<li>{} {} {}</li>", lines))
@@ -196,7 +195,7 @@ def backups_summary(case: Case) -> Summary:
         ids=(
             (format_html("{} of {}", label, quoted(export["name"])), whole(export[entry]))
             for export in exports
-            for entry, label in (("key_id", "key id"), ("rid", "id of the reshare"))
+            for entry, label in (("key_id", "key id"), ("rid", "id of the change"))
         ),
         replaces=["exports"],
         until=case.loaded,

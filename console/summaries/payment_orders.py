@@ -7,9 +7,10 @@ from django.urls import reverse
 from django.utils.html import format_html
 
 from audit.names import uuids_in
+from audit.risks import Risk, danger, note
 from console.pages.payments import effect_facts
-from console.toolkit.wording.effects import html
-from console.toolkit.wording.labels import Fact, Text, whole
+from console.toolkit.wording.effects import effect_warnings, html
+from console.toolkit.wording.labels import Fact, whole
 from console.toolkit.wording.summaries import Case, Summary
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
@@ -47,13 +48,14 @@ def load_orders(cases: Sequence[Case]) -> dict[str, Vocabulary]:
 
 def speed_up_summary(case: Case) -> Summary:
     """Return the summary of a speed-up. It is about the version that the vertex tries to get mined."""
-    statement, warnings = case.statement, list[Text]()
+    statement, warnings = case.statement, list[Risk]()
     if statement["version"] == "cancellation":
-        warnings.append("This speeds up the cancellation, not the payment.")
+        warnings.append(note("This speeds up the cancellation, not the payment.", "Reject if it should be paid."))
     elif statement["version"] != "gap_filler":
         if statement["replaces_order"] == Payment.Order.CANCEL:
-            warnings.append("This takes back the operators' order to cancel, so the payment will be sent.")
-        warnings += map(html, _wording(case).warnings())
+            text = "This takes back the operators' order to cancel, so the payment will be sent."
+            warnings.append(danger(text, "Ask them why they have cancelled it."))
+        warnings += effect_warnings(_wording(case))
     return _summary(case, "speed up", "A signature can't be taken back.", warnings)
 
 
@@ -61,7 +63,7 @@ def cancel_summary(case: Case) -> Summary:
     """Return the summary of a cancellation."""
     verb = "repeat" if case.statement["version"] in _SELF_TRANSFERS else "cancel"
     replaces = case.statement["replaces_order"] == Payment.Order.SPEED_UP
-    warnings = ["This replaces the operators' order to speed it up."] if replaces else []
+    warnings = [note("This replaces the operators' order to speed it up.", "Tell them.")] if replaces else []
     return _summary(case, verb, "A signature can't be taken back, and an earlier version may be mined first.", warnings)
 
 
@@ -69,7 +71,7 @@ def _wording(case: Case) -> Wording:
     return Wording(effects_in(case.statement), case.loaded)
 
 
-def _summary(case: Case, verb: str, final: str, warnings: Sequence[Text]) -> Summary:
+def _summary(case: Case, verb: str, final: str, warnings: Sequence[Risk]) -> Summary:
     statement, wording = case.statement, _wording(case)
     ceiling = amount(int(statement["max_fee"]), [statement["chain"]])
     what = _SELF_TRANSFERS.get(statement["version"], "the payment")
@@ -79,7 +81,8 @@ def _summary(case: Case, verb: str, final: str, warnings: Sequence[Text]) -> Sum
         "{} {} with nonce {}{}, for a new fee of at most {}", verb, what, statement["nonce"], which, ceiling
     )
     if statement["version"] == "replacement":
-        warnings = [*warnings, "The caller has replaced an earlier payment with this one. They have the same nonce."]
+        text = "The program has replaced an earlier payment with this one. They have the same nonce."
+        warnings = [*warnings, note(text, "Check that you mean this one.")]
     ids = [("payment id", whole(statement["payment_id"]))]
     return Summary(wish, final, warnings, _facts(case, ceiling), ids, _REPLACED)
 

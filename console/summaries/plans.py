@@ -5,62 +5,54 @@ from datetime import datetime
 from itertools import chain
 from typing import Any
 
-from django.conf import settings
 from django.urls import reverse
 from django.utils.html import format_html
 
 from audit.names import uuids_in
-from console.summaries.moves import EXPORTED, changed_ids, changed_warnings, key_list, left_out_advice
-from console.summaries.words import merged_policies_text, policies_text
-from console.toolkit.forms.terms import in_console_words
+from console.summaries.moves import changed_ids, key_list, left_out_advice
+from console.summaries.quorum_risks import (
+    NO_RULES,
+    OTHER_SIZE,
+    UNUSUAL,
+    forecast_warnings,
+    owner_advice,
+    planned_move_warnings,
+    terms_warnings,
+)
+from console.summaries.words import may_fold, merged_policies_text, policies_text
 from console.toolkit.wording.day_totals import totals_of_move
-from console.toolkit.wording.labels import Fact, Text, bold, counted, whole
-from console.toolkit.wording.parties import vertex_label
+from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
+from console.toolkit.wording.parties import QUORUM, vertex_label
 from console.toolkit.wording.plans import (
-    absent_text,
     listed,
     move_text,
     new_key_text,
     new_quorum,
     old_quorum,
-    only_asks_itself,
+    with_reported_names,
 )
-from console.toolkit.wording.rules import how_often, signed_by_warnings
+from console.toolkit.wording.rules import how_often
 from console.toolkit.wording.summaries import Case, Summary
-from keys.models import ApiUser
-from keys.users import api_keys_issued
 from peers.models import Plan
+from peers.plans.content import parse
 from reshare.models import Move
 from reshare.orders.move_decision import CHANGED_KEYS
-from vertex_input.repeated_rules import RepeatedRules
 
 Statement = Mapping[str, Any]
-_UNUSUAL = {
-    "keys_with_exported_copies": EXPORTED,
-    "keys_that_a_policy_refuses_to_move": "A policy refuses the move",
-    "keys_that_need_a_leaving_vertex": "A vertex that leaves must take part",
-}
-_WAIVER = "With the waiver, {} can have anything signed that no rule refuses."
-_NO_RULES = "keys_without_rules"
 _SHOWN = ("plan", "terms", "vertices", "policies")
-_OF_MOVES = ("keys", "quorums", "user", "keys_whose_quorum_changes_its_size", _NO_RULES, *_UNUSUAL)
-_WARNINGS = {
-    "new_without_this_vertex": "Afterwards {} can get signatures without this vertex. That is new.",
-    "new_callers": "Afterwards {} can get signatures together with this vertex. That is new.",
-    "sign_for_all": "No statement about callers has come from {}. An older release signs for all parties by default.",
-    "sign_for_none": "With default terms, no peer gets a signature from {}. The operators there must choose callers.",
-}
+_OF_MOVES = ("keys", "quorums", "user", *UNUSUAL)
+_CALLERS = "peers that may ask for signatures"
 
 
 def load_plans(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
-    """Return who has asked for each plan, whether it is still stored, and whether its move is paused."""
+    """Return who has asked for each plan, its content if it is still stored, and whether its move is paused."""
     plans = Plan.objects.filter(id__in=uuids_in([case.subject for case in cases]))
-    states = {str(plan_id): state for plan_id, state in plans.values_list("id", "move__state")}
+    rows = {str(row["id"]): row for row in plans.values("id", "text", "move__state")}
     return {
         case.subject: {
             "asked_by": case.statement.get("plan", {}).get("asked_by", ""),
-            "stored": case.subject in states,
-            "paused": states.get(case.subject) == Move.State.PAUSED,
+            "content": parse(rows[case.subject]["text"]) if case.subject in rows else None,
+            "paused": case.subject in rows and rows[case.subject]["move__state"] == Move.State.PAUSED,
         }
         for case in cases
     }
@@ -76,157 +68,127 @@ def new_key_summary(case: Case) -> Summary:
     return Summary(
         wish,
         "Each of these vertices gets a share, and what the key signs can't be taken back.",
-        [*_warnings_about_terms(case), *forecast_warnings(statement)],
-        [("quorum", new_quorum(plan)), *forecast_facts(statement), *_terms(statement), *_progress(case, "peers_plan")],
+        [*terms_warnings(statement), *forecast_warnings(statement)],
+        chain(
+            [(QUORUM, new_quorum(plan))],
+            _proposed(plan),
+            _terms(statement),
+            _rules(statement),
+            _progress(case, "peers_plan"),
+        ),
         _ids(case),
         replaces=_SHOWN,
         asked_by=plan["asked_by"],
         until=datetime.fromisoformat(plan["until"]),
-        advice=_owner_advice(case) if case.is_open else (),
+        advice=owner_advice(statement) if case.is_open else (),
     )
 
 
 def planned_move_summary(case: Case) -> Summary:
     """Return the summary of the decision about a move through one vertex, as this vertex's part makes it matter."""
-    plan, paused = case.statement["plan"], case.is_open and case.loaded["paused"]
+    content, paused = case.loaded["content"], case.is_open and case.loaded["paused"]
+    plan = with_reported_names(case.statement["plan"], content) if content else case.statement["plan"]
+    statement = {**case.statement, "plan": plan}
     change = move_text(plan, [key["name"] for key in plan["keys"]])
     return Summary(
-        format_html("{} {}", "continue the paused move of" if paused else "move", change),
+        format_html("{} {}", "continue the paused quorum change of" if paused else "change the quorum of", change),
         _final(plan),
-        [*changed_warnings(case.statement), *_warnings(case), *forecast_warnings(case.statement)],
+        list(planned_move_warnings(statement)),
         _facts(case),
         _ids(case),
         replaces=(*_SHOWN, *_OF_MOVES, CHANGED_KEYS),
-        advice=chain(left_out_advice(case.subject), _owner_advice(case)) if case.is_open else (),
+        advice=chain(left_out_advice(case.subject), owner_advice(statement)) if case.is_open else (),
         asked_by="" if paused else plan["asked_by"],
         until=None if paused else datetime.fromisoformat(plan["until"]),
+        changes=_changes(statement),
+        unchanged=_unchanged(statement),
     )
 
 
-def _final(plan: Statement) -> Text:
-    one = len(plan["keys"]) == 1
-    shares, keys = ("share", "this key") if one else ("shares", "these keys")
-    if plan["role"] == "joins":
-        return f"This vertex gets a share of {keys}, and the old shares are erased, which can't be undone."
-    if plan["role"] == "leaves":
-        return f"The move erases this vertex's {shares}, so it no longer signs with {keys}, which can't be undone."
-    gets = "gets" if len(plan["joining"]) == 1 else "get"
-    joiners = format_html(", and {} {} one too", listed(plan["joining"]), gets) if plan["joining"] else ""
-    erased = "The old shares are erased, which can't be undone."
-    return format_html("This vertex stays and gets a new share of {}{}. {}", keys, joiners, erased)
+def _final(plan: Statement) -> str:
+    shares, keys = ("share is", "this key") if len(plan["keys"]) == 1 else ("shares are", "these keys")
+    by_role = {
+        "joins": f"You get a share of {keys}, and others will rely on you to sign. The old shares are erased",
+        "leaves": f"You will no longer sign with {keys}, or have a say in payments. Your {shares} erased",
+        "stays": f"You stay, and get a new share of {keys}. The old shares are erased",
+    }
+    return f"{by_role[plan['role']]}, which can't be undone."
 
 
-def _warnings(case: Case) -> Iterator[Text]:
-    statement, plan = case.statement, case.statement["plan"]
-    old, new = plan["old_threshold"], plan["new_threshold"]
-    if new < old:
-        yield f"The threshold falls: {new} vertices can then sign, where {old} are needed now."
-    if new == len(plan["staying"]) + len(plan["joining"]) and old < len(plan["staying"]) + len(plan["leaving"]):
-        yield f"All {new} vertices must then sign together. If one loses its share, nobody can sign."
-    if len(plan["joining"]) >= new:
-        yield "The vertices that join can then sign without any of the present ones."
-    if plan["absent"]:
-        yield absent_text(plan, joins=plan["role"] == "joins")
-    if plan["callers"].get("sign_anything"):
-        yield format_html(_WAIVER, listed(plan["callers"]["joining"]))
-    for entry, text in _UNUSUAL.items():
-        if entry in statement:
-            yield f"{text}: {counted(_number(statement[entry]), 'key')}."
-    if "terms" in statement:
-        yield from _warnings_about_terms(case)
-    elif _NO_RULES in statement and plan["role"] == "stays":
-        yield f"No rule limits what is signed: {counted(_number(statement[_NO_RULES]), 'key')}."
-
-
-def _api_keys_text(owner: str, issued: Mapping[str, str]) -> Text:
-    text = "The owner {} has API keys, whose holders can ask for signatures. They were given to: {}."
-    return format_html(text, bold(owner), ", ".join(sorted(set(issued.values()))))
-
-
-def _owner_advice(case: Case) -> Iterator[Text]:
-    """Yield the warning about the owner's API keys if the statement lacks them, as those of 0.2.0 do."""
-    if (terms := case.statement.get("terms")) and "api_keys_of_owner" not in terms:
-        owner = ApiUser.objects.filter(name=terms["owner"]).first()
-        if owner is not None and (issued := api_keys_issued(owner)):
-            yield _api_keys_text(owner.name, issued)
-
-
-def _warnings_about_terms(case: Case) -> Iterator[Text]:
-    statement = case.statement
-    terms, keys = statement["terms"], len(statement["plan"]["keys"])
-    for problem in terms["problems"]:
-        text = in_console_words(problem.removeprefix("callers: ").removeprefix("callers_sign_anything: "))
-        yield f"These terms can't be approved: {text}."
-    if terms["callers_sign_anything"] and terms["callers"]:
-        yield format_html(_WAIVER, listed(terms["callers"]))
-    if statement["policies"] and not terms["take_rules"]:
-        yield "The rules that the other vertices pass on won't apply here."
-    yield from _only_signed_by(statement)
-    if issued := terms.get("api_keys_of_owner"):
-        yield _api_keys_text(terms["owner"], issued)
-    if (closed := terms["keys_without_callers"]) and not only_asks_itself(statement["plan"]):
-        which = f": {closed} of {keys} keys" if closed < keys else ""
-        advice = " To let peers ask, change the terms: tick them, and choose such a policy or the waiver."
-        reason = "A peer can ask only if it is a caller, and a rule judges what is signed."
-        yield f"With these terms this vertex signs for no peer{which}. {reason}{advice if case.is_open else ''}"
-    if not any(terms[field] and terms[field]["rules"] for field in ("policy", "default_policy")):
-        some = _number(statement[_NO_RULES]) if _NO_RULES in statement else 0
-        if without := some if statement["policies"] and terms["take_rules"] else keys:
-            what = "the owner can have signed" if closed else "is signed"
-            yield f"No rule limits what {what}: {counted(without, 'key')}."
-    if terms["keys_a_day"]:
-        yield (
-            "This is a standing approval: no operator is asked about further keys like this one. "
-            "A rule's limits count for each key, unless it counts all keys together."
+def _changes(statement: Statement) -> Iterator[Change]:
+    plan, terms = statement["plan"], statement.get("terms", {})
+    yield Change(QUORUM, old_quorum(plan), new_quorum(plan))
+    if plan["role"] == "stays":
+        for side, before, after in (("leaving", "yes", "no"), ("joining", "no", "yes")):
+            if names := plan["callers"][side]:
+                yield Change(format_html("May {} ask you to sign?", listed(names)), before, after)
+    if day := plan.get("outlook", {}).get("day"):
+        applying = statement["policies"] if terms.get("take_rules", True) else []
+        yield from totals_of_move(
+            [*applying, terms.get("policy"), terms.get("default_policy")],
+            before=(len(plan["staying"]) + len(plan["leaving"]), plan["old_threshold"]),
+            that_day=(day["holders"], day["threshold"]),
+            afterwards=(len(plan["staying"]) + len(plan["joining"]), plan["new_threshold"]),
         )
 
 
-def _only_signed_by(statement: Statement) -> set[str]:
-    """Return the warning if a key can get a policy in which only `signed_by` judges what is signed."""
-    terms = statement["terms"]
-    own = [terms[field] for field in ("policy", "default_policy") if terms[field]]
-    repeated, own_rules = RepeatedRules([*own, *statement["policies"]]), [r for policy in own for r in policy["rules"]]
-    taken = [policy["rules"] for policy in statement["policies"] if terms["take_rules"]] or [[]]
-    if len(statement["plan"]["keys"]) == 1:  # it gets all of them
-        taken = [list(chain(*taken))]
-    return {text for rules in taken for text in signed_by_warnings({"rules": own_rules + rules}, repeated)}
-
-
-def _number(names: str) -> int:
-    """Return the number with which a statement's list of keys begins."""
-    return int(names.partition(":")[0])
-
-
 def _facts(case: Case) -> Iterator[Fact]:
-    statement, plan = case.statement, case.statement["plan"]
-    yield "quorum now", old_quorum(plan)
-    yield "quorum afterwards", new_quorum(plan)
-    yield from forecast_facts(statement)
-    yield "keys", key_list([(key["name"], key["public_key"], "") for key in plan["keys"]])
-    if _NO_RULES in statement and statement["policies"]:
-        yield "keys that come without rules" if plan["role"] == "joins" else "keys without rules", statement[_NO_RULES]
-    yield from ((entry.replace("_", " "), statement[entry]) for entry in _UNUSUAL if entry in statement)
+    statement = case.statement
+    yield "keys", key_list(list(_keys(case)))
+    for entry, (label, _) in UNUSUAL.items():
+        if entry in statement and entry != OTHER_SIZE and (entry != NO_RULES or statement["policies"]):
+            yield label, statement[entry]
+    yield from _proposed(statement["plan"])
     if "terms" in statement:
         yield from _terms(statement)
-    else:
-        yield "owner", format_html("the API user {}", bold(statement["user"])) if statement["user"] else "none"
-        if plan["role"] == "stays":
-            yield "peers that may ask for signatures", _change_of_callers(plan["callers"])
-        # A statement omits the policies that have no rules.
-        yield "policies", policies_text(statement["policies"]) if statement["policies"] else "no rules"
+    if not _folds_rules(statement):
+        yield from _rules(statement)
+    elif "terms" in statement:
+        yield "rules", "You take over the present holders' rules. Read them under “What stays the same”."
     yield from _progress(case, "reshare_move")
 
 
-def _change_of_callers(callers: Statement) -> Text:
-    if callers["joining"] and not callers["leaving"]:
-        return format_html("{} may then ask too.", listed(callers["joining"]))
-    if not callers["leaving"]:
-        return "At this vertex they stay as they are."
-    if not callers["joining"]:
-        return format_html("{} can no longer ask.", listed(callers["leaving"]))
-    return format_html(
-        "Where {} may ask now, {} may ask instead.", listed(callers["leaving"]), listed(callers["joining"])
-    )
+def _keys(case: Case) -> Iterator[tuple[str, str, Text]]:
+    """Yield each key with the initiator's name for it, unless that is this vertex's own name for it."""
+    plan, content = case.statement["plan"], case.loaded["content"]
+    claimed = {key.public_key: key.name for key in content.keys} if content else {}
+    for key in plan["keys"]:
+        name, remark = claimed.get(key["public_key"]), ""
+        if plan["role"] == "joins":
+            remark = format_html("<small>Only {} vouches for the name.</small>", listed([plan["initiator"]]))
+        elif name and name != key["name"]:
+            remark = format_html("{} calls it {}.", listed([plan["initiator"]]), quoted(name))
+        yield key["name"], key["public_key"], remark
+
+
+def _unchanged(statement: Statement) -> Iterator[Fact]:
+    plan = statement["plan"]
+    if "terms" not in statement:
+        yield "owner", format_html("the API user {}", bold(statement["user"])) if statement["user"] else "none"
+    if plan["role"] == "stays":
+        yield _CALLERS, "All that “What changes” doesn't name keep their permission."
+    if _folds_rules(statement):
+        yield from _rules(statement)
+
+
+def _folds_rules(statement: Statement) -> bool:
+    return statement.get("terms", {}).get("take_rules", True) and may_fold(statement["policies"])
+
+
+def _rules(statement: Statement) -> Iterator[Fact]:
+    policies = statement["policies"]  # a statement omits the policies that have no rules
+    if "terms" not in statement:
+        yield "policies", policies_text(policies) if policies else "no rules"
+    elif policies:
+        taken = "they apply here" if statement["terms"]["take_rules"] else "they don't apply here"
+        yield f"the other holders' rules ({taken})", merged_policies_text(policies)
+
+
+def _proposed(plan: Statement) -> Iterator[Fact]:
+    if "proposed_callers" in plan:
+        yield "who may ask for signatures, as the request proposes", listed(plan["proposed_callers"]) or "nobody"
+    if plan["role"] == "stays" and (unable := plan.get("outlook", {}).get("without_quorum")):
+        yield "can't start a payment afterwards, by default", listed(unable)
 
 
 def _terms(statement: Statement) -> Iterator[Fact]:
@@ -235,11 +197,11 @@ def _terms(statement: Statement) -> Iterator[Fact]:
     callers, keys = listed(terms["callers"]), len(statement["plan"]["keys"])
     if callers and (closed := terms["keys_without_callers"]):
         callers = format_html("{}, but only with {} of {} keys", callers, keys - closed, keys)
-    yield "peers that may ask for signatures", callers or "none"
+    yield _CALLERS, callers or "none"
     for names, titles in terms.get("keys_by_callers", {}).items():
         yield f"keys for {names or 'no peer'}", ", ".join(titles)
     if terms["keys_a_day"]:
-        same = "with this scheme, quorum, owner, rules and callers. One operator can end it on the peer's page."
+        same = "with this scheme, quorum, owner, rules and permissions. One operator can end it on the peer's page."
         asker = listed([statement["plan"]["initiator"]])
         yield "standing approval", format_html("{} a day for {}, {}", counted(terms["keys_a_day"], "key"), asker, same)
     for schedule in terms.get("schedules", ()):
@@ -248,16 +210,13 @@ def _terms(statement: Statement) -> Iterator[Fact]:
             "schedule passed on",
             f"{counted(schedule['keys'], 'key')}, refreshed {how_often(schedule['refresh_every_days'])}{grant}.",
         )
-    yield "policy of this vertex", policies_text([terms["policy"]])
-    if terms["default_policy"] is not None:
-        yield "default policy of the owner", policies_text([terms["default_policy"]])
-    if statement["policies"]:
-        taken = "they apply here" if terms["take_rules"] else "they don't apply here"
-        yield f"rules passed on ({taken})", merged_policies_text(statement["policies"])
+    for field, label in (("policy", "policy of this vertex"), ("default_policy", "default policy of the owner")):
+        if terms[field] is not None:
+            yield label, policies_text([terms[field]])
 
 
 def _progress(case: Case, page: str) -> Iterator[Fact]:
-    if case.loaded["stored"]:
+    if case.loaded["content"] is not None:
         url = reverse(f"admin:{page}_change", args=[case.subject])
         yield "progress", format_html('<a href="{}">What the other vertices have answered</a>', url)
 
@@ -267,40 +226,4 @@ def _ids(case: Case) -> Iterator[Fact]:
     yield from changed_ids(case.statement)
     yield "hash of the request", whole(case.statement["plan"]["digest"])
     for name, digits in case.statement["vertices"].items():
-        yield format_html("Digits of {}", vertex_label(name)), digits
-
-
-def forecast_warnings(statement: Statement) -> Iterator[Text]:
-    """Yield the warnings about vertices that gain signatures with a key, and about those that give or get none."""
-    plan = statement["plan"]
-    forecast = plan.get("outlook", {})
-    gaining = forecast.get("new_callers") or statement.get("terms", {}).get("new_callers", ())
-    named = forecast | {
-        "new_callers": [vertex for vertex in gaining if vertex not in forecast.get("new_without_this_vertex", ())]
-    }
-    for entry, text in _WARNINGS.items():
-        if names := [name for name in named.get(entry, ()) if name != settings.VERTEX_NAME]:
-            yield format_html(text, listed(names))
-    if plan["initiator"] in forecast.get("without_quorum", ()):
-        yield format_html("With default terms, too few vertices will sign for {}.", listed([plan["initiator"]]))
-
-
-def forecast_facts(statement: Statement) -> Iterator[Fact]:
-    """Yield the proposed callers, the expected ones, and the total for the day of a move."""
-    plan, terms = statement["plan"], statement.get("terms", {})
-    if "proposed_callers" in plan:
-        yield "callers that the request proposes", listed(plan["proposed_callers"]) or "none"
-    if "day" not in (forecast := plan.get("outlook", {})):
-        return
-    gaining = listed(forecast["new_without_this_vertex"]) or "nobody"
-    basis = "by the vertices' statements and with default terms"
-    yield "newly gets signatures without this vertex", format_html("{}, {}", gaining, basis)
-    new = {*plan["staying"], *plan["joining"]}
-    if "without_quorum" in forecast:
-        able = listed(sorted(new - {*forecast["without_quorum"]})) or "nobody"
-        every_key = ", with every key" if len(plan["keys"]) > 1 else ""
-        yield f"gets signatures afterwards{every_key}", able
-    applying = statement["policies"] if terms.get("take_rules", True) else []
-    policies = [*applying, terms.get("policy"), terms.get("default_policy")]
-    day, afterwards = forecast["day"], (len(new), plan["new_threshold"])
-    yield from totals_of_move(policies, that_day=(day["holders"], day["threshold"]), afterwards=afterwards)
+        yield format_html("Fingerprint of {}", vertex_label(name)), digits

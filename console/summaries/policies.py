@@ -1,15 +1,16 @@
 """Summaries of the decisions about policies, and about the tokens that they list."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 from uuid import UUID
 
 from django.utils.html import format_html
 
+from audit.risks import caution, danger
 from console.summaries.words import key_text, policies_text
 from console.toolkit.wording.labels import Fact, Text, bold, counted, quoted, whole
-from console.toolkit.wording.policy_change import change_warnings, move_advice
-from console.toolkit.wording.rules import how_often, rule_sentences, sentences_html, signed_by_warnings
+from console.toolkit.wording.policy_change import change_warnings, move_advice, policy_changes, unchecked_warnings
+from console.toolkit.wording.rules import how_often, is_ordinary
 from console.toolkit.wording.summaries import Case, Summary
 from transactions.amounts import smallest_units
 from transactions.chains import chain_name
@@ -39,21 +40,27 @@ def _change_summary(case: Case, holder: Text, noun: str) -> Summary:
         wish = format_html("take the {} {} away from {}", noun, now, holder)
     else:
         wish = format_html("let {} sign without a {}", holder, noun)
-    warnings: list[Text] = [f"With the new policy, {statement['waiver']}."] if "waiver" in statement else []
+    warnings = []
+    if "waiver" in statement:
+        text = f"With the new policy, {statement['waiver'].replace('to judge', 'to check')}."
+        warnings.append(danger(text, "Reject, unless you trust them with all funds."))
     if statement.get(_RECEIVED):
-        warnings.append("The key then signs without the old quorum's rules, unless the new policy has them too.")
+        text = "The key then signs without the old quorum's rules, unless the new policy has them too."
+        warnings.append(caution(text, "Compare both below."))
     policies, of_key = (statement["policy_now"], statement["policy_then"]), "key_id" in statement
     warnings += change_warnings(*policies, of_key=of_key) if case.is_open else ()
     advice = move_advice(*policies, holder=UUID(case.subject), of_key=of_key) if case.is_open else ()
     replaces = ["policy_now", "policy_then", "waiver", _RECEIVED]
-    return Summary(wish, _FINAL, warnings, _change_facts(statement), replaces=replaces, advice=advice)
+    facts = _open_facts(statement["policy_then"], statement.get(_RECEIVED, ()))
+    return Summary(wish, _FINAL, warnings, facts, replaces=replaces, advice=advice, changes=policy_changes(*policies))
 
 
-def _change_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
-    yield "policy now", policies_text([statement["policy_now"]])
-    yield "new policy", policies_text([statement["policy_then"]])
-    if statement.get(_RECEIVED):
-        yield "policies of the old quorum", policies_text(statement[_RECEIVED])
+def _open_facts(then: Mapping[str, Any] | None, received: Sequence[Mapping[str, Any]] = ()) -> Iterator[Fact]:
+    """Yield what must not be folded away, even if it doesn't change."""
+    if then is None or not is_ordinary(then):
+        yield "whole policy afterwards", policies_text([then])
+    if received:
+        yield "policies of the old quorum", policies_text(received)
 
 
 def remove_rule_summary(case: Case) -> Summary:
@@ -65,13 +72,9 @@ def remove_rule_summary(case: Case) -> Summary:
     )
     final = "The rule can be added again, but what is signed without it stays signed."
     staying = [rule for rule in statement["policy"]["rules"] if rule["name"] != statement["removed"]]
-    warnings = list(signed_by_warnings({"rules": staying}))
-    return Summary(wish, final, warnings, _rule_facts(statement), replaces=["removed", "kind", "parameters", "policy"])
-
-
-def _rule_facts(statement: Mapping[str, Any]) -> Iterator[Fact]:
-    yield "rule to remove", sentences_html(rule_sentences(statement["kind"], statement["parameters"]))
-    yield "policy now", policies_text([statement["policy"]])
+    now, then = statement["policy"], statement["policy"] | {"rules": staying}
+    warnings, replaces = list(unchecked_warnings(then)), ["removed", "kind", "parameters", "policy"]
+    return Summary(wish, final, warnings, _open_facts(then), replaces=replaces, changes=policy_changes(now, then))
 
 
 def schedule_summary(case: Case) -> Summary:
@@ -82,8 +85,8 @@ def schedule_summary(case: Case) -> Summary:
     wish = format_html("have the keys of the policy {} ({}) refreshed {}", *words)
     final = "The schedule can be changed again, but an erased share stays erased."
     warnings = list(change_warnings(now, now | changed, of_key=True))
-    facts = _change_facts({"policy_now": now, "policy_then": now | changed})
-    return Summary(wish, final, warnings, facts, replaces=[*changed, "policy"])
+    facts, changes = _open_facts(now | changed), policy_changes(now, now | changed)
+    return Summary(wish, final, warnings, facts, replaces=[*changed, "policy"], changes=changes)
 
 
 def token_decimals_summary(case: Case) -> Summary:
@@ -92,5 +95,7 @@ def token_decimals_summary(case: Case) -> Summary:
     token = whole(contract), chain_name(int(chain) if chain.isdecimal() else chain), bold(symbol)
     wish = format_html("confirm that the token {} on {} is {}, with {}", *token, counted(decimals, "decimal"))
     final = "The name can be removed again, but what is signed because of a misread amount stays signed."
-    warning = "Look the address up in a block explorer. Each decimal too many makes amounts look ten times smaller."
+    warning = caution(
+        "Each decimal too many makes amounts look ten times smaller.", "Look the address up in a block explorer."
+    )
     return Summary(wish, final, [warning], [("one token", smallest_units(10**decimals))], replaces=_TOKEN)

@@ -9,6 +9,7 @@ from django.utils.html import format_html
 
 from audit.models import Deletion
 from audit.names import names_of, uuids_in
+from audit.risks import caution, danger
 from audit.statement import DeletionStatement
 from console.summaries.words import key_text
 from console.toolkit.wording.events import actor_name
@@ -20,7 +21,7 @@ from console.toolkit.wording.parties import (
     parties_text,
     party_ids,
     party_label,
-    quorum_text,
+    quorum_change,
     stranger_warnings,
 )
 from console.toolkit.wording.summaries import Case, Summary
@@ -30,16 +31,16 @@ from reshare.models import Reshare
 # The wish and the final sentence of each order. The blank is for the key.
 ORDERS = {
     "supersede": (
-        "let another reshare replace the hung reshare of {}",
+        "let another quorum change replace the hung quorum change of {}",
         "Once the other one is complete, the new shares of this one are discarded for good.",
     ),
-    "carry": ("carry on the hung reshare of {}", "The old shares are then erased, which can't be undone."),
+    "carry": ("carry on the hung quorum change of {}", "The old shares are then erased, which can't be undone."),
     "agree": (
-        "ignore the alarm of the reshare of {}",
-        "The reshare then goes on and may erase shares, which can't be undone.",
+        "ignore the alarm of the quorum change of {}",
+        "The quorum change then goes on and may erase shares, which can't be undone.",
     ),
     "discard": (
-        "destroy this vertex's new share from the aborted reshare of {}",
+        "destroy this vertex's new share from the aborted quorum change of {}",
         "A destroyed share can't be brought back.",
     ),
 }
@@ -107,7 +108,8 @@ def deletion_summary(case: Case) -> Summary:
     key = key_text(case, loaded.get("key_id", statement.key.key_id))
     warnings = stranger_warnings([party for party in new.parties if party not in old.parties], names)
     if statement.exports:
-        warnings.append("This share was exported. Its copies are not erased with it.")
+        text = "This share was exported. Its copies are not erased with it."
+        warnings.append(caution(text, "Destroy them once all new shares are stored."))
     return Summary(
         format_html("delete this vertex's old share of {}: {}", key, change),
         "An erased share can't be brought back.",
@@ -117,12 +119,11 @@ def deletion_summary(case: Case) -> Summary:
         replaces=list(case.statement),
         asked_by=loaded.get("asked_by", ""),
         until=loaded.get("until"),
+        changes=[quorum_change(old.parties, new.parties, (old.threshold, new.threshold), names)],
     )
 
 
 def _deletion_facts(statement: DeletionStatement, names: Mapping[str, str]) -> Iterator[Fact]:
-    for label, quorum in (("old quorum", statement.old), ("new quorum", statement.new)):
-        yield label, quorum_text(quorum.threshold, [names.get(party) for party in quorum.parties])
     yield "public key", whole(statement.key.public_key)
     yield "new shares stored by", parties_text(statement.stored, names) or "none"
     yield "deletions needed", str(statement.deletions_required)
@@ -138,7 +139,7 @@ def _deletion_ids(statement: DeletionStatement, names: Mapping[str, str]) -> lis
         "new key id": statement.new.key_id,
         "generation": f"{statement.key.generation} → {statement.new.generation}",
         "id of the old shares (gid)": statement.key.gid,
-        "id of the reshare (rid)": statement.rid,
+        "id of the change (rid)": statement.rid,
         "digest": statement.digest,
     }
     parties = party_ids([*statement.old.parties, *statement.new.parties], names)
@@ -169,19 +170,17 @@ def order_summary(case: Case) -> Summary:
     old, new, names = loaded["old"], loaded["new"], with_signed(case.names, loaded["signed"])
     change = change_of(old, new, loaded["thresholds"], names)
     wish = format_html("{}, in which {}", format_html(text, key_text(case, loaded["key_id"])), change)
-    warnings: list[Text] = []
+    warnings = []
     if statement["two_faces"]:
         liars = joined(party_label(party, names) for party in statement["two_faces"])
-        warnings.append(format_html("Receipts that contradict each other were signed by {}.", liars))
+        text = format_html("Receipts that contradict each other were signed by {}.", liars)
+        warnings.append(danger(text, "Ask that company why, and then change the quorum without it."))
     if statement["restored"]:
         text = "This vertex's keystore is older than receipts that it has signed, or a backup's reader has signed them."
-        warnings.append(text)
+        warnings.append(danger(text, "Approve only if your own company has restored the keystore."))
     if statement.get("unsigned"):
         parties = joined(party_label(party, names) for party in statement["unsigned"])
-        text = "Receipts in the name of {} lack the signature of its vertex. Ask that company whether it has sent them."
-        warnings.append(format_html(text, parties))
-    quorums = zip(("old quorum", "new quorum"), loaded["thresholds"], (old, new), strict=True)
-    shown: list[Fact] = [
-        (label, quorum_text(threshold, list(map(names.get, parties)))) for label, threshold, parties in quorums
-    ]
-    return Summary(wish, final, warnings, shown, party_ids([*old, *new], names), ["two_faces", "restored", "unsigned"])
+        text = format_html("Receipts in the name of {} lack the signature of its vertex.", parties)
+        warnings.append(danger(text, "Ask that company whether it has sent them."))
+    changes, ids = [quorum_change(old, new, loaded["thresholds"], names)], party_ids([*old, *new], names)
+    return Summary(wish, final, warnings, ids=ids, replaces=["two_faces", "restored", "unsigned"], changes=changes)

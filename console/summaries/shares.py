@@ -25,7 +25,7 @@ def _backup_facts(case: Case) -> Iterator[Fact]:
 def let_act_summary(case: Case) -> Summary:
     """Return the summary of the decision that a restored share may sign again."""
     wish = format_html("let this vertex's restored share of {} sign again", key_text(case))
-    final = "What it signs or deals can't be taken back."
+    final = "What it signs or hands out can't be taken back."
     ids = party_ids(case.statement["banned"], case.names)
     return Summary(wish, final, facts=_restored_facts(case), ids=ids, replaces=["policy", "banned"])
 
@@ -39,7 +39,7 @@ def lift_bans_summary(case: Case) -> Summary:
     """Return the summary of the decision to lift a share's bans."""
     since = {ban["keygen_id"]: ban["at"] for ban in case.statement["banned"]}
     wish = format_html("lift the ban on {} for {}", parties_text(since, case.names), key_text(case))
-    final = "A party that cheated gets another guess at this vertex's secrets, which can't be taken back."
+    final = "A holder that cheated gets another guess at this vertex's secrets, which can't be taken back."
     facts: list[Fact] = [
         ("banned", format_html("{} since {}", party_label(party, case.names), time)) for party, time in since.items()
     ]

@@ -1,14 +1,14 @@
 """Words and facts that several summarisers share."""
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from django.utils.html import format_html, format_html_join
 
 from console.toolkit.wording.labels import Text, quoted
 from console.toolkit.wording.rule_kinds import Listing
-from console.toolkit.wording.rules import book_for, policy_html, sentences_html
+from console.toolkit.wording.rules import book_for, is_ordinary, policy_html, sentences_html
 from console.toolkit.wording.summaries import Case
 from vertex_input.repeated_rules import RepeatedRules
 
@@ -47,3 +47,9 @@ def merged_policies_text(policies: Iterable[Mapping[str, Any]]) -> Text:
 def _others_text(policies: list[Mapping[str, Any]]) -> Text:
     lead = f"The same rules are in {len(policies)} more {'policy' if len(policies) == 1 else 'policies'}:"
     return sentences_html([Listing(lead, [str(policy["name"]) for policy in policies])] if policies else [])
+
+
+def may_fold(policies: Sequence[Mapping[str, Any]]) -> bool:
+    """Return whether a page may fold these unchanged policies away. Missing or unusual rules stay in sight."""
+    repeated = RepeatedRules(policies)
+    return bool(policies) and all(is_ordinary(policy, repeated) for policy in policies)

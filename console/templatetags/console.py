@@ -1,5 +1,6 @@
 """``{% load console %}``: the menu, badges, names and identifiers in templates."""
 
+from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
 from django import template
@@ -7,11 +8,14 @@ from django.conf import settings
 from django.db.models import Model
 from django.http import HttpRequest
 from django.template.defaultfilters import stringfilter
+from django.utils.html import format_html, strip_tags
+from django.utils.safestring import SafeString
+from django.utils.text import capfirst
 
 from audit.passkeys import is_at_ip_address
 from console.toolkit.menu import CHANGES, TITLES, Menu, menu
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import badge, name_and_id, short, whole, with_capital
+from console.toolkit.wording.labels import badge, name_and_id, plain_state, short, whole, with_capital
 from console.toolkit.wording.parties import party_label
 
 register = template.Library()
@@ -59,3 +63,29 @@ def page_title(opts: Any) -> str:
 def object_title(row: Model) -> str:
     """Return the name that the console shows for a row: its `title`, or else `str(row)`."""
     return str(getattr(row, "title", row))
+
+
+@register.filter
+def state_words(label: object) -> str:
+    """Return the label of a state's choice in the words of its badge."""
+    return plain_state(str(label).lower()).capitalize()
+
+
+@register.filter
+def labelled(cells: Sequence[str], headers: Sequence[Mapping[str, Any]]) -> Iterator[str]:
+    """Yield the HTML of a row's cells with their columns' titles, which a phone shows in place of the table's head."""
+    for cell, header in zip(cells, headers, strict=True):
+        start = format_html('<td data-label="{}"', capfirst(strip_tags(header["text"]).strip()))
+        yield start + SafeString(cell.removeprefix("<td")) if cell.startswith("<td") else cell
+
+
+@register.simple_tag
+def order_of(rows: Any, headers: Sequence[Mapping[str, Any]]) -> str:
+    """Return the order of a list in words. `rows` is Django's `ChangeList`."""
+    for header in headers:
+        if "o" in rows.params and header.get("sort_priority") == 1:
+            return f"By {header['text']}, {'ascending' if header['ascending'] else 'descending'}"
+    if rows.model_admin.order_text:
+        return str(rows.model_admin.order_text)
+    first = rows.model_admin.ordering[0]
+    return "Newest first" if first.startswith("-") else f"By {first}"

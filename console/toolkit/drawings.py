@@ -4,37 +4,42 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from math import cos, pi, sin
 
-_CENTRE, _RADIUS = 100.0, 74.0
+from django.utils.text import Truncator
+
+from audit.names import TypedName
+
+_CENTRE_X, _CENTRE_Y, _RADIUS_X, _RADIUS_Y = 150.0, 90.0, 104.0, 74.0
+_NAMED, _LETTERS = 8, 12  # the most nodes that have room for a name, and the longest name that fits
 _BARS_HEIGHT, _BAR_WIDTH, _GAP = 56, 10, 3
 
 
 @dataclass(frozen=True, slots=True)
 class RingNode:
-    """A party in the ring: its number, its place, the CSS class of its colour, and the text that hovering shows."""
+    """A holder in the ring: its name, its place, the CSS class of its colour, and the text that hovering shows."""
 
-    number: int
-    x: float
-    y: float
+    name: str
+    x: int
+    y: int
     tone: str
     title: str
 
 
 @dataclass(frozen=True, slots=True)
 class Ring:
-    """The parties of a quorum as nodes on a circle, with the threshold in the middle."""
+    """The holders of a key as nodes on an ellipse, with the threshold in the middle. It is 300 units wide."""
 
     threshold: int | None
     nodes: list[RingNode]
 
     @property
-    def radius(self) -> float:
-        """The radius of a node. It is smaller if the ring has more than nine nodes."""
-        return 17.0 if len(self.nodes) <= 9 else 150.0 / len(self.nodes)
+    def has_names(self) -> bool:
+        """True if the nodes have room for names. Otherwise they are dots."""
+        return len(self.nodes) <= _NAMED
 
     @property
     def height(self) -> int:
-        """The height of the picture. Its width is 200."""
-        return round(max((node.y for node in self.nodes), default=_CENTRE) + self.radius + 6)
+        """The height of the picture."""
+        return max([110, *(node.y for node in self.nodes)]) + 16
 
     @property
     def outline(self) -> str:
@@ -42,14 +47,23 @@ class Ring:
         return " ".join(f"{node.x},{node.y}" for node in self.nodes)
 
 
-def ring(threshold: int | None, parties: Sequence[tuple[int, str, str]]) -> Ring:
-    """Place parties on a circle, the first one at the top. `parties`: number, colour class and hover text."""
+def ring(threshold: int | None, parties: Sequence[tuple[str | None, str, str]]) -> Ring:
+    """Place holders on an ellipse, the first one at the top. `parties`: name, colour class and hover text."""
     nodes = []
-    for place, (number, tone, title) in enumerate(parties):
+    for place, (name, tone, title) in enumerate(parties):
         angle = 2 * pi * place / len(parties) - pi / 2
-        x, y = round(_CENTRE + _RADIUS * cos(angle), 1), round(_CENTRE + _RADIUS * sin(angle), 1)
-        nodes.append(RingNode(number, x, y, tone, title))
+        x, y = round(_CENTRE_X + _RADIUS_X * cos(angle)), round(_CENTRE_Y + _RADIUS_Y * sin(angle))
+        nodes.append(RingNode(_short_name(name), x, y, tone, title))
     return Ring(threshold, nodes)
+
+
+def _short_name(name: str | None) -> str:
+    """Return a name that fits into a node. One that is not verified gets a question mark, which no peer's name has."""
+    if name is None:
+        return "unknown?"
+    return (
+        f"“{Truncator(name).chars(_LETTERS - 2)}”?" if isinstance(name, TypedName) else Truncator(name).chars(_LETTERS)
+    )
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,9 +15,9 @@ ENTRIES: dict[str, dict[str, str]] = {
     "Quorum changes": {
         "changes": "Quorum changes",
         "audit.Deletion": "Old shares",
-        "reshare.Move": "Moves",
-        "reshare.Reshare": "Reshares",
-        "peers.Plan": "Requests",
+        "reshare.Move": "Changes by request",
+        "reshare.Reshare": "Changes by key",
+        "peers.Plan": "Other requests",
         "keys.ProtocolSession": "Protocol runs",
     },
     "Peers": {"peers.Peer": "Peers"},

@@ -64,6 +64,15 @@ class Wording:
         found = [warning for effect in self.effects for warning in self._warnings(effect)]
         return list(dict.fromkeys([*found, *self._high_fee(), *self._recent_names()]))
 
+    def grave_warnings(self) -> list[Phrase]:
+        """Return those `warnings` that are about effects which no amount bounds, or which lose what they pay."""
+        grave = (
+            effect
+            for effect in self.effects
+            if is_unlimited(effect) or effect.kind == "other" or (effect.asset and effect.to == effect.asset)
+        )
+        return [warning for effect in grave for warning in self._warnings(effect)]
+
     def entries(self) -> list[NamedAddress]:
         """Return the address book's entries for the addresses in the effects."""
         addresses = ((address, effect.chain) for effect in self.effects for address in self._addresses(effect))

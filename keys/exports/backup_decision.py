@@ -32,7 +32,7 @@ class ShareBackup(DecisionKind):
     title = "Back up this share"
     meaning = (
         "An operator who has agreed can then download one backup, from the key's page. Only the backup key opens it, "
-        "so compare that key with your records. Backups from as many parties as must sign make up the whole key, "
+        "so compare that key with your records. Backups from as many holders as must sign make up the whole key, "
         "which no policy binds."
     )
     done = "Approved. There is no backup until you download it."

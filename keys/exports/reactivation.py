@@ -47,9 +47,9 @@ class LetAct(DecisionKind):
     name = KIND
     title = "Let this share act"
     meaning = (
-        "It signs and takes part in reshares again, and makes new pairs with every party that is not banned here. "
-        "Agree only if its old vertex is gone for good, no reshare of this key was in flight there, and you know of no "
-        "ban that is missing here: a party that was banned after the backup could guess again."
+        "It signs and takes part in quorum changes again, and makes new pairs with every holder that is not banned "
+        "here. Agree only if its old vertex is gone for good, no quorum change of this key was in flight there, and "
+        "you know of no ban that is missing here: a holder that was banned after the backup could guess again."
     )
     done = "Agreed: the suspension is being lifted."
 

@@ -13,9 +13,13 @@ import msgspec
 import structlog
 from celery import shared_task
 from django.db import connection, transaction
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
+from audit.models import Decision, Deletion
+from audit.names import uuids_in
+from audit.services import DeleteShare
+from audit.services.people import OPERATOR
 from keys.messages import daily_limit, formats
 from keys.messages.mail import send_mail
 from keys.models import Message, Recipient
@@ -83,8 +87,10 @@ def _claim(format_name: str) -> Recipient | None:
 
 def _attempt(recipient: Recipient) -> bool:
     """Send a recipient's unsent messages as one. Return False if that has failed."""
-    if not (messages := list(recipient.messages.filter(sent_at=None).order_by("kind", "id")[:BURST])):
-        return True  # the recipient was just removed
+    unsent = list(recipient.messages.filter(sent_at=None).order_by("kind", "id")[:BURST])
+    if not (messages := _without_decided(recipient, unsent)):
+        Recipient.objects.filter(id=recipient.id, lease=recipient.lease).update(lease=None, attempts=0, next_at=Now())
+        return True
     if recipient.operator is not None and daily_limit.must_wait(recipient, messages):
         paced = {"error": daily_limit.PACED, "attempts": 0, "next_at": Now() + QUIET}
         Recipient.objects.filter(id=recipient.id, lease=recipient.lease).update(lease=None, **paced)
@@ -98,6 +104,24 @@ def _attempt(recipient: Recipient) -> bool:
         answer = outbound.run(_post(recipient, lines))
     _store_answer(recipient, messages, answer)
     return answer.accepted
+
+
+def _without_decided(recipient: Recipient, messages: Sequence[Message]) -> list[Message]:
+    """Delete the messages about decisions that have ended, or that the recipient has answered. Return the others."""
+    about_decisions = (message for message in messages if message.kind in (Message.Kind.WAITS, Message.Kind.EXPIRES))
+    ids = {message.pk: message.page.removesuffix("/change/").rpartition("/")[2] for message in about_decisions}
+    named, is_open = uuids_in(ids.values()), Q(state=Decision.State.PROPOSED)
+    decided: list[object] = [
+        *Decision.objects.filter(~is_open, id__in=named).values_list("id", flat=True),
+        *Deletion.objects.filter(id__in=named).exclude(state=Deletion.State.PENDING).values_list("id", flat=True),
+    ]
+    if recipient.operator is not None:
+        answered = Decision.objects.filter(is_open, proposed_by=OPERATOR + recipient.operator.username)
+        decided += answered.values_list("id", flat=True)
+        decided += answered.filter(kind=DeleteShare.name).values_list("subject", flat=True)
+    over = set(map(str, decided))
+    Message.objects.filter(pk__in=[pk for pk, about in ids.items() if about in over]).delete()
+    return [message for message in messages if ids.get(message.pk) not in over]
 
 
 async def _post(channel: Recipient, lines: Sequence[formats.Line]) -> DeliveryResult:

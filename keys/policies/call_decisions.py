@@ -54,10 +54,13 @@ class PassCall(_Call):
 
     name = "call"
     title = "Approve this call"
-    meaning = "Its caller can then repeat the call once. If you reject it, the same call is refused for a while."
+    meaning = (
+        "Compare it with your own records first. If you approve, the program that asked can do this once. "
+        "If you reject, the same request is refused for a while."
+    )
     meaning_while_open = (
-        "The call is signed as soon as enough have approved, and its caller need not repeat it. "
-        "If you reject it, the same call is refused for a while."
+        "Compare it with your own records first. It is signed as soon as enough have approved. "
+        "If you reject, the same request is refused for a while."
     )
     done = "The call is approved."
     people = 1
@@ -66,7 +69,7 @@ class PassCall(_Call):
 class ExportKey(_Call):
     name = "export"
     title = "Export the whole key"
-    meaning = "One party gets the private key. No quorum protects it any more, and this key never signs here again."
+    meaning = "One holder gets the private key. No quorum protects it any more, and this key never signs here again."
     done = "The key may be exported."
 
 
@@ -74,25 +77,25 @@ class BackUpShare(_Call):
     name = "backup"
     title = "Make a backup of this share"
     meaning = (
-        "Erasing the share does not erase the copy. Copies from as many parties as must sign make up the whole key."
+        "Erasing the share does not erase the copy. Copies from as many holders as must sign make up the whole key."
     )
     done = "The backup may be made."
 
 
 class ReshareKey(_Call):
     name = "reshare"
-    title = "Reshare this key"
+    title = "Change this key's quorum"
     meaning = (
-        "The new parties get shares before any old one is deleted, and this vertex's rules about signatures don't bind "
-        "them. Approve only if you know each party."
+        "The new holders get shares before any old one is deleted, and this vertex's rules about signatures don't bind "
+        "them. Approve only if you know each holder."
     )
-    done = "The reshare may begin."
+    done = "The quorum change may begin."
 
 
 class DeleteActiveShare(_Call):
     name = "delete"
     title = "Delete this share"
-    meaning = "The share is in use, and no other share replaces it. If too many parties delete theirs, the key is lost."
+    meaning = "The share is in use, and no other share replaces it. If too many holders delete theirs, the key is lost."
     done = "The share may be deleted."
 
 

@@ -25,9 +25,7 @@ def conflict(rules: Iterable[Mapping[str, Any]], scheme: str | None) -> str | No
     Without a scheme, judge the keys for the chains of the rules `transfers`. If there is none, judge an ECDSA key,
     because all other kinds of rules apply to it.
     """
-    kinds: defaultdict[str, list[Mapping[str, Any]]] = defaultdict(list)
-    for rule in {rule["name"]: rule for rule in rules}.values():
-        kinds[rule["kind"]].append(rule)
+    kinds = _by_kind(rules)
     ethereum, transfers = kinds["ethereum"], kinds["transfers"]
     listed = [_families(rule) for rule in transfers]
     known = dict.fromkeys(key_scheme for family in FAMILIES.values() for key_scheme in family.schemes)
@@ -42,6 +40,25 @@ def conflict(rules: Iterable[Mapping[str, Any]], scheme: str | None) -> str | No
         return _no_family(scheme, ethereum, transfers)
     reasons = [next(_of_family(kinds, *way), None) for way in ways]
     return reasons[0] if all(reasons) else None
+
+
+def refuses_payments(rules: Iterable[Mapping[str, Any]], scheme: str, family: Family) -> bool:
+    """Return whether these rules let a key of this scheme pay nothing on a family's chains."""
+    kinds = _by_kind(rules)
+    if any("sign" not in rule["parameters"]["actions"] for rule in kinds["allowed_actions"]):
+        return True
+    if kinds["ethereum"] and not _is_ethereum(family):
+        return True
+    if any(family not in _families(rule) for rule in kinds["transfers"]):
+        return True
+    return any(_of_family(kinds, scheme, family))
+
+
+def _by_kind(rules: Iterable[Mapping[str, Any]]) -> defaultdict[str, list[Mapping[str, Any]]]:
+    kinds: defaultdict[str, list[Mapping[str, Any]]] = defaultdict(list)
+    for rule in {rule["name"]: rule for rule in rules}.values():
+        kinds[rule["kind"]].append(rule)
+    return kinds
 
 
 def _families(rule: Mapping[str, Any]) -> set[Family]:

@@ -69,7 +69,7 @@ class StartDecision(DecisionKind):
 
     name = "start"
     title = "Start the vertex"
-    meaning = "The vertex signs, deals and exports again, as its policies allow."
+    meaning = "The vertex signs, makes new shares and exports again, as its policies allow."
     done = "The vertex is running."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:

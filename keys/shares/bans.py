@@ -154,8 +154,9 @@ class LiftBans(DecisionKind):
     name = KIND
     title = "Lift the ban"
     meaning = (
-        "The next reshare or refresh of this key may set up new secrets with these parties. Each set-up gives a party "
-        "that cheated another guess at secrets of this vertex. Lift the ban only if you know what went wrong."
+        "The next quorum change or refresh of this key may set up new secrets with these holders. Each set-up gives "
+        "a holder that cheated another guess at secrets of this vertex. Lift the ban only if you know what went "
+        "wrong."
     )
     done = "The ban is lifted."
 

@@ -50,8 +50,8 @@ def _add_words(request: Request, answers: list[dict[str, Any]]) -> None:
     waiting = [answer for answer in answers if answer["state"] == Decision.State.PROPOSED]
     warned = warnings_about((answer["kind"], answer["subject"], answer["statement"]) for answer in waiting)
     for proposal in waiting:
-        if texts := warned.get((proposal["kind"], proposal["subject"])):
-            proposal["ledger_warnings"] = texts
+        if risks := warned.get((proposal["kind"], proposal["subject"])):
+            proposal["ledger_warnings"] = [risk.text for risk in risks]
     signing = [(answer, effects) for answer in answers if (effects := effects_to_sign(answer["statement"]))]
     known = vocabularies((answer["statement"]["key_id"], effects) for answer, effects in signing)
     for answer, effects in signing:

@@ -2,17 +2,25 @@
 
 from collections import Counter
 from collections.abc import Iterator
+from dataclasses import dataclass
 from datetime import datetime, timedelta
 
+import structlog
+from django.db.models import QuerySet
+
 from audit.holdings import disputed, old_quorums
+from audit.holdings import standing as standing_holdings
+from audit.names import uuids_in
 from keys.models import KeyShare, Message, Stop
 from node.health import readiness
 from node.notices.notice import Notice, quoted
+from node.notices.subjects import companies, holders_concerned, key_of_payment, listed
 from peers.alarms import downgraded_signers
 from reshare.ledger.kits import lapsing_kits
 from reshare.models import Reshare
 from vertex import metrics
 from wallets.ethereum.payments.states import unmined
+from wallets.models import Payment
 
 READ_EVERY, FAILURES_COUNT_FOR = timedelta(seconds=30), timedelta(minutes=10)
 # Each alarm's sentence, and the minutes for which it must hold.
@@ -23,19 +31,62 @@ ALARMS = {
     "reconciled": ("keystore and database have still not been compared", 2),
     "stuck": ("a payment is stuck, and blocks its account", 2),
     "hung": ("a quorum change hangs, and its new shares could sign", 5),
-    "deletions_overdue": (
-        "old shares still exist after a quorum change. Have their vertices started, or record them as lost",
-        0,
-    ),
-    "two_faces": ("a party has signed contradictory receipts", 0),
+    "deletions_overdue": ("old shares still exist after a quorum change", 0),
+    "two_faces": ("a holder has signed contradictory receipts", 0),
     "restored": ("the keystore was restored from a copy, or a backup's reader signs in its name", 0),
     "unsigned_receipt": ("a receipt of a quorum change lacks the signature of its vertex", 1),
     "disputed": ("a statement about a share or a copy was signed, but not by its vertex", 1),
-    "old_quorum": ("old or parked shares of a key could still sign", 5),
+    "old_quorum": ("old or unused shares of a key could still sign", 5),
     "downgraded": ("a signer went back from the corrected multiplication to the old one", 0),
     "failing": ("signatures fail", 1),
     "suspended": ("shares don't sign until operators decide", 0),
 }
+
+
+_ADVICE = {"deletions_overdue": " Have their vertices started, or record them as lost."}
+
+
+@dataclass(frozen=True, kw_only=True)
+class AlarmNotice(Notice):
+    """A notice of an alarm. `about` is the id of its cause. Names are read only if a message is written."""
+
+    alarm: str
+    about: str
+
+    def text(self) -> str:
+        try:
+            keys, holders = _concerned(self.alarm, self.about)
+        except Exception:  # an alarm without names is better than none
+            structlog.get_logger().exception("notice_failed", topic=self.topic)
+            keys = holders = ""
+        names = ", ".join(filter(None, (keys and f"key {keys}", holders and f"at {holders}")))
+        sentence = f"{self.sentence} ({names})" if names else self.sentence
+        return f"{sentence}.{_ADVICE.get(self.alarm, '')}"
+
+
+def _concerned(alarm: str, about: str) -> tuple[str, str]:
+    """Return the keys and the companies that an alarm is about, in words. Each may be empty."""
+    if alarm in ("old_quorum", "disputed"):
+        rows = (disputed() if alarm == "disputed" else standing_holdings()).filter(gid=bytes.fromhex(about))
+        newest = KeyShare.objects.filter(identity__in=rows.values("key_id")).order_by("-created_at")[:1]
+        return _titles(newest), companies(row.keygen_id for row in rows)
+    if alarm == "suspended":
+        return _titles(_suspended()), ""
+    if alarm == "downgraded":
+        return "", quoted(about)
+    if alarm == "stuck" and (payment := Payment.objects.filter(id__in=uuids_in([about])).first()):
+        return listed(key_of_payment(payment)), ""
+    if reshare := Reshare.objects.filter(id__in=uuids_in([about])).first():
+        return quoted(reshare.key_title), holders_concerned(reshare, alarm)
+    return "", ""
+
+
+def _titles(shares: QuerySet[KeyShare]) -> str:
+    return listed(share.title for share in shares.defer("sealed_share"))
+
+
+def _suspended() -> QuerySet[KeyShare]:
+    return KeyShare.objects.exclude(suspended="").filter(erased_at=None)
 
 
 class Alarms:
@@ -58,7 +109,9 @@ class Alarms:
         stops = {("stopped", stop.stopped_at.isoformat(), "keys/stop/"): self._read_at for stop in Stop.objects.all()}
         for (name, about, page), since in (stops | self._since).items():
             sentence, minutes = ALARMS[name]
-            yield Notice(
+            yield AlarmNotice(
+                alarm=name,
+                about=about,
                 topic=f"{name}:{about}",
                 kind=Message.Kind.ALARM,
                 sentence=f"Alarm: {sentence}",
@@ -90,7 +143,7 @@ def _standing() -> Iterator[tuple[str, str, str]]:
         yield "old_quorum", quorum.gid, "audit/deletion/"
     for gid in disputed().values_list("gid", flat=True).distinct():
         yield "disputed", bytes(gid).hex(), "audit/deletion/"
-    if KeyShare.objects.exclude(suspended="").filter(erased_at=None).exists():
+    if _suspended().exists():
         yield "suspended", "", ""
     yield from (("downgraded", signer, "") for signer in downgraded_signers())
     yield from (("stuck", str(status.id), f"payments/{status.id}/") for status in unmined() if status.state == "stuck")

@@ -20,12 +20,11 @@ from keys.address_book.wording import Wording
 from keys.effects import effects_to_sign
 from keys.messages.formats import without_links
 from keys.models import Message, Operator, Recipient
-from node.notices.moves import move_in_words
 from node.notices.notice import Notice, quoted
+from node.notices.subjects import key_of_payment, listed, move_in_words, names_in
 from reshare.models import Reshare
 from reshare.orders import kept_backups
 from vertex.errors import ApiError
-from wallets.ethereum.accounts import signer_of
 from wallets.models import Payment
 
 SOON = timedelta(days=1)  # a reminder comes in the last quarter of a decision's time, but no earlier than this
@@ -60,10 +59,13 @@ class DecisionNotice(Notice):
         ]
 
     def text(self) -> str:
-        name = _name_of(self.subject)
-        about = f" ({move_in_words(self.subject) or quoted(name)})" if name else ""
-        warning = proposal.restore_warning if (proposal := self._proposal()) else ""
-        return f"{self.sentence}: {DECISION_KINDS[self.decision_kind].title}{about}{self._effects()}. {warning}".strip()
+        proposal, title = self._proposal(), DECISION_KINDS[self.decision_kind].title
+        names = names_in(self.subject, proposal.statement if proposal else {}) or _names_of(self.subject)
+        about = f" ({move_in_words(self.subject) or listed(names)})" if names else ""
+        role, _, peer = (proposal.asked_by if proposal else "").partition(":")
+        asker = f", asked by {quoted(peer)}" if role == "peer" else ""
+        warning = proposal.restore_warning if proposal else ""
+        return f"{self.sentence}: {title}{about}{asker}{self._effects()}. {warning}".strip()
 
     def _effects(self) -> str:
         proposal = self._proposal() if settings.VERTEX_MESSAGE_DETAILS else None
@@ -76,14 +78,12 @@ class DecisionNotice(Notice):
         return Decision.objects.filter(id=self.proposal).first() if self.proposal else None
 
 
-def _name_of(subject: str) -> str | None:
-    """Return the name of a decision's subject. Without details, a payment has its key's, and so shows no nonce."""
-    if settings.VERTEX_MESSAGE_DETAILS or not (payment := Payment.objects.filter(id__in=uuids_in([subject])).first()):
-        return names_of([subject]).get(subject)
-    try:
-        return signer_of(payment.user, payment.sender).share.title
-    except ApiError:
-        return None
+def _names_of(subject: str) -> list[str]:
+    """Return the name of a decision's subject. Without details, a payment has only its key's, and so shows no nonce."""
+    own = [name] if (name := names_of([subject]).get(subject)) else []
+    if (payment := Payment.objects.filter(id__in=uuids_in([subject])).first()) is None:
+        return own
+    return [*key_of_payment(payment), *(own if settings.VERTEX_MESSAGE_DETAILS else ())]
 
 
 def _may_decide(operator: Operator, agreement: Agreement) -> bool:

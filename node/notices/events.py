@@ -8,8 +8,8 @@ from audit.models import Event
 from audit.names import uuids_in
 from audit.services.people import OPERATOR
 from keys.models import Message
-from node.notices.moves import move_in_words
 from node.notices.notice import Notice, quoted, unreadable
+from node.notices.subjects import cause_of_failure, holders_concerned, move_in_words
 from reshare.models import Reshare
 
 BATCH = 500
@@ -39,8 +39,10 @@ def _move_ended(event: Event) -> Notice | None:
     if (move := move_in_words(event.subject)) is None:
         return None
     done, left = event.data["done"], event.data["left_out"]
-    outcome = f"has moved only {done} of its keys" if done and left else "is complete" if done else "has failed"
+    outcome = f"is complete for only {done} of its keys" if done and left else "is complete" if done else "has failed"
     sentence = f"A quorum change {outcome} ({move})"
+    if left and (cause := cause_of_failure(event.subject)):
+        sentence += f", because {cause}"
     page = f"reshare/move/{event.subject}/change/"
     return Notice(topic=f"move:{event.subject}", kind=Message.Kind.ENDED, sentence=sentence, page=page)
 
@@ -51,10 +53,12 @@ def _reshare_ended(event: Event) -> Notice | None:
     row = rows.select_related("old_share", "new_share").first()
     if row is None or (row.old_parties, row.old_threshold) == (row.new_parties, row.new_threshold):
         return None
+    aborters = holders_concerned(row, "aborted") if row.state == Reshare.State.ABORTED else ""
+    by = f" by {aborters}" if aborters else ""
     return Notice(
         topic=f"reshare:{row.attempt}:{_OUTCOMES[row.state]}",
         kind=Message.Kind.ENDED,
-        sentence=f"The quorum change of {quoted(row.key_title)} {_OUTCOMES[row.state]}",
+        sentence=f"The quorum change of {quoted(row.key_title)} {_OUTCOMES[row.state]}{by}",
         page=f"reshare/reshare/{row.id}/change/",
     )
 

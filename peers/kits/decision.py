@@ -36,7 +36,10 @@ class MakeKit(PlanDecision):
 
     name = "kit"
     title = "Make this recovery kit"
-    meaning = "With a kit and its custodians, the funds survive the loss of all vertices."
+    meaning = (
+        "A kit is an encrypted file that saves the funds if all vertices are lost. Custodians are the people who keep "
+        "the keys to it. Approve only if you know and trust each one below."
+    )
     done = "The kit is made when all vertices have approved. Then download it, and let the custodians drill it."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
@@ -76,6 +79,7 @@ class MakeKit(PlanDecision):
             "asked_by": state.plan.asked_by,
             "until": facts.quorums_of(state)["until"],
             "digest": state.digest.hex(),
+            **facts.reason_of(state),
         }
         users = {share.user for share in shares.values()}
         involved = frozenset[str]().union(*(audit.owner_actors(user.owner_name) for user in users))

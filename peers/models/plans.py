@@ -35,6 +35,8 @@ class Plan(models.Model):
     turn = models.PositiveIntegerField(default=0)
     relay = models.CharField(max_length=300, null=True)  # the driver's relay, or null before its first step
     relays = models.JSONField(default=dict, db_default={})  # the driver's `peers.plans.state.RelayRecord`, by URL
+    # The reason in `text`. It is empty if 0.3.0 has stored the plan, so that an upgrade changes no open decision.
+    reason = models.CharField(max_length=200, default="", db_default="", blank=True)
     absent = models.JSONField(default=list)
     # The vertices that had signed no party when operators were asked, and the true holders' names.
     unseated = models.JSONField(default=dict)

@@ -24,6 +24,7 @@ from vertex_input.characters import is_printable
 LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
 MAX_PROOFS = 1_000  # keys times vertices of one plan, so that all party proofs fit into a letter
 MAX_BROUGHT_NAME = 31  # characters. A longer name could show operators the fingerprint that they must type
+MAX_REQUEST_REASON = 200  # characters
 Kind = Literal["key", "move", "refresh", "kit"]
 
 
@@ -57,6 +58,8 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
 
     Any `kit_threshold` of the `custodians` can open a plan's kits. `few_owners` states that these can belong to fewer
     companies than must sign.
+
+    `reason` and the names of absent vertices are the initiator's words for operators. They decide nothing.
     """
 
     id: UUID
@@ -75,6 +78,8 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
     custodians: Annotated[list[KitCustodian], Meta(max_length=MAX_CUSTODIANS)] = []
     kit_threshold: int = 0
     few_owners: bool = False
+    reason: str = ""
+    absent_names: dict[str, str] = {}
 
     @property
     def fewest_owners(self) -> int:
@@ -144,6 +149,8 @@ def is_sound(plan: PlanContent) -> bool:
     """Return whether a plan names each vertex and each key once, and has possible quorums."""
     old, new, keys = plan.old, plan.new, plan.keys
     if len(set(old)) < len(old) or len(set(new)) < len(new) or not all(is_printable(key.name) for key in keys):
+        return False
+    if len(plan.reason) > MAX_REQUEST_REASON or not is_printable(plan.reason):
         return False
     if not 2 <= plan.new_threshold <= len(new) <= settings.VERTEX_MAX_PARTIES or not {*(plan.callers or ())} <= {*new}:
         return False

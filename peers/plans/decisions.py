@@ -80,7 +80,10 @@ class NewKey(PlanDecision):
 
     name = "new_key"
     title = "Make this key"
-    meaning = "This vertex gets a share. Its owner and the callers can then ask for signatures, within the rules below."
+    meaning = (
+        "This vertex gets a share. Its owner and the peers named below can then ask for signatures, within the rules "
+        "below."
+    )
     done = "The key is made as soon as all vertices have approved."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
@@ -95,6 +98,7 @@ class NewKey(PlanDecision):
             "plan": _about(state) | {"keys": [{"name": facts.title_of(key), "scheme": key.scheme}]},
             "vertices": facts.digits_by_name(state),
             "policies": facts.passed_on(state)[0],
+            **facts.reason_of(state),
         }
         if state.callers:  # a plan that 0.2.0 has stored has none
             statement["plan"]["outlook"] = grants.forecast_of(state, state.keys[0])
@@ -126,6 +130,7 @@ class PlannedMove(MoveKeys):
         callers["sign_anything"] = any(key.get("callers", {}).get("sign_anything") for key in shown)
         keys = [{"name": key["name"], "public_key": key["public_key"]} for key in shown]
         statement = question.statement | {"plan": _about(state) | {"keys": keys, "callers": callers}}
+        statement |= facts.reason_of(state)
         if forecasts := [key["outlook"] for key in shown if "outlook" in key]:
             statement["plan"]["outlook"] = grants.merged(forecasts)
         if state.joins and move.state == Move.State.WAITING:

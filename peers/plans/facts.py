@@ -8,6 +8,7 @@ from uuid import uuid4
 import msgspec
 
 from audit.peer_names import holders_of
+from audit.services.decisions import REQUEST_REASON
 from keys.models import KeyShare, Scheme
 from keys.names import store_reported_name
 from keys.party_lists import digits_of
@@ -55,6 +56,12 @@ def quorums_of(state: PlanState) -> dict[str, Any]:
         "new_threshold": plan.new_threshold,
         "until": f"{state.plan.deadline.astimezone(UTC):%Y-%m-%dT%H:%M:%SZ}",
     }
+
+
+def reason_of(state: PlanState) -> dict[str, dict[str, str]]:
+    """Return a statement's entry for the initiator's reason. A request without a reason has no entry."""
+    given_by = state.members.name(state.content.initiator)
+    return {REQUEST_REASON: {"given_by": given_by, "text": state.plan.reason}} if state.plan.reason else {}
 
 
 def role_of(plan: PlanContent, vertex: str) -> str:

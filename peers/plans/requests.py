@@ -42,12 +42,13 @@ MAX_OPEN = 100  # open plans of one user or operator
 class Requester:
     """The operator or the API user that asks. A user's call has an `operation`, which is not stored yet.
 
-    `life` is the time in which operators can decide and attempts can begin.
+    `life` is the time in which operators can decide and attempts can begin. All vertices show `reason`.
     """
 
     actor: str
     operation: Operation | None = None
     life: timedelta = LIFE
+    reason: str = ""
 
 
 def key_request(
@@ -201,6 +202,8 @@ def store_plans(
         own = proposed and [vertex for vertex in proposed if vertex in change.new]
         content = PlanContent(uuid4(), kind, members.own, *old, *new, keys, int(deadline.timestamp()) + 1, own)
         content = replace(content, scheduled=caller.actor == SCHEDULE, **further.get(change, {}))
+        absent_names = {vertex: members.name(vertex) for vertex in change.absent}
+        content = replace(content, reason=caller.reason, absent_names=absent_names)
         content = with_kits(content) if kind == "move" else content
         states.append(plan_store(content, content.encode(), members, absent=list(change.absent), **fields))
         wake(content.id)

@@ -86,7 +86,7 @@ def plan_store(
     shares, codes = _own_shares(content, members, unproven, fields["asked_by"])
     move = _move_with(content, shares) if content.kind == "move" else None
     times = {"heard_at": now, "changed_at": now, "due_at": now, "deadline": deadline}
-    fields["request_id"] = request_id()
+    fields |= {"request_id": request_id(), "reason": content.reason}
     plan = Plan.objects.create(id=content.id, kind=content.kind, text=text, move=move, **times, **fields)
     moved = move.keys.order_by("id") if move is not None else [None] * len(shares)
     PlannedKey.objects.bulk_create(
@@ -100,6 +100,7 @@ def plan_store(
         facts.store_key_facts(state)
         Move.objects.filter(id=move.id).update(vertices=facts.digits_by_name(state))
     data = {"kind": content.kind, "keys": len(content.keys), "digest": state.digest.hex(), **facts.quorums_of(state)}
+    data |= {"reason": content.reason} if content.reason else {}
     audit.record(action="plan.asked", actor=plan.asked_by, subject=str(plan.id), data=data)
     log.info("plan_asked", plan=str(plan.id), kind=content.kind, keys=len(content.keys), asked_by=plan.asked_by)
     return state

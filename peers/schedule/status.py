@@ -80,11 +80,11 @@ def obstacle_of(share: KeyShare) -> Obstacle | None:
         names = ", ".join(sorted({known.get(party, STRANGER) for party in parties}))
         return Obstacle(Cause.BACKUP, f"a refresh would outdate the backup at {names}")
     if open_moves_of([share]):
-        return Obstacle(Cause.MOVE, "a move of this key is open")
+        return Obstacle(Cause.MOVE, "a quorum change of this key is open")
     if share.state == KeyShare.State.RETIRING or open_refreshes_of(share).exists():
-        return Obstacle(Cause.WAITING, "a refresh or reshare of this key has not ended")
+        return Obstacle(Cause.WAITING, "a refresh or quorum change of this key has not ended")
     if share.successors.filter(state=KeyShare.State.PARKED, created_at__gt=clock.now() - _AFTER_ABORT).exists():
-        return Obstacle(Cause.FAILED, "a reshare of this key was begun and aborted within the last day")
+        return Obstacle(Cause.FAILED, "a quorum change of this key was begun and aborted within the last day")
     return None
 
 

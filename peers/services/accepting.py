@@ -1,9 +1,9 @@
-"""The acceptance of a card, as a new peer or in place of a peer's card. Two operators decide.
+"""The acceptance of cards as new peers, or of one card in place of a peer's. Two operators decide.
 
 Locks are taken in this order: this vertex's card, the peer, the event log.
 """
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any
 
 from django.conf import settings
@@ -23,7 +23,8 @@ from peers.selectors import NAME, SUBJECT, find_peer, policies_naming
 from peers.signals import peer_admitted, peer_barred
 from vertex.errors import ApiError
 
-COMPARED = "confirm that you have compared all 30 digits with that vertex's operators, by phone or in person"
+COMPARED = "confirm that you have compared each whole fingerprint with that company, by phone or in person"
+MAX_CARDS = 20  # of one decision
 
 
 @transaction.atomic
@@ -56,6 +57,32 @@ def peer_request(*, name: str, card: str, actor: str) -> Decision | None:
     return request_decision(kind=AcceptPeer.name, subject=subject, arguments=arguments, asked_by=actor)
 
 
+@transaction.atomic
+def check_new_peer(name: str, card: Card, beside: Sequence[tuple[str, Card]]) -> bool:
+    """Check a card that is to be accepted `beside` others. Return False if it is accepted already.
+
+    Raise `bad_request_params` if it would replace a peer's card, because that needs a decision of its own.
+    """
+    peer = _lock_and_check(name, card)
+    if peer is not None and peer.card != card.text:
+        text = f"name: the peer {peer.name} has another card. To replace that, send this card alone"
+        raise ApiError("bad_request_params", text)
+    for other_name, other in beside:
+        if other_name.lower() == name.lower():
+            raise ApiError("bad_request_params", f"name: two cards have the name {name}. Give each its own")
+        if other.identity_key == card.identity_key or other.letter_key == card.letter_key:
+            raise ApiError("bad_request_params", f"card: the card of {other_name} is of the same vertex. Remove one")
+    return peer is None
+
+
+def peers_request(*, cards: Mapping[str, str], actor: str) -> Decision:
+    """Ask operators to accept several new peers in one decision. `cards` has each card's text, by the peer's name."""
+    check_permission(actor, PROPOSE)
+    # Requests whose shortened subjects are equal replace each other, which is safe.
+    subject = ",".join(sorted(cards))[: Decision._meta.get_field("subject").max_length]
+    return request_decision(kind=AcceptPeers.name, subject=subject, arguments={"cards": dict(cards)}, asked_by=actor)
+
+
 def _change(
     name: str, text: str, actor: str, *, digits: str | None = None, replace: bool | None = None
 ) -> tuple[str, dict[str, str]] | None:
@@ -70,7 +97,9 @@ def _change(
     if peer is None and replace:
         raise ApiError("bad_request_params", "replace: no peer has this name. Check the name, or leave `replace` out")
     if peer is not None and replace is False:
-        fault = f"name: the peer {peer.name} has another card, and the new card would get its grants in all policies"
+        fault = (
+            f"name: the peer {peer.name} has another card, and the new card would get its permissions in all policies"
+        )
         raise ApiError("bad_request_params", f"{fault}. Choose another name, or confirm that with `replace`")
     return SUBJECT + (peer.name if peer is not None else name), {"card": card.text}
 
@@ -103,8 +132,8 @@ class AcceptPeer(DecisionKind):
     name = "peer"
     title = "Accept this card"
     meaning = (
-        "Call the other vertex's operators at a number that you know. Let them read the digits from their page Peers, "
-        "and reject the card if one digit differs. A peer can ask for signatures under each policy that names it."
+        "Call each company at a number that you know, and let it read you the fingerprint on its page Peers. "
+        "Reject if one digit differs. A peer can ask for signatures under each policy that names it."
     )
     done = "The card is accepted. The other vertex must accept this vertex's card too."
 
@@ -115,12 +144,7 @@ class AcceptPeer(DecisionKind):
         peer = _lock_and_check(name, card)
         if peer is not None and peer.card == card.text:
             raise ApiError("already_voted", "this card is accepted already")
-        facts: dict[str, Any] = {
-            "name": peer.name if peer is not None else name,
-            "vertex_name": card.name,
-            "digits": card.digits,
-            "card": card.text,
-        }
+        facts = _card_facts(peer.name if peer is not None else name, card)
         if peer is not None:
             old = read_card(peer.card)
             policies = list(policies_naming(peer.name).values_list("name", flat=True))  # the new card inherits them
@@ -128,14 +152,44 @@ class AcceptPeer(DecisionKind):
         return Question({"peer": facts}, condition=COMPARED)
 
     def carry_out(self, decision: Decision) -> None:
-        facts = decision.statement["peer"]
-        name, card = facts["name"], read_card(facts["card"])
         with recorded_last():
-            peer = find_peer(name, lock=True)
-            peer = _create(name, card) if peer is None else _replace_card(peer, card)
-            peer_admitted.send(sender=Peer, peer=peer)
-            data = {"card": card.text, "digits": card.digits, "old_digits": facts.get("old_digits")}
-            audit.record(action="peer.accepted", actor=decision.decided_by or "", subject=peer.actor, data=data)
+            _accept(decision.statement["peer"], decision)
+
+
+class AcceptPeers(DecisionKind):
+    """The decision to accept several new peers. The argument `cards` has their cards' texts, by name."""
+
+    name = "peers"
+    title = "Accept these cards"
+    meaning = AcceptPeer.meaning
+    done = "The cards are accepted. The other vertices must accept this vertex's card too."
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        new: list[tuple[str, Card]] = []
+        for name, text in sorted(arguments.get("cards", {}).items()):
+            if check_new_peer(name, card := read_card(text), beside=new):
+                new.append((name, card))
+        if not new:
+            raise ApiError("already_voted", "no new card waits under these names")
+        return Question({"peers": [_card_facts(name, card) for name, card in new]}, condition=COMPARED)
+
+    def carry_out(self, decision: Decision) -> None:
+        with recorded_last():
+            for facts in decision.statement["peers"]:
+                _accept(facts, decision)
+
+
+def _card_facts(name: str, card: Card) -> dict[str, Any]:
+    return {"name": name, "vertex_name": card.name, "digits": card.digits, "card": card.text}
+
+
+def _accept(facts: Mapping[str, Any], decision: Decision) -> None:
+    name, card = facts["name"], read_card(facts["card"])
+    peer = find_peer(name, lock=True)
+    peer = _create(name, card) if peer is None else _replace_card(peer, card)
+    peer_admitted.send(sender=Peer, peer=peer)
+    data = {"card": card.text, "digits": card.digits, "old_digits": facts.get("old_digits")}
+    audit.record(action="peer.accepted", actor=decision.decided_by or "", subject=peer.actor, data=data)
 
 
 def _create(name: str, card: Card) -> Peer:

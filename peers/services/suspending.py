@@ -72,7 +72,7 @@ class ResumePeer(DecisionKind):
 
     name = "resume_peer"
     title = "Resume this peer"
-    meaning = "The peer can again ask for signatures under each policy whose callers name it, and be invited to sign."
+    meaning = "The peer can again ask for signatures under each policy that names it, and be invited to sign."
     done = "The peer is active again."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:

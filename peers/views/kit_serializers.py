@@ -20,7 +20,7 @@ from keys.validation.fields import (
 )
 from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 from mpc.kit.header import MAX_CUSTODIANS
-from peers.views.plan_serializers import MAX_NAMED_KEYS
+from peers.views.plan_serializers import MAX_NAMED_KEYS, reason_field
 from vertex.openapi import AcceptedAnswer
 
 _OWNER = "The vertex whose company has the private key, or null for a custodian outside."
@@ -93,6 +93,7 @@ class MakeKitsSerializer(RequestSerializer):
     accept_kit_risk = StrictBooleanField(
         required=False, default=False, help_text="Allows a kit that fewer companies can open than must sign."
     )
+    reason = reason_field()
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         if attrs.pop("all_keys") == ("key_ids" in attrs):

@@ -92,12 +92,12 @@ class Kits(UserView):
         """Ask for recovery kits, which nothing can revoke. The operators of each of a key's vertices decide. The
         operation fails only if no kit was made, so read `failed`. Only a repeated call is answered with its result."""
         fields = valid(kits.MakeKitsSerializer, request.data)
-        key_ids = fields.pop("key_ids", [])
+        key_ids, reason = fields.pop("key_ids", []), fields.pop("reason", None)
 
         def start(caller: Requester) -> None:
             kit_request(caller, shares=named_shares(request, key_ids), every=not key_ids, **fields)
 
-        return accepted(request, "kit", start)
+        return accepted(request, "kit", start, reason)
 
 
 def _chosen(request: Request, serializer: type[kits.KitChoiceSerializer]) -> tuple[QuerySet[KitFile], dict[str, str]]:

@@ -23,6 +23,7 @@ from keys.validation.fields import (
     StrictUUIDField,
 )
 from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
+from peers.plans.content import MAX_REQUEST_REASON
 from peers.plans.terms import MAX_KEYS_A_DAY
 from reshare import serializers as rooms
 from reshare.models import Reshare
@@ -52,6 +53,12 @@ def _proposed_callers() -> NamesField:
     return NamesField(required=False, help_text="Without a room: the vertices that are proposed as callers.")
 
 
+def reason_field() -> NameField:
+    """Return the field for the reason of a request through one vertex."""
+    text = "Without a room: why you ask, in one line. The operators of all vertices read it."
+    return NameField(required=False, allow_blank=True, allow_null=True, max_length=MAX_REQUEST_REASON, help_text=text)
+
+
 class _KeygenByNames(RequestSerializer):
     unsupported = calls.KeygenSerializer.unsupported
     synonyms = {"parties": "peers vertices members"}
@@ -61,6 +68,7 @@ class _KeygenByNames(RequestSerializer):
     name = NameField(required=False, default="", max_length=MAX_NAME, help_text="Without a room: the key's name.")
     num_parties = QuorumField(required=False)
     callers = _proposed_callers()
+    reason = reason_field()
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         if attrs.pop("num_parties", None) not in (None, len(attrs["parties"])):
@@ -78,6 +86,7 @@ class _MoveByNames(_Absent):
 
     to = NameField(max_length=MAX_NAME, help_text="The vertex that joins.")
     callers = _proposed_callers()
+    reason = reason_field()
     key_ids = StrictListField(
         child=StrictKeyIdField(),
         required=False,
@@ -156,12 +165,15 @@ class RefreshSerializer(rooms.RefreshSerializer):
     """A reshare to the same quorum."""
 
     room_uuid = StrictUUIDField(required=False, help_text="Without it, this vertex asks its peers.")
+    reason = reason_field()
 
     def to_internal_value(self, data: Any) -> Any:
         if isinstance(data, dict) and "room_uuid" not in data:
             text = "A refresh keeps the quorum, and needs all of its vertices. The route `reshare` changes it."
             if errors := {name: [text] for name in ("parties", "absent") if data.get(name)}:
                 raise serializers.ValidationError(errors)
+        elif isinstance(data, dict):  # a room carries no reason
+            data = {name: value for name, value in data.items() if name != "reason"}
         return super().to_internal_value(data)
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
@@ -183,6 +195,7 @@ class NewQuorumSerializer(ExpectedKeyMixin, _Absent):
     parties = NamesField(help_text="The names of all vertices of the new quorum.")
     new_threshold = QuorumField()
     callers = _proposed_callers()
+    reason = reason_field()
     old_threshold = QuorumField(required=False, allow_null=True)
 
 

@@ -53,18 +53,18 @@ def named_shares(request: Request, key_ids: list[Any]) -> list[KeyShare]:
     return found
 
 
-def _caller(request: Request, operation: Operation, *, goes_on: bool = False) -> Requester:
+def _caller(request: Request, operation: Operation, reason: str | None, *, goes_on: bool = False) -> Requester:
     """Return a call's user, with the time that `Prefer` gives its plan. With `goes_on`, it outlasts a waiting call."""
     wanted = preference_in(request)
     seconds = None if goes_on and not wanted.respond_async else wanted.wait
-    return Requester(operation.caller, operation, timedelta(seconds=seconds) if seconds else LIFE)
+    return Requester(operation.caller, operation, timedelta(seconds=seconds) if seconds else LIFE, reason or "")
 
 
-def accepted(request: Request, action: str, start: Callable[[Requester], object]) -> Response:
+def accepted(request: Request, action: str, start: Callable[[Requester], object], reason: str | None) -> Response:
     """Answer a call that asks for moves or kits with 202, because operators must decide first."""
 
     def begin(operation: Operation, deadline: datetime) -> None:
-        start(_caller(request, operation))
+        start(_caller(request, operation, reason))
 
     answer = perform_call(request, action=action, start=begin, at_once=True)
     if answer.status_code == 202:
@@ -87,9 +87,10 @@ class Keygen(ProtocolCall):
         fields = valid(named.KeygenSerializer, request.data)
         if "room_uuid" in fields:
             return self.perform(request, "keygen", keygen_request, fields)
+        reason = fields.pop("reason", None)
 
         def start(operation: Operation, deadline: datetime) -> None:
-            requests.key_request(_caller(request, operation, goes_on=True), scheme=self.scheme, **fields)
+            requests.key_request(_caller(request, operation, reason, goes_on=True), scheme=self.scheme, **fields)
 
         return perform_call(request, action=f"{self.scheme}.keygen", start=start, unfinished=progress.unfinished_error)
 
@@ -104,11 +105,12 @@ class Refresh(ProtocolCall):
         fields = valid(named.RefreshSerializer, request.data)
         if "room_uuid" in fields:
             return self.perform(request, "refresh", after_comparison(start_reshare.refresh_request), fields)
+        reason = fields.pop("reason", None) or ""
 
         def start(operation: Operation, deadline: datetime) -> None:
             share = _compared_share(request, self.scheme, fields)
             life = timedelta(seconds=preference_in(request).seconds)  # as with a room
-            requests.refresh_request(Requester(operation.caller, operation, life), share=share)
+            requests.refresh_request(Requester(operation.caller, operation, life, reason), share=share)
 
         return perform_call(request, action=f"{self.scheme}.refresh", start=start, unfinished=progress.unfinished_error)
 
@@ -127,11 +129,12 @@ class NewQuorum(UserView):
         operation ends when the new quorum can sign. Only a repeated call is answered with its result."""
         fields = valid(named.NewQuorumSerializer, request.data)
         quorum = {name: fields.pop(name, None) for name in ("parties", "new_threshold", "absent", "callers")}
+        reason = fields.pop("reason", None)
 
         def start(caller: Requester) -> None:
             requests.reshare_request(caller, share=_compared_share(request, self.scheme, fields), **quorum)
 
-        return accepted(request, f"{self.scheme}.new-quorum", start)
+        return accepted(request, f"{self.scheme}.new-quorum", start, reason)
 
 
 class Moves(move_views.Moves):
@@ -158,7 +161,7 @@ class Moves(move_views.Moves):
             change = {"leaving": fields["from"], "joining": fields["to"], "absent": fields["absent"]}
             requests.replacement_request(caller, shares=found, every=not ids, callers=fields.get("callers"), **change)
 
-        return accepted(request, "move", start)
+        return accepted(request, "move", start, fields.get("reason"))
 
 
 class ContinueMove(ApiView):

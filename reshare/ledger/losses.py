@@ -41,10 +41,11 @@ class VertexLost(HoldingDecision):
     name = "vertex_lost"
     title = "Record as lost"
     meaning = (
-        "Its shares no longer count as protection, and no reshare waits for their deletion. The ledger still lists "
-        "them, because they could be found. If that vertex returns, it erases its old shares as usual."
+        "Its shares no longer count as protection, and no quorum change waits for their deletion. The page Old "
+        "shares still lists them, because they could be found. If that vertex returns, it erases its old shares as "
+        "usual."
     )
-    done = "Recorded as lost. The ledger still counts it among what could sign."
+    done = "Recorded as lost. The page Old shares still counts it among what could sign."
     condition = "state that the vertex is gone for good, and can't sign an erasure"
     refusal = "this is no share or copy of another vertex that still counts, or it is recorded as lost already"
 
@@ -84,7 +85,9 @@ class VertexLost(HoldingDecision):
 class VertexFound(HoldingDecision):
     name = "vertex_found"
     title = "Record as found"
-    meaning = "Its present shares count as protection again, and reshares wait again for the deletion of its old ones."
+    meaning = (
+        "Its present shares count as protection again, and quorum changes wait again for the deletion of its old ones."
+    )
     done = "It is no longer recorded as lost."
     condition = "state that this is not lost"
     refusal = "this is not recorded as lost"

@@ -12,6 +12,7 @@ from uuid import UUID
 from audit.holdings import standing
 from audit.models import Decision, Deletion, Holding
 from audit.names import uuids_in
+from audit.risks import Risk, danger, note
 from keys.models import KeyShare, Receipt
 from keys.names import verified_names
 from keys.selectors import keygen_id
@@ -25,9 +26,13 @@ from reshare.services.move_keys import UNSIGNED
 
 Statements = Mapping[str, Mapping[str, Any]]  # by the subjects of their decisions
 _UNNAMED = "another holder"
-_RESTORED = (
-    "A share of this key was restored from a backup, which records no recovery kit. Unless a dealer still knows all "
-    "kits, one may be missing here: ask the old parties."
+_RESTORED = note(
+    "A share of this key was restored from a backup, which records no recovery kit. So a kit may be missing here.",
+    "Ask the other holders whether the key has one.",
+)
+_WHOLE_KEY = danger(
+    "A copy of the whole key exists, and new shares don't revoke it.",
+    "Have it destroyed, or pay the funds to a new key.",
 )
 
 
@@ -38,10 +43,10 @@ class _Change(NamedTuple):
     gid: str
     threshold: int
     absent: frozenset[str]
-    about_kits: list[str]
+    about_kits: list[Risk]
 
 
-def of_deletions(statements: Statements) -> dict[str, list[str]]:
+def of_deletions(statements: Statements) -> dict[str, list[Risk]]:
     """Return the warnings for each deletion. An old party takes no part if it has signed nothing about the attempt."""
     known = {
         subject: statement for subject, statement in statements.items() if {"rid", "old", "key"} <= statement.keys()
@@ -61,11 +66,12 @@ def of_deletions(statements: Statements) -> dict[str, list[str]]:
                 [kit.warning() for kit in risks(kits[statement["key"]["public_key"]], statement["new"])],
             )
             for subject, statement in known.items()
-        ]
+        ],
+        silent="has not answered yet",
     )
 
 
-def of_moves(statements: Statements) -> dict[str, list[str]]:
+def of_moves(statements: Statements) -> dict[str, list[Risk]]:
     """Return the warnings for each move. A vertex that joins knows the absent parties, but no backups yet."""
     changes = []
     keys = MovedKey.objects.filter(move__in=list(map(UUID, uuids_in(statements))), refused="")
@@ -76,7 +82,7 @@ def of_moves(statements: Statements) -> dict[str, list[str]]:
             about_kits.append(_RESTORED)
         absent = _absent(old, statements[str(move_id)])
         changes.append(_Change(str(move_id), gid or "", old["threshold"], absent, about_kits))
-    return _warnings(changes)
+    return _warnings(changes, silent="takes no part")
 
 
 def named_absent(share: KeyShare) -> dict[str, datetime]:
@@ -97,7 +103,7 @@ def _absent(old: Mapping[str, Any], statement: Mapping[str, Any]) -> frozenset[s
     return frozenset(party for party, name in old["parties"].items() if name in named)
 
 
-def of_calls(statements: Statements) -> dict[str, list[str]]:
+def of_calls(statements: Statements) -> dict[str, list[Risk]]:
     """Return the kits' warnings for each call that reshares a key in a room, or deletes a share."""
     shares = shares_with_kits().filter(
         id__in=uuids_in([statement.get("key_id", "") for statement in statements.values()])
@@ -114,7 +120,7 @@ def of_calls(statements: Statements) -> dict[str, list[str]]:
     return found
 
 
-def _warnings(changes: list[_Change]) -> dict[str, list[str]]:
+def _warnings(changes: list[_Change], *, silent: str) -> dict[str, list[Risk]]:
     backups, whole = defaultdict[str, set[str]](set), set[str]()
     for row in standing().filter(origin__in=[bytes.fromhex(change.gid) for change in changes], kind__in=Holding.COPIES):
         if row.is_whole_key:
@@ -122,29 +128,36 @@ def _warnings(changes: list[_Change]) -> dict[str, list[str]]:
         else:
             backups[bytes(row.gid).hex()].add(row.keygen_id)
     names = verified_names(set[str]().union(*backups.values(), *(change.absent for change in changes)))
-    texts = defaultdict[str, Counter[str]](Counter)
+    found = defaultdict[str, Counter[Risk]](Counter)
     for change in changes:
-        texts[change.subject].update(_sentences(change, backups[change.gid], names))
-        for text, number in Counter(change.about_kits).items():
-            texts[change.subject][text if number == 1 else f"{text} There are {number} such kits."] += 1
+        found[change.subject].update(_remaining(change, backups[change.gid], names, silent))
+        for risk, number in Counter(change.about_kits).items():
+            such = f" There are {number} such kits." if number > 1 else ""
+            found[change.subject][risk._replace(text=risk.text + such)] += 1
         if change.gid in whole:
-            texts[change.subject]["A copy of the whole key exists, and no reshare revokes it."] += 1
+            found[change.subject][_WHOLE_KEY] += 1
     sizes = Counter(change.subject for change in changes)
     return {
-        subject: [f"{n} of {sizes[subject]} keys: {text}" if sizes[subject] > 1 else text for text, n in found.items()]
-        for subject, found in texts.items()
+        subject: [
+            risk._replace(text=f"{keys} of {sizes[subject]} keys: {risk.text}") if sizes[subject] > 1 else risk
+            for risk, keys in counted.items()
+        ]
+        for subject, counted in found.items()
     }
 
 
-def _sentences(change: _Change, backups: set[str], names: Mapping[str, str]) -> Iterator[str]:
+def _remaining(change: _Change, backups: set[str], names: Mapping[str, str], silent: str) -> Iterator[Risk]:
+    """Yield the warning about old shares that could remain. `silent` are the words for a party that takes no part."""
     if not (left := change.absent | backups):
         return
-    causes = sorted(
-        f"{names.get(party, _UNNAMED)} {'has a backup' if party in backups else 'takes no part'}" for party in left
-    )
+    causes = sorted(f"{names.get(party, _UNNAMED)} {'has a backup' if party in backups else silent}" for party in left)
     if not change.gid:
         causes.append("backups would add to that, and this vertex learns of them only when it has joined")
     noun = "shares" if len(left) > 1 else "share"
     figure = f"{len(left)} old {noun} could remain, and signing takes {change.threshold}"
-    danger = "An old quorum could go on signing. " if len(left) >= change.threshold else ""
-    yield f"{danger}{figure}: {'; '.join(causes)}."
+    text = f"{figure}: {'; '.join(causes)}."
+    if len(left) >= change.threshold:
+        advice = "Agree with these companies that they destroy theirs once the new shares are stored."
+        yield danger(f"An old quorum could go on signing. {text}", advice)
+    else:
+        yield note(text, "Check the page Old shares afterwards.")

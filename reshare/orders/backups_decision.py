@@ -28,7 +28,7 @@ class BackupsDestroyed(DecisionKind):
         "tapes, snapshots and mailboxes, and of the keystore from which a restored share came. This vertex then signs "
         "that statement, and confirms the deletion of the old shares that it still has."
     )
-    done = "Stated. Back up the new shares once the move is done."
+    done = "Stated. Back up the new shares once the quorum change is done."
     reject_title = "Keep the backups"
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:

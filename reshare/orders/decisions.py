@@ -56,11 +56,11 @@ def _locked(row_id: str) -> Reshare:
 
 class Supersede(AttemptDecisionKind):
     name = "supersede"
-    title = "Let another reshare supersede this one"
+    title = "Let another quorum change supersede this one"
     meaning = (
-        "The next reshare may deal this share again although this one has not ended. Enough old parties must "
-        "still hold their shares, and each needs this decision of its own operators. The new shares of this reshare "
-        "are discarded once the other one is complete."
+        "The next quorum change may use this share again although this one has not ended. Enough old holders must "
+        "still hold their shares, and each needs this decision of its own operators. The new shares of this quorum "
+        "change are discarded once the other one is complete."
     )
     order = OrderKind.SUPERSEDE
 
@@ -74,11 +74,11 @@ class Supersede(AttemptDecisionKind):
 
 class Carry(AttemptDecisionKind):
     name = "carry"
-    title = "Carry this reshare on"
+    title = "Carry this quorum change on"
     meaning = (
-        "This reshare is committed, because enough parties have confirmed. It is proposed again under a higher "
-        "ballot. The other old parties answer automatically, even if they have erased their shares. Then every party "
-        "may erase its share for this reshare, and the remaining parties can complete it."
+        "This quorum change is committed, because enough holders have confirmed. It is proposed again under a higher "
+        "ballot. The other old holders answer automatically, even if they have erased their shares. Then every holder "
+        "may erase its share for this quorum change, and the remaining holders can complete it."
     )
     order = OrderKind.CARRY
 
@@ -98,8 +98,8 @@ class Agree(AttemptDecisionKind):
     title = "Go forward nevertheless"
     meaning = (
         "You accept the receipts that this page warns about, and their alarm ends. After contradicting receipts or a "
-        "restored keystore, nothing is erased, activated or destroyed automatically until you agree. If more parties "
-        "lie than this reshare tolerates, going forward can leave two quorums that are able to sign."
+        "restored keystore, nothing is erased, activated or destroyed automatically until you agree. If more holders "
+        "lie than this quorum change tolerates, going forward can leave two quorums that are able to sign."
     )
     order = OrderKind.AGREE
 
@@ -123,10 +123,11 @@ class Agree(AttemptDecisionKind):
 
 class Discard(AttemptDecisionKind):
     name = "discard"
-    title = "Destroy the parked share"
+    title = "Destroy the unused share"
     meaning = (
-        "Enough parties have aborted this reshare. Its new share is kept in case other parties have completed the "
-        "reshare. A destroyed share can't be recovered, so it can't replace old shares that are lost later."
+        "Enough holders have aborted this quorum change. Its new share is kept in case other holders have completed "
+        "the quorum change. A destroyed share can't be recovered, so it can't replace old shares that are lost "
+        "later."
     )
     order = OrderKind.DROP
 

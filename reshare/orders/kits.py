@@ -7,6 +7,7 @@ with the same terms.
 from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
+from audit.risks import Risk, danger, note
 from keys.kits.custodians import fingerprint
 from keys.models import KeyShare
 from keys.shares.kits import encodings_of
@@ -36,21 +37,24 @@ class KitRisk(NamedTuple):
             sum(1 for custodian in header.custodians if custodian.owner == OUTSIDE),
         )
         if left >= header.threshold:
-            yield "Former and departing parties can recover the key alone."
+            yield "Former and departing holders can recover the key alone."
         elif left and left + outside >= header.threshold:
-            yield "Former and departing parties can recover the key together with custodians outside."
+            yield "Former and departing holders can recover the key together with custodians outside."
         if (
             fewest := fewest_owners(header.threshold, [custodian.owner for custodian in header.custodians])
         ) < self.threshold:
             owners = "One company" if fewest == 1 else f"{fewest} companies"
             yield f"{owners} can recover the key, although signing takes {self.threshold}."
 
-    def warning(self) -> str:
-        """Return sentences for approvers. They name no kit, so that those of many keys can be counted."""
+    def warning(self) -> Risk:
+        """Return the warning for approvers. It names no kit, so that those of many keys can be counted."""
         header = self.header
-        stands = f"A recovery kit stands: {header.threshold} of {len(header.custodians)} custodians can recover the key"
-        owned = f"Former and departing parties own {header.owned_by_leavers(self.parties)} of the custodians' keys."
-        return " ".join((f"{stands}, and no reshare revokes that.", owned, *self.risks()))
+        stands = f"A recovery kit exists: {header.threshold} of {len(header.custodians)} custodians can recover the key"
+        owned = f"Former and departing holders own {header.owned_by_leavers(self.parties)} of the custodians' keys."
+        text = f"{stands}, and new shares don't revoke that. {owned}"
+        if risks := list(self.risks()):
+            return danger(" ".join([text, *risks]), "Unless you trust them with the funds, pay these to a new key.")
+        return note(text, "Check that you still trust its custodians.")
 
 
 def header_in(certificate: str) -> Header:

@@ -35,12 +35,12 @@ class MoveKeys(DecisionKind):
     """The decision to move keys. It covers their reshares and the deletion of the old shares."""
 
     name = "move"
-    title = "Move these keys"
+    title = "Approve this quorum change"
     meaning = (
-        "The new parties get shares of these keys. Then this vertex's old shares are deleted, without another question "
-        "unless they have backups. Compare the digits of each vertex that you don't know yet with its operators."
+        "The new holders get shares of these keys. Then this vertex's old shares are deleted, without another question "
+        "unless they have backups. Compare the fingerprint of each vertex that you don't know yet with its operators."
     )
-    done = "The keys may move."
+    done = "The quorum change is approved here."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         move = moves.locked(subject)

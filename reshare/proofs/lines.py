@@ -121,13 +121,21 @@ class MovedLine(Struct, frozen=True):
     reason: str | None
 
 
-class MoveLine(_Line, frozen=True, tag="move"):
+class RequestReason(Struct, frozen=True):
+    """The reason that the asking vertex has given for a move."""
+
+    given_by: str
+    text: str
+
+
+class MoveLine(_Line, frozen=True, tag="move", omit_defaults=True):
     """A move, and the decisions of the writer's operators about it."""
 
     move_id: str
     time: Time
     unsigned_decisions: list[DecisionRecord]
     keys: list[MovedLine]
+    request_reason: RequestReason | None = None
 
 
 class End(_Line, frozen=True, tag="end"):

@@ -135,6 +135,8 @@ def _move(move: MoveLine, complete: set[tuple[str, str]], titles: dict[str, str]
         f"Not moved: {titles[moved_key.public_key]}. {claimed(moved_key.reason or 'not finished')}"
         for moved_key in left
     ]
+    if (given := move.request_reason) is not None:
+        reasons.append(f"The reason, in the words of {claimed(given.given_by)}: {claimed(given.text)}")
     decisions = list(map(_unsigned, move.unsigned_decisions)) or ["The writer's operators have not decided."]
     return Block(f"Move {claimed(move.move_id)} of {when(move.time)}: {result}", (*reasons, *decisions))
 

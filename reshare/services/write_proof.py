@@ -12,6 +12,7 @@ from django.db.models import Q, QuerySet
 
 from audit.models import Decision, Holding
 from audit.peer_names import former_cards, peers_by_digits
+from audit.services.decisions import REQUEST_REASON
 from keys import clock, vertex_identity
 from keys.cards.signed import digits_of
 from keys.models import KeyShare, Receipt, Scheme, Statement
@@ -27,7 +28,7 @@ from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.kits import header_in
 from reshare.proofs import lines
 from reshare.proofs.evidence import PartyStatements
-from reshare.proofs.lines import MAX_RESHARES, EndedCard, Held, KeyLine, MovedLine, MoveLine, ReshareLine
+from reshare.proofs.lines import MAX_RESHARES, EndedCard, Held, KeyLine, MovedLine, MoveLine, RequestReason, ReshareLine
 from reshare.proofs.outcomes import DecisionRecord
 from reshare.proofs.reading import read
 from reshare.proofs.report import Report, report_of
@@ -211,7 +212,10 @@ def _moves(moved: Sequence[MovedKey], rows: Sequence[Reshare]) -> Iterator[MoveL
             records[UUID(row.subject)].append(
                 DecisionRecord(str(row.id), "move", *decided, bytes(row.statement_hash).hex())
             )
-    return (MoveLine(str(move.id), move.created_at, records[move.id], found) for move, found in keys.items())
+    stated = decisions.values_list("subject", f"statement__{REQUEST_REASON}")
+    reasons = {UUID(subject): RequestReason(**given) for subject, given in stated if given}
+    for move, found in keys.items():
+        yield MoveLine(str(move.id), move.created_at, records[move.id], found, reasons.get(move.id))
 
 
 def connecting_attempts(

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from playwright.sync_api import Page
 
-from tests.browser.widths import WIDTHS
+from tests.browser.widths import ALL_PANELS, WIDTHS
 from tests.ethereum.programs import NPM_FILES, npm_install
 from tests.programs import once
 
@@ -41,6 +41,8 @@ def _source() -> str:
 def violations(page: Page, themes: tuple[str, str] = ("light", "dark")) -> Iterator[str]:
     """Yield a page's serious and critical violations. `themes` has the colours on a phone and on a wide screen."""
     page.evaluate(f"() => {{ {_source()}\n}}")  # the page's security policy would refuse a script element
+    page.evaluate(ALL_PANELS, True)
     for width, theme in zip(WIDTHS, themes, strict=True):
         page.set_viewport_size({"width": width, "height": 900})
         yield from (f"{theme}, {width}: {' '.join(each.split())}" for each in page.evaluate(_RUN, theme == "dark"))
+    page.evaluate(ALL_PANELS, False)

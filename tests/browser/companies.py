@@ -20,6 +20,7 @@ from tests.browser.widths import misfits
 
 Program = Iterator[str]  # yields what it waits for
 KEY, USER, POLICY, PREFIX = "Hot wallet", "Payments", "Only payments", b"pay "
+REASON = "The contract has ended"
 PATIENCE = 120  # seconds in which one of the programs must get further
 
 
@@ -49,6 +50,7 @@ class Mail:
     cards: dict[str, tuple[str, str]] = field(default_factory=dict)  # each with the digits that are read out by phone
     connected: set[str] = field(default_factory=set)  # the companies that have accepted all cards
     public_keys: dict[str, str] = field(default_factory=dict)  # as each company's console shows it after the move
+    approvals: list[str] = field(default_factory=list)  # the button of each operator's approval
     signers: list[str] = field(default_factory=list)  # the peer with which each valid signature was made
     problems: list[str] = field(default_factory=list)  # pages that are too wide, failed requests, the browser's errors
 
@@ -95,14 +97,19 @@ class _Company:
         card = page.locator("#own-card .vx-whole").inner_text()
         mail.cards[own] = card, str(page.locator("#own-card .vx-digits").text_content())
         yield from self._until("all cards", lambda: len(mail.cards) == len(mail.names))
-        for name in (each for each in mail.names if each != own):
-            card, digits = mail.cards[name]
-            self._open("peers/peer/")
-            page.fill("textarea[name=card]", card)
-            page.fill("input[name=name]", name)
-            page.click("text=Compare the digits")
-            expect(page.locator("main .vx-digits")).to_have_text(digits)
-            self._approve()
+        others = sorted(set(mail.names) - {own})
+        for name in others:
+            if name != others[0]:
+                page.click("text=Add another card")
+            fields = page.locator("#accept fieldset").nth(others.index(name))
+            fields.get_by_label("Your name").fill(name)
+            fields.get_by_label("Its card").fill(mail.cards[name][0])
+            fields.get_by_label("Its fingerprint").fill(mail.cards[name][1])
+        self._look("cards-form")
+        page.click("text=Go to the decision")
+        expect(page.locator("main .vx-digits")).to_have_text([mail.cards[name][1] for name in others])
+        self._look("cards-decision")
+        self._approve()
         mail.connected.add(own)
 
     def ask(self) -> Program:
@@ -125,8 +132,9 @@ class _Company:
         page.click("text=Replace this peer")
         page.get_by_label(joiner, exact=True).check()
         self._look("replace-form")
-        page.click("text=Ask to move these keys")
-        yield from self._decide_and_watch("move", "Decide about this move", "#clean")
+        page.get_by_label("Reason").fill(REASON)
+        page.click("text=Ask for this change")
+        yield from self._decide_and_watch("move", "Decide about this quorum change", "#clean")
         self._note_public_key()
         self._sign(api_key, public_key, joiner)
 
@@ -144,11 +152,11 @@ class _Company:
         """Take a share, and let only the first company ask for signatures."""
         page, asker = self._page, self._mail.names[0]
         yield from self._find_move()
-        page.click("a:text-is('Change the terms')")
+        page.click("a:text-is('Change the settings')")
         page.get_by_label(asker, exact=True).check()
         expect(page.locator("#decide")).to_have_count(0)
         self._look("terms-form")
-        page.click("text=Store the terms")
+        page.click("text=Store the settings")
         expect(page.locator("main h1")).to_be_in_viewport()
         expect(page.locator("dt:text-is('Peers that may ask for signatures') + dd")).to_have_text(asker)
         yield from self._approve_move()
@@ -181,7 +189,7 @@ class _Company:
         page.get_by_label("Owner", exact=True).select_option(label=USER)
         page.get_by_label("Policy", exact=True).select_option(label=POLICY)
         page.click("text=Ask for the key")
-        expect(page.locator("#field-threshold .vx-error")).to_have_text("With 3 parties, use 2 to 3.")
+        expect(page.locator("#field-threshold .vx-error")).to_have_text("With 3 holders, use 2 to 3.")
         self._look("new-key-form")
         page.get_by_label("Threshold").fill("2")
         page.dblclick("text=Ask for the key")
@@ -222,10 +230,12 @@ class _Company:
     def _find_move(self) -> Program:
         own = self._access.name
         asker, _, leaver, joiner = (name + " (this vertex)" * (name == own) for name in self._mail.names)
-        return self._find_decision(f"The peer {asker} asks to move 1 key, “{KEY}”: {leaver} leaves and {joiner} joins.")
+        change = f"{leaver} leaves and {joiner} joins"
+        return self._find_decision(f"The peer {asker} asks to change the quorum of the key “{KEY}”: {change}.")
 
     def _approve_move(self) -> Program:
         page = self._page
+        expect(page.locator("#why")).to_contain_text(REASON)
         self._look("move-decision")
         self._approve()
         page.click("text=What the other vertices have answered")
@@ -239,7 +249,8 @@ class _Company:
         page, own = self._page, self._access.name
         page.click(f".vx-moved >> text={KEY}")
         expect(page.locator(".vx-state")).to_have_text("erased" if own == self._mail.names[2] else "active")
-        self._mail.public_keys[own] = page.locator(".vx-head .vx-whole").first.inner_text()
+        page.click(".vx-tabs >> text=Addresses")
+        self._mail.public_keys[own] = page.locator("#public-key").inner_text()
 
     def _approve(self, page: Page | None = None) -> None:
         """Let the operator propose the decision on this page, and the approver confirm it."""
@@ -250,8 +261,8 @@ class _Company:
         self._confirm(self._approver, self._access.approver[1])
         expect(self._approver.locator("#decision")).to_contain_text("taken")
 
-    @staticmethod
-    def _confirm(page: Page, password: str) -> None:
+    def _confirm(self, page: Page, password: str) -> None:
+        self._mail.approvals.append(page.locator("button[value=confirm]").inner_text())
         if page.locator("input[name=acknowledged]").count():
             page.check("input[name=acknowledged]")
         page.fill("textarea[name=reason]", "Agreed by phone")

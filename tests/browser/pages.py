@@ -132,7 +132,7 @@ class Walk:
         """Enter and store names for the other parties of the newest key, as operators do."""
         page.click("nav#menu >> text=Keys")
         page.click("#result_list tbody th a")
-        page.click("text=Name the parties")
+        page.click("text=Name the holders")
         for number, name in enumerate(("Custodian B", "Bank")):
             page.locator(".vx-names input[type=text]").nth(number).fill(name)
         page.click("text=Store the names")
@@ -150,7 +150,7 @@ class Walk:
             page.click("nav#menu >> text=Peers")
             page.fill("textarea[name=card]", new_keys().card("A Company Ltd"))
             page.fill("input[name=name]", name)
-            page.click("button:has-text('Compare the digits')")
+            page.click("button:has-text('Go to the decision')")
             expect(page.locator("main h1")).to_contain_text(heading)
             self._look(page, f"card-of-{name}")
 

@@ -58,7 +58,7 @@ def approve(page: Page, vertex: Vertex) -> None:
     reload_until(page, button)
     page.click(button)
     if vertex.name == "c":
-        save(page, "decision", "dt:text-is('Can be spent in a day') + dd")
+        save(page, "decision", "#changes")
     page.fill("textarea[name=reason]", "d replaces c")
     page.fill("input[name=password]", vertex.admin_password)
     page.click("button[value=confirm]")

@@ -30,6 +30,7 @@ TEMPLATES = CHECKOUT / "console/templates"
 # If a page is left out, add a test that shows it.
 SOURCES = """
     console/test_menu.py
+    console/test_daily_pages.py
     console/test_kit_making.py
     console/test_agreement.py::test_pages_say_that_passkeys_need_a_host_name
     console/test_changes.py::test_bad_query_and_operator_without_a_group_are_refused
@@ -51,13 +52,17 @@ SOURCES = """
 STATELESS = ("404.html", "500.html", "too_large.html")
 
 
+def run_tests(*arguments: str, **variables: str) -> None:
+    env = {name: value for name, value in without_embedded_servers().items() if not name.startswith("PYTEST_")}
+    subprocess.run([sys.executable, "-m", "pytest", "-q", *arguments], cwd=CHECKOUT, env=env | variables, check=True)
+
+
 @pytest.fixture
 def pages(tmp_path: Path) -> dict[str, Any]:
     """The route, templates and HTML of each page, by a name."""
-    tests = [f"tests/{each}" for each in SOURCES.split()]
-    command = [sys.executable, "-m", "pytest", "-q", "-p", "tests.browser.recording", *tests]
-    env = {name: value for name, value in without_embedded_servers().items() if not name.startswith("PYTEST_")}
-    subprocess.run(command, cwd=CHECKOUT, env=env | {"RECORDED_PAGES": str(tmp_path)}, check=True)
+    run_tests(
+        "-p", "tests.browser.recording", *(f"tests/{each}" for each in SOURCES.split()), RECORDED_PAGES=str(tmp_path)
+    )
     errors = {each: {"route": "", "templates": [each], "html": render_to_string(each)} for each in STATELESS}
     return errors | {file.stem: json.loads(file.read_text()) for file in sorted(tmp_path.glob("*.json"))}
 

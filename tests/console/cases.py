@@ -193,6 +193,11 @@ def _peer(key: KeyShare) -> Decision:
     return asked("peer", "peer:bank", card=new_keys().card("A Bank"))
 
 
+def _peers(key: KeyShare) -> Decision:
+    new_own_card()
+    return asked("peers", "bank,fund", cards={name: new_keys().card(name) for name in ("bank", "fund")})
+
+
 def _resume_peer(key: KeyShare) -> Decision:
     Peer.objects.filter(name="beta").update(suspended_at=timezone.now() - timedelta(hours=1), suspended_by="admin")
     return asked("resume_peer", "peer:beta")
@@ -234,5 +239,6 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "remove_passkeys": _remove_passkeys,
     "start": _start,
     "peer": _peer,
+    "peers": _peers,
     "resume_peer": _resume_peer,
 }

@@ -8,7 +8,19 @@ from typing import Any
 def visible(answer: Any, tag: str = "main") -> str:
     """Return the text in the page's last element of this kind, without attributes such as `title`."""
     assert answer.status_code == 200
-    html = re.findall(rf"<{tag}\b.*?</{tag}>", answer.content.decode(), re.DOTALL)[-1]
+    return _text(re.findall(rf"<{tag}\b.*?</{tag}>", answer.content.decode(), re.DOTALL)[-1])
+
+
+def in_sight(answer: Any) -> str:
+    """Return the text of a page's first tab, without what is folded away."""
+    assert answer.status_code == 200
+    html = answer.text.partition("<main")[2].partition(">")[2].partition('<div id="tab-rules">')[0]
+    while innermost := re.search(r"<details(?:(?!<details).)*?</details>", html, re.DOTALL):
+        html = html.replace(innermost[0], "")
+    return _text(html)
+
+
+def _text(html: str) -> str:
     inline = re.sub(r"</?(code|bdi|b|span|a|button|wbr)\b[^>]*>", "", html)
     return " ".join(unescape(re.sub(r"<[^>]+>", " ", inline)).split())
 

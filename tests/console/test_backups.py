@@ -76,7 +76,7 @@ def test_one_decision_gives_one_encrypted_backup_to_one_of_its_operators(share, 
     third.groups.add(Group.objects.get(name="approver"))
     assert "you have no approval" in download(share, "third").text
     assert download(share, "viewer").status_code == 403
-    assert not passes(share, "backup"), "the API user still needs the grant"
+    assert not passes(share, "backup"), "the API user still needs the permission"
     assert recorded() == [0] * 4
 
     saved = download(share).json()

@@ -16,7 +16,7 @@ from tests.decided import decide, question_hash
 from vertex.errors import ApiError
 
 __all__ = ["key"]
-_ATTEMPT = {"reshare_reshare": "an attempt's quorums and deadline are fixed", "reshare_movedkey": "names of parties"}
+_ATTEMPT = {"reshare_reshare": "an attempt's quorums and deadline are fixed", "reshare_movedkey": "names of holders"}
 _MOVE = {"reshare_move": "names of vertices, and whether this approval is the first"}
 # The tables that a summary reads besides names, each with the reason why its facts stay as the operator saw them.
 # Whatever can change while the statement stays the same belongs into the statement, or into `Summary.advice`.
@@ -43,7 +43,7 @@ def test_facts_come_from_the_statement(key, kind, monkeypatch):
     monkeypatch.setattr(summaries, "warnings_about", lambda decisions: {})
     with CaptureQueriesContext(connection) as queries:
         [reading] = summaries.readings_of([case])
-        reading.facts()
+        reading.sections()
     tables = {table for each in queries for table in re.findall(r'(?:FROM|JOIN) "?([a-z]+_\w+)', each["sql"])}
     assert tables - NAMES <= READS.get(kind, {}).keys()
 
@@ -57,7 +57,7 @@ def move(key, settings):
 
 def test_approval_never_covers_a_key_that_the_page_has_excluded(key, move):
     cases.changed(key, policy=cases.policy("Limits"))
-    assert "1 key will not move: “Hot wallet”" in visible(page_of(move))
+    assert "1 key will be left out: “Hot wallet”" in visible(page_of(move))
     shown = question_hash("move", move.subject)
     cases.changed(key, policy=None)
     with pytest.raises(ApiError, match="the facts have changed"):

@@ -79,7 +79,7 @@ def test_owner_of_the_user_is_not_named_as_the_source_of_a_peers_call(key: KeySh
     denial(key, "bank")
     page = visible(client_of("approver").get(page_of(Decision.objects.get()), follow=True))
     assert "This concerns your request, your account, your API user, or a user whose API key you have seen" in page
-    assert "Its caller can then repeat the call once" in page
+    assert "the program that asked can do this once" in page
 
 
 def test_refusal_without_a_rule_is_logged_with_its_reason(key: KeyShare) -> None:

@@ -93,8 +93,8 @@ def test_limit_is_in_smallest_units_until_two_agree(decimals: int | None, confir
     sentence = rule_sentences("transfers", parameters)[0]
     assert (f"at most {words} a day" in sentence, "not confirmed" in sentence) == (True, not confirmed)
     policy = {"rules": [{"kind": "transfers", "parameters": parameters}]}
-    [(_, totals)] = totals_of_move([policy], that_day=(4, 2), afterwards=(3, 2))
-    assert f"If each holder allows {words} of the token {USDC}" in totals
+    [totals] = totals_of_move([policy], before=(3, 2), that_day=(4, 2), afterwards=(3, 2))
+    assert f"if each signs up to {words} of the token {USDC}" in totals.label
 
 
 def test_earlier_token_is_proposed_in_the_console_and_its_removal_ends_the_proposal() -> None:

@@ -1,6 +1,5 @@
 """Tests of the notes above a decision: a refused answer, the end of a request, and what a change loses."""
 
-import re
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
@@ -36,8 +35,8 @@ def test_outcome_of_an_answer_stands_above_the_page(operator: Client, scene: Sce
     for lacking, cause in (("reason", "Write a reason."), ("password", "Enter your password.")):
         above, _, page = visible(operator.post(decision_page(plan), answer | {lacking: ""}), "body").partition(" asks ")
         assert f"Nothing was decided. {cause}" in above
-        assert "Reason (required)" in page
-    assert "The keys may move." in confirm(operator, plan).partition(" asked ")[0]
+        assert "Your reason (required)" in page
+    assert "The quorum change is approved here." in confirm(operator, plan).partition(" asked ")[0]
     later = visible(operator.get(decision_page(plan)))
     assert f"{OVER}: this vertex has approved it." in later.partition("Facts")[0]
     assert OLD_SHARES not in later
@@ -50,7 +49,7 @@ def ended_by_b(code: str) -> Callable[[Scene, Plan], object]:
 ENDS: dict[str, tuple[Any, Any, Callable[[Scene, Plan], object], str]] = {
     "cancelled": ("move", "joining", ended_by_b("cancelled"), "it was cancelled at b"),
     "rejected elsewhere": ("key", "joining", ended_by_b("rejected"), "the operators of b have rejected it"),
-    "went on": ("move", "leaving", ended_by_b("went_on"), "b has moved keys without this vertex"),
+    "went on": ("move", "leaving", ended_by_b("went_on"), "b has changed the quorum without this vertex"),
     "expired": (
         "move",
         "initiator",
@@ -69,7 +68,7 @@ def test_ended_request_shows_its_last_decision_and_the_reason(operator: Client, 
         for answer in map(operator.get, (decision_page(plan), stored)):
             top, _, rest = visible(answer).partition("Facts")
             assert f"{OVER}: {reason}" in top, name
-            assert (" asked to " in top, "Quorum" in rest, OLD_SHARES in top) == (True, True, False), name
+            assert (" asked to " in top, "Needed to sign" in top + rest, OLD_SHARES in top) == (True, True, False), name
             assert f'href="{progress_url(plan)}">See its progress' in answer.content.decode()
             assert ("Nobody has decided" in rest, buttons(answer)) == (True, set())
 
@@ -88,7 +87,7 @@ def test_move_with_rooms_names_old_shares_only_where_there_are_some(operator: Cl
     assert OLD_SHARES in visible(operator.get(url))
     MovedKey.objects.update(facts=MovedKey.objects.get().facts | {"gid": ""})
     text = visible(operator.get(url))
-    assert (OLD_SHARES in text, "Compare the digits" in text) == (False, True)
+    assert (OLD_SHARES in text, "Compare the fingerprint" in text) == (False, True)
 
 
 def test_deletion_of_a_refresh_is_named_and_announced(operator: Client) -> None:
@@ -105,8 +104,8 @@ def test_deletion_of_a_refresh_is_named_and_announced(operator: Client) -> None:
 
 LOST = [
     "The rule “Old rule” ends. This no longer holds: Each key may send at most 0.66 ETH a day",
-    "Newly granted: exports may bypass",
-    "Newly granted: old shares are deleted without an operator.",
+    "New permission: exports may bypass",
+    "New permission: old shares are deleted without an operator.",
     "The peer b can no longer ask",
     "The peer d can newly ask",
 ]
@@ -133,7 +132,7 @@ def test_change_of_policy_warns_of_what_is_lost(operator: Client, scene: Scene, 
         decision = operator.get(decision_url(f"policy_of_{holder}", str(subject)))
         return [
             visible(attach).partition(" Now ")[0],
-            re.sub("Facts.*?(?=As things stand now|$)", "", visible(decision)),
+            visible(decision).partition("What changes")[0],
         ]
 
     for top in pages(new):
@@ -141,4 +140,4 @@ def test_change_of_policy_warns_of_what_is_lost(operator: Client, scene: Scene, 
         assert (LEFT_OUT in top, "Only Ethereum" in top) == (True, False)
     scene.reject(plan)
     for top in pages(same):
-        assert not any(each in top for each in (" ends.", "Newly", " ask for", LEFT_OUT))
+        assert not any(each in top for each in (" ends.", "New permission", " ask for", LEFT_OUT))

@@ -58,8 +58,8 @@ def test_page_shows_the_old_and_the_new_quorum() -> None:
         f'data-copy="{KEY_ID}"',
         'data-copy="' + "cc" * 32,
         'data-copy="02' + "ab" * 32,
-        'Old quorum</dt><dd>2 of <span class="vx-stranger">3 vertices that are no peers',
-        'New quorum</dt><dd>3 of <span class="vx-stranger">5 vertices that are no peers',
+        'Needed to sign</th><td>2 of <span class="vx-stranger">3 vertices that are no peers',
+        '</td><td>3 of <span class="vx-stranger">5 vertices that are no peers',
         "Deletions needed</dt><dd>2 <small>of 3</small>",
         "Confirmed</dt><dd>1<",
         "Erased</dt><dd>0<",
@@ -213,7 +213,7 @@ def test_deletion_can_only_be_rejected_until_all_new_shares_are_stored() -> None
     assert 'value="confirm"' not in page
     assert 'value="reject"' in page
     answer = client.post(url(deletion), form(deletion), follow=True)
-    assert "a party of the new quorum has not stored its share yet" in answer.content.decode()
+    assert "a holder of the new quorum has not stored its share yet" in answer.content.decode()
     assert state(deletion) == "pending"
 
 

@@ -198,7 +198,7 @@ def test_search_takes_any_text(search: str) -> None:
 def test_session_is_found_by_its_key_or_room_or_outcome() -> None:
     key = share(ApiUser.objects.create(name="Treasury"), state="erased")
     fields = {"share": key, "relay": "http://relay", "deadline": timezone.now()}
-    ended = {"state": "failed", "finished_at": timezone.now(), "error": {"err_msg": "a party did not join"}}
+    ended = {"state": "failed", "finished_at": timezone.now(), "error": {"err_msg": "a holder did not join"}}
     failed = ProtocolSession.objects.create(kind="keygen", room="first", **fields, **ended)
     waiting = ProtocolSession.objects.create(kind="sign", room="second", **fields)
     both = [failed, waiting]
@@ -270,7 +270,7 @@ def test_operators_name_the_vertices_behind_a_keys_parties() -> None:
     assert client_of("viewer").post(page, {"change": "names", first: "custodian B"}).status_code == 403
     client = client_of("operator")
     client.post(
-        page, {"change": "names", first: "  custodian\0 B ", encode_keygen_id(b"\5" * 32): "no party of this key"}
+        page, {"change": "names", first: "  custodian\0 B ", encode_keygen_id(b"\5" * 32): "no holder of this key"}
     )
     assert [(bytes(row.party), row.name) for row in PartyName.objects.all()] == [(others[0], "custodian B")]
     assert '<b class="vx-name">custodian B</b>' in client.get(page).content.decode()
@@ -343,7 +343,7 @@ def test_page_of_a_key_shows_the_total_limit_of_all_vertices() -> None:
     user, _ = user_create(name="treasury", owner=None, actor="admin")
     key = share(user, state="active", sealed_share=SEALED, data_key="k")
     page = url(KeyShare, "change", key.pk)
-    assert "no limit" in client_of("viewer").get(page).content.decode()
+    assert "no daily limit" in client_of("viewer").get(page).content.decode()
     policy = Policy.objects.create(name="p")
     policy.rules.create(name="limit", kind="ethereum", parameters={"max_value_per_day": str(10**18), "chain_ids": [1]})
     KeyShare.objects.update(policy=policy)

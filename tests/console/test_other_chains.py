@@ -104,14 +104,14 @@ def test_list_sums_up_100_recipients_and_the_page_shows_each(keys: dict[str, Key
 def test_page_shows_the_whole_memo_as_text_and_that_a_nonce_never_expires(keys: dict[str, KeyShare]) -> None:
     memo = "<script>" + "word " * 40 + "end"
     answer = page(held(keys["ed25519"], {"msg": sol.message(sol.advance_nonce(), SOL, sol.memo(memo))}))
-    texts = [f"The caller's memo {memo}", "The transaction never expires", "Expires never"]
+    texts = [f"The requester's memo {memo}", "The transaction never expires", "Expires never"]
     assert [text for text in texts if text not in visible(answer)] == []
     assert "<script>" not in answer.content.decode().partition("<main")[2]
 
 
 def test_page_of_another_ed25519_message_has_its_text_or_why_it_is_unread(keys: dict[str, KeyShare]) -> None:
     for message, text in (
-        (b"Sign in", "The caller's text Sign in"),
+        (b"Sign in", "The requester's text Sign in"),
         (sol.message(SOL, table=[sol.BOB]), "lookup table"),
     ):
         shown = visible(page(held(keys["ed25519"], {"msg": message})))
@@ -147,7 +147,10 @@ def test_page_of_a_key_shows_daily_limits_in_each_coin(keys: dict[str, KeyShare]
     assert key.policy is not None
     assets = [{"chain": chain, "max_fee": "1", "max_per_day": str(10**9)} for chain in ("bitcoin", "solana")]
     key.policy.rules.add(rule("transfers", assets=assets))
-    for scheme, text in (("ecdsa", "on Bitcoin: 15 BTC in all"), ("ed25519", "on Solana: 1.5 SOL in all")):
+    for scheme, text in (
+        ("ecdsa", "on Bitcoin 10 BTC 0 BTC 10 BTC 15 BTC in all"),
+        ("ed25519", "on Solana 1 SOL 0 SOL 1 SOL 1.5 SOL in all"),
+    ):
         assert text in visible(client_of("viewer").get(url(KeyShare, "change", keys[scheme].pk)))
 
 

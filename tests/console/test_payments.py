@@ -31,6 +31,7 @@ from tests.keys.address_book.messages import (
     token_call,
     typed,
 )
+from tests.keys.policed import rule
 from tests.keys.policies.test_ethereum import dynamic, legacy, rlp
 from transactions.ethereum import keccak256, text_message
 from vertex.errors import ApiError
@@ -144,7 +145,7 @@ def test_approver_sees_the_address_of_a_derived_account(key: KeyShare) -> None:
 def test_texts_of_the_caller_are_marked_escaped_and_shown_whole(key: KeyShare) -> None:
     client, text = client_of("approver"), "<script>" + "word " * 40 + "end"
     for fields, whole in (
-        (signing(text_message(text.encode())), f"The caller's text {text}"),
+        (signing(text_message(text.encode())), f"The requester's text {text}"),
         (typed("Order", [("note", "string", text)], name="<script>"), f'"note": "{text}" }}, "types": {{'),
     ):
         answer = client.get(page_of(held(key, **fields)), follow=True)
@@ -282,7 +283,7 @@ def test_only_a_decision_that_can_pass_a_call_speaks_of_repeating_it(key: KeySha
     decision = held(key, dynamic(**PAY), payment={"id": str(uuid4()), "max_fee": str(10**16)})
     Decision.objects.filter(pk=decision.pk).update(state=state, decided_by="admin", decided_at=timezone.now())
     page = visible(client_of("approver").get(page_of(decision), follow=True))
-    assert ("can then repeat the call" in page) == can_pass
+    assert ("can do this once" in page) == can_pass
 
 
 def test_queries_of_pages_with_effects_do_not_grow_with_their_rows(key: KeyShare) -> None:
@@ -308,15 +309,15 @@ def test_page_of_a_key_shows_the_lowest_daily_limit_of_each_asset(key: KeyShare)
     list_token(key, max_per_day=str(10_000 * 10**6), daily_limit_of="policy")
     page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
     assert (
-        f"The coin on Ethereum (chain 1): no limit The token USDC ({USDC}) on Ethereum (chain 1): "
-        "15,000 USDC in all, if each of the 3 vertices allows 10,000 USDC 20,000 USDC if 1 of them is taken over "
-        "Today at this vertex: 0 USDC spent, 10,000 USDC left Other keys with this rule use up the same limit"
+        f"ETH on Ethereum (chain 1) no limit – – The token USDC ({USDC}) on Ethereum (chain 1) "
+        "10,000 USDC 0 USDC 10,000 USDC Other keys with this rule use up the same limit. "
+        "15,000 USDC in all, if each of the 3 vertices allows 10,000 USDC 20,000 USDC if 1 of them is taken over"
     ) in page
 
 
 def test_daily_limit_names_the_coin_of_its_chain(key: KeyShare) -> None:
     assert key.policy is not None
-    key.policy.rules.create(name="l", kind="ethereum", parameters={"max_value_per_day": str(10**18), "chain_ids": [56]})
+    key.policy.rules.add(rule("ethereum", max_value_per_day=str(10**18), chain_ids=[56]))
     page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
     assert "1.5 BNB in all, if each of the 3 vertices allows 1 BNB" in page
 

@@ -70,7 +70,7 @@ def test_two_operators_accept_a_card_after_comparing_its_digits() -> None:
     url = first.post(LIST, {"name": "beta", "card": pasted})["Location"]
     text = visible(first.get(url))
     assert "asks to accept beta as a new peer" in text
-    assert f"Digits {card.digits} Name here beta It calls itself <i>Beta</i> Ltd" in text
+    assert f"Fingerprint {card.digits} Name here beta It calls itself <i>Beta</i> Ltd" in text
     assert "Nothing was decided: confirm that you have compared" in confirm(first, url)
     assert "Proposed" in confirm(first, url, acknowledged="on")
     assert "asks to accept beta as a new peer" in visible(second.get("/console/"))
@@ -87,8 +87,8 @@ def test_decision_to_replace_a_card_shows_what_the_new_card_inherits() -> None:
     text = visible(client_of("operator").post(LIST, {"name": "beta", "card": new.text}, follow=True))
     assert "asks to replace the card of the peer Beta" in text
     assert "The holder of the new card takes the place of Beta" in text
-    assert f"New digits {new.digits}" in text
-    assert f"Old digits {old.digits} It called itself Beta Policies that let it ask <b>Payments</b>" in text
+    assert f"New fingerprint {new.digits}" in text
+    assert f"Old fingerprint {old.digits} It called itself Beta Policies that let it ask <b>Payments</b>" in text
 
 
 @pytest.mark.parametrize(
@@ -102,9 +102,58 @@ def test_decision_to_replace_a_card_shows_what_the_new_card_inherits() -> None:
 )
 def test_refused_card_stays_in_the_form_with_the_reason(typed: dict[str, str], field: str, error: str) -> None:
     answer = client_of("operator").post(LIST, {"name": "beta", "card": new_keys().card("beta")} | typed)
-    assert list(answer.context["card_form"].errors) == [field]
+    assert list(answer.context["cards"].forms[0].errors) == [field]
     assert error.lower() in visible(answer).lower()
     assert not Decision.objects.exists()
+
+
+def three_cards():
+    """Return the filled form of the cards of b, c and d, with a fourth that is left empty."""
+    form = {"card4-card": ""}
+    for prefix, name in (("", "b"), ("card2-", "c"), ("card3-", "d")):
+        card = read_card(new_keys().card(name))
+        form |= {f"{prefix}name": name, f"{prefix}card": card.text, f"{prefix}digits": card.digits}
+    return form
+
+
+def test_two_approvals_accept_three_cards():
+    form, first = three_cards(), client_of("operator")
+    longer = first.post(LIST, form | {"more": ""})
+    assert ("card5-card" in longer.text, form["card3-card"] in longer.text, Decision.objects.count()) == (True, True, 0)
+    url = first.post(LIST, form)["Location"]
+    assert "Nothing was decided: confirm that you have compared" in confirm(first, url)
+    assert f"Fingerprint of d {form['card3-digits']}" in confirm(first, url, acknowledged="on")
+    assert not Peer.objects.exists()
+    confirm(client_of("approver"), url, acknowledged="on")
+    assert [peer.card for peer in Peer.objects.order_by("name")] == [
+        form["card"],
+        form["card2-card"],
+        form["card3-card"],
+    ]
+    assert "accept b, c and d as new peers" in visible(first.get("/console/audit/decision/?q=c"))
+
+
+def test_one_bad_card_among_several_asks_for_nothing_and_all_stay_in_the_form():
+    form, client = three_cards(), client_of("operator")
+    new_peer("Old")
+    faults = {
+        "Type the fingerprint of each card": {"card2-digits": ""},
+        "The card has another fingerprint": {"card2-digits": form["digits"]},
+        "Two cards have the name B": {"card2-name": "B"},
+        "is of the same vertex": {"card2-card": form["card"], "card2-digits": form["digits"]},
+        "send this card alone": {"card2-name": "old"},
+    }
+    for error, typed in faults.items():
+        text = visible(client.post(LIST, form | typed))
+        assert (error in text, form["card3-card"] in text, Decision.objects.count()) == (True, True, 0), error
+
+
+def test_decision_about_several_cards_replaces_no_card_that_was_accepted_meanwhile():
+    first = client_of("operator")
+    confirm(first, url := first.post(LIST, three_cards())["Location"], acknowledged="on")
+    meanwhile = new_peer("C")
+    assert "Nothing was decided" in confirm(client_of("approver"), url, acknowledged="on")
+    assert [peer.card for peer in Peer.objects.all()] == [meanwhile.card]
 
 
 def test_page_of_a_peer_shows_its_counts_policies_keys_and_events(settings: Any, tmp_path: Path) -> None:
@@ -119,9 +168,9 @@ def test_page_of_a_peer_shows_its_counts_policies_keys_and_events(settings: Any,
     peer_suspend(name="beta", actor="operator:operator")
     client = client_of("viewer")
     text = visible(client.get(page_of(peer)))
-    assert "This vertex 1 2 3 The peer 4 5 6 Letters that this vertex refused Forged 8 Too old 7" in text
-    assert "Policies that let it ask Payments signs anything Keys in which it is a party Treasury" in text
-    assert f"Digits {read_card(peer.card).digits}" in text
+    assert "This vertex 1 2 3 The peer 4 5 6 Messages that this vertex refused Forged 8 Too old 7" in text
+    assert "Policies that let it ask Payments signs anything Keys in which it is a holder Treasury" in text
+    assert f"Fingerprint {read_card(peer.card).digits}" in text
     assert "operator suspended the peer beta" in text
     assert "Treasury" not in visible(client.get(page_of(new_peer("gamma"))))
 
@@ -132,7 +181,7 @@ def test_page_of_a_peer_shows_its_counts_policies_keys_and_events(settings: Any,
         pytest.param(True, None, True, "signs anything", id="waiver"),
         pytest.param(True, None, False, "no effect No key in use and no user has it.", id="unused waiver"),
         pytest.param(False, "operator_approval", True, "", id="judging rule"),
-        pytest.param(False, None, False, "no effect None of its rules judges what is signed.", id="no rule"),
+        pytest.param(False, None, False, "no effect None of its rules checks what is signed.", id="no rule"),
     ],
 )
 def test_page_of_a_peer_marks_policies_without_effect(
@@ -170,7 +219,7 @@ def test_removal_needs_the_typed_name() -> None:
 
 def test_viewer_sees_no_form_and_changes_nothing() -> None:
     peer, client = new_peer("beta"), client_of("viewer")
-    assert "Compare the digits" not in visible(client.get(LIST))
+    assert "Compare the fingerprint" not in visible(client.get(LIST))
     assert "Suspend" not in visible(client.get(page_of(peer)))
     forms = [(LIST, {"name": "gamma", "card": new_keys().card("gamma")})]
     forms += [(page_of(peer), {"change": change, "name": "beta"}) for change in ("suspend", "remove")]

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.check
 
 __all__ = ["operator", "scene"]
 RULE, NO_RULES = "Rule ask", "No rule limits what is signed"
-CLOSED, UNLIMITED = "With these terms this vertex signs for no peer", "No rule limits what the owner can have signed"
+CLOSED, UNLIMITED = "You will accept no peer's requests to sign", "No rule limits what the owner can have signed"
 QUORUM = "with the quorum 2 of a (this vertex), b, c"
 
 
@@ -39,16 +39,18 @@ SENTENCES = {
     ("key", "joining"): (f"The peer b asks to make the ECDSA key “new wallet” {QUORUM}.", "can't be taken back."),
     ("key", "initiator"): (f"The admin token asks to make the ECDSA key “new wallet” {QUORUM}.", "gets a share"),
     ("move", "initiator"): (
-        "The API user treasury asks to move 2 keys: c leaves and d joins.",
-        "This vertex stays and gets a new share of these keys, and d gets one too. The old shares are erased",
+        "The API user treasury asks to change the quorum of 2 keys: c leaves and d joins.",
+        "You stay, and get a new share of these keys. The old shares are erased",
     ),
     ("move", "leaving"): (
-        "The peer b asks to move 2 keys: a (this vertex) leaves and d joins.",
-        "The move erases this vertex's shares, so it no longer signs with these keys, which can't be undone.",
+        "The peer b asks to change the quorum of 2 keys: a (this vertex) leaves and d joins.",
+        "You will no longer sign with these keys, or have a say in payments. Your shares are erased, which can't be "
+        "undone.",
     ),
     ("move", "joining"): (
-        "The peer b asks to move 2 keys: d leaves and a (this vertex) joins.",
-        "This vertex gets a share of these keys, and the old shares are erased, which can't be undone.",
+        "The peer b asks to change the quorum of 2 keys: d leaves and a (this vertex) joins.",
+        "You get a share of these keys, and others will rely on you to sign. The old shares are erased, which can't "
+        "be undone.",
     ),
 }
 
@@ -61,7 +63,7 @@ def test_decision_begins_with_what_it_means_here(operator: Client, scene: Scene,
     assert final in text.partition(f"Deadline: {plan.deadline.day} {plan.deadline:%b %Y}")[0]
     assert all(f"{key.name} {key.public_key}" in text for key in parse(plan.text).keys if key.public_key)
     assert not any(each in text for each in (str(plan.id), scene.decision(plan).statement["plan"]["digest"]))
-    assert ("Change the terms" in text) == (kind == "key" or role == "joining")
+    assert ("Change the settings" in text) == (kind == "key" or role == "joining")
     assert heading in visible(operator.get("/console/"))
     if (kind, role) == ("key", "initiator"):
         set_terms(operator, plan, no_callers="on")
@@ -71,16 +73,16 @@ def test_decision_begins_with_what_it_means_here(operator: Client, scene: Scene,
 
 def test_open_move_warns_of_a_key_whose_policy_was_replaced(operator, scene):
     plan = scene.waiting("move", "leaving", keys=2, passed_on=JUDGING)
-    assert "will not move" not in unfolded(operator, plan)
+    assert "will be left out" not in unfolded(operator, plan)
     KeyShare.objects.filter(id=plan.move.keys.first().share_id).update(policy=policy("another"))
-    assert "1 key will not move" in unfolded(operator, plan)
+    assert "1 key will be left out" in unfolded(operator, plan)
     assert not plan.move.keys.exclude(refused="").exists()
 
 
 WARNINGS = {
-    "lower threshold": (("abc", "abd", 3, 2, ""), "The threshold falls: 2 vertices can then sign, where 3 are needed"),
-    "no spare share": (("abc", "abd", 2, 3, ""), "All 3 vertices must then sign together."),
-    "joiners alone": (("abc", "ade", 2, 2, ""), "The vertices that join can then sign without any of the present"),
+    "lower threshold": (("abc", "abd", 3, 2, ""), "Fewer must agree: 2 holders can then sign, where 3 are needed"),
+    "no spare share": (("abc", "abd", 2, 3, ""), "All 3 holders must then sign together."),
+    "joiners alone": (("abc", "ade", 2, 2, ""), "The companies that join can then sign without any of the present"),
     "absent leaver": (("abc", "abd", 2, 2, "c"), "Absent: c. An absent vertex keeps its old share, which can't sign"),
 }
 
@@ -97,12 +99,12 @@ def test_move_has_only_the_warnings_that_apply(operator: Client, scene: Scene) -
 def test_move_shows_rules_and_the_change_of_callers(operator: Client, scene: Scene) -> None:
     Policy.objects.filter(id=policy("Limits").id).update(callers=["b", "c"])
     text = unfolded(operator, scene.waiting("move", "staying", policy=Policy.objects.get()))
-    assert "Where c may ask now, d may ask instead." in text
+    assert "May c ask you to sign? yes no May d ask you to sign? no yes" in text
     assert "0.66 ETH" in text
-    assert not any(each in text for each in (NO_RULES, "waiver"))
+    assert not any(each in text for each in (NO_RULES, "anything signed"))
     Policy.objects.update(callers_sign_anything=True)
     text = unfolded(operator, scene.waiting("move", "staying", policy=Policy.objects.get()))
-    assert "With the waiver, d can have anything signed" in text
+    assert "Danger: d can have anything signed" in text
 
 
 def test_joiner_marks_absent_vertices_as_reported(operator: Client, scene: Scene) -> None:
@@ -118,12 +120,12 @@ TERMS: dict[str, tuple[Any, dict[str, Any], list[str], list[str]]] = {
         ["(they apply here)", RULE, "may ask for signatures b and c"],
         [NO_RULES, UNLIMITED, CLOSED],
     ),
-    "nothing passed on": ((), {}, [CLOSED, "or the waiver", UNLIMITED, "signatures none"], [NO_RULES]),
+    "nothing passed on": ((), {}, [CLOSED, "tick the peers", UNLIMITED, "signatures none"], [NO_RULES]),
     "declined": (JUDGING, {"take_rules": ""}, ["won't apply here", UNLIMITED, CLOSED], ["they apply here"]),
     "waiver": (
         (),
         {"callers_sign_anything": "on", "callers": "b"},
-        ["waiver, b can have anything", NO_RULES],
+        ["Danger: b can have anything", NO_RULES],
         [CLOSED],
     ),
     "no callers": (JUDGING, {"no_callers": "on"}, ["signatures none"], ["signatures b"]),
@@ -141,16 +143,16 @@ def test_decision_states_the_effect_of_its_terms(operator: Client, scene: Scene,
 def test_terms_with_a_problem_have_no_button_until_they_are_changed(operator: Client, scene: Scene) -> None:
     plan, limits = scene.waiting("move", "joining", passed_on=UNUSABLE), policy("Limits")
     answer = operator.get(decision_page(plan))
-    assert "These terms can't be approved: this vertex can't use a rule that is passed on" in visible(answer)
+    assert "These settings can't be approved: this vertex can't use a rule that is passed on" in visible(answer)
     assert buttons(answer) == {"reject"}
     assert buttons(set_terms(operator, plan, policy_id=limits.pk, take_rules="")) == {"confirm", "reject"}
-    assert "The keys may move" in confirm(operator, plan)
+    assert "The quorum change is approved here" in confirm(operator, plan)
 
 
 def test_page_with_the_form_for_terms_can_not_approve(operator: Client, scene: Scene) -> None:
     plan = scene.waiting("key", "joining")
     refused = set_terms(operator, plan, callers="b", keys_a_day="3")
-    assert "tick the waiver" in error_at(refused, "callers")
+    assert "tick the permission to sign anything" in error_at(refused, "callers")
     assert filled(refused) == {"take_rules": ["on"], "callers": ["b"], "keys_a_day": ["3"]}
     assert buttons(refused) == buttons(operator.get(f"{decision_page(plan)}?terms")) == set()
     assert scene.state(plan).plan.terms == {}
@@ -173,7 +175,7 @@ def test_answers_about_earlier_terms_do_not_count(operator: Client, scene: Scene
 def test_terms_are_refused_where_there_are_none_and_for_viewers(operator: Client, scene: Scene) -> None:
     staying, joining = scene.waiting("move", "staying"), scene.waiting("move", "joining")
     answer = operator.post(f"{decision_page(staying)}?terms", {"no_callers": "on"}, follow=True)
-    assert "this decision has no terms to choose" in visible(answer, "body")
+    assert "this decision has no settings to choose" in visible(answer, "body")
     assert client_of("viewer").post(f"{decision_page(joining)}?terms", {"no_callers": "on"}).status_code == 403
     assert list(Plan.objects.values_list("terms", flat=True)) == [{}, {}]
 
@@ -217,7 +219,7 @@ def test_keys_without_rules_come_first_and_have_no_callers(
     text = unfolded(operator, scene.waiting("move", "joining", keys=2))
     assert f"{CLOSED}: 1 of 2 keys." in text
     assert "signatures b and c, but only with 1 of 2 keys" in text
-    assert text.index("Keys that come without rules 1: wallet 2") < text.index(RULE)
+    assert text.index("Keys without rules 1: wallet 2") < text.index(RULE)
 
 
 @pytest.mark.parametrize("others", [[], JUDGING])

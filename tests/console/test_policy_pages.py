@@ -83,7 +83,7 @@ def test_pages_show_a_policy_as_sentences_with_its_holders(key: KeyShare, policy
 
 def test_key_without_a_quorum_shows_its_daily_limit(key: KeyShare, policy: Policy) -> None:
     KeyShare.objects.update(policy=policy, state="created", gid=None, threshold=None, sealed_share=None, data_key=None)
-    assert "in a day 0.66 ETH at this vertex" in visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
+    assert "ETH on Ethereum (chain 1) 0.66 ETH" in visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
 
 
 def test_page_of_a_key_shows_received_rules_as_sentences(key: KeyShare) -> None:
@@ -202,8 +202,8 @@ def test_one_operator_adds_rules_and_two_remove_one_in_use(client: Client, key: 
 
 def test_one_operator_removes_grants(client: Client) -> None:
     granting = editing.policy_create(name="p", rules=[], allows=["export"], confirms_deletion=True, actor="admin")
-    assert "Remove all grants" in visible(client.get(page := url(Policy, "change", granting.pk)))
-    assert "Remove all grants" not in visible(client.post(page, {"change": "remove_grants"}, follow=True))
+    assert "Remove all permissions" in visible(client.get(page := url(Policy, "change", granting.pk)))
+    assert "Remove all permissions" not in visible(client.post(page, {"change": "remove_grants"}, follow=True))
     assert list(Policy.objects.values_list("allows", "confirms_deletion")) == [([], False)]
 
 

@@ -27,7 +27,7 @@ from tests.peers.plans.scene import Scene, scene
 pytestmark = pytest.mark.check
 
 __all__ = ["operator", "scene"]
-TAKE_OVER, CANCEL, PAUSE = "Continue from this vertex", "Cancel this request", "Pause the move"
+TAKE_OVER, CANCEL, PAUSE = "Continue from this vertex", "Cancel this request", "Pause the quorum change"
 
 
 def order(client: Client, plan: Plan, change: str, **fields: str) -> str:
@@ -39,14 +39,16 @@ def test_driver_names_whose_approval_is_missing(operator: Client, scene: Scene) 
     scene.report(plan, "b", "ready")
     scene.report(plan, "cd", "approval")
     text = progress_text(operator, plan)
-    assert text.startswith("Move. This vertex stays Move of 2 keys: c leaves and d joins.")
+    assert text.startswith("Quorum change. This vertex stays Quorum change of 2 keys: c leaves and d joins.")
     assert "2 of a (this vertex), b, c → 2 of a (this vertex), b, d" in text
     missing = "Missing: the approval of a (this vertex), c and d."
-    assert f"{missing} Decide about this move" in text
+    assert f"{missing} Decide about this quorum change" in text
     assert "b stays approved c leaves operators must decide" in text
     assert "report" not in text
     assert f'href="{decision_page(plan)}"' in operator.get(progress_url(plan)).content.decode()
-    assert f"Requests under way Move of 2 keys: c leaves and d joins. {missing}" in visible(operator.get("/console/"))
+    assert f"Requests under way Quorum change of 2 keys: c leaves and d joins. {missing}" in visible(
+        operator.get("/console/")
+    )
     assert "2 keys: c leaves and d joins" in visible(operator.get("/console/reshare/move/"))
 
 
@@ -96,7 +98,7 @@ def test_operator_goes_on_without_the_leaver(operator: Client, scene: Scene) -> 
     plan = scene.waiting("move", "staying")
     assert "Nothing was changed: b is in the new quorum" in order(operator, plan, "continue", absent="b")
     text = order(operator, plan, "continue", absent="c")
-    assert "This vertex continues the move, without c." in text
+    assert "This vertex continues the quorum change, without c." in text
     assert "Absent: c." in text
     assert (scene.state(plan).drives, plan.absent) == (True, [scene.ids["c"]])
 
@@ -106,8 +108,8 @@ def test_paused_move_leads_to_the_decision_that_continues_it(operator: Client, s
     scene.approve(plan)
     assert PAUSE in progress_text(operator, plan)
     assert "the end of the pause or stop at a (this vertex)" in order(operator, plan, "pause")
-    assert "Continue this paused move" in progress_text(operator, plan)
-    assert "Do you want to continue the paused move of 1 key" in visible(operator.get(decision_page(plan)))
+    assert "Continue this paused quorum change" in progress_text(operator, plan)
+    assert "Do you want to continue the paused quorum change of the key" in visible(operator.get(decision_page(plan)))
 
 
 def reshared(moved: MovedKey, state: str, ledger: dict[str, str]) -> None:
@@ -159,7 +161,7 @@ def test_new_keys_and_refreshes_are_listed_with_a_fixed_number_of_queries(operat
     text, queries = listed()
     assert "New ECDSA key “new wallet” with the quorum 2 of a (this vertex), b, c. failed the peer b" in text
     assert "Refresh of the key “wallet 1” with the quorum 2 of a (this vertex), b, c. waits" in text
-    assert ("Move of" in text, queries) == (False, before)
+    assert ("Quorum change of" in text, queries) == (False, before)
 
 
 def test_cancelled_request_is_called_cancelled(operator: Client, scene: Scene) -> None:
@@ -175,7 +177,7 @@ def test_cancelled_request_is_called_cancelled(operator: Client, scene: Scene) -
 
 
 def test_initiator_is_warned_of_a_joiner_that_will_not_sign_for_it(operator: Client, scene: Scene) -> None:
-    plan, warning = scene.waiting("move", "initiator"), "The terms at d don't let this vertex ask for signatures."
+    plan, warning = scene.waiting("move", "initiator"), "The settings at d don't let this vertex ask for signatures."
     assert warning not in progress_text(operator, plan)
     scene.report(plan, "d", "ready", no_grant=True)
     assert warning in progress_text(operator, plan)
@@ -195,9 +197,9 @@ def test_skipped_leaver_is_warned_until_its_share_is_erased(operator: Client, sc
     scene.step(plan)
     assert warned() == [True, True, True, False]
     text = progress_text(operator, plan)
-    assert all(each in text for each in ("moved without this vertex", "b reports", "POST /reshares/<rid>/receipts"))
+    assert all(each in text for each in ("done without this vertex", "b reports", "POST /reshares/<rid>/receipts"))
     assert not any(each in text for each in ("failed", "left out", "must decide"))
-    assert "moved without this vertex" in visible(operator.get("/console/reshare/move/"))
+    assert "done without this vertex" in visible(operator.get("/console/reshare/move/"))
     KeyShare.objects.filter(id=share.id).update(state="erased", sealed_share=None, data_key=None)
     assert not any(warned())
 

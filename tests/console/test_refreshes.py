@@ -72,7 +72,7 @@ def test_form_shortens_a_schedule_and_proposes_its_end(operator, scene, settings
     assert "refreshed every 7 days" in visible(operator.post(url, {"refresh_every_days": "7"}, follow=True))
     text = visible(operator.post(url, {"confirms_refresh": "on"}, follow=True))
     assert "Fewer refreshes: only on request instead of every 7 days." in text
-    assert "Newly granted: in a refresh" in text
+    assert "New permission: in a refresh" in text
     assert Policy.objects.values_list("refresh_every_days", "confirms_refresh").get() == (7, False)
 
 

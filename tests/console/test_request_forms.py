@@ -53,9 +53,9 @@ def suspend(name: str) -> None:
     ("form", "heading"),
     [
         ("key", "New Ed25519 key “Hot <b>wallet” with the quorum 2 of a (this vertex), b, c."),
-        ("quorum", "Move of 1 key, “wallet 1”: c leaves and d joins."),
+        ("quorum", "Quorum change of the key “wallet 1”: c leaves and d joins."),
         ("refresh", "Refresh of the key “wallet 1” with the quorum 2 of a (this vertex), b, c."),
-        ("replace", "Move of 1 key, “wallet 1”: c leaves and d joins."),
+        ("replace", "Quorum change of the key “wallet 1”: c leaves and d joins."),
     ],
 )
 def test_form_sent_twice_makes_one_request_and_leads_to_its_progress(
@@ -108,20 +108,20 @@ def test_only_roles_that_propose_see_the_buttons(operator: Client, scene: Scene)
 
 
 REFUSED: dict[str, tuple[str, dict[str, list[str]], str, str]] = {
-    "threshold above the parties": ("key", {"threshold": ["4"]}, "threshold", "With 3 parties, use 2 to 3."),
+    "threshold above the holders": ("key", {"threshold": ["4"]}, "threshold", "With 3 holders, use 2 to 3."),
     "threshold that is no number": ("key", {"threshold": ["two"]}, "threshold", "is not a whole number"),
     "no peer": ("key", {"parties": []}, "parties", "Tick at least one."),
     "no owner although users exist": ("key", {"user_id": []}, "user_id", "Choose the API user"),
     "caller without a share": ("key", {"callers": ["d"]}, "callers", "d gets no share"),
-    "callers without a rule": ("key", {"callers": ["b"]}, "callers", "or tick the waiver."),
+    "callers without a rule": ("key", {"callers": ["b"]}, "callers", "or tick the permission to sign anything."),
     "callers and none": ("key", {"callers": ["b"], "no_callers": ["on"]}, "callers", "Choose one."),
     "waiver for nobody": (
         "key",
         {"no_callers": ["on"], "callers_sign_anything": ["on"]},
         "callers_sign_anything",
-        "Tick peers, or do without the waiver.",
+        "Tick peers, or do without the permission to sign anything.",
     ),
-    "threshold of one": ("quorum", {"threshold": ["1"]}, "threshold", "With 3 parties, use 2 to 3."),
+    "threshold of one": ("quorum", {"threshold": ["1"]}, "threshold", "With 3 holders, use 2 to 3."),
     "present quorum": ("quorum", {"parties": ["a", "b", "c"]}, "parties", "This is the present quorum."),
     "absent vertex that stays": ("quorum", {"absent": ["b"]}, "absent", "b is in the new quorum"),
     "too many absent": ("quorum", {"parties": ["a", "d"], "absent": ["b", "c"]}, "absent", "only 1 would take part"),
@@ -165,7 +165,7 @@ def test_party_of_no_peer_can_be_named_as_absent(operator: Client, scene: Scene)
     assert made.share is not None
     url, typed = pages(made.share)["quorum"]
     party = facts.keygen_id(made.parties["?"].public.hex())
-    assert f"a vertex that is no peer, with the party {party}" in visible(operator.get(url))
+    assert f"a vertex that is no peer, with the id {party}" in visible(operator.get(url))
     answer = operator.post(url, typed | {"absent": party, "form_id": token_hex()}, follow=True)
     assert "a vertex that is no peer leaves and d joins" in visible(answer)
 
@@ -189,8 +189,8 @@ def test_replacement_lists_its_moves_and_the_keys_left_out(operator: Client, sce
     form = operator.get(url)
     assert "4 keys first 2 of 3 second" in visible(form)
     text = visible(operator.post(url, filled(form) | typed, follow=True))
-    assert "Move of 2 keys: c leaves and d joins. Missing: this vertex's question to b, c and d." in text
-    assert "Move of 1 key, “other quorum”" in text
+    assert "Quorum change of 2 keys: c leaves and d joins. Missing: this vertex's question to b, c and d." in text
+    assert "Quorum change of the key “other quorum”" in text
     assert text.endswith("Keys that are left out has d d holds a share of this key already")
     assert operator.get(url, {"sent": "0" * 64}).status_code == 404
 

@@ -99,9 +99,13 @@ STATED: dict[str, tuple[str, dict[str, Any], list[str]]] = {
     "actions": (
         "allowed_actions",
         {"actions": ["sign", "refresh"]},
-        ["Only signatures and refreshes are allowed. It refuses reshares, exports, backups and deletions."],
+        ["Only signatures and refreshes are allowed. It refuses quorum changes, exports, backups and deletions."],
     ),
-    "server": ("external", SERVER, ["must approve each signature, reshare", SERVER["url"], pem(OURS).split("\n")[1]]),
+    "server": (
+        "external",
+        SERVER,
+        ["must approve each signature, quorum change", SERVER["url"], pem(OURS).split("\n")[1]],
+    ),
 }
 
 
@@ -201,19 +205,23 @@ RATE = {"name": "r", "kind": "rate", "parameters": {"calls": 1, "seconds": 1}}
 PREFIX = {"name": "r", "kind": "message_prefix", "parameters": {"prefixes": ["00"]}}
 # A policy without its name, a part of its text, and what must not be in it.
 POLICIES: dict[str, tuple[dict[str, Any], str, str]] = {
-    "no grants": (
+    "no permissions": (
         {"rules": [RATE], "allows": []},
         f"{BYPASS} these rules, so they are refused to API users.",
         "unless",
     ),
     "received": ({"rules": [RATE]}, "so they are refused to API users, unless the policy allows them.", "old share"),
-    "grants": ({"rules": [RATE], "allows": ["export", "reshare"]}, "Reshares and exports may bypass", "Reshares could"),
+    "grants": (
+        {"rules": [RATE], "allows": ["export", "reshare"]},
+        "Quorum changes and exports may bypass",
+        "Quorum changes could",
+    ),
     "deletion": ({"rules": [], "allows": [], "confirms_deletion": True}, "deleted without an operator", "confirm"),
     "empty": ({"rules": [], "allows": []}, "refuses nothing", "bypass"),
     "rules missing": ({"rules": [], "missing": "too large"}, "unknown: too large.", "refuses nothing"),
     "rules not sent": ({"rules": []}, "have not arrived", "refuses nothing"),
     "callers": ({"rules": [PREFIX], "callers": ["b", "c"]}, "The peers b and c may ask for signatures.", "once"),
-    "idle callers": ({"rules": [RATE], "callers": ["b"]}, "once a rule of this policy judges", "anything"),
+    "idle callers": ({"rules": [RATE], "callers": ["b"]}, "once a rule of this policy checks", "anything"),
     "waiver": ({"rules": [RATE], "callers": ["b"], "callers_sign_anything": True}, "signatures of anything", "once a"),
 }
 

@@ -40,27 +40,31 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "export": (f"{USER} export the whole private key of {KEY} to beta.", "can't be undone", [PUBLIC_KEY]),
     "backup": (f"{USER} make a backup of this vertex's share of {KEY}.", "can't be undone", [PUBLIC_KEY]),
     "delete": (f"{USER} delete this vertex's share of {KEY}.", "can't be brought back", QUORUMS[:1]),
-    "reshare": (f"{USER} reshare {KEY}: {CHANGE}.", "can't be taken back", [*QUORUMS, PUBLIC_KEY]),
+    "reshare": (f"{USER} change the quorum of {KEY}: {CHANGE}.", "can't be taken back", [*QUORUMS, PUBLIC_KEY]),
     "deletion": (f"{USER} delete this vertex's old share of {KEY}: {CHANGE}.", "can't be brought back", QUORUMS),
-    "move": (f"{USER} move 1 key: {CHANGE}.", "can't be undone", [*QUORUMS, f"Hot wallet {PUBLIC_KEY}", LIMIT]),
+    "move": (
+        f"{USER} change the quorum of 1 key: {CHANGE}.",
+        "can't be undone",
+        [*QUORUMS, f"Hot wallet {PUBLIC_KEY}", LIMIT],
+    ),
     "backups_destroyed": (
         f"This vertex asks to state that the old backups of {KEY} are destroyed.",
         "can't be taken back",
         [f"Hot wallet {PUBLIC_KEY} exported 1 time"],
     ),
     "supersede": (
-        f"{OPERATOR} let another reshare replace the hung reshare of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} let another quorum change replace the hung quorum change of {KEY}, in which {CHANGE}.",
         "discarded for good",
         QUORUMS,
     ),
-    "carry": (f"{OPERATOR} carry on the hung reshare of {KEY}, in which {CHANGE}.", "can't be undone", QUORUMS),
+    "carry": (f"{OPERATOR} carry on the hung quorum change of {KEY}, in which {CHANGE}.", "can't be undone", QUORUMS),
     "agree": (
-        f"{OPERATOR} ignore the alarm of the reshare of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} ignore the alarm of the quorum change of {KEY}, in which {CHANGE}.",
         "can't be undone",
         ["contradict each other were signed by beta"],
     ),
     "discard": (
-        f"{OPERATOR} destroy this vertex's new share from the aborted reshare of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} destroy this vertex's new share from the aborted quorum change of {KEY}, in which {CHANGE}.",
         "can't be brought back",
         QUORUMS,
     ),
@@ -113,12 +117,13 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "operator_groups": (
         f"{OPERATOR} put the operator viewer into the groups approver and viewer.",
         "decisions made until then stay",
-        ["Groups now viewer"],
+        ["Groups viewer approver and viewer"],
     ),
     "remove_passkeys": (f"{OPERATOR} remove 1 passkey of the operator viewer.", "can't be brought back", ["laptop"]),
     "start": (f"{OPERATOR} start this vertex again.", "stays signed", ["to be safe"]),
-    "peer": (f"{OPERATOR} accept bank as a new peer.", "stays signed", ["Digits", "It calls itself A Bank"]),
-    "resume_peer": (f"{OPERATOR} resume the suspended peer beta.", "stays signed", ["Digits"]),
+    "peer": (f"{OPERATOR} accept bank as a new peer.", "stays signed", ["Fingerprint", "It calls itself A Bank"]),
+    "peers": (f"{OPERATOR} accept bank and fund as new peers.", "stays signed", ["Fingerprint of fund"]),
+    "resume_peer": (f"{OPERATOR} resume the suspended peer beta.", "stays signed", ["Fingerprint"]),
 }
 
 
@@ -191,20 +196,24 @@ VARIANTS: dict[str, tuple[Callable[[KeyShare], Decision], str, list[str]]] = {
     "a stranger calls itself like a peer": (
         lambda key: cases.move([key], "abx", "bgx", x="delta"),
         f"gamma leaves and {NO_PEER} (it calls itself “delta”) joins.",
-        ["00000", "Compare its digits"],
+        ["00000", "compare the fingerprint"],
     ),
-    "the reshare of a move has the names of its party lists": (
+    "the quorum change of a quorum change has the names of its holder lists": (
         in_move,
         f"gamma leaves and {NO_PEER} (it calls itself “delta”) joins.",
         [IDS["x"]],
     ),
-    "a peer leaves without a party list": (lambda key: cases.move([key], listed="bd"), f"{CHANGE}.", QUORUMS),
-    "a paused move": (lambda key: paused(cases.move([key])), f"continue the paused move of 1 key: {CHANGE}.", []),
+    "a peer leaves without a holder list": (lambda key: cases.move([key], listed="bd"), f"{CHANGE}.", QUORUMS),
+    "a paused quorum change": (
+        lambda key: paused(cases.move([key])),
+        f"continue the paused quorum change of 1 key: {CHANGE}.",
+        [],
+    ),
     "this vertex leaves": (lambda key: cases.deletion(key, "bgd"), "alpha (this vertex) leaves and delta joins.", []),
     "two leave": (lambda key: cases.reshare_call(key, "ad"), "beta and gamma leave; delta joins.", []),
     "only the threshold changes": (
         lambda key: cases.reshare_call(key, "abg", 3),
-        "no vertex leaves or joins; the threshold goes from 2 to 3.",
+        "no vertex leaves or joins; the number needed to sign goes from 2 to 3.",
         [],
     ),
     "this vertex joins": (
@@ -226,7 +235,7 @@ VARIANTS: dict[str, tuple[Callable[[KeyShare], Decision], str, list[str]]] = {
     "a policy is detached": (
         lambda key: cases.asked("policy_of_key", cases.changed(key, policy=cases.policy("Old")).id, policy_id=None),
         f"take the policy “Old” away from {KEY}.",
-        ["New policy none"],
+        ["Whole policy afterwards none"],
     ),
     "a key's name is text, and can't end its quotation": (
         lambda key: cases.call(cases.changed(key, name="<i>x”: {0}"), "backup"),
@@ -249,10 +258,10 @@ def test_sentence_states_the_change(
 def test_move_lists_its_keys_and_those_that_it_leaves_out(key: KeyShare) -> None:
     erased = cases.new_key("<b>Old", gid=b"\x33" * 32, state="superseded")
     text = unfolded(page_of(cases.move([key, erased])))
-    assert f"move 1 key: {CHANGE}" in text
-    facts, _, advice = text.partition("As things stand now")
+    assert f"quorum of 1 key: {CHANGE}" in text
+    advice, _, facts = text.partition("What changes")
     assert (f"Keys Hot wallet {PUBLIC_KEY} " in facts, "<b>Old" in facts) == (True, False)
-    assert f"Left out <b>Old {PUBLIC_KEY} " in advice
+    assert f"as things stand now: Left out <b>Old {PUBLIC_KEY} " in advice
     assert "No rule limits what is signed: 1 key." in text
 
 
@@ -265,7 +274,7 @@ def test_past_decision_has_no_deadline(key: KeyShare) -> None:
 
 def test_page_without_a_proposal_asks_the_reader(key: KeyShare) -> None:
     answer = client_of("approver").get(f"/console/audit/decision/about/supersede/{cases.reshare(key).id}/")
-    assert visible(answer, "h1").startswith("Do you want to let another reshare replace")
+    assert visible(answer, "h1").startswith("Do you want to let another quorum change replace")
 
 
 def test_more_decisions_need_no_more_queries(key: KeyShare) -> None:
@@ -319,7 +328,7 @@ def test_pages_of_a_deletion_and_its_reshare_name_the_vertices(key: KeyShare) ->
     assert visible(page, "h1") == f"The old share of {KEY} at gamma waits for approval: {CHANGE}."
 
     page = client.get(f"/console/reshare/reshare/{row.pk}/change/")
-    assert visible(page, "h1") == f"Reshare of {KEY}: {CHANGE}."
+    assert visible(page, "h1") == f"Quorum change of {KEY}: {CHANGE}."
     assert "Missing: the new shares of alpha (this vertex), beta and delta." in visible(page)
     assert [each for each in (cases.RID.hex(), cases.GID.hex(), "vtx1") if each in unfolded(page)] == []
     assert CHANGE in visible(client.get("/console/reshare/reshare/"), "table")

@@ -122,7 +122,7 @@ def test_many_policies_need_one_query(django_assert_num_queries: DjangoAssertNum
 def test_change_of_a_policy_warns_only_of_the_asset_whose_limit_ends() -> None:
     looser = policy(PAYOUTS | {"assets": [TOKEN, FEES | {"max_per_day": str(10**18)}]})
     (warning,) = change_warnings(policy(PAYOUTS), looser, of_key=True)
-    assert ("at most 12,500 USDC a payment" in warning, "Payroll" in warning) == (True, False)
+    assert ("at most 12,500 USDC a payment" in warning.text, "Payroll" in warning.text) == (True, False)
 
 
 def test_numbers_in_words() -> None:

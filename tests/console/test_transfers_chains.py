@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 
 from console.chains.table import hints_of
-from console.pages.spending import daily_limits
+from console.pages.spending import daily_limits, rules_of
 from console.toolkit.forms.rules import EthereumForm
 from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.rules import rule_sentences
@@ -147,8 +147,8 @@ def test_sentences_state_only_what_concerns_the_rules_chains() -> None:
 def test_keys_page_has_the_limits_of_the_assets_that_it_can_hold(alice: Api) -> None:
     key = stored_key(alice, "bip340")
     bind(key, rule("transfers", assets=[COIN, SOL, BTC | {"max_per_day": "50000000"}]))
-    heading, limit = map(str, daily_limits(key))
-    assert ("on Bitcoin" in heading, "0.5 BTC" in limit) == (True, True)
+    [row] = daily_limits(key, rules_of(key))
+    assert (row.asset, row.limit) == ("BTC on Bitcoin", "0.5 BTC")
 
 
 def test_form_of_the_rule_ethereum_offers_only_its_chains() -> None:

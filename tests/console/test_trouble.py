@@ -74,7 +74,7 @@ def test_health_shows_a_siem_if_there_is_one(monkeypatch: pytest.MonkeyPatch, ba
 
 def test_typed_name_does_not_pass_for_a_peer() -> None:
     trouble = Trouble([lateness.Late(TypedName("beta"), "slow", 1, None)])
-    assert trouble.health(stopped=False)[1] == ("Other parties", "slow in the last hour: “beta”", "warn")
+    assert trouble.health(stopped=False)[1] == ("Other holders", "slow in the last hour: “beta”", "warn")
     assert trouble.of_peer("beta").late == []
 
 

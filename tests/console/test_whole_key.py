@@ -73,26 +73,26 @@ def test_page_shows_the_total_of_all_of_todays_holders_and_what_is_left(scene, o
     joined = {"role": "joining", "moved": MovedKey.objects.get(), "completed_at": timezone.now() - timedelta(days_ago)}
     Reshare.objects.create(user=share.user, identity=share.identity, new_share=share, **quorums, **joined)
     text = visible(operator.get(page_url(share)))
-    assert f"Can be spent in a day {total} ETH in all" in text
-    assert "Today at this vertex: 9 ETH spent, 1 ETH left" in text
+    assert f"All holders together, with equal limits: {total} ETH" in text
+    assert "Spent today Left today ETH on Ethereum (chain 1) 10 ETH 9 ETH 1 ETH" in text
 
 
 def test_decision_names_the_new_caller_and_the_days_total(scene, operator):
     scene.signs_for(b="a", c="a", d=None)
     text = unfolded(operator, scene.waiting("move", "initiator", policy=ten_a_day()))
-    assert "Afterwards b can get signatures without this vertex" in text
-    assert "An older release signs for all parties" in text
-    assert "If each holder allows 10 ETH: 20 ETH on the day of the move, and 15 ETH on later days" in text
+    assert "Afterwards b could get payments signed without you" in text
+    assert "It is not known whose requests d will sign" in text
+    assert "if each signs up to 10 ETH 15 ETH 15 ETH, but 20 ETH on the day of the change" in text
 
 
 def test_initiator_reads_before_any_erasure_that_the_joiner_will_not_sign(scene, operator):
-    assert "no peer gets a signature from d" in unfolded(operator, scene.waiting("move", "initiator"))
+    assert "d will accept nobody's requests" in unfolded(operator, scene.waiting("move", "initiator"))
 
 
 @pytest.mark.parametrize("kind", ["key", "move"])
 def test_operators_must_choose_where_the_defaults_sign_for_nobody(scene, operator, kind):
     plan = scene.waiting(kind, "joining")
-    assert "Nothing was decided: change the terms first" in confirm(operator, plan)
+    assert "Nothing was decided: change the settings first" in confirm(operator, plan)
     set_terms(operator, plan, no_callers="on")
     confirm(operator, plan)
     scene.step(plan)

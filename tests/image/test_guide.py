@@ -112,7 +112,7 @@ def _accept_card(pages: dict[str, Page], company: Installation, other: Installat
     pages["ann"].goto("/console/peers/peer/")
     pages["ann"].fill("textarea[name=card]", card)
     pages["ann"].fill("input[name=name]", other.directory.name)
-    pages["ann"].click("button:has-text('Compare the digits')")
+    pages["ann"].click("button:has-text('Go to the decision')")
     pages["ben"].goto("/console/")
     pages["ben"].click("a[href*='/about/peer/']")
     for person, outcome in (("ann", "Proposed: another operator"), ("ben", "The card is accepted.")):

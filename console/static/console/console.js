@@ -58,3 +58,13 @@ document.addEventListener("DOMContentLoaded", () => {
     };
     setTimeout(again, part.dataset.refresh * 1000);
 });
+
+// The style sheet shows one panel of a page with tabs. This marks its tab.
+function markTab() {
+    const panel = document.getElementById(location.hash.slice(1))?.closest(".vx-panels > *") ?? document.querySelector(".vx-panels > *");
+    for (const tab of document.querySelectorAll(".vx-panel-tabs a")) {
+        tab.ariaCurrent = tab.hash === `#${panel.id}` ? "true" : null;
+    }
+}
+document.addEventListener("DOMContentLoaded", markTab);
+window.addEventListener("hashchange", markTab);

@@ -38,7 +38,7 @@ class DecisionForm(forms.Form):
     """The operator's answer. The checkbox `acknowledged` appears only if there is a condition to confirm."""
 
     statement_hash = forms.RegexField(r"\A[0-9a-f]{64}\Z", widget=forms.HiddenInput)
-    reason = _Lines(max_length=1000, widget=UnfoldAdminTextareaWidget(attrs={"rows": 3}))
+    reason = _Lines(max_length=1000, widget=UnfoldAdminTextareaWidget(attrs={"rows": 2}))
     password = forms.CharField(
         max_length=4096,
         strip=False,
@@ -52,7 +52,7 @@ class DecisionForm(forms.Form):
     accept_kit_risk = forms.BooleanField(
         required=False,
         widget=UnfoldBooleanWidget,
-        label="Accept that former parties, or fewer companies than the new threshold, can recover a key from its kit",
+        label="Accept that former holders, or fewer companies than the new threshold, can recover a key from its kit",
     )
     exports_destroyed = forms.BooleanField(
         required=False,

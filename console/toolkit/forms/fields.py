@@ -43,16 +43,20 @@ class Text(forms.CharField):
     widget = forms.TextInput(attrs={"class": "vx-input", "autocomplete": "off", "spellcheck": "false"})
 
 
-class Name(Text):
-    """The name of a rule or policy. Invisible characters are refused, because two names could then look the same."""
-
-    def __init__(self) -> None:
-        super().__init__(label="Name", max_length=MAX_NAME)
+class Printable(Text):
+    """One line that other people read. Invisible characters are refused, because two texts could then look the same."""
 
     def validate(self, value: str) -> None:
         super().validate(value)
         if fault := name_fault(value):
-            raise ValidationError(f"The name {fault}. Type it again.")
+            raise ValidationError(f"The {str(self.label).lower()} {fault}. Type it again.")
+
+
+class Name(Printable):
+    """The name of a key, rule or policy."""
+
+    def __init__(self) -> None:
+        super().__init__(label="Name", max_length=MAX_NAME)
 
 
 class Number(Text):

@@ -33,7 +33,7 @@ class _Days(Text):
 
 
 def _confirms_refresh() -> Tick:
-    hint = "Otherwise each refresh waits for operators. This grant counts only in a key's own policy."
+    hint = "Otherwise each refresh waits for operators. This permission counts only in a key's own policy."
     return Tick("Delete old shares without an operator, but only in a refresh", hint)
 
 
@@ -51,14 +51,14 @@ class PolicyForm(ServiceForm):
     rules = Several("Rules", {}, required=False, help_text="A call must pass all of them.")
     no_rules = Tick("No rules: this policy refuses nothing")
     allows = Several(
-        "Grants",
+        "Permissions",
         {action: f"{NOUNS[action][1].capitalize()} may bypass the rules" for action in Policy.GRANTED},
         required=False,
         help_text="These actions give the key to a holder that can sign without the rules.",
     )
     confirms_deletion = Tick(
         "Delete old shares without an operator",
-        "This also covers reshares that change the quorum. It counts only in a key's own policy.",
+        "This also covers quorum changes. It counts only in a key's own policy.",
     )
     confirms_refresh = _confirms_refresh()
     refresh_every_days = _Days()
@@ -66,11 +66,11 @@ class PolicyForm(ServiceForm):
         "Peers that may ask for signatures",
         {},
         required=False,
-        help_text="They need a rule that judges what is signed: about Ethereum transactions or the beginning of "
+        help_text="They need a rule that checks what is signed: about Ethereum transactions or the beginning of "
         "messages, an operator's approval of signatures, or a rule server.",
     )
     callers_sign_anything = Tick(
-        "These peers need no such rule", "This waiver lets them have anything signed that no rule refuses."
+        "These peers need no such rule", "This lets them have anything signed that no rule refuses."
     )
 
     def __init__(self, data: Any, ticked: Collection[str]) -> None:
@@ -102,7 +102,9 @@ class PolicyForm(ServiceForm):
             both = "You ticked rules and “No rules”. Choose one."
             self.add_error("rules", both if given["no_rules"] else "Tick at least one rule, or “No rules”.")
         if given["callers_sign_anything"] and given.get("callers") == []:
-            self.add_error("callers_sign_anything", "No peer is ticked. Tick one, or do without the waiver.")
+            self.add_error(
+                "callers_sign_anything", "No peer is ticked. Tick one, or do without the permission to sign anything."
+            )
 
     def save(self, actor: str) -> Policy:
         """Store the policy of a valid form. Raise ApiError if the service refuses it."""

@@ -47,7 +47,7 @@ class NewKeyForm(TermsForm):
         self.fields["user_id"].error_messages["required"] = "Choose the API user whose software will use the key."
         self.fields["callers"].help_text = (
             "All vertices are asked to sign for this vertex, and for the peers that you tick. "
-            "They do so by default only if your policy or the owner's has a rule that judges what is signed."
+            "They do so by default only if your policy or the owner's has a rule that checks what is signed."
         )
 
     def default_owner(self, initiator: str) -> str | None:
@@ -89,14 +89,14 @@ class QuorumForm(RequestForm):
             "threshold": Number(label="Threshold", help_text=_THRESHOLD),
             "absent": vertices_field(
                 "Absent: vertices that leave, and refuse or are gone",
-                others | {party: f"{NO_PEER}, with the party {party}" for party in self._strangers},
+                others | {party: f"{NO_PEER}, with the id {party}" for party in self._strangers},
                 _ABSENT,
             ),
             "callers": vertices_field(
                 "Propose the vertices that may ask for signatures",
                 offered,
-                "If you tick none, a joining vertex signs for those for which all present holders sign. "
-                "It can ask itself only if it replaces one vertex that can.",
+                "If you tick none, a company that joins accepts requests from those who may ask all holders today. "
+                "If it replaces one company, it gets that company's permissions.",
             ),
         }
 

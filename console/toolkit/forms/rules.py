@@ -234,14 +234,14 @@ class HashAlgorithmsForm(RuleForm):
     purpose = "Limit the hashes of ECDSA signatures."
 
     algorithms = Several(
-        "Allow only", {name: name for name in HASH_ALGOS} | {"none": "none: the caller sends any hash"}
+        "Allow only", {name: name for name in HASH_ALGOS} | {"none": "none: the requester sends any hash"}
     )
 
 
 class RuleServerForm(RuleForm):
     kind = Rule.EXTERNAL
     title = "A rule server"
-    purpose = "Let a server of yours approve each call. It must refuse reshares, exports and backups itself."
+    purpose = "Let a server of yours approve each call. It must refuse quorum changes, exports and backups itself."
 
     url = Text(label="The server's URL", max_length=MAX_URL)
     pubkey = forms.CharField(

@@ -24,9 +24,13 @@ _FIELD = re.compile(r"(?:\A|(?<=: ))([a-z_]+): ")
 _WORDS = {
     "ame it in `absent`": "ame it as absent",
     "set accept_kit_risk": "tick the exception",
-    "set callers_sign_anything": "tick the waiver",
-    "Name peers in `callers`, or leave it out": "Tick peers, or do without the waiver",
-    "callers_sign_anything": "the waiver",
+    "set callers_sign_anything": "tick the permission to sign anything",
+    "Name peers in `callers`, or leave it out": "Tick peers, or do without the permission to sign anything",
+    "callers_sign_anything": "the permission to sign anything",
+    " parties, use": " holders, use",
+    " parties must deal it and delete their shares": " holders must take part",
+    "would judge": "would check",
+    "there are no callers": "no peer may ask",
     "`": "",
 }
 
@@ -135,18 +139,18 @@ class TermsForm(RequestForm):
                 "Policy",
                 Policy,
                 "no policy of this vertex",
-                "If the key gets further rules or other callers, it has a copy of this policy.",
+                "If the key gets further rules or other permissions, it has a copy of this policy.",
             ),
             "take_rules": Tick("Take the rules that the other vertices pass on", "They apply beside the policy."),
             "callers": vertices_field(
                 "Peers that may ask for signatures",
                 {name: name for name in members.names(vertex for vertex in quorum if vertex in members.peers)},
                 "If you tick none: those that the policy names, or else the default that the decision shows. "
-                "They can ask only if a rule judges what is signed.",
+                "They can ask only if a rule checks what is signed.",
             ),
             "no_callers": Tick("No peer may ask for signatures"),
             "callers_sign_anything": Tick(
-                "Waiver: peers need no rule that judges what is signed",
+                "Permission to sign anything: peers need no rule that checks what is signed",
                 "It lets them have anything signed that no rule refuses.",
             ),
             "keys_a_day": _KeysADay(

@@ -78,6 +78,7 @@ class ReadOnlyAdmin(ModelAdmin):
     known_values: ClassVar[Mapping[str, Collection[str]]] = {}  # the choices of each `KnownValuesFilter`
 
     empty_text = "Rows appear here by themselves."
+    order_text = ""  # the words for the list's default order, if its first field doesn't explain it
     who_adds = "No role can add this in the console."  # the text for an operator who may not add a row
 
     def ids_in(self, row: Any) -> Iterable[str]:

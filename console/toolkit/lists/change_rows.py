@@ -19,7 +19,7 @@ from reshare.models import Move, MovedKey, Reshare
 
 Change = Move | Plan | Reshare | KeyShare
 Position = tuple[datetime, UUID]
-KINDS = {"move": "moves", "refresh": "refreshes and reshares", "key": "new keys", "kit": "recovery kits"}
+KINDS = {"move": "quorum changes", "refresh": "refreshes and single changes", "key": "new keys", "kit": "recovery kits"}
 
 
 @dataclass(frozen=True, slots=True)

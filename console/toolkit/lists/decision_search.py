@@ -9,6 +9,7 @@ from audit.searching import pattern, spellings, stored_id, whole_pattern
 from audit.services.decisions import DECISION_KINDS
 from keys.models import ApiUser, NamedAddress, Operator
 from peers.models import Peer
+from peers.services.accepting import AcceptPeers
 
 _ROLES = ("", "operator:", "peer:", "user:", "custodian:")
 
@@ -27,4 +28,5 @@ def decisions_for(text: str) -> Q:
     )
     found = Q(pk__in=[*uuids_in(forms), *stating.values_list("pk", flat=True)])
     found |= Q(kind__in=list(DECISION_KINDS), subject__in=names)
+    found |= Q(kind=AcceptPeers.name, arguments__cards__has_any_keys=[name.removeprefix("peer:") for name in names])
     return found | Q(asked_by__in=names) | Q(proposed_by__in=names) | Q(decided_by__in=names)

@@ -19,7 +19,7 @@ State = Reshare.State
 # The words and the tone for each reason why an old share still exists.
 REMAINING = {
     "overdue": ("overdue", "bad"),
-    "due": ("being erased", "busy"),
+    "due": ("not erased yet", "busy"),
     "in_use": ("still in use", "gone"),
     "lost": ("lost with its vertex", "warn"),
 }

@@ -78,7 +78,7 @@ class Trouble:
             signing = (f"{self.failed} in the last hour", "bad")
         else:
             signing = ("none failed in the last hour", "good") if self.known else unknown
-        return [("Signatures", *signing), ("Other parties", *(self._parties() if self.known else unknown))]
+        return [("Signatures", *signing), ("Other holders", *(self._parties() if self.known else unknown))]
 
     def _parties(self) -> tuple[str, str]:
         for how, tone in (("missing", "bad"), ("slow", "warn")):

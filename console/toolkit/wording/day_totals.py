@@ -5,7 +5,7 @@ from functools import partial
 from typing import Any
 
 from console.toolkit.wording.assets import NamedAsset
-from console.toolkit.wording.labels import Fact
+from console.toolkit.wording.labels import Change
 from console.toolkit.wording.rules import book_for
 from keys.address_book.book import Book
 from keys.policies.builtin import KINDS
@@ -24,21 +24,22 @@ def day_total(limit: int, holders: int, threshold: int) -> int:
 
 
 def totals_of_move(
-    policies: Iterable[Mapping[str, Any] | None], *, that_day: tuple[int, int], afterwards: tuple[int, int]
-) -> Iterator[Fact]:
+    policies: Iterable[Mapping[str, Any] | None],
+    *,
+    before: tuple[int, int],
+    that_day: tuple[int, int],
+    afterwards: tuple[int, int],
+) -> Iterator[Change]:
     """Yield the totals of a move, if a statement's policies have daily limits. Each pair has holders and threshold."""
     rules = [rule for policy in policies if policy for rule in policy["rules"] if "parameters" in rule]
-    book = book_for(rules)
-    totals = {
-        f"If each holder allows {text(limit)}: {text(day_total(limit, *that_day))} on the day of the move, "
-        f"and {text(day_total(limit, *afterwards))} on later days.": None
-        for rule in rules
-        for limit, text in _daily_limits(rule, book)
-    }
-    if totals:
-        more = [f"Likewise under {len(totals) - _LISTED} more limits."] if len(totals) > _LISTED else []
-        why = f"That day has {that_day[0]} holders, each with its own count. Holders with higher limits allow more."
-        yield "can be spent in a day", " ".join([*list(totals)[:_LISTED], *more, why])
+    book, rows = book_for(rules), dict[Change, None]()
+    for limit, text in (found for rule in rules for found in _daily_limits(rule, book)):
+        old, first_day, new = (text(day_total(limit, *quorum)) for quorum in (before, that_day, afterwards))
+        label = f"most that all holders together can pay in a day, if each signs up to {text(limit)}"
+        rows[Change(label, old, new if first_day == new else f"{new}, but {first_day} on the day of the change")] = None
+    yield from list(rows)[:_LISTED]
+    if len(rows) > _LISTED:
+        yield Change(f"{len(rows) - _LISTED} more daily limits", "as in the rules", "changed in the same proportion")
 
 
 def _daily_limits(rule: Mapping[str, Any], book: Book) -> Iterator[tuple[int, Callable[[int], str]]]:

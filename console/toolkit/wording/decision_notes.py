@@ -18,7 +18,7 @@ from vertex.errors import ApiError
 
 KINDS_OF_REQUESTS = (NewKey.name, PlannedMove.name, MakeKit.name)
 _AT_A_JOINER = (
-    "This vertex gets shares of these keys. Compare the digits of each vertex that you don't know yet with its "
+    "This vertex gets shares of these keys. Compare the fingerprint of each vertex that you don't know yet with its "
     "operators."
 )
 _ENDS: dict[str, str] = {

@@ -3,13 +3,22 @@
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
+from audit.risks import Risk, caution, danger
 from console.toolkit.wording.labels import Text, bold, whole
+from keys.address_book.wording import Wording
 from keys.chains.phrases import Address, InBrackets, Name, Phrase, Quoted, made_visible
 
 
 def html(phrase: Phrase) -> SafeString:
     """Return a phrase as HTML."""
     return format_html_join("", "{}", ((_part(part),) for part in phrase))
+
+
+def effect_warnings(wording: Wording) -> list[Risk]:
+    """Return the warnings about what a signature would do."""
+    advice = "Reject, unless the person who asks confirms this to you."
+    grave = wording.grave_warnings()
+    return [(danger if phrase in grave else caution)(html(phrase), advice) for phrase in wording.warnings()]
 
 
 def callers_box(text: str) -> SafeString:

@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from types import MappingProxyType
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
@@ -12,6 +12,15 @@ from audit.names import ReportedName, TypedName
 
 Text = SafeString | str  # HTML, or plain text that templates escape
 Fact = tuple[Text, Text]  # a label and a value
+
+
+class Change(NamedTuple):
+    """A fact before and after a decision."""
+
+    label: Text
+    before: Text
+    after: Text
+
 
 # Each state's colour, as a class of the style sheet (`vx-good`). Other states are grey.
 TONES = {
@@ -49,6 +58,14 @@ TONES = {
     "reverted": "bad",
     "open": "good",
 }
+# The states whose names in the API need the glossary.
+_PLAIN_STATES = {
+    "quarantined": "not active yet",
+    "retiring": "being replaced",
+    "parked": "set aside",
+    "clean": "finished",
+    "taken": "approved",
+}
 _HEAD, _TAIL = 10, 6
 _TYPED = "unverified"  # the remark after a name that an operator typed
 # A name can look like any word, so only the words with which the vertex's own messages begin get a capital.
@@ -61,9 +78,14 @@ _AFTER_A_NAME = "and|can|cannot|did|does|doesn't|gave|has|holds|is|may|must|refu
 _OWN_WORD = re.compile(rf"(?:{'|'.join(_OPENINGS)}) |a (?!(?:{_AFTER_A_NAME})\b)\w")  # a vertex may have the name `a`
 
 
+def plain_state(state: str) -> str:
+    """Return the console's words for a state of the API."""
+    return _PLAIN_STATES.get(state, state)
+
+
 def badge(text: str, tone: str = "") -> SafeString:
     """Return a state as a coloured label. Without `tone` the text determines the colour."""
-    return format_html('<span class="vx-badge vx-{}">{}</span>', tone or TONES.get(text, "gone"), text)
+    return format_html('<span class="vx-badge vx-{}">{}</span>', tone or TONES.get(text, "gone"), plain_state(text))
 
 
 def bold(name: str) -> SafeString:

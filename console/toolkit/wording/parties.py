@@ -8,9 +8,11 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from audit.names import ReportedName, TypedName
-from console.toolkit.wording.labels import Fact, Text, bold, joined, whole
+from audit.risks import Risk, danger
+from console.toolkit.wording.labels import Change, Fact, Text, bold, joined, whole
 from mpc.identity import encode_keygen_id
 
+QUORUM = "needed to sign"  # the label of a quorum
 NO_PEER = "a vertex that is no peer"
 UNVERIFIED = "an unverified vertex"  # for an old share: an absent peer can't prove its parties, so it may be a peer's
 
@@ -86,7 +88,7 @@ def change_text(
     changed = sorted({(old, new) for old, new in thresholds if old != new})
     if changed:
         steps = " or ".join(f"from {old} to {new}" for old, new in changed)
-        parts.append(f"the threshold goes {steps}")
+        parts.append(f"the number needed to sign goes {steps}")
     simple = len(leaving) == len(joining) == 1 and not changed
     return joined(parts) if simple else format_html_join("; ", "{}", zip(parts))
 
@@ -97,14 +99,29 @@ def change_of(old: Sequence[str], new: Sequence[str], thresholds: tuple[int, int
     return change_text(leaving, [names.get(party) for party in new if party not in old], [thresholds])
 
 
-def stranger_warnings(joining: Iterable[str], names: Mapping[str, str]) -> list[Text]:
+def quorum_change(
+    old: Sequence[str], new: Sequence[str], thresholds: tuple[int, int], names: Mapping[str, str]
+) -> Change:
+    """Return both quorums, given their keygen ids. Vertices without names can differ although their words are equal."""
+    before = quorum_text(thresholds[0], list(map(names.get, old)))
+    after = quorum_text(thresholds[1], list(map(names.get, new)))
+    is_hidden = before == after and set(old) != set(new)
+    return Change(QUORUM, before, format_html("{}, with other holders", after) if is_hidden else after)
+
+
+def stranger_warnings(joining: Iterable[str], names: Mapping[str, str]) -> list[Risk]:
     """Return a warning for each of these parties whose vertex is not verified."""
-    text = "A share goes to {}. No peer has proved that it holds this party, so compare the id with its operators: {}"
-    strangers = [party for party in joining if not is_verified(names.get(party))]
-    return [format_html(text, vertex_label(names.get(party)), whole(party)) for party in strangers]
+    return [
+        danger(
+            format_html("A share goes to {}.", vertex_label(names.get(party))),
+            format_html("Call the company that should get it, and compare this id: {}", whole(party)),
+        )
+        for party in joining
+        if not is_verified(names.get(party))
+    ]
 
 
 def party_ids(parties: Iterable[str], names: Mapping[str, str]) -> list[Fact]:
     """Return the keygen id of each party, as facts to fold away."""
     labels = {party: vertex_label(names.get(party)) for party in parties}
-    return [(format_html("Party of {}", label), whole(party)) for party, label in labels.items()]
+    return [(format_html("Id of {}", label), whole(party)) for party, label in labels.items()]

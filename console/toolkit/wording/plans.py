@@ -7,12 +7,15 @@ from django.conf import settings
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
+from audit.names import ReportedName
 from console.toolkit.wording.labels import Text, badge, counted, joined, quoted
 from console.toolkit.wording.parties import change_text, quorum_text, vertex_label, vertex_labels
 from keys.models import Scheme
 from peers.plans import facts
+from peers.plans.content import PlanContent
 from peers.plans.members import STRANGER
 from peers.plans.state import PlanState
+from peers.selectors import NAME
 
 
 class _Outcome(NamedTuple):
@@ -36,7 +39,12 @@ _OUTCOMES = {
     "cancelled": _Outcome("has cancelled it", "gone"),
     "withdrawn": _Outcome("no longer asked", "gone"),
 }
-SKIPPED = "moved without this vertex"
+# The console's words for `peers.kits.decision.COST`, which can't change, because open decisions bind it.
+KIT_COST = (
+    "Enough custodians can take all funds with the kit, without any vertex, policy or approval. "
+    "Nothing revokes a kit, except paying the funds to a new key."
+)
+SKIPPED = "done without this vertex"
 # The causes of an end that is no failure.
 _ENDS = {"cancelled": "cancelled", "went_on": SKIPPED, "finished": "reported as done"}
 UNERASED = "old shares remain"
@@ -66,6 +74,16 @@ def listed(names: Iterable[str]) -> SafeString:
     return joined(vertex_labels(known(names)))
 
 
+def with_reported_names(about: Mapping[str, Any], content: PlanContent) -> Mapping[str, Any]:
+    """Return a result of `facts.quorums_of` in which absent vertices that are no peers have the initiator's names."""
+    names = [name for name in content.absent_names.values() if NAME.fullmatch(name) and name not in about["absent"]]
+    if not names or not len(names) == about["absent"].count(STRANGER) == about["leaving"].count(STRANGER):
+        return about
+    reported = [ReportedName.of(name, about["initiator"]) for name in names]
+    named = {side: [*(name for name in about[side] if name != STRANGER), *reported] for side in ("leaving", "absent")}
+    return {**about, **named}
+
+
 def old_quorum(about: Mapping[str, Any]) -> SafeString:
     """Return the old quorum of a result of `facts.quorums_of`."""
     return quorum_text(about["old_threshold"], known([*about["staying"], *about["leaving"]]))
@@ -78,7 +96,7 @@ def new_quorum(about: Mapping[str, Any]) -> SafeString:
 
 def move_text(about: Mapping[str, Any], titles: Sequence[str]) -> SafeString:
     """Return the keys of a move and its change, such as "3 keys: c leaves and d joins"."""
-    keys = format_html("1 key, {}", quoted(titles[0])) if len(titles) == 1 else counted(len(titles), "key")
+    keys = format_html("the key {}", quoted(titles[0])) if len(titles) == 1 else counted(len(titles), "key")
     thresholds = [(about["old_threshold"], about["new_threshold"])]
     return format_html("{}: {}", keys, change_text(known(about["leaving"]), known(about["joining"]), thresholds))
 
@@ -112,10 +130,10 @@ def kit_text(titles: Sequence[str], threshold: int, custodians: int) -> SafeStri
 
 def heading_of(state: PlanState) -> SafeString:
     """Return the sentence about what a plan changes."""
-    about, keys = facts.quorums_of(state), state.content.keys
+    about, keys = with_reported_names(facts.quorums_of(state), state.content), state.content.keys
     titles = list(map(facts.title_of, keys))
     if state.plan.kind == "move":
-        return format_html("Move of {}.", move_text(about, titles))
+        return format_html("Quorum change of {}.", move_text(about, titles))
     if state.plan.kind == "kit":
         plan = state.content
         return format_html("Recovery kit {}.", kit_text(titles, plan.kit_threshold, len(plan.custodians)))

@@ -1,4 +1,4 @@
-"""Warnings about what a key or an API user loses if another policy replaces its present one."""
+"""The differences between two policies, and warnings about what a key or an API user loses by the change."""
 
 from collections.abc import Iterator, Mapping
 from typing import Any
@@ -8,14 +8,22 @@ from django.db.models import Q
 from django.utils import timezone
 from django.utils.html import format_html
 
+from audit.risks import Risk, caution, danger, note
 from audit.services import PROPOSAL_LIFE
-from console.toolkit.wording.labels import Text, counted, quoted
+from console.toolkit.wording.labels import Change, Text, bold, counted, quoted
 from console.toolkit.wording.rule_kinds import Listing, actions_text, joined
-from console.toolkit.wording.rules import how_often, policy_sentences, printable, signed_by_warnings
+from console.toolkit.wording.rules import (
+    how_often,
+    policy_sentences,
+    printable,
+    sentences_html,
+    signed_by_warnings,
+)
 from keys.models import KeyShare
 from keys.policies.schedules import shortest
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.moves import LIFE
+from vertex_input.repeated_rules import RepeatedRules
 
 Content = Mapping[str, Any]
 _NO_POLICY: Content = {"rules": [], "allows": [], "confirms_deletion": False}
@@ -38,33 +46,66 @@ def _keys_in_open_moves(holder: UUID) -> int:
     return keys.exclude(facts__gid="").exclude(attempts__state__in=_COMMITTED).values("share").distinct().count()
 
 
-def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) -> Iterator[Text]:
+def policy_changes(now: Content | None, then: Content | None) -> Iterator[Change]:
+    """Yield the names of two results of `content_of`, each of their rules, and their permissions."""
+    before, after = _parts(now), _parts(then)
+    for label in before | after:
+        yield Change(label, before.get(label, "none"), after.get(label, "none"))
+
+
+def _parts(policy: Content | None) -> dict[Text, Text]:
+    if policy is None:
+        return {}
+    rules, overall = policy_sentences(policy)
+    by_rule: dict[Text, Text] = {
+        format_html("Rule {}", bold(name)): sentences_html(sentences) for name, sentences in rules
+    }
+    return {"policy": quoted(policy["name"]), **by_rule, "permissions": sentences_html(overall) or "none"}
+
+
+def unchecked_warnings(policy: Content, repeated: RepeatedRules | None = None) -> Iterator[Risk]:
+    """Yield the warning if only the rule `signed_by` checks what is signed."""
+    advice = "Add a rule with limits, unless you trust these keys with all funds."
+    return (caution(text, advice) for text in signed_by_warnings(policy, repeated))
+
+
+def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) -> Iterator[Risk]:
     """Yield the warnings about a change between two results of `content_of`."""
     now, then = now or _NO_POLICY, then or _NO_POLICY
-    yield from _ended_rules(now, then)
-    yield from signed_by_warnings(then)
+    yield from (caution(text, "Check that the remaining rules are enough.") for text in _ended_rules(now, then))
+    yield from unchecked_warnings(then)
     if granted := set(then["allows"]) - set(now["allows"]):
-        yield f"Newly granted: {actions_text(granted)} may bypass the rules about signatures."
+        text = f"New permission: {actions_text(granted)} may bypass the rules about signatures."
+        yield danger(text, "Give it only if you trust the key's API user with all funds.")
     if of_key and then["confirms_deletion"] and not now["confirms_deletion"]:
-        yield "Newly granted: old shares are deleted without an operator."
+        text = "New permission: old shares are deleted without an operator."
+        yield caution(text, "Give it only if nobody needs to check a new quorum first.")
     elif of_key and then.get("confirms_refresh") and not (now.get("confirms_refresh") or now["confirms_deletion"]):
-        yield "Newly granted: in a refresh, old shares are deleted without an operator."
+        text = "New permission: in a refresh, old shares are deleted without an operator."
+        yield note(text, "Give it if refreshes should run by themselves.")
     days_now, days = now.get("refresh_every_days"), then.get("refresh_every_days")
     if shortest(days_now, days) != days:
-        yield f"Fewer refreshes: {how_often(days)} instead of {how_often(days_now)}."
+        text = f"Fewer refreshes: {how_often(days)} instead of {how_often(days_now)}."
+        yield caution(text, "Check that this is often enough, because a stolen share is usable until the next one.")
     before, after = (set(policy.get("callers", ())) for policy in (now, then))
-    for peers, change in ((sorted(before - after), "no longer"), (sorted(after - before), "newly")):
-        if peers:
-            noun = "peers" if len(peers) > 1 else "peer"
-            yield f"The {noun} {joined(peers)} can {change} ask for signatures under this policy."
+    if losing := sorted(before - after):
+        yield note(f"{_peers(losing)} can no longer ask for signatures under this policy.", "Tell their operators.")
+    if gaining := sorted(after - before):
+        text = f"{_peers(gaining)} can newly ask for signatures under this policy."
+        yield caution(text, "Check that they may spend all that the rules allow.")
 
 
-def move_advice(now: Content | None, then: Content | None, *, holder: UUID, of_key: bool) -> Iterator[Text]:
-    """Yield a sentence if this change would take keys of a key or an API user (`holder`) out of an open move."""
+def _peers(names: list[str]) -> str:
+    return f"The {'peers' if len(names) > 1 else 'peer'} {joined(names)}"
+
+
+def move_advice(now: Content | None, then: Content | None, *, holder: UUID, of_key: bool) -> Iterator[Risk]:
+    """Yield a warning if this change would take keys of a key or an API user (`holder`) out of an open move."""
     is_change = _as_a_move_saw_it(now or _NO_POLICY) != _as_a_move_saw_it(then or _NO_POLICY)
     if is_change and (moving := _keys_in_open_moves(holder)):
         keys = "this key" if of_key else f"{counted(moving, 'key')} of this user"
-        yield f"An open move names {keys}. A key whose policy changes is left out of it, so ask for the move again."
+        text = f"An open quorum change names {keys}. A key whose policy changes is left out of it."
+        yield caution(text, "Wait for its end, or ask for it again afterwards.")
 
 
 def _as_a_move_saw_it(policy: Content) -> list[Any]:

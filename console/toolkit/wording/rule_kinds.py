@@ -13,7 +13,7 @@ from transactions.ethereum import checksum_address
 Parameters = Mapping[str, Any]
 NOUNS = {
     "sign": ("signature", "signatures"),
-    "reshare": ("reshare", "reshares"),
+    "reshare": ("quorum change", "quorum changes"),
     "refresh": ("refresh", "refreshes"),
     "export": ("export", "exports"),
     "backup": ("backup", "backups"),
@@ -78,7 +78,7 @@ def _hash_algorithms(parameters: Parameters) -> Iterator[str]:
     algorithms = list(dict.fromkeys(parameters["algorithms"]))
     yield f"ECDSA signatures must use the hash algorithm {joined(algorithms, 'or')}. Other schemes pass."
     if "none" in algorithms:
-        yield "With none, the caller sends a hash that it has made in any way."
+        yield "With none, the requester sends a hash that it has made in any way."
 
 
 def _message_prefix(parameters: Parameters) -> Iterator[str]:

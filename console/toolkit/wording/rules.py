@@ -100,6 +100,17 @@ def signed_by_warnings(content: Mapping[str, Any], repeated: RepeatedRules | Non
         yield "The keys that sign requests can get anything signed under this policy: no other rule checks messages."
 
 
+def is_ordinary(content: Mapping[str, Any], repeated: RepeatedRules | None = None) -> bool:
+    """Return whether a page may fold a policy away: readable rules check messages, and nothing evades them."""
+    try:
+        rules = [_written_out(rule, content, repeated) for rule in content["rules"]]
+        is_readable = all(_checked(rule["kind"], rule.get("parameters")) is not None for rule in rules)
+        checks = any(_judges(rule) for rule in rules if rule["kind"] != SignedBy.name)
+    except _MALFORMED:
+        return False
+    return is_readable and checks and not any(map(content.get, ("missing", "allows", "callers_sign_anything")))
+
+
 def _judges(rule: Mapping[str, Any]) -> bool:
     kind, checked = rule["kind"], _checked(rule["kind"], rule.get("parameters"))
     return checked is not None and (kind == Rule.EXTERNAL or KINDS[kind].judges_content(checked))
@@ -144,7 +155,7 @@ def _bypass_sentences(actions: Collection[str], rules: str, *, grants_known: boo
     if refused := set(actions) - {"reshare"}:
         yield f"{actions_text(refused).capitalize()} could bypass {rules}, so they are refused to API users{unless}."
     if "reshare" in actions:
-        yield f"Reshares could bypass {rules}, so operators must approve them{unless}."
+        yield f"Quorum changes could bypass {rules}, so operators must approve them{unless}."
 
 
 def _without_rules(content: Mapping[str, Any]) -> Iterator[str]:
@@ -176,9 +187,9 @@ def _grant_sentences(content: Mapping[str, Any], *, judged: bool) -> Iterator[st
         noun = "peers" if len(callers) > 1 else "peer"
         peers = f"The {noun} {joined(callers)} may ask for signatures"
         if content.get("callers_sign_anything"):
-            yield f"{peers} of anything that no rule refuses. No rule has to judge what is signed."
+            yield f"{peers} of anything that no rule refuses. No rule has to check what is signed."
         else:
-            yield f"{peers}." if judged else f"{peers}, once a rule of this policy judges what is signed."
+            yield f"{peers}." if judged else f"{peers}, once a rule of this policy checks what is signed."
 
 
 def _written_out(

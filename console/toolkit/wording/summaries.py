@@ -20,16 +20,17 @@ from audit.models import Decision
 from audit.names import names_of
 from audit.peer_names import keygen_ids_in
 from audit.prospects import warnings_about
-from audit.services.decisions import DECISION_KINDS, LIFE
-from console.toolkit.wording.labels import Fact, Text, bold, facts
+from audit.risks import Risk, ranked
+from audit.services.decisions import DECISION_KINDS, LIFE, REQUEST_REASON
+from console.toolkit.wording.labels import Change, Fact, Text, bold, facts
 
 log = structlog.get_logger()
 # The entries of statements that identify something for programs. A page folds them away, under these labels.
 _IDS = {
     "key_id": "key id",
     "gid": "id of the shares (gid)",
-    "rid": "id of the reshare (rid)",
-    "reshare": "id of the reshare here",
+    "rid": "id of the change (rid)",
+    "reshare": "id of the change here",
     "k": "ballot",
     "digest": "digest",
     "all_facts": "hash of the facts about all keys",
@@ -55,7 +56,7 @@ class Case:
     is_open: bool = True
     loaded: Any = None
     names: Mapping[str, str] = field(default_factory=dict)
-    prospects: Sequence[str] = ()  # the ledger's warnings
+    prospects: Sequence[Risk] = ()  # the ledger's warnings
 
     @classmethod
     def of(cls, decision: Decision) -> Self:
@@ -69,20 +70,31 @@ class Summary:
     """A summariser's result. Make each HTML text with `format_html`; a plain `str` is escaped.
 
     `wish` continues "… asks to", without a full stop. `final` is a sentence about what can't be undone. `warnings` must
-    be read with them. Only the decision's own page reads `facts`, `advice` and the folded `ids`, so generators may make
-    queries for them. That page also shows each entry of the statement that is not in `replaces`. `asked_by` replaces
-    the case's actor, and `until` can shorten its time.
+    be read with them. Only the decision's own page reads `changes`, `facts`, `advice`, and the folded `unchanged`
+    and `ids`, so generators may make queries for them. That page also shows each entry of the statement that is not in
+    `replaces`. `asked_by` replaces the case's actor, and `until` can shorten its time.
     """
 
     wish: Text
     final: Text
-    warnings: Sequence[Text] = ()
+    warnings: Sequence[Risk] = ()
     facts: Iterable[Fact] = ()
     ids: Iterable[Fact] = ()
     replaces: Collection[str] = ()
     asked_by: str = ""
     until: datetime | None = None
-    advice: Iterable[Text] = ()
+    advice: Iterable[Risk] = ()
+    changes: Iterable[Change] = ()
+    unchanged: Iterable[Fact] = ()
+
+
+class Sections(NamedTuple):
+    """The parts of a decision's page that cover its statement. The page folds `unchanged` and `ids` away."""
+
+    changes: list[Change]
+    facts: list[Fact]
+    unchanged: list[Fact]
+    ids: list[Fact]
 
 
 Summariser = Callable[[Case], Summary]
@@ -139,28 +151,42 @@ class DecisionTexts:
         return format_html("{} Deadline: {} UTC.", final, dateformat.format(until.astimezone(UTC), "j M Y, H:i"))
 
     @property
-    def warnings(self) -> Sequence[Text]:
-        """The sentences that a list shows with the heading."""
-        return [*self.case.prospects, *(self.summary.warnings if self.summary else ())]
+    def warnings(self) -> list[Risk]:
+        """The warnings that a list shows with the heading, the gravest first."""
+        return ranked([*(self.summary.warnings if self.summary else ()), *_unbound(self.case.prospects)])
 
-    def advice(self) -> list[Text]:
-        """Return the sentences about the present, which the statement doesn't bind. Call this once."""
-        return [*self.case.prospects, *(self.summary.advice if self.summary else ())]
+    def page_warnings(self) -> list[Risk]:
+        """Return all warnings for the decision's page, the gravest first. Call this once."""
+        risks = ranked([*self.warnings, *_unbound(self.summary.advice if self.summary else ())])
+        return risks if self.case.is_open else [risk._replace(advice="") for risk in risks]
 
-    def facts(self) -> tuple[list[Fact], list[Fact]]:
-        """Return the facts to read, and the ids to fold away. Together they cover the statement. Call this once."""
-        shown: list[Fact] = []
-        ids: list[Fact] = []
-        rest = dict(self.case.statement)
-        if self.summary is not None:
+    @property
+    def reason(self) -> Mapping[str, str] | None:
+        """The reason that the asking company has given, if any."""
+        return self.case.statement.get(REQUEST_REASON)
+
+    def sections(self) -> Sections:
+        """Return the rest of the page. Call this once."""
+        page = Sections([], [], [], [])
+        rest = {name: value for name, value in self.case.statement.items() if name != REQUEST_REASON}
+        if (summary := self.summary) is not None:
             try:
-                shown, ids = list(self.summary.facts), list(self.summary.ids)
-                rest = {name: value for name, value in rest.items() if name not in self.summary.replaces}
+                rows = list(summary.changes)
+                same = [(row.label, row.after) for row in rows if row.before == row.after]
+                changes = [row for row in rows if row.before != row.after]
+                page = Sections(changes, list(summary.facts), [*same, *summary.unchanged], list(summary.ids))
+                rest = {name: value for name, value in rest.items() if name not in summary.replaces}
             except _OTHER_FORM:
                 log.exception("statement_not_summarised", kind=self.case.kind)
         labels = {"user": "owner" if "key_id" in rest else "API user"}
-        shown += facts({labels.get(name, name): rest[name] for name in rest if name not in _IDS}, "", self.case.names)
-        return shown, [*ids, *facts({label: rest[name] for name, label in _IDS.items() if name in rest})]
+        others = {labels.get(name, name): rest[name] for name in rest if name not in _IDS}
+        page.facts.extend(facts(others, "", self.case.names))
+        page.ids.extend(facts({label: rest[name] for name, label in _IDS.items() if name in rest}))
+        return page
+
+
+def _unbound(risks: Iterable[Risk]) -> list[Risk]:
+    return [risk._replace(can_change=True) for risk in risks]
 
 
 def readings_of(cases: Sequence[Case], ids: Iterable[str] = ()) -> list[DecisionTexts]:

@@ -2,21 +2,26 @@
 
 from django.template.defaultfilters import pluralize
 
+from audit.risks import Risk, caution, danger
 from reshare.ledger.selectors import KeyLedger
 from reshare.ledger.survival import Condition, Survival
 
 # For each condition: the key's present state, the advice, and the effect of a loss that leads to it.
 _WORDS = {
-    Condition.WORKS: ("can still sign and reshare", "Replace what is lost.", "it could still sign and reshare"),
+    Condition.WORKS: (
+        "can still sign and change its quorum",
+        "Replace the lost holder soon, with “Change quorum”.",
+        "it could still sign and change its quorum",
+    ),
     Condition.NEEDS_RESHARE: (
-        "can't sign before a reshare, because a share was restored",
-        "Reshare it now.",
-        "it might not sign before a reshare",
+        "can't sign before a quorum change, because a share was restored",
+        "Change its quorum now.",
+        "it might not sign before a quorum change",
     ),
     Condition.SIGNS_ONLY: (
-        "can still sign, but too few parties are left to reshare",
+        "can still sign, but too few holders are left to change its quorum",
         "Restore a share from its backup, or pay the funds to a new key.",
-        "it could still sign, but no longer reshare",
+        "it could still sign, but no longer change its quorum",
     ),
     Condition.NEEDS_RECOVERY: (
         "can't sign now, but {means} can bring it back",
@@ -44,6 +49,14 @@ def survival_note(ledger: KeyLedger) -> tuple[str, str] | None:
     if found.after_next_loss in (Condition.NEEDS_RESHARE, Condition.SIGNS_ONLY):
         return f"{text} {_next_loss(found)}", "warn"
     return text, tone
+
+
+def loss_warning(found: Survival) -> Risk:
+    """Return the warning about a key that has lost a vertex, or can't sign."""
+    text = f"This key {state_of(found)}."
+    if found.condition != Condition.LOST:
+        text += f" {_next_loss(found)}"
+    return (danger if tone_of(found) == "bad" else caution)(text, _WORDS[found.condition][1])
 
 
 def state_of(found: Survival) -> str:
@@ -82,7 +95,8 @@ def _without_losses(found: Survival, *, has_kits: bool) -> tuple[str, str]:
         return f"{text} With its drilled recovery kit, it survives the loss of all.", "good"
     if found.lost_vertices == found.parties:
         return (
-            f"{text} With the backups of {found.backups} shares it survives all, until the next reshare or refresh.",
+            f"{text} With the backups of {found.backups} shares it survives all, until the next quorum change or "
+            "refresh.",
             "busy",
         )
     lost = f"{found.by_shares + 1} {pluralize(found.by_shares + 1, 'vertex,vertices')}"

@@ -20,11 +20,12 @@ from node.notices.alarms import Alarms
 from node.notices.decisions import waiting_decisions
 from node.notices.notice import quoted
 from reshare.models import Reshare
-from tests.console.cases import MAKERS, learn_peers
+from tests.console import cases
+from tests.console.cases import IDS, MAKERS, learn_peers
 from tests.decided import abort, confirm, decide
 from tests.keys.address_book.messages import BITCOIN_PAYROLL, GENERATOR, PAID, SENDER, fill_book, signing, token_call
 from tests.keys.address_book.test_records import held
-from tests.keys.messages.outbox import assert_links_open, browser_of, person, queued
+from tests.keys.messages.outbox import assert_links_open, browser_of, deliver, person, queued
 from tests.keys.policed import decide_waiting_call, passes
 from tests.life import vertex
 from tests.node.test_gauges import ago, new_key, payment
@@ -111,7 +112,10 @@ def test_alarm_is_sent_once_and_again_only_after_it_has_ended(key):
     person("outsider")
     for _ in range(2):
         KeyShare.objects.update(suspended="restored")
-        assert (queued(), queued()) == ([("vic", "Alarm: shares don't sign until operators decide.")], [])
+        assert (queued(), queued()) == (
+            [("vic", f"Alarm: shares don't sign until operators decide (key {quoted(key.title)}).")],
+            [],
+        )
         KeyShare.objects.update(suspended="")
         assert queued() == []
     erased = {"state": "erased", "erased_at": timezone.now(), "sealed_share": None, "data_key": None}
@@ -144,7 +148,7 @@ def test_short_fault_raises_no_alarm_and_a_restart_repeats_none(monkeypatch):
     ("threshold", "vote", "outcomes"),
     [
         (3, confirm, ["is complete."]),
-        pytest.param(3, abort, ["was aborted."], marks=pytest.mark.long),
+        pytest.param(3, abort, ["was aborted by “alpha”."], marks=pytest.mark.long),
         pytest.param(2, confirm, [], marks=pytest.mark.long),
     ],
     ids=["complete", "aborted", "a refresh is no quorum change"],
@@ -159,8 +163,10 @@ def test_reshare_reports_its_deletions_its_end_and_its_alarm(vertex, threshold, 
         vertex.run()
         queued()
     assert [each.sentence.partition("” ")[2] for each in Message.objects.filter(kind=Message.Kind.ENDED)] == outcomes
-    Reshare.objects.filter(id=rows[0].id).update(alarms=["hung", "two_faces"])
-    assert queued() == [("ann", "Alarm: a party has signed contradictory receipts.")]
+    Reshare.objects.filter(id=rows[0].id).update(alarms=["hung", "two_faces"], conflicts=[[IDS["b"], "A", "B"]])
+    learn_peers()
+    about = f"key {quoted(Reshare.objects.get(id=rows[0].id).key_title)}, at “beta”"
+    assert queued() == [("ann", f"Alarm: a holder has signed contradictory receipts ({about}).")]
     assert_links_open(ann)
 
 
@@ -168,10 +174,12 @@ def test_move_of_several_keys_has_one_message_for_its_decision_and_one_for_its_e
     ann = person("ann", "approver")
     plan = scene.waiting("move", "initiator", keys=2)
     [(_, sentence)] = queued()
-    assert sentence == "A decision waits: Move these keys (2 keys, “c” leaves, “d” joins)."
-    scene.reject(plan)
+    about = "(“wallet 1”, “wallet 2”, “c” leaves, “d” joins)"
+    assert sentence == f"A decision waits: Approve this quorum change {about}."
+    scene.report(plan, "d", "rejected", cause=scene.cause("d", "rejected"))
     scene.step(plan)
-    assert (queued(), queued()) == ([("ann", "A quorum change has failed (2 keys, “c” leaves, “d” joins).")], [])
+    failed = f"A quorum change has failed {about}, because the operators of d have rejected it."
+    assert (queued(), queued()) == ([("ann", failed)], [])
     assert_links_open(ann)
 
 
@@ -222,7 +230,7 @@ def test_names_keep_their_addresses_only_with_the_setting(settings):
     assert list(map(quoted, names)) == [f"“{each}”" for each in names]
 
 
-def test_no_kind_of_decision_names_an_account_or_an_amount(operators, vertex):
+def test_each_kind_of_decision_names_its_key_but_no_account_or_amount(operators, vertex):
     texts, key = {}, new_key(public_key=GENERATOR)
     learn_peers()
     ensure_node()
@@ -234,3 +242,32 @@ def test_no_kind_of_decision_names_an_account_or_an_amount(operators, vertex):
             transaction.set_rollback(True)
     assert [text for text in texts.values() if not text or re.search(r"0x|[0-9a-f]{8}|nonce|ETH", text)] == []
     assert texts["cancel_payment"].endswith(f"Cancel the payment (“{key.title}”).")
+    about_no_key = "api_key operator_groups peer peers policy_of_user refresh_schedule remove_passkeys remove_rule"
+    unnamed = {kind for kind, text in texts.items() if key.title not in text}
+    assert unnamed == {*about_no_key.split(), "resume_peer", "start", "token_decimals"}
+
+
+def test_alarm_about_old_shares_names_the_key_and_the_companies(monkeypatch):
+    key = cases.new_key()
+    learn_peers()
+    for name in "bg":
+        cases.holding(key, name, "share")
+    [notice] = Alarms().notices(timezone.now())
+    assert notice.text().endswith("could still sign (key “Hot wallet”, at “beta”, “gamma”).")
+    monkeypatch.setattr("node.notices.alarms.companies", Mock(side_effect=KeyError))
+    assert notice.text().endswith("could still sign.")
+
+
+@pytest.mark.parametrize(("deciders", "told"), [([], ["ann", "ben"]), (["ann"], ["ben"]), (["ann", "ben"], [])])
+def test_no_mail_is_sent_about_what_its_recipient_or_others_have_decided(smtp, settings, deciders, told):
+    settings.VERTEX_TWO_PERSON = True
+    for name in ("ann", "ben"):
+        person(name, "approver")
+    learn_peers()
+    MAKERS["resume_peer"](None)
+    assert len(queued()) == 2
+    for name in deciders:
+        decide("resume_peer", "peer:beta", f"operator:{name}")
+    deliver()
+    assert sorted(Message.objects.values_list("recipient__name", flat=True)) == told
+    assert not Message.objects.filter(sent_at=None).exists()

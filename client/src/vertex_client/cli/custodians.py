@@ -21,6 +21,7 @@ from vertex_client.cli.session import (
     AtOne,
     IdempotencyKey,
     NameLists,
+    RequestReason,
     Seconds,
     Session,
     Through,
@@ -123,6 +124,7 @@ def make(
     accept_kit_risk: Annotated[
         bool, typer.Option("--accept-kit-risk", help="Allow a kit that fewer companies can open than must sign")
     ] = False,
+    reason: RequestReason = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
@@ -142,6 +144,7 @@ def make(
             new_custodians=[_new_custodian(typed) for typed in new_custodian or ()],
             threshold=threshold,
             accept_kit_risk=accept_kit_risk or None,
+            reason=reason,
         )
         plans.run(plans.Request(session, chosen, idempotency_key, watch, timeout), call)
 

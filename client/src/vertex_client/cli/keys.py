@@ -13,6 +13,7 @@ from vertex_client.cli.session import (
     KeyName,
     ProposedCallers,
     PublicKey,
+    RequestReason,
     Seconds,
     Session,
     Threshold,
@@ -57,6 +58,7 @@ def keygen(
     name: KeyName = None,
     *,
     callers: ProposedCallers = None,
+    reason: RequestReason = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
@@ -68,13 +70,14 @@ def keygen(
         chosen = cast("Scheme", one_of("scheme", scheme, SCHEMES))
         if goes_through_one(quorum, through):
             request = plans.Request(
-                session, chosen_vertex(quorum, "--through", through), idempotency_key, watch, timeout, callers
+                session, chosen_vertex(quorum, "--through", through), idempotency_key, watch, timeout, callers, reason
             )
             plans.keygen(request, chosen, at or (), threshold, name)
             return
         options = {
             "--idempotency-key": idempotency_key,
             "--callers": callers,
+            "--reason": reason,
             "--no-watch": None if watch else True,
             "--timeout": timeout,
         }

@@ -44,6 +44,7 @@ class Request:
     watch: bool
     timeout: float | None
     typed_callers: str | None = None
+    reason: str | None = None
 
     @property
     def callers(self) -> list[str] | None:
@@ -56,27 +57,39 @@ def keygen(request: Request, scheme: Scheme, parties: Sequence[str], threshold: 
     if not parties:
         known = "".join(f"; {each}" for each in _known_names(request.chosen.vertex))
         raise ValueError(f"name the vertices that get a share, this one among them{known}")
-    call = Vertex.generate_key(scheme, names("the list", parties), threshold, name=name, callers=request.callers)
+    call = Vertex.generate_key(
+        scheme, names("the list", parties), threshold, name=name, callers=request.callers, reason=request.reason
+    )
     run(request, call, only_result=True)
 
 
 def refresh(request: Request, key: ChosenKey) -> None:
     """Refresh a key."""
-    run(request, Vertex.refresh_key(key.scheme, key.key_id))
+    run(request, Vertex.refresh_key(key.scheme, key.key_id, reason=request.reason))
 
 
 def reshare(request: Request, key: ChosenKey, to: str, threshold: int, absent: str | None) -> None:
     """Change the quorum of a key."""
     away = names("--absent", [absent]) if absent else None
     new = names("--to", [to])
-    run(request, Vertex.change_quorum(key.scheme, key.key_id, new, threshold, absent=away, callers=request.callers))
+    run(
+        request,
+        Vertex.change_quorum(
+            key.scheme, key.key_id, new, threshold, absent=away, callers=request.callers, reason=request.reason
+        ),
+    )
 
 
 def move(request: Request, leaving: str, joining: str, key_ids: Sequence[str] | None, *, absent: bool) -> None:
     """Replace one vertex by another in these keys, or in all."""
     leaving, joining = _one_name("--from", leaving), _one_name("--to", joining)
     away = [leaving] if absent else None
-    run(request, Vertex.move_keys(leaving, joining, key_ids=key_ids, absent=away, callers=request.callers))
+    run(
+        request,
+        Vertex.move_keys(
+            leaving, joining, key_ids=key_ids, absent=away, callers=request.callers, reason=request.reason
+        ),
+    )
 
 
 def names(option: str, words: Sequence[str]) -> list[str]:

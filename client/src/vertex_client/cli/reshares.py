@@ -15,6 +15,7 @@ from vertex_client.cli.session import (
     ProposedCallers,
     PublicKey,
     Reason,
+    RequestReason,
     Rid,
     Seconds,
     Session,
@@ -38,6 +39,7 @@ def refresh(
     context: typer.Context,
     public_key: PublicKey,
     *,
+    reason: RequestReason = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
@@ -47,9 +49,9 @@ def refresh(
     session: Session = context.obj
     with session.quorum() as quorum, chosen_key(session, quorum, public_key, through) as one:
         if one is not None:
-            plans.refresh(plans.Request(session, one, idempotency_key, watch, timeout), one)
+            plans.refresh(plans.Request(session, one, idempotency_key, watch, timeout, reason=reason), one)
             return
-        refuse_without_through("a refresh", {"--idempotency-key": idempotency_key})
+        refuse_without_through("a refresh", {"--idempotency-key": idempotency_key, "--reason": reason})
         _follow(session, quorum, quorum.refresh(quorum.find(public_key)), watch, timeout, refresh=True)
 
 
@@ -69,6 +71,7 @@ def reshare(
         list[str] | None, typer.Option(help="Let vertices join although this recovery kit stands; once for each kit")
     ] = None,
     callers: ProposedCallers = None,
+    reason: RequestReason = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
@@ -83,10 +86,16 @@ def reshare(
             if kit:
                 raise ValueError("--kit needs a room, but here operators accept the kits: leave it out")
             plans.reshare(
-                plans.Request(session, one, idempotency_key, watch, timeout, callers), one, to, threshold, absent
+                plans.Request(session, one, idempotency_key, watch, timeout, callers, reason),
+                one,
+                to,
+                threshold,
+                absent,
             )
             return
-        refuse_without_through("a reshare", {"--idempotency-key": idempotency_key, "--callers": callers})
+        refuse_without_through(
+            "a reshare", {"--idempotency-key": idempotency_key, "--callers": callers, "--reason": reason}
+        )
         key = quorum.find(public_key)
         moved = quorum.reshare(
             key,
@@ -109,6 +118,7 @@ def move(
     *,
     absent: Annotated[bool, typer.Option(help="The vertex --from is gone, or refuses to take part")] = False,
     callers: ProposedCallers = None,
+    reason: RequestReason = None,
     through: Through = None,
     idempotency_key: IdempotencyKey = None,
     watch: Watch = True,
@@ -121,12 +131,17 @@ def move(
     session: Session = context.obj
     with session.quorum() as quorum, chosen_keys(session, quorum, public_keys or (), through) as found:
         if found is not None:
-            request = plans.Request(session, found, idempotency_key, watch, timeout, callers)
+            request = plans.Request(session, found, idempotency_key, watch, timeout, callers, reason)
             plans.move(request, leaving, joining, found.key_ids, absent=absent)
             return
         refuse_without_through(
             "a move",
-            {"--idempotency-key": idempotency_key, "--callers": callers, "--no-watch": None if watch else True},
+            {
+                "--idempotency-key": idempotency_key,
+                "--callers": callers,
+                "--reason": reason,
+                "--no-watch": None if watch else True,
+            },
         )
         leaving, joining = _one_name(quorum, "--from", leaving), _one_name(quorum, "--to", joining)
         keys = quorum.keys_at(leaving, public_keys or (), absent=absent)

@@ -125,6 +125,9 @@ AtOne = Annotated[str | None, typer.Option(help="The vertex to call, if there ar
 ProposedCallers = Annotated[
     str | None, typer.Option(help="Propose the vertices that may ask for signatures: a b, or a,b", metavar=NAMES)
 ]
+RequestReason = Annotated[
+    str | None, typer.Option(help="Why you ask, in at most 200 characters. The operators of all vertices read it")
+]
 Through = Annotated[str | None, typer.Option(help="Call only this vertex, which asks its peers")]
 Signers = Annotated[
     list[str] | None, typer.Option(help="The peers that sign, by default any: b c, or b,c", metavar=NAMES)

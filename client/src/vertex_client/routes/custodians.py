@@ -80,13 +80,14 @@ class CustodianRoutes:
         new_custodians: Sequence[NewCustodian] | None = None,
         threshold: int | None = None,
         accept_kit_risk: bool | None = None,
+        reason: str | None = None,
         idempotency_key: str | None = None,
     ) -> Call[MadeKits]:
         """Ask for a kit of each of these keys, or of `all_keys`. Returns at once, so use `wait_for`, and read `failed`.
 
         A kit has the `custodians` and the `new_custodians`, or else one custodian for each company. By default it has
         its key's threshold. `accept_kit_risk` allows a kit that fewer companies can open than must sign."""
-        body = without_none(all_keys=all_keys, threshold=threshold, accept_kit_risk=accept_kit_risk)
+        body = without_none(all_keys=all_keys, threshold=threshold, accept_kit_risk=accept_kit_risk, reason=reason)
         for name, given in without_none(key_ids=key_ids, custodians=custodians).items():
             body[name] = arguments.listed(name, given)
         if new_custodians:

@@ -30,6 +30,7 @@ class PlanRoutes:
 
     The operators of each vertex decide, which can take days. `wait_for` returns the result of such a call, and `watch`
     yields the progress of its operation. A repeated call with the same `idempotency_key` is the same request.
+    The operators of all vertices read a request's `reason`, which is one line of at most 200 characters.
     """
 
     @Route
@@ -41,6 +42,7 @@ class PlanRoutes:
         *,
         name: str | None = None,
         callers: Sequence[str] | None = None,
+        reason: str | None = None,
         idempotency_key: str | None = None,
     ) -> Call[GeneratedKey]:
         """Generate a key with a share at each of `parties`, which must include this vertex.
@@ -49,14 +51,18 @@ class PlanRoutes:
         `wait_for` or `begin`, unless all peers have a standing approval. `callers` proposes the vertices that may ask
         for signatures, by default all."""
         fields = {"parties": arguments.listed("parties", parties), "threshold": threshold, "name": name}
-        return _ask(path(scheme, "keygen"), GeneratedKey, idempotency_key, **fields, callers=_callers(callers))
+        return _ask(
+            path(scheme, "keygen"), GeneratedKey, idempotency_key, **fields, callers=_callers(callers), reason=reason
+        )
 
     @Route
-    def refresh_key(self, scheme: Scheme, key_id: str, *, idempotency_key: str | None = None) -> Call[KeyId]:
+    def refresh_key(
+        self, scheme: Scheme, key_id: str, *, reason: str | None = None, idempotency_key: str | None = None
+    ) -> Call[KeyId]:
         """Make new shares for the same quorum. `key_id` can be the public key.
 
         Returns this vertex's new share, which can't sign until the old shares are erased."""
-        return _ask(path(scheme, "refresh"), KeyId, idempotency_key, key_id=key_id)
+        return _ask(path(scheme, "refresh"), KeyId, idempotency_key, key_id=key_id, reason=reason)
 
     @Route
     def change_quorum(
@@ -68,6 +74,7 @@ class PlanRoutes:
         *,
         absent: Sequence[str] | None = None,
         callers: Sequence[str] | None = None,
+        reason: str | None = None,
         idempotency_key: str | None = None,
     ) -> Call[QuorumChange]:
         """Ask for a reshare of a key to `parties`. Returns at once. The operation ends when the new quorum can sign.
@@ -76,7 +83,7 @@ class PlanRoutes:
         `callers` proposes the vertices that may ask for signatures, by default those that may now."""
         fields = {"key_id": key_id, "parties": arguments.listed("parties", parties), "new_threshold": new_threshold}
         names = {"absent": _absent(absent), "callers": _callers(callers)}
-        return _ask(path(scheme, "reshare"), QuorumChange, idempotency_key, **fields, **names)
+        return _ask(path(scheme, "reshare"), QuorumChange, idempotency_key, **fields, **names, reason=reason)
 
     @Route
     def move_keys(
@@ -87,6 +94,7 @@ class PlanRoutes:
         key_ids: Sequence[str] | None = None,
         absent: Sequence[str] | None = None,
         callers: Sequence[str] | None = None,
+        reason: str | None = None,
         idempotency_key: str | None = None,
     ) -> Call[Replacement]:
         """Ask to replace the vertex `leaving` by `joining` in these keys, by default in all of the caller's keys.
@@ -96,7 +104,7 @@ class PlanRoutes:
         if named == []:
             raise InputError("key_ids names no key: name those that move, or pass None for all")
         fields = {"from": leaving, "to": joining, "key_ids": named, "absent": _absent(absent)}
-        return _ask("/moves", Replacement, idempotency_key, **fields, callers=_callers(callers))
+        return _ask("/moves", Replacement, idempotency_key, **fields, callers=_callers(callers), reason=reason)
 
     @Route
     def continue_move(self, move_id: str, *, absent: Sequence[str] | None = None) -> Call[Move]:

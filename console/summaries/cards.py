@@ -1,0 +1,54 @@
+"""Summaries of the decisions to accept cards."""
+
+from django.utils.html import format_html, format_html_join
+from django.utils.safestring import SafeString
+
+from audit.risks import Risk, danger
+from console.toolkit.wording.labels import Fact, bold, joined, quoted, whole
+from console.toolkit.wording.summaries import Case, Summary
+
+_FINAL = "One operator can suspend a peer at any time, but what it has had signed stays signed."
+
+
+def large_digits(digits: str) -> SafeString:
+    """Return a card's digits as HTML, large enough to read them out. A line breaks only after half of them."""
+    groups = digits.split()
+    halves = format_html_join(" ", "<span>{}</span>", ((" ".join(half),) for half in (groups[:3], groups[3:])))
+    return format_html('<span class="vx-digits">{}</span>', halves)
+
+
+def card_summary(case: Case) -> Summary:
+    """Return the summary of a decision to accept a card."""
+    peer = case.statement["peer"]
+    name, replaces = peer["name"], "old_digits" in peer
+    own_name = format_html(
+        "{} <small>Each vertex chooses this name itself, so it proves nothing.</small>", peer["vertex_name"]
+    )
+    facts: list[Fact] = [
+        ("new fingerprint" if replaces else "fingerprint", large_digits(peer["digits"])),
+        ("name here", name),
+        ("it calls itself", own_name),
+    ]
+    warnings: list[Risk] = []
+    if replaces:
+        policies = ", ".join(peer["policies"]) or "none"
+        facts += [("old fingerprint", peer["old_digits"]), ("it called itself", peer["old_vertex_name"])]
+        facts += [("policies that let it ask", policies)]
+        text = f"The holder of the new card takes the place of {name}, also in each policy that lets it ask."
+        warnings.append(danger(text, f"Approve only if {name} confirms by phone that it has a new vertex."))
+    wish = format_html("replace the card of the peer {}" if replaces else "accept {} as a new peer", bold(name))
+    return Summary(wish, _FINAL, warnings, facts, ids=[("card", whole(peer["card"]))], replaces=["peer"])
+
+
+def cards_summary(case: Case) -> Summary:
+    """Return the summary of a decision to accept several new peers."""
+    peers = case.statement["peers"]
+    noun = "new peers" if len(peers) > 1 else "a new peer"
+    wish = format_html("accept {} as {}", joined(bold(peer["name"]) for peer in peers), noun)
+    text = "{}<br><small>It calls itself {}, which proves nothing.</small>"
+    facts = [
+        (f"fingerprint of {peer['name']}", format_html(text, large_digits(peer["digits"]), quoted(peer["vertex_name"])))
+        for peer in peers
+    ]
+    ids = [(f"card of {peer['name']}", whole(peer["card"])) for peer in peers]
+    return Summary(wish, _FINAL, facts=facts, ids=ids, replaces=["peers"])

@@ -1,0 +1,171 @@
+"""The warnings about a new key and a quorum change. Each is chosen and worded for this vertex's role in it."""
+
+from collections.abc import Iterator, Mapping
+from itertools import chain
+from typing import Any
+
+from django.conf import settings
+from django.utils.html import format_html
+
+from audit.risks import Risk, caution, danger, note
+from console.toolkit.forms.terms import in_console_words
+from console.toolkit.wording.labels import bold, counted, joined, quoted
+from console.toolkit.wording.plans import absent_text, listed, only_asks_itself
+from console.toolkit.wording.policy_change import unchecked_warnings
+from keys.models import ApiUser
+from keys.users import api_keys_issued
+from reshare.orders.move_decision import CHANGED_KEYS
+from vertex_input.repeated_rules import RepeatedRules
+
+Statement = Mapping[str, Any]
+NO_RULES, OTHER_SIZE = "keys_without_rules", "keys_whose_quorum_changes_its_size"
+# The entries of a move's statement that list unusual keys, each with its label and its warning.
+UNUSUAL = {
+    "keys_with_exported_copies": (
+        "keys with backups",
+        note("Your shares have backups", "Keep them. You are asked to destroy them once the new shares are stored."),
+    ),
+    "keys_that_a_policy_refuses_to_move": (
+        "keys whose policy refuses",
+        caution("A policy of yours refuses the change", "Read that policy before you approve."),
+    ),
+    OTHER_SIZE: (
+        "keys whose quorum changes its size",
+        caution("The number of holders or of needed signers changes", "Check the new quorum below."),
+    ),
+    "keys_that_need_a_leaving_vertex": (
+        "keys that need a leaving vertex",
+        note("A vertex that leaves must take part", "Make sure that it runs until the change is complete."),
+    ),
+    NO_RULES: ("keys without rules", caution("No rule limits what is signed", "Attach a policy afterwards.")),
+}
+_AGREED = "Reject, unless the companies have agreed on that."
+
+
+def move_warnings(statement: Statement, *, without: tuple[str, ...] = ()) -> Iterator[Risk]:
+    """Yield the warnings that moves with and without rooms share, except those about the entries `without`."""
+    if changed := statement.get(CHANGED_KEYS):
+        text = "{} will be left out: {}. Share, policies, copies or kits have changed since the request."
+        names = joined(quoted(key["name"]) for key in changed)
+        yield caution(format_html(text, counted(len(changed), "key"), names), "Ask again for what is left out.")
+    for entry, (_, risk) in UNUSUAL.items():
+        if entry in statement and entry not in without:
+            yield risk._replace(text=f"{risk.text}: {counted(_number(statement[entry]), 'key')}.")
+
+
+def planned_move_warnings(statement: Statement) -> Iterator[Risk]:
+    """Yield the warnings about a move through one vertex. A leaver gets none about who signs for whom afterwards."""
+    plan = statement["plan"]
+    old, new, role = plan["old_threshold"], plan["new_threshold"], plan["role"]
+    if new < old:
+        yield danger(f"Fewer must agree: {new} holders can then sign, where {old} are needed now.", _AGREED)
+    if len(plan["joining"]) >= new:
+        text = "The companies that join can then sign without any of the present ones."
+        yield (note if role == "joins" else danger)(text, _AGREED)
+    if new == len(plan["staying"]) + len(plan["joining"]) and old < len(plan["staying"]) + len(plan["leaving"]):
+        text = f"All {new} holders must then sign together. If one loses its share, nobody can sign."
+        yield (note if role == "leaves" else danger)(text, "Ask for a quorum with a spare holder, or for a kit.")
+    if plan["absent"]:
+        yield caution(absent_text(plan, joins=role == "joins"), "Check that it is gone or refuses: it is not asked.")
+    yield from move_warnings(statement, without=(OTHER_SIZE,) if role == "stays" else (OTHER_SIZE, NO_RULES))
+    if plan["callers"].get("sign_anything"):
+        yield _waiver(plan["callers"]["joining"])
+    if "terms" in statement:
+        yield from terms_warnings(statement)
+    if role != "leaves":
+        yield from forecast_warnings(statement)
+
+
+def terms_warnings(statement: Statement) -> Iterator[Risk]:
+    """Yield the warnings about the terms on which this vertex takes its first share."""
+    terms, keys = statement["terms"], len(statement["plan"]["keys"])
+    for problem in terms["problems"]:
+        text = in_console_words(problem.removeprefix("callers: ").removeprefix("callers_sign_anything: "))
+        yield caution(f"These settings can't be approved: {text}.", "Change the settings below.")
+    if terms["callers_sign_anything"] and terms["callers"]:
+        yield _waiver(terms["callers"])
+    if statement["policies"] and not terms["take_rules"]:
+        yield caution("The other holders' rules won't apply here.", "Check that your own policy is strict enough.")
+    yield from _only_signed_by(statement)
+    if issued := terms.get("api_keys_of_owner"):
+        yield _api_keys(terms["owner"], issued)
+    if (closed := terms["keys_without_callers"]) and not only_asks_itself(statement["plan"]):
+        which = f": {closed} of {keys} keys" if closed < keys else ""
+        advice = "To accept some, change the settings: tick the peers, and choose a policy that checks what is signed."
+        yield caution(f"You will accept no peer's requests to sign{which}.", advice)
+    if not any(terms[field] and terms[field]["rules"] for field in ("policy", "default_policy")):
+        some = _number(statement[NO_RULES]) if NO_RULES in statement else 0
+        if without := some if statement["policies"] and terms["take_rules"] else keys:
+            what = "the owner can have signed" if closed else "is signed"
+            yield caution(f"No rule limits what {what}: {counted(without, 'key')}.", "Choose a policy with limits.")
+    if terms["keys_a_day"]:
+        yield caution(
+            "This is a standing approval: no operator is asked about further keys like this one. "
+            "A rule's limits count for each key, unless it counts all keys together.",
+            "Keep the number of keys low.",
+        )
+
+
+def forecast_warnings(statement: Statement) -> Iterator[Risk]:
+    """Yield the warnings about vertices that gain signatures with a key, and about those that give or get none.
+
+    None says that something is new, because an absent holder has not stated for whom it signs now.
+    """
+    plan = statement["plan"]
+    forecast = plan.get("outlook", {})
+
+    def others(names: list[str]) -> list[str]:
+        return [name for name in names if name != settings.VERTEX_NAME]
+
+    alone = others(forecast.get("new_without_this_vertex", []))
+    gaining = others(forecast.get("new_callers") or statement.get("terms", {}).get("new_callers", []))
+    together = [name for name in gaining if name not in alone]
+    for names, how in ((alone, "without you"), (together, "together with you")):
+        if names:
+            text = format_html("Afterwards {} could get payments signed {}.", listed(names), how)
+            yield caution(text, format_html("Approve only if {} may spend from this key.", listed(names)))
+    if names := others(forecast.get("sign_for_all", [])):
+        text = format_html("It is not known whose requests {} will sign, perhaps those of all holders.", listed(names))
+        yield caution(text, "Ask the operators there.")
+    if names := others(forecast.get("sign_for_none", [])):
+        text = format_html("By default, {} will accept nobody's requests to sign.", listed(names))
+        yield caution(text, "Ask the operators there to choose who may ask.")
+    if plan["initiator"] in forecast.get("without_quorum", ()):
+        text = format_html("By default, too few holders will sign for {}.", listed([plan["initiator"]]))
+        yield caution(text, "If that company makes the payments, ask the new holders to give it permission.")
+
+
+def owner_advice(statement: Statement) -> Iterator[Risk]:
+    """Yield the warning about the owner's API keys if the statement lacks them, as those of 0.2.0 do."""
+    if (terms := statement.get("terms")) and "api_keys_of_owner" not in terms:
+        owner = ApiUser.objects.filter(name=terms["owner"]).first()
+        if owner is not None and (issued := api_keys_issued(owner)):
+            yield _api_keys(owner.name, issued)
+
+
+def _waiver(callers: list[str]) -> Risk:
+    text = format_html("{} can have anything signed that no rule refuses.", listed(callers))
+    return danger(text, "Reject, unless you trust them with all funds.")
+
+
+def _api_keys(owner: str, issued: Mapping[str, str]) -> Risk:
+    text = "The owner {} has API keys, whose holders can ask for signatures. They were given to: {}."
+    holders = ", ".join(sorted(set(issued.values())))
+    return caution(format_html(text, bold(owner), holders), "Choose another owner if they should not use this key.")
+
+
+def _only_signed_by(statement: Statement) -> Iterator[Risk]:
+    """Yield the warning if a key can get a policy in which only `signed_by` judges what is signed."""
+    terms = statement["terms"]
+    own = [terms[field] for field in ("policy", "default_policy") if terms[field]]
+    repeated, own_rules = RepeatedRules([*own, *statement["policies"]]), [r for policy in own for r in policy["rules"]]
+    taken = [policy["rules"] for policy in statement["policies"] if terms["take_rules"]] or [[]]
+    if len(statement["plan"]["keys"]) == 1:  # it gets all of them
+        taken = [list(chain(*taken))]
+    for rules in taken:
+        yield from unchecked_warnings({"rules": own_rules + rules}, repeated)
+
+
+def _number(names: str) -> int:
+    """Return the number with which a statement's list of keys begins."""
+    return int(names.partition(":")[0])

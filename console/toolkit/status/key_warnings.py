@@ -1,0 +1,46 @@
+"""What is wrong with a key, for the top of its page."""
+
+from collections.abc import Collection, Iterator
+
+from django.urls import reverse
+from django.utils.html import format_html
+
+from audit.risks import Risk, caution, danger
+from console.toolkit.status.trouble import Trouble
+from console.toolkit.wording.labels import bold, counted
+from keys.models import KeyShare, Stop
+from peers.models import Peer
+from reshare.models import Reshare
+from wallets.ethereum.payments.states import unmined
+from wallets.models import Account
+
+
+def link(url: str, text: str) -> str:
+    """Return advice that leads to a page or a tab."""
+    return format_html('<a class="vx-link" href="{}">{}</a>.', url, text)
+
+
+def operating_warnings(share: KeyShare, holders: Collection[str]) -> Iterator[Risk]:
+    """Yield what hinders a key at this vertex, at its verified `holders`, or on a chain."""
+    if Stop.objects.exists():
+        advice = link(reverse("admin:keys_stop_changelist"), "See why")
+        yield caution("This vertex is stopped, so it signs nothing.", advice)
+    trouble = Trouble.read()
+    for peer in Peer.objects.filter(name__in=holders).order_by("name"):
+        advice = link(reverse("admin:peers_peer_change", args=[peer.pk]), f"Look at {peer.name}")
+        if peer.suspended_at is not None:
+            yield caution(format_html("The holder {} is suspended here.", bold(peer.name)), advice)
+        elif any(late.how == "missing" for late in trouble.of_peer(peer.name).late):
+            yield caution(format_html("The holder {} failed to answer within the last hour.", bold(peer.name)), advice)
+    for reshare_id in (
+        Reshare.objects.filter(identity=share.identity_id).exclude(alarms=[]).values_list("id", flat=True)
+    ):
+        advice = link(reverse("admin:reshare_reshare_change", args=[reshare_id]), "See what it needs")
+        yield danger("A quorum change or refresh of this key has an alarm.", advice)
+    senders = Account.objects.filter(user=share.user_id, public_key=share.public_key or b"").values_list(
+        "address", flat=True
+    )
+    if stuck := [status for status in unmined(list(senders)) if status.state == "stuck"]:
+        yield caution(
+            f"Stuck: {counted(len(stuck), 'payment')}.", link(reverse("unmined_payments"), "Speed up or cancel")
+        )

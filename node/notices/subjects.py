@@ -1,0 +1,87 @@
+"""The words by which messages name keys, companies and causes. A request's reason enters no message."""
+
+from collections.abc import Iterable, Mapping
+from typing import Any
+from uuid import UUID
+
+from audit.names import uuids_in
+from keys.messages.formats import without_links
+from keys.names import verified_names
+from node.notices.notice import quoted
+from peers.models import Plan
+from peers.plans.causes import worded
+from peers.plans.content import parse
+from peers.plans.facts import title_of
+from peers.plans.members import Members
+from peers.plans.progress import refusal_of
+from peers.plans.state import read
+from reshare.models import MovedKey, Reshare
+from reshare.selectors import progress
+from vertex.errors import ApiError
+from wallets.ethereum.accounts import signer_of
+from wallets.models import Payment
+
+_NAMED = 3  # names of one list
+
+
+def listed(names: Iterable[str]) -> str:
+    """Return the first of these names in quotes, and the number of the others."""
+    found = list(names)
+    more = f" and {len(found) - _NAMED} more" if len(found) > _NAMED else ""
+    return ", ".join(map(quoted, found[:_NAMED])) + more
+
+
+def companies(parties: Iterable[str]) -> str:
+    """Return the verified holders of these keygen ids."""
+    ids = set(parties)
+    names = verified_names(ids)
+    unnamed = ["an unverified vertex"] if ids - names.keys() else []
+    return " and ".join(filter(None, [listed(sorted(set(names.values()))), *unnamed]))
+
+
+def holders_concerned(reshare: Reshare, trouble: str) -> str:
+    """Return the companies that have caused a reshare's alarm, or have `aborted` it. Empty if none is known."""
+    parties = progress(reshare)["parties"]
+    unerased = [party for party in parties if party["deleted"] is False]
+    by_trouble = {
+        "aborted": [party["keygen_id"] for party in parties if party["failed"] or party["vote"] == "aborted"],
+        "deletions_overdue": [party["keygen_id"] for party in unerased],
+        "hung": [party["keygen_id"] for party in unerased if not party["vote"]],
+        "two_faces": [party for party, *_ in reshare.conflicts],
+        "unsigned_receipt": reshare.unsigned,
+    }
+    return companies(by_trouble.get(trouble, ()))
+
+
+def key_of_payment(payment: Payment) -> list[str]:
+    """Return the name of a payment's key, if that can still sign."""
+    try:
+        return [signer_of(payment.user, payment.sender).share.title]
+    except ApiError:
+        return []
+
+
+def names_in(subject: str, statement: Mapping[str, Any]) -> list[str]:
+    """Return the keys or companies of a decision that is about several."""
+    names = [holding["key"] for holding in statement.get("holdings", ())]
+    names += [peer["name"] for peer in statement.get("peers", ())]
+    moved = MovedKey.objects.filter(move__in=list(map(UUID, uuids_in([subject]))), refused="").order_by("id")
+    return [*dict.fromkeys(names), *moved.values_list("facts__name", flat=True)]
+
+
+def cause_of_failure(move_id: str) -> str:
+    """Return why a move through one vertex has left keys out. The stored sentence may have details, so word it anew."""
+    state = read(Plan.objects.get(id=UUID(move_id)))
+    refusal = refusal_of(state)
+    return without_links(worded(refusal.cause, state.members, ()).text) if refusal is not None else ""
+
+
+def move_in_words(subject: str) -> str | None:
+    """Return a move's keys, leavers and joiners, or None if this is not the id of a move through one vertex."""
+    if (plan := Plan.objects.filter(id__in=uuids_in([subject]), kind="move").first()) is None:
+        return None
+    content, members = parse(plan.text), Members.read()
+    words = [listed(map(title_of, content.keys))]
+    words += [f"{quoted(name)} leaves" for name in members.names(content.leaving)]
+    words += [f"{quoted(name)} joins" for name in members.names(content.joining)]
+    return ", ".join(words)
