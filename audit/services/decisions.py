@@ -172,8 +172,8 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
     if question.condition and not answer.acknowledged:
         raise ApiError("bad_request_params", question.condition)
     if KIT_RISK in question.statement and not answer.accepts_kit_risk:
-        text = "with a recovery kit, former parties or fewer companies than the new threshold could recover a key"
-        raise ApiError("bad_request_params", f"{text}. Accept that (accept_kit_risk), or reject the move")
+        text = "with a recovery kit, former holders or fewer companies than the new threshold could recover a key"
+        raise ApiError("bad_request_params", f"{text}. Accept that (accept_kit_risk), or reject the change")
     decision_kind.check_answer(question, answer)
     decision = _open_locked(kind, subject, current) or _new(kind, subject, named, question, asked_by=answer.actor)
     agreement = Agreement(decision_kind.people, question.involved, decision)

@@ -204,7 +204,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         "heading": reading.heading if asks else stated,
         "stakes": reading.stakes,
         "warnings": reading.page_warnings(),
-        "is_open": is_open,
+        "is_ready": asks and deletion.ready_at and not has_ended,
         "stays": deletion.keygen_id in statement.new.parties,
         **(reason_of(read(plan)) if plan is not None else {}),
         "waits_for": "" if has_ended else missing_parties(parties, statement.deletions_required, names),

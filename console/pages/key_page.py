@@ -11,7 +11,6 @@ from django.http import Http404, HttpRequest
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
-from audit.models import Decision
 from audit.names import TypedName, names_of
 from audit.peer_names import keygen_ids_in
 from audit.risks import Risk, caution, danger, note, ranked
@@ -26,10 +25,10 @@ from console.toolkit.drawings import ring
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.status import skipped
 from console.toolkit.status.key_warnings import link, operating_warnings
+from console.toolkit.status.waiting import waiting_for
 from console.toolkit.wording.events import names_for, sentence, vocabularies_for
-from console.toolkit.wording.labels import Fact, Text, plain_name, whole, with_capital
+from console.toolkit.wording.labels import Fact, plain_name, whole, with_capital
 from console.toolkit.wording.parties import parties_text, quorum_text, vertex_label
-from console.toolkit.wording.summaries import Case, readings_of
 from console.toolkit.wording.survival import loss_warning
 from keys import selectors
 from keys.chains.table import FAMILIES
@@ -59,9 +58,7 @@ _MEANING = {
     "retiring": "The share is in use. A new one is about to replace it.",
     "superseded": "This vertex no longer holds the key. Its share is about to be erased.",
     "erased": "This vertex no longer holds the key: its last share is erased. The quorum below is that share's.",
-    "parked": (
-        "The quorum change that made this share was aborted. It is kept in case that other holders have completed it."
-    ),
+    "parked": ("The change that made this share was aborted. It is kept in case that other holders have completed it."),
     "discarded": "The share was destroyed before it was ever used.",
 }
 _HISTORY = 200  # number of latest audit events that a key's page searches for events about the key
@@ -150,7 +147,7 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "names": names,
         "ring": ring(share.threshold, nodes),
         **_listed_generations(request, share, shares),
-        "open_reshare": reshares.filter(state__in=Reshare.OPEN).order_by("created_at").last(),
+        "open_reshare": reshares.filter(state__in=[Reshare.State.WAITING, *Reshare.OPEN]).order_by("created_at").last(),
         "has_left": share.state in KeyShare.ENDED,
         "exports": ShareExport.objects.filter(share__in=generations_of(share))
         .select_related("share")
@@ -168,7 +165,7 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "daily_limits": spending.daily_limits(share, rules),
         "has_uncounted_ways": spending.has_uncounted_ways(rules),
         "addresses": list(_addresses(share, rules)),
-        "decisions": (decisions := _open_decisions(newest))[:_WAITING],
+        "decisions": (decisions := waiting_for(share, newest, holders, limit=_WAITING + 1))[:_WAITING],
         "has_more_decisions": len(decisions) > _WAITING,
         "waiting_calls": SigningRequest.objects.filter(share__in=newest, history__step="wait").count(),
         "of_old_release": Peer.objects.filter(name__in=holders, activity__corrected=False).order_by("name"),
@@ -209,6 +206,8 @@ def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
         yield danger(with_capital(page["waiver"]), link("#rules", "Attach a policy that checks what is signed"))
     elif share.state in KeyShare.SIGNING and not page["has_rules"]:
         yield caution("No rule limits what this vertex signs with this key.", link("#rules", "Attach a policy"))
+    if share.state in KeyShare.SIGNING and {address.is_refused for address in page["addresses"]} == {True}:
+        yield caution("This vertex's rules allow no payment with this key.", link("#rules", "Read them"))
     if signers and signers.refusing:
         advice = f"Before you send money to this key, ask {', '.join(signers.refusing)} for permission to ask."
         yield caution("This vertex gets no signature from its peers.", advice)
@@ -217,17 +216,6 @@ def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
         yield caution(f"{text}, but it is stated only by {', '.join(requests.holders)}.", "Add it at more holders.")
     if page["schedule"] and page["schedule"].is_overdue:
         yield caution("The scheduled refresh is overdue.", link("#schedule", "See why"))
-
-
-def _open_decisions(share_ids: Collection[UUID]) -> list[tuple[Text, str]]:
-    """Return the sentence and the URL of the oldest open decisions about these shares."""
-    ids = list(map(str, share_ids))
-    about = Q(statement__key_id__in=ids) | Q(subject__in=ids)
-    rows = list(Decision.objects.filter(about, state=Decision.State.PROPOSED).order_by("created_at")[: _WAITING + 1])
-    return [
-        (text.heading, decision_url(text.case.kind, text.case.subject))
-        for text in readings_of(list(map(Case.of, rows)))
-    ]
 
 
 def parties_of(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:

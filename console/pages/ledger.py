@@ -41,7 +41,7 @@ _SHOWN, _READ = 10, 1_000  # keys
 _TITLES = {
     "present": "Present shares",
     "waiting": "New shares that wait",
-    "parked": "A quorum change that did not complete",
+    "parked": "New shares from a change that did not complete",
 }
 
 
@@ -88,7 +88,7 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
     if sentences:
         return " ".join(sentences), "warn"
     if any(row.is_old and row.lost_at is None for row in exposure.holdings):
-        advice = "Ask their holders to start their vertices and destroy old backups. If one is gone, record it as lost."
+        advice = "Ask their holders to erase them. If a company's vertex is gone for good, record it as lost."
         return f"Old shares or backups remain, but too few to sign. {advice}", "busy"
     if exposure.generations:
         return "What exists besides the present shares is too little to sign.", "busy"

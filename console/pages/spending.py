@@ -10,6 +10,7 @@ from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.day_totals import day_total
 from console.toolkit.wording.effects import html
 from console.toolkit.wording.labels import Text
+from console.toolkit.wording.rules import allows_uncounted
 from keys.address_book.book import Book
 from keys.address_book.vocabulary import Vocabulary
 from keys.address_book.wording import Wording
@@ -76,9 +77,7 @@ def daily_limits(share: KeyShare, rules: Sequence[Rule]) -> list[LimitRow]:
 
 def has_uncounted_ways(rules: Sequence[Rule]) -> bool:
     """Return whether all rules about amounts allow calls or messages that can send what no limit counts."""
-    given = [rule.parameters for rule in rules if rule.kind in ("ethereum", "transfers")]
-    ways = ("calls", "typed_data", "calldata")
-    return all(parameters.get("texts") == "any" or any(map(parameters.get, ways)) for parameters in given)
+    return all(allows_uncounted(rule.parameters) for rule in rules if rule.kind in ("ethereum", "transfers"))
 
 
 def _asset_limits(day: _Day, rules: Sequence[Rule]) -> Iterator[LimitRow]:
@@ -108,6 +107,8 @@ def _asset_limits(day: _Day, rules: Sequence[Rule]) -> Iterator[LimitRow]:
             here, is_shared = min(limits)
             row = day.row(row.asset, here, [asset], shown)
             remarks += ["Other keys with this rule use up the same limit."] if is_shared else []
+        elif any(asset in limit.covers for limit, _ in day.used):  # by the rule `ethereum`
+            row = row._replace(limit="as above")
         yield row._replace(remarks=remarks)
 
 

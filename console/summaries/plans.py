@@ -41,6 +41,14 @@ from reshare.orders.move_decision import CHANGED_KEYS
 Statement = Mapping[str, Any]
 _SHOWN = ("plan", "terms", "vertices", "policies")
 _OF_MOVES = ("keys", "quorums", "user", *UNUSUAL)
+# The forecast's entries. Warnings repeat those that concern the reader.
+_FORECAST = {
+    "new_callers": "could get signatures afterwards",
+    "new_without_this_vertex": "could get them without this vertex",
+    "without_quorum": "by default gets none",
+    "sign_for_all": "may sign for all holders",
+    "sign_for_none": "by default signs for nobody",
+}
 _CALLERS = "peers that may ask for signatures"
 
 
@@ -119,9 +127,10 @@ def _changes(statement: Statement) -> Iterator[Change]:
     plan, terms = statement["plan"], statement.get("terms", {})
     yield Change(QUORUM, old_quorum(plan), new_quorum(plan))
     if plan["role"] == "stays":
+        which = ", with some or all of these keys" if len(plan["keys"]) > 1 else ""
         for side, before, after in (("leaving", "yes", "no"), ("joining", "no", "yes")):
             if names := plan["callers"][side]:
-                yield Change(format_html("May {} ask you to sign?", listed(names)), before, after)
+                yield Change(format_html("May {} ask you to sign{}?", listed(names), which), before, after)
     if day := plan.get("outlook", {}).get("day"):
         applying = statement["policies"] if terms.get("take_rules", True) else []
         yield from totals_of_move(
@@ -172,7 +181,10 @@ def _unchanged(statement: Statement) -> Iterator[Fact]:
 
 
 def _folds_rules(statement: Statement) -> bool:
-    return statement.get("terms", {}).get("take_rules", True) and may_fold(statement["policies"])
+    if "terms" not in statement:
+        return may_fold(statement["policies"])
+    shows_limits = statement["terms"]["take_rules"] and "day" in statement["plan"].get("outlook", {})
+    return shows_limits and may_fold(statement["policies"], are_passed_on=True)
 
 
 def _rules(statement: Statement) -> Iterator[Fact]:
@@ -225,5 +237,7 @@ def _ids(case: Case) -> Iterator[Fact]:
     yield "id of the request", whole(case.subject)
     yield from changed_ids(case.statement)
     yield "hash of the request", whole(case.statement["plan"]["digest"])
+    forecast = case.statement["plan"].get("outlook", {})
+    yield from ((label, listed(forecast[entry])) for entry, label in _FORECAST.items() if forecast.get(entry))
     for name, digits in case.statement["vertices"].items():
         yield format_html("Fingerprint of {}", vertex_label(name)), digits

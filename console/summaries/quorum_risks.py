@@ -123,7 +123,7 @@ def forecast_warnings(statement: Statement) -> Iterator[Risk]:
     for names, how in ((alone, "without you"), (together, "together with you")):
         if names:
             text = format_html("Afterwards {} could get payments signed {}.", listed(names), how)
-            yield caution(text, format_html("Approve only if {} may spend from this key.", listed(names)))
+            yield caution(text, format_html("Approve only if {} may spend these funds.", listed(names)))
     if names := others(forecast.get("sign_for_all", [])):
         text = format_html("It is not known whose requests {} will sign, perhaps those of all holders.", listed(names))
         yield caution(text, "Ask the operators there.")

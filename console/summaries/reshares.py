@@ -31,16 +31,16 @@ from reshare.models import Reshare
 # The wish and the final sentence of each order. The blank is for the key.
 ORDERS = {
     "supersede": (
-        "let another quorum change replace the hung quorum change of {}",
+        "let another change replace the hung change of {}",
         "Once the other one is complete, the new shares of this one are discarded for good.",
     ),
-    "carry": ("carry on the hung quorum change of {}", "The old shares are then erased, which can't be undone."),
+    "carry": ("carry on the hung change of {}", "The old shares are then erased, which can't be undone."),
     "agree": (
-        "ignore the alarm of the quorum change of {}",
-        "The quorum change then goes on and may erase shares, which can't be undone.",
+        "ignore the alarm of the change of {}",
+        "The change then goes on and may erase shares, which can't be undone.",
     ),
     "discard": (
-        "destroy this vertex's new share from the aborted quorum change of {}",
+        "destroy this vertex's new share from the aborted change of {}",
         "A destroyed share can't be brought back.",
     ),
 }

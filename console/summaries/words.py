@@ -8,7 +8,7 @@ from django.utils.html import format_html, format_html_join
 
 from console.toolkit.wording.labels import Text, quoted
 from console.toolkit.wording.rule_kinds import Listing
-from console.toolkit.wording.rules import book_for, is_ordinary, policy_html, sentences_html
+from console.toolkit.wording.rules import book_for, is_ordinary, limits_every_payment, policy_html, sentences_html
 from console.toolkit.wording.summaries import Case
 from vertex_input.repeated_rules import RepeatedRules
 
@@ -49,7 +49,12 @@ def _others_text(policies: list[Mapping[str, Any]]) -> Text:
     return sentences_html([Listing(lead, [str(policy["name"]) for policy in policies])] if policies else [])
 
 
-def may_fold(policies: Sequence[Mapping[str, Any]]) -> bool:
-    """Return whether a page may fold these unchanged policies away. Missing or unusual rules stay in sight."""
+def may_fold(policies: Sequence[Mapping[str, Any]], *, are_passed_on: bool = False) -> bool:
+    """Return whether a page may fold these unchanged policies away. Missing or unusual rules stay in sight.
+
+    So do those that other companies pass on, unless the daily limits on the page bound all that they allow.
+    """
     repeated = RepeatedRules(policies)
-    return bool(policies) and all(is_ordinary(policy, repeated) for policy in policies)
+    if not policies or not all(is_ordinary(policy, repeated) for policy in policies):
+        return False
+    return not are_passed_on or all(limits_every_payment(policy, repeated) for policy in policies)

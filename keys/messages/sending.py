@@ -111,9 +111,12 @@ def _without_decided(recipient: Recipient, messages: Sequence[Message]) -> list[
     about_decisions = (message for message in messages if message.kind in (Message.Kind.WAITS, Message.Kind.EXPIRES))
     ids = {message.pk: message.page.removesuffix("/change/").rpartition("/")[2] for message in about_decisions}
     named, is_open = uuids_in(ids.values()), Q(state=Decision.State.PROPOSED)
+    # After an abort, operators can still propose a deletion.
+    proposed = Decision.objects.filter(is_open, kind=DeleteShare.name).values_list("subject", flat=True)
+    waits = Q(state=Deletion.State.PENDING) | Q(id__in=uuids_in(list(proposed)))
     decided: list[object] = [
         *Decision.objects.filter(~is_open, id__in=named).values_list("id", flat=True),
-        *Deletion.objects.filter(id__in=named).exclude(state=Deletion.State.PENDING).values_list("id", flat=True),
+        *Deletion.objects.filter(id__in=named).exclude(waits).values_list("id", flat=True),
     ]
     if recipient.operator is not None:
         answered = Decision.objects.filter(is_open, proposed_by=OPERATOR + recipient.operator.username)

@@ -51,6 +51,9 @@ def refuses_payments(rules: Iterable[Mapping[str, Any]], scheme: str, family: Fa
         return True
     if any(family not in _families(rule) for rule in kinds["transfers"]):
         return True
+    unread = RuleSet([], [], kinds["hash_algorithms"], kinds["message_prefix"])
+    if not family.has_sender and any(family.conflicts(unread)):  # a PSBT must pass these rules too
+        return True
     return any(_of_family(kinds, scheme, family))
 
 

@@ -9,7 +9,7 @@ from audit.names import uuids_in
 from audit.services.people import OPERATOR
 from keys.models import Message
 from node.notices.notice import Notice, quoted, unreadable
-from node.notices.subjects import cause_of_failure, holders_concerned, move_in_words
+from node.notices.subjects import cause_of_abort, cause_of_failure, move_in_words
 from reshare.models import Reshare
 
 BATCH = 500
@@ -53,12 +53,11 @@ def _reshare_ended(event: Event) -> Notice | None:
     row = rows.select_related("old_share", "new_share").first()
     if row is None or (row.old_parties, row.old_threshold) == (row.new_parties, row.new_threshold):
         return None
-    aborters = holders_concerned(row, "aborted") if row.state == Reshare.State.ABORTED else ""
-    by = f" by {aborters}" if aborters else ""
+    why = f", because {cause_of_abort(row)}" if row.state == Reshare.State.ABORTED else ""
     return Notice(
         topic=f"reshare:{row.attempt}:{_OUTCOMES[row.state]}",
         kind=Message.Kind.ENDED,
-        sentence=f"The quorum change of {quoted(row.key_title)} {_OUTCOMES[row.state]}{by}",
+        sentence=f"The quorum change of {quoted(row.key_title)} {_OUTCOMES[row.state]}{why}",
         page=f"reshare/reshare/{row.id}/change/",
     )
 

@@ -11,7 +11,6 @@ from node.notices.notice import quoted
 from peers.models import Plan
 from peers.plans.causes import worded
 from peers.plans.content import parse
-from peers.plans.facts import title_of
 from peers.plans.members import Members
 from peers.plans.progress import refusal_of
 from peers.plans.state import read
@@ -40,17 +39,26 @@ def companies(parties: Iterable[str]) -> str:
 
 
 def holders_concerned(reshare: Reshare, trouble: str) -> str:
-    """Return the companies that have caused a reshare's alarm, or have `aborted` it. Empty if none is known."""
+    """Return the companies that have caused a reshare's alarm, have `failed`, or have `aborted`. May be empty."""
     parties = progress(reshare)["parties"]
     unerased = [party for party in parties if party["deleted"] is False]
+    unstored = [party["keygen_id"] for party in parties if party["stored"] is False]
     by_trouble = {
-        "aborted": [party["keygen_id"] for party in parties if party["failed"] or party["vote"] == "aborted"],
+        "failed": [party["keygen_id"] for party in parties if party["failed"]],
+        "aborted": [party["keygen_id"] for party in parties if party["vote"] == "aborted"],
         "deletions_overdue": [party["keygen_id"] for party in unerased],
-        "hung": [party["keygen_id"] for party in unerased if not party["vote"]],
+        "hung": unstored or [party["keygen_id"] for party in unerased if not party["vote"]],
         "two_faces": [party for party, *_ in reshare.conflicts],
         "unsigned_receipt": reshare.unsigned,
     }
     return companies(by_trouble.get(trouble, ()))
+
+
+def cause_of_abort(reshare: Reshare) -> str:
+    """Return why a reshare was aborted. After a failure, all others vote to abort by themselves."""
+    if failed := holders_concerned(reshare, "failed"):
+        return f"{failed} could not store a new share"
+    return f"{holders_concerned(reshare, 'aborted') or 'its holders'} rejected it, or ran out of time"
 
 
 def key_of_payment(payment: Payment) -> list[str]:
@@ -81,7 +89,8 @@ def move_in_words(subject: str) -> str | None:
     if (plan := Plan.objects.filter(id__in=uuids_in([subject]), kind="move").first()) is None:
         return None
     content, members = parse(plan.text), Members.read()
-    words = [listed(map(title_of, content.keys))]
+    keys = listed(MovedKey.objects.filter(move=plan.id).order_by("id").values_list("facts__name", flat=True))
+    words = [keys if members.own in content.old else f"{keys} as named by {quoted(members.name(content.initiator))}"]
     words += [f"{quoted(name)} leaves" for name in members.names(content.leaving)]
     words += [f"{quoted(name)} joins" for name in members.names(content.joining)]
     return ", ".join(words)

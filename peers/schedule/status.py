@@ -84,7 +84,7 @@ def obstacle_of(share: KeyShare) -> Obstacle | None:
     if share.state == KeyShare.State.RETIRING or open_refreshes_of(share).exists():
         return Obstacle(Cause.WAITING, "a refresh or quorum change of this key has not ended")
     if share.successors.filter(state=KeyShare.State.PARKED, created_at__gt=clock.now() - _AFTER_ABORT).exists():
-        return Obstacle(Cause.FAILED, "a quorum change of this key was begun and aborted within the last day")
+        return Obstacle(Cause.FAILED, "a change of this key's shares was begun and aborted within the last day")
     return None
 
 

@@ -56,9 +56,9 @@ def _locked(row_id: str) -> Reshare:
 
 class Supersede(AttemptDecisionKind):
     name = "supersede"
-    title = "Let another quorum change supersede this one"
+    title = "Let another change supersede this one"
     meaning = (
-        "The next quorum change may use this share again although this one has not ended. Enough old holders must "
+        "The next change may use this share again although this one has not ended. Enough old holders must "
         "still hold their shares, and each needs this decision of its own operators. The new shares of this quorum "
         "change are discarded once the other one is complete."
     )
@@ -74,11 +74,11 @@ class Supersede(AttemptDecisionKind):
 
 class Carry(AttemptDecisionKind):
     name = "carry"
-    title = "Carry this quorum change on"
+    title = "Carry this change on"
     meaning = (
-        "This quorum change is committed, because enough holders have confirmed. It is proposed again under a higher "
+        "This change is committed, because enough holders have confirmed. It is proposed again under a higher "
         "ballot. The other old holders answer automatically, even if they have erased their shares. Then every holder "
-        "may erase its share for this quorum change, and the remaining holders can complete it."
+        "may erase its share for this change, and the remaining holders can complete it."
     )
     order = OrderKind.CARRY
 
@@ -99,7 +99,7 @@ class Agree(AttemptDecisionKind):
     meaning = (
         "You accept the receipts that this page warns about, and their alarm ends. After contradicting receipts or a "
         "restored keystore, nothing is erased, activated or destroyed automatically until you agree. If more holders "
-        "lie than this quorum change tolerates, going forward can leave two quorums that are able to sign."
+        "lie than this change tolerates, going forward can leave two quorums that are able to sign."
     )
     order = OrderKind.AGREE
 
@@ -125,8 +125,8 @@ class Discard(AttemptDecisionKind):
     name = "discard"
     title = "Destroy the unused share"
     meaning = (
-        "Enough holders have aborted this quorum change. Its new share is kept in case other holders have completed "
-        "the quorum change. A destroyed share can't be recovered, so it can't replace old shares that are lost "
+        "Enough holders have aborted this change. Its new share is kept in case other holders have completed "
+        "the change. A destroyed share can't be recovered, so it can't replace old shares that are lost "
         "later."
     )
     order = OrderKind.DROP

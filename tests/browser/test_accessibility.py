@@ -30,6 +30,7 @@ TEMPLATES = CHECKOUT / "console/templates"
 # If a page is left out, add a test that shows it.
 SOURCES = """
     console/test_menu.py
+    console/test_backups.py
     console/test_daily_pages.py
     console/test_kit_making.py
     console/test_agreement.py::test_pages_say_that_passkeys_need_a_host_name

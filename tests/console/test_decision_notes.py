@@ -49,7 +49,7 @@ def ended_by_b(code: str) -> Callable[[Scene, Plan], object]:
 ENDS: dict[str, tuple[Any, Any, Callable[[Scene, Plan], object], str]] = {
     "cancelled": ("move", "joining", ended_by_b("cancelled"), "it was cancelled at b"),
     "rejected elsewhere": ("key", "joining", ended_by_b("rejected"), "the operators of b have rejected it"),
-    "went on": ("move", "leaving", ended_by_b("went_on"), "b has changed the quorum without this vertex"),
+    "went on": ("move", "leaving", ended_by_b("went_on"), "b has gone on without this vertex"),
     "expired": (
         "move",
         "initiator",

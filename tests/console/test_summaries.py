@@ -53,18 +53,18 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         [f"Hot wallet {PUBLIC_KEY} exported 1 time"],
     ),
     "supersede": (
-        f"{OPERATOR} let another quorum change replace the hung quorum change of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} let another change replace the hung change of {KEY}, in which {CHANGE}.",
         "discarded for good",
         QUORUMS,
     ),
-    "carry": (f"{OPERATOR} carry on the hung quorum change of {KEY}, in which {CHANGE}.", "can't be undone", QUORUMS),
+    "carry": (f"{OPERATOR} carry on the hung change of {KEY}, in which {CHANGE}.", "can't be undone", QUORUMS),
     "agree": (
-        f"{OPERATOR} ignore the alarm of the quorum change of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} ignore the alarm of the change of {KEY}, in which {CHANGE}.",
         "can't be undone",
         ["contradict each other were signed by beta"],
     ),
     "discard": (
-        f"{OPERATOR} destroy this vertex's new share from the aborted quorum change of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} destroy this vertex's new share from the aborted change of {KEY}, in which {CHANGE}.",
         "can't be brought back",
         QUORUMS,
     ),
@@ -274,7 +274,7 @@ def test_past_decision_has_no_deadline(key: KeyShare) -> None:
 
 def test_page_without_a_proposal_asks_the_reader(key: KeyShare) -> None:
     answer = client_of("approver").get(f"/console/audit/decision/about/supersede/{cases.reshare(key).id}/")
-    assert visible(answer, "h1").startswith("Do you want to let another quorum change replace")
+    assert visible(answer, "h1").startswith("Do you want to let another change replace")
 
 
 def test_more_decisions_need_no_more_queries(key: KeyShare) -> None:

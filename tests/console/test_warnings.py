@@ -5,6 +5,7 @@ import re
 import pytest
 from django.utils import timezone
 
+from audit.models import Deletion, Holding
 from console.pages.policy_pages import page_url
 from console.toolkit.wording.summaries import Case, readings_of
 from keys.models import PartyName, Policy
@@ -16,7 +17,7 @@ from tests.console.pages import in_sight, visible
 from tests.console.test_summaries import page_of
 from tests.keys.address_book.messages import GENERATOR
 from tests.keys.policed import policy_of, rule
-from tests.peers.plans.scene import JUDGING, UNUSABLE, scene
+from tests.peers.plans.scene import UNUSABLE, scene
 
 pytestmark = pytest.mark.check
 __all__ = ["operator", "scene"]
@@ -41,11 +42,25 @@ def test_restored_vertex_reads_the_names_that_it_has_lost_as_the_initiators_clai
     assert "is new" not in text
 
 
-RATE = [{"name": "p", "rules": [{"name": "slow", "kind": "rate", "parameters": {"calls": 1, "seconds": 1}}]}]
+def passed(**rules):
+    return [
+        {"name": "p", "rules": [{"name": kind, "kind": kind, "parameters": given} for kind, given in rules.items()]}
+    ]
 
 
-@pytest.mark.parametrize(("passed_on", "is_folded"), [(JUDGING, True), (RATE, False), ([*JUDGING, *UNUSABLE], False)])
-def test_rules_stay_in_sight_if_one_is_unreadable_or_none_checks_messages(operator, scene, passed_on, is_folded):
+ETHER = {"chain": 1, "max_fee": "1"}
+LIMITED = {"assets": [ETHER | {"max_per_day": "100"}]}
+PASSED_ON = {
+    "daily limits": (passed(transfers=LIMITED), True),
+    "no daily limit": (passed(transfers={"assets": [ETHER]}), False),
+    "any text": (passed(transfers=LIMITED | {"texts": "any"}), False),
+    "no check of messages": (passed(rate={"calls": 1, "seconds": 1}), False),
+    "an unreadable rule": ([*passed(transfers=LIMITED), *UNUSABLE], False),
+}
+
+
+@pytest.mark.parametrize(("passed_on", "is_folded"), PASSED_ON.values(), ids=PASSED_ON)
+def test_joiners_rules_stay_in_sight_unless_the_shown_limits_bound_them(operator, scene, passed_on, is_folded):
     answer = operator.get(decision_page(scene.waiting("move", "joining", passed_on=passed_on)))
     shown = f"Rule {passed_on[0]['rules'][0]['name']}"
     assert (shown in visible(answer), shown in in_sight(answer)) == (True, not is_folded)
@@ -72,6 +87,7 @@ def transfers(chain):
         (*transfers("bitcoin"), ["Ethereum"]),
         ("ethereum", {"chain_ids": [1]}, ["Bitcoin"]),
         ("allowed_actions", {"actions": ["refresh"]}, ["Bitcoin", "Ethereum"]),
+        ("hash_algorithms", {"algorithms": ["keccak256"]}, ["Bitcoin"]),
         ("operator_approval", {}, []),
     ],
 )
@@ -89,6 +105,9 @@ FAULTS = {
     ),
     "No rule limits": lambda share: cases.changed(share, policy=None),
     "can have anything signed": lambda share: Policy.objects.update(callers_sign_anything=True),
+    "allow no payment": lambda share: share.policy.rules.add(rule("allowed_actions", actions=["refresh"])),
+    "a weaker way": lambda share: Activity.objects.update(downgraded_at=timezone.now()),
+    "has read a backup": lambda share: (cases.holding(share, "g", "backup"), Holding.objects.update(dispute="00")),
     "has an alarm": lambda share: cases.reshare(share, alarms=["hung"]),
     "Old shares or their backups still exist": lambda share: cases.holding(share, "g", "share"),
 }
@@ -101,10 +120,24 @@ def test_first_tab_of_a_key_says_what_is_wrong(operator, scene, warning):
     assert (warning in text, "nothing wrong" in text) == (True, False)
 
 
-def test_first_tab_of_a_key_lists_a_waiting_payment(operator, scene):
-    daily_pages.payment(scene)
-    text = in_sight(operator.get(page_url(scene.user.shares.get())))
-    assert "What waits The API user treasury asks to pay 2 ETH" in text
+def proposed_loss(scene):
+    daily_pages.treasury(scene)
+    cases.asked("vertex_lost", "holder:c")
+
+
+WAITING = {"pay 2 ETH": daily_pages.payment, "delete this vertex's": daily_pages.deletion, "record": proposed_loss}
+
+
+@pytest.mark.parametrize("wish", WAITING)
+def test_first_tab_of_a_key_lists_what_waits(operator, scene, wish):
+    WAITING[wish](scene)
+    assert f"asks to {wish}" in in_sight(operator.get(page_url(scene.user.shares.get()))).partition("What waits")[2]
+
+
+def test_aborted_deletion_promises_no_new_shares(operator, scene):
+    url = daily_pages.deletion(scene)
+    Deletion.objects.update(state="aborted")
+    assert "All new shares are stored" not in visible(operator.get(url))
 
 
 def test_older_release_is_mentioned_only_if_a_holder_runs_it(operator, scene):

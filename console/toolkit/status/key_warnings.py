@@ -5,10 +5,12 @@ from collections.abc import Collection, Iterator
 from django.urls import reverse
 from django.utils.html import format_html
 
-from audit.risks import Risk, caution, danger
+from audit.holdings import disputed
+from audit.risks import Risk, caution, danger, note
 from console.toolkit.status.trouble import Trouble
 from console.toolkit.wording.labels import bold, counted
 from keys.models import KeyShare, Stop
+from peers.alarms import UNFINISHED, downgraded_signers
 from peers.models import Peer
 from reshare.models import Reshare
 from wallets.ethereum.payments.states import unmined
@@ -25,9 +27,18 @@ def operating_warnings(share: KeyShare, holders: Collection[str]) -> Iterator[Ri
     if Stop.objects.exists():
         advice = link(reverse("admin:keys_stop_changelist"), "See why")
         yield caution("This vertex is stopped, so it signs nothing.", advice)
-    trouble = Trouble.read()
-    for peer in Peer.objects.filter(name__in=holders).order_by("name"):
+    if disputed().filter(key_id=share.identity_id).exists():
+        yield danger("Somebody has read a backup of this key.", link("#ledger", "Remove its holder from the quorum"))
+    trouble, downgraded = Trouble.read(), downgraded_signers()
+    if trouble.failures:
+        text = f"{trouble.failed} at this vertex in the last hour, perhaps with this key."
+        yield note(text, link(reverse("admin:index"), "See why"))
+    for peer in Peer.objects.select_related("activity").filter(name__in=holders).order_by("name"):
         advice = link(reverse("admin:peers_peer_change", args=[peer.pk]), f"Look at {peer.name}")
+        if peer.name in downgraded:
+            yield danger(format_html("The holder {} went back to a weaker way of signing.", bold(peer.name)), advice)
+        if peer.activity.leaves_unfinished:
+            yield danger(format_html("The holder {} {}.", bold(peer.name), UNFINISHED), advice)
         if peer.suspended_at is not None:
             yield caution(format_html("The holder {} is suspended here.", bold(peer.name)), advice)
         elif any(late.how == "missing" for late in trouble.of_peer(peer.name).late):

@@ -58,9 +58,9 @@ def _parts(policy: Content | None) -> dict[Text, Text]:
         return {}
     rules, overall = policy_sentences(policy)
     by_rule: dict[Text, Text] = {
-        format_html("Rule {}", bold(name)): sentences_html(sentences) for name, sentences in rules
+        format_html("Rule {}", bold(printable(name))): sentences_html(sentences) for name, sentences in rules
     }
-    return {"policy": quoted(policy["name"]), **by_rule, "permissions": sentences_html(overall) or "none"}
+    return {"policy": quoted(printable(policy["name"])), **by_rule, "permissions": sentences_html(overall) or "none"}
 
 
 def unchecked_warnings(policy: Content, repeated: RepeatedRules | None = None) -> Iterator[Risk]:

@@ -111,6 +111,20 @@ def is_ordinary(content: Mapping[str, Any], repeated: RepeatedRules | None = Non
     return is_readable and checks and not any(map(content.get, ("missing", "allows", "callers_sign_anything")))
 
 
+def limits_every_payment(content: Mapping[str, Any], repeated: RepeatedRules) -> bool:
+    """Return whether an ordinary policy counts all that it allows against daily limits, and calls no server."""
+    rules = [_written_out(rule, content, repeated) for rule in content["rules"]]
+    transfers = (KINDS[TRANSFERS].validated(rule["parameters"]) for rule in rules if rule["kind"] == TRANSFERS)
+    counting = (given for given in transfers if not allows_uncounted(given))
+    is_limited = any(all("max_per_day" in asset for asset in given["assets"]) for given in counting)
+    return is_limited and all(rule["kind"] != Rule.EXTERNAL for rule in rules)
+
+
+def allows_uncounted(parameters: Mapping[str, Any]) -> bool:
+    """Return whether a rule `transfers` or `ethereum` allows calls or messages that can send what no limit counts."""
+    return parameters.get("texts") == "any" or any(map(parameters.get, ("calls", "typed_data", "calldata")))
+
+
 def _judges(rule: Mapping[str, Any]) -> bool:
     kind, checked = rule["kind"], _checked(rule["kind"], rule.get("parameters"))
     return checked is not None and (kind == Rule.EXTERNAL or KINDS[kind].judges_content(checked))

@@ -14,9 +14,9 @@ _WORDS = {
         "it could still sign and change its quorum",
     ),
     Condition.NEEDS_RESHARE: (
-        "can't sign before a quorum change, because a share was restored",
-        "Change its quorum now.",
-        "it might not sign before a quorum change",
+        "can't sign before it gets new shares, because a share was restored",
+        "Refresh its shares now, or change its quorum if a holder is lost.",
+        "it might not sign before it gets new shares",
     ),
     Condition.SIGNS_ONLY: (
         "can still sign, but too few holders are left to change its quorum",

@@ -148,7 +148,9 @@ def test_short_fault_raises_no_alarm_and_a_restart_repeats_none(monkeypatch):
     ("threshold", "vote", "outcomes"),
     [
         (3, confirm, ["is complete."]),
-        pytest.param(3, abort, ["was aborted by “alpha”."], marks=pytest.mark.long),
+        pytest.param(
+            3, abort, ["was aborted, because “alpha” rejected it, or ran out of time."], marks=pytest.mark.long
+        ),
         pytest.param(2, confirm, [], marks=pytest.mark.long),
     ],
     ids=["complete", "aborted", "a refresh is no quorum change"],
@@ -271,3 +273,22 @@ def test_no_mail_is_sent_about_what_its_recipient_or_others_have_decided(smtp, s
     deliver()
     assert sorted(Message.objects.values_list("recipient__name", flat=True)) == told
     assert not Message.objects.filter(sent_at=None).exists()
+
+
+@pytest.mark.parametrize(("proposal", "sent"), [("proposed", 1), ("void", 0)])
+def test_mail_about_an_aborted_deletion_is_sent_only_while_its_proposal_is_open(smtp, proposal, sent):
+    person("ann", "approver")
+    MAKERS["deletion"](cases.new_key())
+    assert len(queued()) == 1
+    Deletion.objects.update(state="aborted")
+    Decision.objects.update(state=proposal)
+    deliver()
+    assert Message.objects.exclude(sent_at=None).count() == sent
+
+
+def test_mail_has_this_vertexs_name_for_a_key_and_not_the_initiators(scene):
+    key = scene.key(name="only a test")
+    KeyShare.objects.update(name="Treasury")
+    scene.asked(scene.content("move", "abc", "abd", [key]))
+    [notice] = waiting_decisions(timezone.now())
+    assert "(“Treasury”, “c” leaves" in notice.text()
