@@ -91,7 +91,7 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
         advice = "Ask their holders to erase them. If a company's vertex is gone for good, record it as lost."
         return f"Old shares or backups remain, but too few to sign. {advice}", "busy"
     if exposure.generations:
-        return "What exists besides the present shares is too little to sign.", "busy"
+        return "Other shares or backups exist, but too few to sign.", "busy"
     return "Only the present shares. This vertex knows of no other share and no copy of this key.", "good"
 
 

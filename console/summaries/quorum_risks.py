@@ -129,7 +129,7 @@ def forecast_warnings(statement: Statement) -> Iterator[Risk]:
         yield caution(text, "Ask the operators there.")
     if names := others(forecast.get("sign_for_none", [])):
         text = format_html("By default, {} will accept nobody's requests to sign.", listed(names))
-        yield caution(text, "Ask the operators there to choose who may ask.")
+        yield note(text, "Ask the operators there to choose who may ask.")
     if plan["initiator"] in forecast.get("without_quorum", ()):
         text = format_html("By default, too few holders will sign for {}.", listed([plan["initiator"]]))
         yield caution(text, "If that company makes the payments, ask the new holders to give it permission.")

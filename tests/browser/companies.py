@@ -259,7 +259,7 @@ class _Company:
         expect(page.locator("body")).to_contain_text("Proposed: another operator must approve")
         self._approver.goto(page.url)
         self._confirm(self._approver, self._access.approver[1])
-        expect(self._approver.locator("#decision")).to_contain_text("taken")
+        expect(self._approver.locator("#decision")).to_contain_text("approved")
 
     def _confirm(self, page: Page, password: str) -> None:
         self._mail.approvals.append(page.locator("button[value=confirm]").inner_text())

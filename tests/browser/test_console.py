@@ -41,7 +41,7 @@ def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:
     the old share is deleted.
     """
     page.goto(f"{vertex.url}/console/reshare/reshare/{reshare['reshare_id']}/change/")
-    expect(page.locator("h1", has_text="the threshold goes from 2 to 3")).to_be_visible()
+    expect(page.locator("h1", has_text="the number needed to sign goes from 2 to 3")).to_be_visible()
     page.click("main a.vx-button")
     confirm = page.locator("button", has_text="Confirm deletion")
     for _ in range(240):
@@ -117,7 +117,7 @@ def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
     vertex, party = cluster.vertices[0], parties[0]
     page = signed_in(browser, vertex)
     page.goto(f"{vertex.url}/console/reshare/reshare/{reshare_of(party)['reshare_id']}/change/")
-    expect(page.locator(".vx-state")).to_have_text("clean")  # the page refreshes itself
+    expect(page.locator(".vx-state")).to_have_text("finished")  # the page refreshes itself
     page.screenshot(path=shots / "clean.png", full_page=True)
 
     # The new quorum signs while a worker waits for a silent mail server. The mail arrives afterwards.

@@ -136,7 +136,7 @@ def test_first_tab_of_a_key_lists_what_waits(operator, scene, wish):
 
 def test_aborted_deletion_promises_no_new_shares(operator, scene):
     url = daily_pages.deletion(scene)
-    Deletion.objects.update(state="aborted")
+    Deletion.objects.update(state="aborted", aborted_at=timezone.now())
     assert "All new shares are stored" not in visible(operator.get(url))
 
 

@@ -71,14 +71,14 @@ def test_unused_bits_of_base64_do_not_make_another_text() -> None:
 @pytest.mark.parametrize("between", ["", " ", "-", ".", " \N{EN DASH} ", "\u200b\n"])
 def test_groups_of_digits_may_have_separators(between: str) -> None:
     check_digits(read_card(CARD), DIGITS.replace(" ", between))
-    with pytest.raises(ApiError, match="the card has other digits"):
+    with pytest.raises(ApiError, match="the card has another fingerprint"):
         check_digits(read_card(new_keys().card("beta")), DIGITS.replace(" ", between))
 
 
 @pytest.mark.parametrize(
     ("digits", "error"),
     [
-        pytest.param(DIGITS[:-1], "you gave 29 digits, and a card has 30", id="too few"),
+        pytest.param(DIGITS[:-1], "you gave 29 digits, and a fingerprint has 30", id="too few"),
         pytest.param(f"{DIGITS}0", "you gave 31 digits", id="too many"),
         pytest.param(f"O{DIGITS[1:]}", 'the character "O"', id="letter"),
     ],

@@ -281,7 +281,7 @@ def test_party_of_a_peer_takes_no_typed_name(key: KeyShare) -> None:
     learn_beta()
     page = reverse("admin:keys_keyshare_change", args=[key.id])
     answer = client_of("operator").post(page, {"change": "names", BETA: "bank", OTHER: "shop"}, follow=True)
-    assert "the party of beta has a verified name" in answer.content.decode()
+    assert "the share of beta has a verified name" in answer.content.decode()
     assert not PartyName.objects.exists()
 
 
@@ -340,7 +340,7 @@ def test_move_shows_vertices_under_the_names_of_peers(
 
     html = html_of("audit_decision_about", "move", move.id)
     stranger = "a vertex that is no peer (it calls itself “gamma”)"
-    assert f"move 1 key: beta leaves and {stranger} joins." in strip_tags(html)
+    assert f"quorum of 1 key: beta leaves and {stranger} joins." in strip_tags(html)
     assert f"2 of alpha (this vertex), beta, gamma → 2 of alpha (this vertex), gamma, {stranger}" in strip_tags(html)
     assert "<dt>Absent peers</dt><dd>beta</dd>" in html
     assert f"gamma: {lists['c'].digits}, user u. It calls itself “c”." in strip_tags(html)

@@ -139,7 +139,7 @@ def test_two_operators_can_lift_a_ban_at_the_console(vertex: Vertex) -> None:
     ban()
     share = old_share("a").id
     key, url = f"/console/keys/keyshare/{share}/change/", f"/console/audit/decision/about/lift_bans/{share}/"
-    assert "Banned counterparties" in text_of(client_of("viewer"), key)
+    assert "Banned holders" in text_of(client_of("viewer"), key)
     assert url in text_of(client_of("operator"), key)
     propose_on_page(url)
     approver = client_of("approver")

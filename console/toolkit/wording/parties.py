@@ -113,8 +113,8 @@ def stranger_warnings(joining: Iterable[str], names: Mapping[str, str]) -> list[
     """Return a warning for each of these parties whose vertex is not verified."""
     return [
         danger(
-            format_html("A share goes to {}.", vertex_label(names.get(party))),
-            format_html("Call the company that should get it, and compare this id: {}", whole(party)),
+            format_html("A share goes to {}, with the id {}.", vertex_label(names.get(party)), whole(party)),
+            "Call the company that should get it, and compare the id.",
         )
         for party in joining
         if not is_verified(names.get(party))

@@ -280,7 +280,7 @@ def test_mail_about_an_aborted_deletion_is_sent_only_while_its_proposal_is_open(
     person("ann", "approver")
     MAKERS["deletion"](cases.new_key())
     assert len(queued()) == 1
-    Deletion.objects.update(state="aborted")
+    Deletion.objects.update(state="aborted", aborted_at=timezone.now())
     Decision.objects.update(state=proposal)
     deliver()
     assert Message.objects.exclude(sent_at=None).count() == sent

@@ -109,7 +109,7 @@ def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: 
     call = alice.call("POST /moves", {"from": "a", "to": "d"}).json()
     scene.deliver("b", End(scene.checked(Plan.objects.get()).id, 1, scene.cause("b", "went_on")))
     error = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]
-    assert error["err_msg"].startswith("b has moved keys without this vertex")
+    assert error["err_msg"].startswith("b has gone on without this vertex")
 
 
 def test_driver_starts_only_when_all_present_vertices_are_ready(scene: Scene) -> None:

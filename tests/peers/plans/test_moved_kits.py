@@ -26,7 +26,7 @@ def test_joiner_sees_the_kits_and_the_restored_share_before_it_approves(scene):
         warnings_about([("move", asked.subject, asked.statement)]).values(),
     )
     assert kit().header.id.hex()[:12] in line
-    assert ("2 of 3 custodians" in stands, "restored from a backup" in restored) == (True, True)
+    assert ("2 of 3 custodians" in stands.text, "restored from a backup" in restored.text) == (True, True)
     with pytest.raises(ApiError, match="accept_kit_risk"):
         scene.approve(plan)
 

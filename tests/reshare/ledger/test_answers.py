@@ -14,10 +14,10 @@ from tests.console.cases import GID, PARTIES, changed, hexes, holding, learn_pee
 from tests.console.pages import visible
 
 OLD, OLDER = b"\x33" * 32, b"\x44" * 32
-TOO_LITTLE, QUORUM = "too little to sign", "An old quorum could still sign"
+TOO_LITTLE, QUORUM = "too few to sign", "An old quorum could still sign"
 # The holdings, the pages' verdict, and `could_sign`.
 CASES = {
-    "nothing": ([], "no old share, no parked share and no copy", False),
+    "nothing": ([], "no other share and no copy", False),
     "a share and its own backup": ([("g", "share", OLD), ("g", "backup", OLD)], TOO_LITTLE, False),
     "shares of two generations": ([("g", "share", OLD), ("b", "share", OLDER)], TOO_LITTLE, False),
     "a share and another backup": ([("g", "share", OLD), ("a", "backup", OLD)], QUORUM, True),
@@ -48,7 +48,7 @@ def test_pages_api_and_metrics_agree(operators, admin, bob, case):
     for page in ("/console/audit/deletion/?keys=9", f"/console/keys/keyshare/{key.id}/change/"):
         text = visible(viewer.get(page))
         assert verdict in text
-        assert ("an unverified vertex: parked share" in text) == (case == "parked shares")
+        assert ("an unverified vertex: unused share" in text) == (case == "parked shares")
         assert not held or ("<i>Hot</i>" in text and f"gamma: {Holding.Kind(held[0][1]).label} since" in text)
     assert ("1 old quorum could still sign" in visible(viewer.get("/console/"))) == (verdict == QUORUM)
     assert bob.call("GET /ledger").json()["results"] == []

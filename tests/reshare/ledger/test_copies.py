@@ -47,9 +47,9 @@ def test_backup_of_a_restored_share_and_an_absent_share_are_an_old_quorum(sites)
     deletion = Deletion.objects.get(own=True)
     assert [each["kind"] for each in deletion.statement["exports"]] == ["backup, restored"]
     [[warning]] = warnings_about([("deletion", str(deletion.id), deletion.statement)]).values()
-    assert warning == (
+    assert warning.text == (
         "An old quorum could go on signing. 3 old shares could remain, and signing takes 2: "
-        "a has a backup; b has a backup; c takes no part."
+        "a has a backup; b has a backup; c has not answered yet."
     )
     sites.vote(rows, "abd")
     assert sites.ledgers("abd") == ["c share"], "the operators of a and b have stated the destruction"

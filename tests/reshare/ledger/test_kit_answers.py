@@ -120,7 +120,7 @@ def test_move_with_a_risk_needs_its_own_acceptance(key, admin, settings, way):
     record_kit(certificate(kit()))
     decision = move([key])
     [warning] = admin.call(f"GET /decisions/{decision.id}").json()["ledger_warnings"]
-    assert "departing parties own 3 of the custodians' keys" in warning
+    assert "departing holders own 3 of the custodians' keys" in warning
     for fields, state in (({"exports_destroyed": True}, "waiting"), ({"accept_kit_risk": True}, "approved")):
         if way == "console":
             browser, page = client_of("approver"), f"/console/audit/decision/about/move/{decision.subject}/"
@@ -143,7 +143,7 @@ def test_each_decision_about_the_quorum_shows_the_kit(key, admin):
     record_kit(certificate(kit()))
     for asked in (MAKERS["reshare"](key), MAKERS["delete"](key), MAKERS["deletion"](key, public_key=key.public_key)):
         warnings = admin.call(f"GET /decisions/{asked.id}").json()["ledger_warnings"]
-        assert "departing parties own 3 of the custodians' keys" in warnings[-1]
+        assert "departing holders own 3 of the custodians' keys" in warnings[-1]
 
 
 def test_survival_counts_vertices_and_only_kits_with_the_keys_chain_code(key, admin):

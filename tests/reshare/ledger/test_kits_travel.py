@@ -104,7 +104,7 @@ def test_kit_that_a_move_has_concealed_fails_it_and_is_shown_in_the_next_one(sit
 def test_leaver_with_enough_custodians_leaves_only_by_a_move(sites, monkeypatch):
     sites.generate("ab")
     kit = new_kit(sites, known_at="ab", owners="bb")
-    with pytest.raises(ApiError, match=r"departing parties can recover the key alone\. Ask for a move"):
+    with pytest.raises(ApiError, match=r"departing holders can recover the key alone\. Ask for a move"):
         sites.deal("ad", kits=[kit.header.id])
     sites.deal("ad", before=approved_moves(sites, monkeypatch, "ad", told=[certificate(kit)]))
     assert (sites.at("d").state, len(kits_at(sites, "d"))) == ("active", 1)

@@ -69,7 +69,7 @@ def test_parked_shares_are_a_quorum_until_their_holders_have_destroyed_them(site
     assert sites.ledgers("abcd") == ["a parked", "b parked", "d parked"]
     assert sites.exposure("c").has_old_quorum
     sites.down = {"d"}
-    assert "Destroy the parked share" in visible(sites.console("a").get("/console/audit/deletion/"))
+    assert "Destroy the unused share" in visible(sites.console("a").get("/console/audit/deletion/"))
     sites.vote(rows, "c", lambda row: Reshare.objects.update(vote_by=0))  # its abort makes the vote unanimous
     assert (sites.ledgers("abc"), sites.exposure("c").could_sign) == (["d parked"], False)
     sites.down = set()

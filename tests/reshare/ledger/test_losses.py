@@ -117,7 +117,7 @@ def test_holder_that_a_move_names_absent_is_marked_while_it_is_silent(operators,
     learn_peers()
     move([key], listed="bd")
     page = f"/console/keys/keyshare/{key.id}/change/"
-    assert visible(viewer.get(page)).count("absent in a move") == 1
+    assert visible(viewer.get(page)).count("named as absent") == 1
     Activity.objects.filter(peer__name="gamma").update(last_contact=timezone.now())
     assert "absent" not in visible(viewer.get(page))
 
@@ -183,7 +183,7 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
         record(sites, "a", "c", kind)
         assert ending_at(sites, "b") == ("complete", "polled", overdue)
         assert ending_at(sites, "a") == (("complete", "lost", []) if is_lost else ("complete", "polled", overdue))
-        assert ("Reshares under way" in visible(viewer.get("/console/"))) != is_lost
+        assert ("Shares being replaced" in visible(viewer.get("/console/"))) != is_lost
         text = visible(viewer.get(page))
         assert ("old share lost" in text, "Missing" in text, "record its share" in text) == (
             is_lost,

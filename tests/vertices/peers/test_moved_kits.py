@@ -32,7 +32,7 @@ def test_joiners_see_the_kit_and_its_risk_before_they_approve(cluster, users):
     with Quorum(vertices) as quorum:
         call = users.reshare(key, "ac")
         shown = command(vertices["c"], "decisions", "show", call.decision("c")).output
-        assert ("departing parties own 1 of" in shown, kit.header.id.hex()[:12] in shown) == (True, True)
+        assert ("departing holders own 1 of" in shown, kit.header.id.hex()[:12] in shown) == (True, True)
         call.decide("ab")
         users.accept(call, "c")
         call.result()

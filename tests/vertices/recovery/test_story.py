@@ -12,7 +12,7 @@ from tests.vertices.outside import until
 
 THRESHOLD = 2
 IF_FOUND = "What is lost could sign, alone or with the backups listed here, if somebody finds it."
-TOO_LITTLE = "What exists besides the present shares is too little to sign."
+TOO_LITTLE = "but too few to sign."
 
 
 class Truth:
@@ -98,7 +98,11 @@ def restore_b(reader, truth):
 
 
 def check_restored(truth, *more):
-    lost = "1 of its 3 vertices is recorded as lost", "can't sign before a reshare", "It survives no further loss"
+    lost = (
+        "1 of its 3 vertices is recorded as lost",
+        "can't sign before it gets new shares",
+        ("It survives no further loss"),
+    )
     truth.check("ab", *lost, IF_FOUND, *more, never=["survives the loss of"])
 
 
@@ -125,7 +129,7 @@ def move(reader, truth):
         approve_move(reader.cluster, "abd")
         reader.cluster.people("b").next_decision("backups_destroyed")
         assert all(truth.stored(name, "quarantined") for name in "abd"), "the new shares come first"
-        check_restored(truth, "New shares wait for a reshare to complete. Any 2 of them give the key.")
+        check_restored(truth, "New shares wait for the old holders to confirm. Any 2 of them give the key.")
         with reader.part("Destroy the old backups"):
             reader.type(2, meanwhile=lambda: None)
             truth.disks -= truth.backup  # what remains of b's old keystore
@@ -138,7 +142,7 @@ def move(reader, truth):
         assert PublicKey(bytes.fromhex(reader.variables["KEY"])).verify(signature, b"hello")
         reader.type()
     survives = "By its shares, this key survives the loss of 1 of its 3 vertices. Losing 2 vertices loses the funds"
-    truth.check("abd", survives, TOO_LITTLE, "lost with its vertex", never=["Backups can restore", "a quorum"])
+    truth.check("abd", survives, TOO_LITTLE, "lost with its vertex", never=["Backups can restore", "enough to sign"])
 
 
 def show_an_auditor(reader, last_card_of_c):
@@ -156,7 +160,7 @@ def show_an_auditor(reader, last_card_of_c):
 def test_key_outlives_two_lost_vertices_and_a_rejected_move_and_the_pages_are_true_throughout(reader):
     cluster, truth = reader.cluster, Truth(reader)
     survives = "By its shares, this key survives the loss of 1 of its 3 vertices. Backups can restore 1 of them."
-    truth.check("abc", survives, TOO_LITTLE, never=["remains at"])
+    truth.check("abc", survives, TOO_LITTLE, never=["left at"])
     card_of_c = cluster.people("c").call("GET /card")["card"]
     restore_b(reader, truth)
     with reader.part("Add the new peer"):
@@ -169,7 +173,11 @@ def test_key_outlives_two_lost_vertices_and_a_rejected_move_and_the_pages_are_tr
     for name in "abd":
         overview = cluster.people(name).approver
         until(
-            lambda overview=overview: re.findall("under way|Late or waiting", overview._get("/console/")), [], pause=1
+            lambda overview=overview: re.findall(
+                "under way|being replaced|Late or waiting", overview._get("/console/")
+            ),
+            [],
+            pause=1,
         )
         assert cluster.people(name).waiting() == []
     # The event `audit.log_replaced` shows that a has compared the heads of b's two event logs.
