@@ -82,7 +82,7 @@ REFUSED: dict[str, tuple[Callable[[OwnKeys], dict[str, Any]], str]] = {
     "peer's card in place of another's": (lambda own: {"name": "delta", "card": BETA.card("x")}, "the peer beta"),
     "other digits": (lambda own: {"digits": own_card().digits}, "digits: the card has another fingerprint"),
     "empty digits": (lambda own: {"digits": ""}, "digits: you gave 0 digits"),
-    "peer's name": (lambda own: {"name": "BETA"}, "name: the peer beta has another card.* would get its grants"),
+    "peer's name": (lambda own: {"name": "BETA"}, "name: the peer beta has another card.* would get its permissions"),
     "nothing to replace": (lambda own: {"replace": True}, "replace: no peer has this name"),
 }
 

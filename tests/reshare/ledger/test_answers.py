@@ -49,7 +49,9 @@ def test_pages_api_and_metrics_agree(operators, admin, bob, case):
         text = visible(viewer.get(page))
         assert verdict in text
         assert ("an unverified vertex: unused share" in text) == (case == "parked shares")
-        assert not held or ("<i>Hot</i>" in text and f"gamma: {Holding.Kind(held[0][1]).label} since" in text)
+        assert not held or (
+            "<i>Hot</i>" in text and f"gamma: {Holding(kind=held[0][1], is_old=True).label} since" in text
+        )
     assert ("1 old quorum could still sign" in visible(viewer.get("/console/"))) == (verdict == QUORUM)
     assert bob.call("GET /ledger").json()["results"] == []
     for route in ("ledger", "ledger/receipts"):
