@@ -57,7 +57,7 @@ _MEANING = {
     "active": "",
     "retiring": "The share is in use. A new one is about to replace it.",
     "superseded": "This vertex no longer holds the key. Its share is about to be erased.",
-    "erased": "This vertex no longer holds the key: its last share is erased. The quorum below is that share's.",
+    "erased": "This vertex no longer holds the key: its last share is erased.",
     "parked": ("The change that made this share was aborted. It is kept in case that other holders have completed it."),
     "discarded": "The share was destroyed before it was ever used.",
 }
@@ -202,7 +202,7 @@ def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
         yield note("Old shares or their backups still exist, too few to sign.", link("#ledger", "Have them erased"))
     if any(kit["is_lapsing"] for kit in ledger["kits"]):
         yield caution("A recovery kit needs new drills.", link("#ledger", "Ask its custodians"))
-    if page["waiver"]:
+    if page["waiver"] and not page["has_left"]:
         yield danger(with_capital(page["waiver"]), link("#rules", "Attach a policy that checks what is signed"))
     elif share.state in KeyShare.SIGNING and not page["has_rules"]:
         yield caution("No rule limits what this vertex signs with this key.", link("#rules", "Attach a policy"))
@@ -274,8 +274,10 @@ def _addresses(share: KeyShare, rules: Sequence[Rule]) -> Iterator[Address]:
     kinds = {rule.kind for rule in rules}
     for name, address in wallet["addresses"].items():
         family, caveat = FAMILIES[name], None
-        is_refused = refuses_payments(contents, share.scheme, family)
-        if is_refused:
+        is_refused = share.state in KeyShare.ENDED or refuses_payments(contents, share.scheme, family)
+        if share.state in KeyShare.ENDED:
+            caveat = danger("This vertex can no longer sign for this address.", "Send none of your funds to it.")
+        elif is_refused:
             text = f"This vertex's rules allow no payment on {family.title}."
             caveat = caution(text, "Send nothing to this address before the holders have changed their policies.")
         elif kinds & {"ethereum", "transfers"}:

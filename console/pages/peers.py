@@ -108,11 +108,10 @@ class PeerAdmin(ReadOnlyAdmin):
         try:
             decision = cards.ask(actor_of(request))
         except CardsRefused:
-            messages.error(request, "Nothing was asked, because a card was refused. The form below has the reason.")
             return None
         if decision is None:
             messages.success(request, "Each card that you sent is accepted already.")
-            return HttpResponseRedirect(request.path)
+            return HttpResponseRedirect(f"{request.path}#top")  # a browser would stay at the form
         return HttpResponseRedirect(decision_url(decision.kind, decision.subject))
 
     def change_view(

@@ -17,7 +17,10 @@ from peers.plans.decisions import PlannedMove, terms_of, terms_set
 from peers.plans.state import read
 from vertex.errors import ApiError
 
-_MEANING_OF_MOVES = "Addresses and funds stay as they are. Approve only if your company has agreed to this change."
+_MEANING_OF_MOVES = (
+    "Addresses and funds stay as they are. You are asked only once, unless you have backups. "
+    "Approve only if your company has agreed to this change."
+)
 _CHOOSE = "change the settings first: choose the peers that may ask for signatures, or “No peer”"
 
 

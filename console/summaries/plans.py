@@ -199,8 +199,6 @@ def _rules(statement: Statement) -> Iterator[Fact]:
 def _proposed(plan: Statement) -> Iterator[Fact]:
     if "proposed_callers" in plan:
         yield "who may ask for signatures, as the request proposes", listed(plan["proposed_callers"]) or "nobody"
-    if plan["role"] == "stays" and (unable := plan.get("outlook", {}).get("without_quorum")):
-        yield "can't start a payment afterwards, by default", listed(unable)
 
 
 def _terms(statement: Statement) -> Iterator[Fact]:

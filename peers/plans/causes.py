@@ -57,7 +57,7 @@ _CODES = {
     "cancelled": (_FAILED, "it was cancelled at {vertex}"),
     "revoked": ("access_denied", "the API key that asked at {vertex} was revoked, or has expired"),
     "went_on": (_FAILED, "{vertex} has gone on without this vertex: ask it for the outcome, and copy its receipts"),
-    "finished": (_FAILED, "{vertex} reports it as done, which a restored database can lack: see the key's page"),
+    "finished": (_FAILED, "{vertex} reports it as done, but this vertex lacks the result: read its overview"),
     "ended": (_FAILED, "{vertex} has ended it"),
 }
 

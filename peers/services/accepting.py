@@ -71,7 +71,8 @@ def check_new_peer(name: str, card: Card, beside: Sequence[tuple[str, Card]]) ->
         if other_name.lower() == name.lower():
             raise ApiError("bad_request_params", f"name: two cards have the name {name}. Give each its own")
         if other.identity_key == card.identity_key or other.letter_key == card.letter_key:
-            raise ApiError("bad_request_params", f"card: the card of {other_name} is of the same vertex. Remove one")
+            text = f"card: the card of {other_name} is of the same vertex. Empty the fields of one"
+            raise ApiError("bad_request_params", text)
     return peer is None
 
 

@@ -105,7 +105,7 @@ def quorum_change(page: Page, cluster: Cluster) -> None:
         with paused(cluster.vertex("b")), paused(cluster.vertex("c")):
             quorum.confirm(rid, ["a"], reason="d replaces c").all("confirm")
             reload_until(page, "meter[aria-label=erased][value='1']")
-            save(page, "quorum-change", "table[aria-label=Parties]")
+            save(page, "quorum-change", "table[aria-label=Holders]")
 
 
 def main() -> None:

@@ -148,6 +148,12 @@ def test_one_bad_card_among_several_asks_for_nothing_and_all_stay_in_the_form():
         assert (error in text, form["card3-card"] in text, Decision.objects.count()) == (True, True, 0), error
 
 
+def test_empty_first_card_is_skipped_unless_all_are_empty():
+    empty, client = {"name": "", "card": "", "digits": ""}, client_of("operator")
+    assert "marked under Company 1" in visible(client.post(LIST, empty))
+    assert "accept c and d as new peers" in visible(client.post(LIST, three_cards() | empty, follow=True))
+
+
 def test_decision_about_several_cards_replaces_no_card_that_was_accepted_meanwhile():
     first = client_of("operator")
     confirm(first, url := first.post(LIST, three_cards())["Location"], acknowledged="on")

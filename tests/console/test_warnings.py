@@ -140,6 +140,11 @@ def test_aborted_deletion_promises_no_new_shares(operator, scene):
     assert "All new shares are stored" not in visible(operator.get(url))
 
 
+def test_leaver_is_not_shown_as_a_holder_and_is_warned_of_the_addresses(operator, scene):
+    text = visible(operator.get(page_url(scene.key(state="superseded", public_key=GENERATOR).share)))
+    assert ("can sign together" in text, text.count("Send none of your funds")) == (False, 2)
+
+
 def test_older_release_is_mentioned_only_if_a_holder_runs_it(operator, scene):
     url = page_url(scene.key().share)
     Activity.objects.filter(peer__name__in="bd").update(corrected=False)

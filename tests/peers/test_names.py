@@ -341,7 +341,8 @@ def test_move_shows_vertices_under_the_names_of_peers(
     html = html_of("audit_decision_about", "move", move.id)
     stranger = "a vertex that is no peer (it calls itself “gamma”)"
     assert f"quorum of 1 key: beta leaves and {stranger} joins." in strip_tags(html)
-    assert f"2 of alpha (this vertex), beta, gamma2 of alpha (this vertex), gamma, {stranger}" in strip_tags(html)
+    cells = strip_tags(html.replace("</td>", " | "))
+    assert f"2 of alpha (this vertex), beta, gamma | 2 of alpha (this vertex), gamma, {stranger}" in cells
     assert "<dt>Absent peers</dt><dd>beta</dd>" in html
     assert f"gamma: {lists['c'].digits}, user u. It calls itself “c”." in strip_tags(html)
     stored = Decision.objects.get(kind="move")

@@ -49,11 +49,13 @@ class CardForms:
         prefixes = [None, *(f"card{number}" for number in range(2, MAX_CARDS + 1))]
         shown = 1 + len([prefix for prefix in prefixes[1:] if f"{prefix}-card" in data])
         self.forms = [self._form(data, prefix) for prefix in prefixes[: shown + 1 if "more" in data else shown]]
+        if self.is_sent and not any(form.is_bound for form in self.forms):
+            self.forms[0] = CardForm(data)  # its errors say what is missing
         self.can_add = len(self.forms) < MAX_CARDS
 
     def _form(self, data: Mapping[str, Any], prefix: str | None) -> CardForm:
         typed = {field.name: data.get(field.html_name, "") for field in CardForm(prefix=prefix)}
-        is_used = prefix is None or any(text.strip() for text in typed.values())
+        is_used = any(text.strip() for text in typed.values())
         return CardForm(data if self.is_sent and is_used else None, prefix=prefix, initial=typed)
 
     def ask(self, actor: str) -> Decision | None:

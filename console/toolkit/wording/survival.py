@@ -15,7 +15,7 @@ _WORDS = {
     ),
     Condition.NEEDS_RESHARE: (
         "can't sign before it gets new shares, because a share was restored",
-        "Refresh its shares now, or change its quorum if a holder is lost.",
+        "Change its quorum now if a holder is lost. Otherwise refresh its shares.",
         "it might not sign before it gets new shares",
     ),
     Condition.SIGNS_ONLY: (
