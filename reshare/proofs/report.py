@@ -10,7 +10,11 @@ from reshare.proofs.lines import MoveLine
 from reshare.proofs.outcomes import DecisionRecord
 from reshare.proofs.words import Block, Cards, Section, claimed, decision_text, when
 
-_LEGEND = "Text in [brackets] is only claimed by the file. Times are in UTC, by each vertex's own clock."
+_LEGEND = (
+    "Text in [brackets] is only claimed by the file. Times are in UTC, by each vertex's own clock. "
+    "A move is a quorum change, in which each key gets new shares by a reshare. "
+    "A party holds one share, and digits are a card's fingerprint."
+)
 _NO_LEDGER = "Format 1 has no ledger, so parked shares and further copies may exist. `vertex-client report` shows them."
 _LOSS = "A loss is only the writer's claim, which no signature proves. A lost share may still exist, and be found."
 _LIMITS = (

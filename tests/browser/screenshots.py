@@ -105,6 +105,7 @@ def quorum_change(page: Page, cluster: Cluster) -> None:
         with paused(cluster.vertex("b")), paused(cluster.vertex("c")):
             quorum.confirm(rid, ["a"], reason="d replaces c").all("confirm")
             reload_until(page, "meter[aria-label=erased][value='1']")
+            reload_until(page, ".vx-state:has-text('committed')")
             save(page, "quorum-change", "table[aria-label=Holders]")
 
 

@@ -1,4 +1,4 @@
-"""What is wrong with a key, for the top of its page."""
+"""The warnings at the top of a key's page that come from this vertex, its peers and its payments."""
 
 from collections.abc import Collection, Iterator
 
