@@ -68,6 +68,7 @@ DECIDED_AT_THE_CONSOLE = {
 }
 # Kinds of decisions that no route of the API proposes. A peer's letter asks for `new_key` too.
 AT_THE_CONSOLE = {
+    "peers",
     "backups_destroyed",
     "token_decimals",
     "new_key",

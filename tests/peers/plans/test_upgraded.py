@@ -112,5 +112,5 @@ def test_first_answer_covers_no_caller_that_it_did_not_list(scene, stored):
 def test_second_operator_learns_of_api_keys_that_the_statement_lacks(stored, kind, summary):
     owner_with_api_key()
     _, old = stored(kind)
-    [advice] = summary(Case(old.kind, old.subject, old.statement, loaded={"stored": True, "paused": False})).advice
-    assert "has API keys" in advice
+    [advice] = summary(Case(old.kind, old.subject, old.statement, loaded={"content": None, "paused": False})).advice
+    assert "has API keys" in advice.text
