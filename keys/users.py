@@ -16,6 +16,7 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
 from keys import clock
+from keys.accounts.queries import lock_api_keys_of
 from keys.accounts.tokens import token_digest
 from keys.models import ApiKey, ApiUser, KeyShare, Operator, ProtocolSession
 from keys.policies.waiting import end_sessions_of_token
@@ -120,7 +121,8 @@ def api_key_create(
     If the user makes the call with an API key (`caller`), the new key expires no later than that key. Anybody else
     needs a decision of two people if the user has key shares.
     """
-    user, issued_to = _locked(user_id), actor  # so that neither user nor `caller` can be removed meanwhile
+    lock_api_keys_of(user_id)  # so that `caller` can't be revoked meanwhile
+    user, issued_to = _locked(user_id), actor
     if actor == f"user:{user_id}":
         if user.api_keys.filter(issued_to__startswith=MADE_WITH).count() >= MAX_OWN_KEYS:
             text = f"you have made {MAX_OWN_KEYS} API keys: use one of them. Revoked ones are deleted after some time"
@@ -214,10 +216,9 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
         keys = keys.filter(digest=token_digest(api_key))
     if user_id is not None:
         keys = keys.filter(user_id=user_id)
-    if not keys.exists():
-        raise ApiError("api_key_not_found", "there is no such API key")
-    # Wait for API keys that are being made. The stronger lock of `_locked` could deadlock with a signature.
-    list(ApiUser.objects.select_for_update(of=("self",), no_key=True).filter(api_keys__public_id=public_id))
+    key = get_or_refuse(keys, "api_key_not_found", "there is no such API key")
+    if key.user_id is not None:  # an operator's token makes no further ones
+        lock_api_keys_of(key.user_id)
     family = [public_id]
     for member_id in family:  # the loop also visits the ids that it appends
         made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=caller)

@@ -1,11 +1,13 @@
 """The SQL about API tokens."""
 
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from keys.models import ApiKey, ApiUser
 from vertex.postgres.rows import execute, execute_later, fetch
 from vertex.queries import row_queue
 
+_API_KEYS_LOCK = 0x746F_6B73  # the first half of the number of the lock of a user's API keys
 # The condition in SQL under which a token is valid.
 _VALID = "revoked_at IS NULL AND (expires_at IS NULL OR expires_at > statement_timestamp())"
 _TOKEN = f"""
@@ -40,3 +42,11 @@ def lock_valid_token_later(public_id: str, *, if_invalid: Exception) -> None:
     queue = row_queue("public_id", shared=True)
     query = f"SELECT {queue} FROM keys_apikey WHERE public_id = %s AND {_VALID} FOR SHARE"  # noqa: S608
     execute_later(query, [public_id], if_no_row=if_invalid)
+
+
+def lock_api_keys_of(user_id: UUID) -> None:
+    """Wait until no other transaction makes or revokes API keys of this user, and keep others out until the commit.
+
+    The user's row can't be this lock, because the order of locks has API keys before users.
+    """
+    execute("SELECT pg_advisory_xact_lock(%s::int, uuid_hash(%s::uuid))", [_API_KEYS_LOCK, user_id])

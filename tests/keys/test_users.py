@@ -144,6 +144,18 @@ def test_revocation_of_several_api_keys_does_not_deadlock_with_a_signature(trans
     assert not ApiKey.objects.filter(revoked_at=None).exists()
 
 
+def test_revocation_that_waits_for_a_signature_leaves_its_user_unlocked(transactional_db: None) -> None:
+    """The signature may wait for a peer's lock, whose holder needs the user: an approval of terms does."""
+    user = ApiUser.objects.create(name="alice")
+    key, _ = api_key_create(user_id=user.id, actor="admin")
+    with transaction.atomic():
+        check_caller(Operation(token=key.public_id))
+        revocation = start_blocked(lambda: api_key_revoke(api_key=key.public_id, actor="admin"))
+        unlocked = list(ApiUser.objects.select_for_update(no_key=True, skip_locked=True))
+    revocation.result()
+    assert unlocked == [user]
+
+
 @pytest.mark.parametrize("first", ["creation", "revocation"])
 def test_no_api_key_survives_that_a_thief_makes_during_the_revocation(transactional_db: None, first: str) -> None:
     user = ApiUser.objects.create(name="alice")

@@ -49,7 +49,6 @@ HARMLESS = {
     ("lock_pending_call_and_user", "keys_operation"): "the same",
     ("backup_export", "keys_operation"): "only this task ends its call",
     ("restore_task", "keys_operation"): "the same",
-    ("api_key_revoke", "keys_apiuser"): "a release takes a weaker lock, which doesn't wait for this one",
     ("check_signed", "keys_operator"): "a person gives one answer at a time",
     ("use_decision", "audit_decision"): "`withdraw` skips an approval that is being used",
     ("wake_worker", "keys_protocolsession"): "a settling session never locks its reshare after itself",
