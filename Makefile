@@ -95,7 +95,7 @@ cluster: $(INSTALLED)
 screenshots: $(INSTALLED)
 	@exec $(PY) -m tests.browser.screenshots
 
-# The figures of docs/performance.md, as JSON lines.
+# The figures of docs/reference/performance.md, as JSON lines.
 bench: $(INSTALLED)
 	@$(PY) -m cluster.bench
 	@$(PY) -m tests.bench.nonces
@@ -164,6 +164,11 @@ lint: $(INSTALLED)
 schema: $(INSTALLED)
 	$(WITHOUT_SERVERS) $(PY) -W ignore::RuntimeWarning manage.py spectacular \
 		--validate --fail-on-warn --format openapi-json --file docs/openapi.json
+
+# Writes the manual's tables of settings, errors, metrics and alerts. A test fails if they differ from the code.
+.PHONY: reference
+reference: $(INSTALLED)
+	$(PY) -m tests.house.reference
 
 # The manual as a site with search, in build/docs/html. A dead link or anchor fails it. It needs npm.
 DOCS_VENV ?= build/docs-venv

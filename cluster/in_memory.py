@@ -1,6 +1,6 @@
 """Runs of a protocol with all parties in one process, to measure the CPU time and the sent bytes of each party.
 
-The CPU time of the encrypted channels (docs/cryptography.md, section 2) is also measured separately.
+The CPU time of the encrypted channels (docs/internals/cryptography.md, section 2) is also measured separately.
 """
 
 import inspect

@@ -1,4 +1,4 @@
-"""A real Vault on loopback, set up as docs/keystore.md says, for tests and benchmarks."""
+"""A real Vault on loopback, set up as docs/run/keystore.md says, for tests and benchmarks."""
 
 import json
 import os

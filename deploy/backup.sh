@@ -1,5 +1,5 @@
 #!/bin/bash
-# Backup of a vertex's database (docs/backup.md).
+# Backup of a vertex's database (docs/run/recovery.md).
 #   backup.sh keep             receive all changes, and copy the whole database once a day
 #   backup.sh check            fail unless a copy was made in the last two days and since the last restore
 #   backup.sh restore [TIME]   restore the newest state, or the state at TIME ("2026-12-17 12:00:00+00")

@@ -1,5 +1,5 @@
 # One vertex behind TLS, with its servers and its backup. `vertex init vertex DIRECTORY` writes this file into the
-# directory, with every file that it names (docs/install.md). Add further settings to vertex.env and worker.env.
+# directory, with every file that it names (docs/run/install.md). Add further settings to vertex.env and worker.env.
 x-service: &service
   restart: unless-stopped
   security_opt: ["no-new-privileges:true"]

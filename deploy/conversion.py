@@ -92,8 +92,8 @@ def convert(old: FirstRelease) -> Converted:
     files |= {f"secrets/{name.removeprefix('VERTEX_').lower()}": value for name, value in secrets.items()}
     files |= {
         ".env": _dot_env(old, files[".env"]),
-        "vertex.env": env_file(shared, "Settings of all processes: docs/settings.md"),
-        "worker.env": env_file(worker, "Settings of the keystore, for workers only: docs/keystore.md"),
+        "vertex.env": env_file(shared, "Settings of all processes: docs/reference/settings.md"),
+        "worker.env": env_file(worker, "Settings of the keystore, for workers only: docs/run/keystore.md"),
         "postgres.env": _postgres_env(old, owner_url, secrets["DATABASE_URL"], backup),
         "secrets/backup_password": backup,
         "secrets/operators": "[]",

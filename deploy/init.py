@@ -72,8 +72,8 @@ def _parser(prog: str) -> argparse.ArgumentParser:
     existing.set_defaults(make=update)
 
     for folder, what, page in (
-        ("monitoring", "alert rules and the dashboard", "docs/monitoring.md"),
-        ("charts", "Helm charts", "docs/kubernetes.md"),
+        ("monitoring", "alert rules and the dashboard", "docs/run/monitoring.md"),
+        ("charts", "Helm charts", "docs/run/kubernetes.md"),
     ):
         copy = kinds.add_parser(folder, help=f"write or update a copy of the {what}; files that you changed stay")
         copy.add_argument("directory", type=Path)

@@ -43,7 +43,7 @@ def make_relay(options: argparse.Namespace) -> list[str]:
             redis='save ""',
             redis_password=new_secret(),
         )
-        files["relay.env"] = env_file({}, "Set limits of the relay here: docs/relay.md")
+        files["relay.env"] = env_file({}, "Set limits of the relay here: docs/reference/settings.md")
         files["secrets/api_keys"] = ",".join(keys.values())
         files["secrets/metrics_token"] = new_secret()
         files |= _access_files(keys, url, files["secrets/certificate"])

@@ -62,8 +62,8 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "VERTEX_BACKUP_PASSWORD": postgres_password(backup),
     }
     files = {
-        "vertex.env": env_file(settings, "Settings of all processes: docs/settings.md"),
-        "worker.env": env_file(keystore, "Settings of the keystore, for workers only: docs/keystore.md"),
+        "vertex.env": env_file(settings, "Settings of all processes: docs/reference/settings.md"),
+        "worker.env": env_file(keystore, "Settings of the keystore, for workers only: docs/run/keystore.md"),
         "postgres.env": env_file(database, "Verifiers of passwords, which only a new database reads"),
         "secrets/admin_token": new_secret(),
         "secrets/backup_password": backup,
@@ -88,7 +88,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         *(f"  {person}  {password}" for person, password in passwords.items()),
         *([_NO_PASSKEYS] if questions.is_address(host) else []),
         f"Create API users with the token in {directory}/secrets/admin_token.",
-        f"For mail to approvers, write the mail server's URL into {directory}/secrets/mail_url: docs/mail-and-chat.md.",
+        f"For mail to approvers, write the mail server's URL into {directory}/secrets/mail_url: docs/run/console.md.",
         *about_certificate(directory, "the proxy and web"),
     ]
 

@@ -86,7 +86,9 @@ def change_relays(options: argparse.Namespace) -> list[str]:
     lines = [*about_files(added, variables.get("VERTEX_NAME", "")), about_relays(new)]
     lines.append(f"Apply this in {directory}: docker compose up -d --force-recreate web worker listen")
     if new[0].name != old[0].name:
-        lines.append("The default relay has changed. Calls with a room need the same one at all parties: docs/relay.md")
+        lines.append(
+            "The default relay has changed. Calls with a room need the same one at all parties: docs/run/install.md"
+        )
     return lines
 
 

@@ -1,6 +1,6 @@
 """Deletion of old rows, one batch at a time. The database's clock decides their age.
 
-docs/monitoring.md lists what stays for ever. The process of the sweep can't open the keystore. So a worker deletes the
+retention.md lists what stays for ever. The process of the sweep can't open the keystore. So a worker deletes the
 rows whose encryption keys may still be in the keystore (`reshare.services.clean_up`).
 """
 

@@ -64,7 +64,7 @@ def _check_keystore(node: Node) -> Node:
         raise WrongKeystore(
             f"the database belongs to keystore {node.keystore_id}, but the settings name keystore {keystore().id}: "
             "check DATABASE_URL and the keystore's settings, such as VERTEX_KEYSTORE or VERTEX_VAULT_PREFIX. "
-            "If the keystore is lost, set up a new vertex with an empty database: docs/recovery.md"
+            "If the keystore is lost, set up a new vertex with an empty database: docs/run/recovery.md"
         )
     return node
 

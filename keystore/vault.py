@@ -269,7 +269,7 @@ class VaultKeys:
 
 
 def _check_mounts(client: VaultClient, places: VaultPlaces) -> None:
-    """Raise KeystoreClosed if the mounts' settings are unsafe for a keystore (docs/keystore.md)."""
+    """Raise KeystoreClosed if the mounts' settings are unsafe for a keystore (docs/run/keystore.md)."""
     transit, kv = client.get(f"{places.transit}/config/keys"), client.get(f"{places.kv}/config")
     if kv.missing or not isinstance(kv.value("cas_required"), bool):  # version 1 takes `config` for a secret's name
         raise KeystoreClosed(f"Vault: {places.kv} is not a mount of KV version 2; check VERTEX_VAULT_KV")

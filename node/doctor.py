@@ -61,7 +61,9 @@ def faults() -> Iterator[tuple[str, Fault | None]]:
 def notes() -> Iterator[str]:
     """Yield the recent restores and the stop. They are no faults, because only operators can judge them."""
     with suppress(DatabaseError, psycopg.Error):  # the check `database` reports it
-        yield from (f"{period.sentence} Repeat what was lost: docs/backup.md" for period in lost_periods.recent())
+        yield from (
+            f"{period.sentence} Repeat what was lost: docs/reference/backups.md" for period in lost_periods.recent()
+        )
         if Stop.objects.exists():
             yield "This vertex is stopped, so it signs nothing until two operators start it."
 
@@ -74,7 +76,7 @@ def _failed(check: str, error: Exception) -> Fault:
             if name == check:
                 return Fault(what, f"check that the server runs, and {setting}. A % in its password must be %25")
             return Fault(f"not checked ({type(error).__name__})", f"first mend what the line `{name}` names")
-    return Fault(what, "check the settings that this needs: docs/settings.md")
+    return Fault(what, "check the settings that this needs: docs/reference/settings.md")
 
 
 def _settings() -> Iterator[Fault]:
@@ -111,7 +113,7 @@ def _database() -> Iterator[Fault]:
     if queries.changes_are_unarchived():
         yield Fault(
             "its changes are not archived, so a lost disk loses shares",
-            "start the service `backup`, or read its log: docs/backup.md",
+            "start the service `backup`, or read its log: docs/run/recovery.md",
         )
 
 
@@ -139,7 +141,7 @@ def _processes() -> Iterator[Fault]:
         if not liveness.alive(process):
             yield Fault(f"no {process} runs", f"start the service `{process}`, and read its log if it ends again")
     if fault := liveness.keystore_fault():
-        yield Fault(f"a worker can't use its keystore: {fault}", "do as this says, or see docs/keystore.md")
+        yield Fault(f"a worker can't use its keystore: {fault}", "do as this says, or see docs/run/keystore.md")
     if fault := liveness.keystore_fault("write-fault"):
         yield Fault(
             f"a worker can't write to its keystore, so it signs but can't make or erase shares: {fault}",
@@ -230,12 +232,12 @@ def _keystore() -> Iterator[Fault]:
     try:
         call_command("keystore_check", quick=_is_quick())
     except CommandError as error:
-        yield Fault(str(error), "see docs/keystore.md")
+        yield Fault(str(error), "see docs/run/keystore.md")
         return
     if isinstance(store := keystore(), VaultKeystore) and store.is_at_standby():
         yield Fault(
             "VERTEX_VAULT_URL leads to a standby, which may answer with old data",
-            "use an address that always leads to the active node: docs/keystore.md",
+            "use an address that always leads to the active node: docs/run/keystore.md",
         )
 
 

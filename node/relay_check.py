@@ -84,7 +84,7 @@ def _explain(error: BaseException, *, is_default: bool) -> tuple[str, str]:
         key = "VERTEX_RELAY_API_KEY" if is_default else "VERTEX_RELAY_ALLOWED"
         return "the relay does not know this vertex's key", f"ask its operator for a new one: {key}"
     if error.err_type == TOO_OLD:
-        return error.message, f"ask its operator to upgrade it to release {VERSION}: docs/relay.md"
+        return error.message, f"ask its operator to upgrade it to release {VERSION}: docs/run/upgrade.md"
     return str(error), "let the proxy in front of the relay pass bodies of 17 MB"
 
 

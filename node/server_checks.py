@@ -136,7 +136,9 @@ def message_faults() -> Iterator[tuple[str, str]]:
         unsent = recipient.messages.filter(sent_at=None).count()
         what = f"{recipient.format} messages to {recipient.name} wait ({unsent:,})"
         if recipient.error not in ("", PACED):
-            remedy = "see docs/mail-and-chat.md" if recipient.operator_id else "check the server and the channel's URL"
+            remedy = (
+                "see docs/reference/messages.md" if recipient.operator_id else "check the server and the channel's URL"
+            )
             yield f"{what}: {recipient.error}", f"workers retry; if it lasts, {remedy}, then send a test in the console"
         elif recipient.attempts > 1 or recipient.next_at < clock.now() - BEHIND:
             yield f"{what}: no worker sends them", "check that `listen` and workers of this release run, and their logs"

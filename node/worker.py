@@ -46,7 +46,9 @@ def _worker_init(**kwargs: Any) -> None:
         signal.signal(signal.SIGTERM, usual)
     Pool.patience = 10.0
     if keystore().kind == "files" and not settings.VERTEX_KEYSTORE_UNCOPIED:
-        log.warning("keystore_may_be_copied", advice="if it never is, set VERTEX_KEYSTORE_UNCOPIED=1: docs/keystore.md")
+        log.warning(
+            "keystore_may_be_copied", advice="if it never is, set VERTEX_KEYSTORE_UNCOPIED=1: docs/run/keystore.md"
+        )
 
 
 def _prepare() -> None:

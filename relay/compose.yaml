@@ -1,5 +1,5 @@
 # One relay behind TLS, for any number of vertices. `vertex init relay DIRECTORY` writes this file into the directory,
-# with every file that it names (docs/install.md). Set the limits of docs/relay.md in relay.env.
+# with every file that it names (docs/run/install.md). Set the limits of docs/reference/settings.md in relay.env.
 x-service: &service
   restart: unless-stopped
   security_opt: ["no-new-privileges:true"]

@@ -21,7 +21,7 @@ ERRORS: dict[str, tuple[int, str]] = {
     "messages_lost": (
         409,
         "another process of the relay had the messages of this signature: it has ended, or the proxy in front of the "
-        "relay does not send all requests of a room to the same process (docs/relay.md)",
+        "relay does not send all requests of a room to the same process (docs/reference/processes.md)",
     ),
     "slot_taken": (409, "this party has posted another message for the same receiver and round"),
     "room_limit": (409, "the room has reached its limit on messages"),

@@ -36,26 +36,31 @@ def hash_api_key(api_key: bytes) -> bytes:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Settings:
-    """All settings of the relay. `max_message`, `max_body` and `max_answer` are sizes in bytes.
-
-    `max_memory` limits the bytes of all signing messages that a process keeps in memory.
-
-    `max_rooms`, `max_bytes` and `max_waiters` are limits for each API key, so that no party can keep the others out.
-    The first two also limit its letterboxes and the bytes of its letters, which are counted apart from its rooms.
-    """
+    """All settings of the relay. `make reference` copies the comments into docs/reference/settings.md."""
 
     redis_url: str = field(repr=False)
     api_keys: tuple[bytes, ...] = field(repr=False)
     metrics_tokens: tuple[bytes, ...] = field(default=(), repr=False)  # hashed like API keys; at most one
+    #: The rooms of one API key. It may have as many letterboxes, of which each peer takes two.
     max_rooms: int = 100_000
+    #: One API key's stored messages. The same limit holds for its sent letters, and for its signing messages in each
+    #: process.
     max_bytes: int = 256 << 20
+    #: The parties of a room.
     max_room_size: int = 64
+    #: The length of one message.
     max_message: int = 8 << 20
+    #: The messages of a room.
     max_messages: int = 20_000
+    #: The length of all messages of a room.
     max_room_bytes: int = 144 << 20
+    #: The messages of all signatures in one process.
     max_memory: int = 1 << 30
+    #: The length of one request. The proxy must accept it.
     max_body: int = 16 << 20
+    #: The length of one response, unless a single message is larger.
     max_answer: int = 16 << 20
+    #: One API key's waiting requests in one process.
     max_waiters: int = 1_000
 
     @classmethod
@@ -78,8 +83,11 @@ class Settings:
 _LIMITS = {f"RELAY_{each.name.upper()}": each for each in fields(Settings) if each.name.startswith("max_")}
 _SIZES = ("max_bytes", "max_message", "max_room_bytes", "max_memory", "max_body", "max_answer")
 SETTINGS = {
+    #: The accepted API keys, separated by commas. Give each vertex its own, so that none can use up another's limits.
     "RELAY_API_KEYS": Setting(Secrets(MIN_API_KEY), secret=True),
+    #: The bearer token of `/metrics`, which is closed without it. It must differ from all API keys.
     "RELAY_METRICS_TOKEN": optional(Secret(MIN_METRICS_TOKEN), secret=True),
+    #: The relay's Redis.
     "RELAY_REDIS_URL": Setting(addresses.redis_url, "redis://127.0.0.1:6379/0", secret=True),
     **{name: Setting(Size() if limit.name in _SIZES else Whole(), limit.default) for name, limit in _LIMITS.items()},
 }

@@ -220,7 +220,7 @@ class ReceivedRuleSerializer(RequestSerializer):
     same_as = StrictCharField(
         required=False,
         max_length=64,
-        help_text="Instead of `parameters`: the SHA-256 hash of those of another rule here (docs/quorum-changes.md).",
+        help_text="Instead of `parameters`: the SHA-256 hash of those of another rule here (docs/reference/moves.md).",
     )
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:

@@ -1,4 +1,4 @@
-"""Errors of the REST API: the table of error types with their HTTP status, and the handlers that make the answers.
+"""The errors of the REST API, and the handlers that make their answers.
 
 Every failure is answered with ``{"err_msg": string, "err_type": string}``, without internal details.
 """
@@ -19,56 +19,13 @@ from django.views import defaults
 from rest_framework import exceptions, status
 from rest_framework.response import Response
 
+from vertex.error_types import ERROR_STATUS
 from vertex.outages import cause_of_outage
 
 M = TypeVar("M", bound=Model)
 R = TypeVar("R", bound=HttpResponse)
 logger = structlog.get_logger(__name__)
 
-_BAD_REQUESTS = (
-    "already_performed_keygen",
-    "already_voted",
-    "api_key_not_found",
-    "bad_n_and_t_params",
-    "bad_receipt",
-    "bad_request_params",
-    "batch_too_large",
-    "deletion_not_ready",
-    "executor_result",
-    "key_id_not_exists",
-    "key_operation_before_keygen",
-    "may_be_signed",
-    "not_paid",
-    "policy_in_use_by_keys",
-    "policy_in_use_by_users",
-    "policy_not_found",
-    "policy_validation_failed",
-    "reshare_conflict",
-    "reshare_not_complete",
-    "room_creation_problem",
-    "rule_in_use",
-    "rule_not_found",
-    "rule_not_in_policy",
-    "server_share_backup_setting_disabled",
-    "share_erased",
-    "share_superseded",
-    "too_many_unused_keys",
-    "unique_violation",
-    "user_has_associated_keys",
-    "user_id_not_exists",
-    "user_name_already_exists",
-    "vertex_stopped",
-    "you_have_to_be_admin",
-)
-# All error types with their HTTP status.
-ERROR_STATUS: dict[str, int] = dict.fromkeys(_BAD_REQUESTS, status.HTTP_400_BAD_REQUEST) | {
-    "access_denied": status.HTTP_401_UNAUTHORIZED,
-    "not_found": status.HTTP_404_NOT_FOUND,
-    "method_not_allowed": status.HTTP_405_METHOD_NOT_ALLOWED,
-    "too_many_requests": status.HTTP_429_TOO_MANY_REQUESTS,
-    "internal_problem": status.HTTP_500_INTERNAL_SERVER_ERROR,
-    "not_ready": status.HTTP_503_SERVICE_UNAVAILABLE,
-}
 RETRY_AFTER = 2  # seconds after which a client may repeat a call, by default
 MAX_ERRORS = 10  # faults of a request that its refusal lists
 CONSOLE = "/console/"

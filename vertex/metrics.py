@@ -32,7 +32,7 @@ phases = Histogram(
     buckets=(0.001, 0.005, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 10, 60),
     registry=COUNTED,
 )
-peer_slow = Counter("vertex_peer_slow", "Times that a party answered late", ["peer"], registry=COUNTED)
+peer_slow = Counter("vertex_peer_slow", "Times that a party answered over 0.5 s late", ["peer"], registry=COUNTED)
 peer_missing = Counter("vertex_peer_missing", "Times that a party did not answer", ["peer"], registry=COUNTED)
 relay_errors = Counter("vertex_relay_errors", "Calls to all relays that failed", registry=COUNTED)
 relay_call_errors = Counter("vertex_relay_call_errors", "Calls to one relay that failed", ["relay"], registry=COUNTED)

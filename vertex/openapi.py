@@ -18,7 +18,7 @@ from rest_framework.views import APIView
 
 from vertex.auth import IsAdmin
 from vertex.authority import decider_of
-from vertex.errors import ERROR_STATUS
+from vertex.error_types import ERROR_STATUS
 
 F = TypeVar("F", bound=Callable[..., Any])
 

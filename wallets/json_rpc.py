@@ -7,7 +7,8 @@ from typing import Any
 from django.conf import settings
 
 from audit.peer_names import name_peers_in
-from vertex.errors import ERROR_STATUS, ApiError, as_api_error
+from vertex.error_types import ERROR_STATUS
+from vertex.errors import ApiError, as_api_error
 from wallets.steps import Steps, run_together
 
 PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003

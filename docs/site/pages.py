@@ -15,7 +15,8 @@ from jinja2 import Template
 
 SITE = Path(__file__).resolve().parent
 CHECKOUT = SITE.parents[1]
-README, API, OPENAPI = (CHECKOUT / name for name in ("README.md", "docs/api.md", "docs/openapi.json"))
+README, INDEX = CHECKOUT / "README.md", CHECKOUT / "docs/README.md"
+API, OPENAPI = CHECKOUT / "docs/reference/api.md", CHECKOUT / "docs/openapi.json"
 PICTURES = {".png", ".jpg", ".svg", ".webp", ".gif"}
 LANGUAGES = {".py": "python", ".toml": "toml", ".json": "json", ".yaml": "yaml"}
 # The first alternative skips code blocks.
@@ -27,17 +28,14 @@ def toctree(entries: list[str], caption: str = "") -> str:
     return "\n".join(["\n```{toctree}", ":hidden:", f":caption: {caption}" if caption else "", "", *entries, "```\n"])
 
 
-def navigation(readme: str) -> str:
-    """Return the navigation for the README's table of pages, in which a bold first cell begins a part."""
-    parts: dict[str, list[str]] = {}
-    entries: list[str] = []
-    for part, links in re.findall(r"^\| *(?:\*\*(.+?)\*\*)? *\| (\[.*?) \|", readme, re.MULTILINE):
-        if part:
-            entries = parts[part] = []
-        entries += [f"{title} <{path}>" for title, path in re.findall(r"\[(.+?)\]\(([^)#]+)", links)]
-    if not parts:
-        sys.exit("README.md has no table of pages. The site's navigation needs it.")
-    return "".join(toctree(entries, part) for part, entries in parts.items())
+def navigation() -> str:
+    """Return the navigation, with a part for each section of the manual's index."""
+    parts = [toctree(["All pages <docs/README.md>"])]
+    for section in INDEX.read_text(encoding="utf-8").split("\n## ")[1:]:
+        caption, _, table = section.partition("\n")
+        links = re.findall(r"\[(.+?)\]\(([^)#]+)", table.partition("|")[2])
+        parts.append(toctree([f"{title} <{os.path.normpath(f'docs/{path}')}>" for title, path in links], caption))
+    return "".join(parts)
 
 
 def markdown_of(path: Path) -> str:
@@ -48,9 +46,9 @@ def markdown_of(path: Path) -> str:
         return title + "".join(f"* [`{name}`]({path.name}/{name})\n" for name in names)
     text = path.read_text(encoding="utf-8")
     if path == README:
-        return text + navigation(text)
+        return text + navigation()
     if path == API:
-        return text + toctree([OPENAPI.name])
+        return text + toctree([f"../{OPENAPI.name}"])
     if path == OPENAPI:
         template = (SITE / "reference.jinja").read_text(encoding="utf-8")
         return Template(template, trim_blocks=True).render(json.loads(text))

@@ -63,7 +63,7 @@ def secret_text(key: X25519PrivateKey, passphrase: Secret | None = None) -> str:
     if passphrase is None:
         return block(SECRET_KEY, key.private_bytes_raw() + _public(key), fingerprint=fingerprint)
     encrypted = passphrases.encrypt(key.private_bytes_raw(), passphrase)
-    return block(SECRET_KEY, encrypted, needs="its passphrase, and Vertex 0.3.1 or newer", fingerprint=fingerprint)
+    return block(SECRET_KEY, encrypted, needs="its passphrase, and Vertex 0.4.0 or newer", fingerprint=fingerprint)
 
 
 def read_key(path: Path, passphrase_file: Path | None = None) -> X25519PrivateKey:

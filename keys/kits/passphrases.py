@@ -2,7 +2,7 @@
 
     encrypted = 0x01 ‖ salt (16 B) ‖ AES-256-GCM of the secret (48 B) ‖ checksum (4 B)
 
-docs/kit-format.md has the parameters. The checksum tells a damaged file from a wrong passphrase.
+docs/internals/kit-format.md has the parameters. The checksum tells a damaged file from a wrong passphrase.
 """
 
 import getpass

@@ -54,7 +54,7 @@ HARMLESS = _by_kind(
         "The session was allowed, and ends again by its deadline. A ban is another event.": """
             keygen.failed import.failed sign.failed export.failed kit.failed""",
         "The loss is bounded: a limit allows the lost amounts once more, while the other signers keep their counts. "
-        "A used approval is another event. See docs/design.md.": "sign.released sign.done",
+        "A used approval is another event. See docs/internals/design.md.": "sign.released sign.done",
         "The keystore holds this change, and a restored database doesn't undo it.": """
             identity.destroyed keystore.rotated node.created share.quarantined""",
         "The share waits again, and doesn't sign before it has the other parties' receipts.": "share.active",

@@ -18,7 +18,7 @@ class ReasonSerializer(RequestSerializer):
 
 class DecisionPageSerializer(PageSerializer):
     state = StrictChoiceField(Decision.State.values, required=False, help_text="Those that wait are `proposed`.")
-    kind = StrictCharField(required=False, help_text="One of the kinds in docs/console.md.")
+    kind = StrictCharField(required=False, help_text="One of the kinds in docs/reference/decisions.md.")
 
     def validate_kind(self, kind: str) -> str:
         if kind not in DECISION_KINDS:
@@ -28,7 +28,7 @@ class DecisionPageSerializer(PageSerializer):
 
 class DecisionDetailAnswer(Described):
     decision_id = serializers.UUIDField()
-    kind = serializers.CharField(help_text="One of the kinds in docs/console.md.")
+    kind = serializers.CharField(help_text="One of the kinds in docs/reference/decisions.md.")
     subject = serializers.CharField()
     statement = serializers.DictField(help_text="The facts that operators see when they decide.")
     statement_hash = Hex(32)

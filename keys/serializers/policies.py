@@ -83,7 +83,9 @@ class BuiltInRuleSerializer(ChangeSerializer):
 
     name = NameField(max_length=MAX_NAME)
     kind = StrictChoiceField(sorted(KINDS))
-    parameters = StrictDictField(required=False, default=dict, help_text="Each kind has its own, see docs/policies.md.")
+    parameters = StrictDictField(
+        required=False, default=dict, help_text="Each kind has its own, see docs/reference/rules.md."
+    )
 
 
 class RuleIdSerializer(RequestSerializer):

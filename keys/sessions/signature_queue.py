@@ -1,7 +1,7 @@
 """The queue of signatures: a Redis list of session ids. Workers' threads read it and run the sessions.
 
-Signatures bypass Celery, which needs longer to pass on a task than a signature's cryptography takes. A lost entry
-only costs time, because the periodic sweep adds one for each session that waits.
+Like peers' letters, signatures bypass Celery, which needs longer to pass on a task than their cryptography takes.
+A lost entry only costs time, because the periodic sweep adds one for each session that waits.
 """
 
 from collections.abc import Callable

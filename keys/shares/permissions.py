@@ -3,7 +3,8 @@
 from typing import Literal
 
 from keys.models import KeyShare
-from vertex.errors import ERROR_STATUS, ApiError
+from vertex.error_types import ERROR_STATUS
+from vertex.errors import ApiError
 
 State = KeyShare.State
 # `join` means to receive a share of an existing key, `read` to get metadata. `reshare` includes refreshes. `export`

@@ -17,7 +17,7 @@ def holdings() -> Iterator[Metric]:
     yield gauge("vertex_old_quorums", "Old or parked generations that could still sign", len(old_quorums()))
     yield gauge("vertex_recovery_kits", "Recovery kits in the ledger", Kit.objects.count())
     numbers = GaugeMetricFamily("vertex_holdings", "Old shares, unused new shares and copies", labels=_LABELS)
-    ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the oldest of them, or 0", labels=_LABELS)
+    ages = GaugeMetricFamily("vertex_oldest_holding_seconds", "Age of the ledger's oldest entry, or 0", labels=_LABELS)
     found = {
         (total["name"] or metrics.OTHER, total["kind"], total["state"]): (total["number"], total["oldest"])
         for total in totals()

@@ -45,7 +45,7 @@ def reshares() -> Iterator[Metric]:
     unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)  # the condition of an index
     found = unerased.filter(due).aggregate(count=Count("pk"), oldest=Min(Coalesce("ready_at", "confirmed_at")))
     yield gauge("vertex_pending_deletions", "Old shares of this vertex that wait for their deletion", found["count"])
-    yield gauge("vertex_oldest_deletion_seconds", "Longest wait of such a share, or 0", age(found["oldest"]))
+    yield gauge("vertex_oldest_deletion_seconds", "Longest wait for a deletion, or 0", age(found["oldest"]))
 
 
 def refreshes() -> Iterator[Metric]:
@@ -59,7 +59,7 @@ def decisions() -> Iterator[Metric]:
     proposed = Decision.objects.filter(state=Decision.State.PROPOSED)
     found = proposed.aggregate(count=Count("pk"), oldest=Min("created_at"))
     yield gauge("vertex_waiting_decisions", "Decisions that wait for an operator", found["count"])
-    yield gauge("vertex_oldest_decision_seconds", "Longest wait of such a decision, or 0", age(found["oldest"]))
+    yield gauge("vertex_oldest_decision_seconds", "Longest wait for a decision, or 0", age(found["oldest"]))
 
 
 def queues() -> Iterator[Metric]:
@@ -88,4 +88,4 @@ def unmined() -> Iterator[Metric]:
     for labels in product(oldest, states.UNMINED_STATES):
         family.add_metric(labels, counted[labels])
     yield family
-    yield gauges("vertex_oldest_payment_seconds", "Longest wait of such a payment, or 0", "chain", oldest)
+    yield gauges("vertex_oldest_payment_seconds", "Longest wait of an unmined payment, or 0", "chain", oldest)

@@ -19,7 +19,7 @@ from vertex.errors import ApiError
 _BAD = "bad_request_params"
 _FEW = (
     "Restore a lost share from its backup, and replace or remove its old vertex's card here. "
-    "docs/recovery.md has the steps, and the other ways"
+    "docs/run/recovery.md has the steps, and the other ways"
 )
 _REJOIN = "If it has lost its share, reshare without it first, and then with it"
 

@@ -1,4 +1,4 @@
-"""Guards: the conditions under which each transition may happen (docs/lifecycle.md, steps 1 to 8).
+"""Guards: the conditions under which each transition may happen (docs/internals/lifecycle.md, steps 1 to 8).
 
 Guards that protect the key rely on the journal, the keystore and receipts. They don't rely on states in the database,
 which a restore may have set back.

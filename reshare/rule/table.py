@@ -30,7 +30,7 @@ class Transition(NamedTuple):
     """
 
     name: str
-    section: int  # number of the step in docs/lifecycle.md
+    section: int  # number of the step in docs/internals/lifecycle.md
     over: str
     when: Guard
     steps: Steps

@@ -1,4 +1,4 @@
-"""Types of the commit rule (docs/lifecycle.md): ballots, receipts, attempts, acceptor records, states, orders.
+"""Types of the commit rule (lifecycle.md): ballots, receipts, attempts, acceptor records, states, orders.
 
 They are plain immutable values without signatures or keys. Build them only from verified data.
 """

@@ -1,4 +1,4 @@
-"""`python -m tests.bench.footprint`: the memory and the CPU time of each process, for docs/performance.md.
+"""`python -m tests.bench.footprint`: the memory and the CPU time of each process, for docs/reference/performance.md.
 
 Memory is the resident size before the load, and its peak after it. CPU time is that of one signer, or of the relay, for
 one 2-of-3 ECDSA signature. The figures of a vertex's processes are means over the three vertices.

@@ -67,7 +67,7 @@ def approve(page: Page, vertex: Vertex) -> None:
 
 def tutorial(page: Page, cluster: Cluster, shell: Shell) -> None:
     """Follow the tutorial, and save its pictures."""
-    variables, sign, _, reshare, *afterwards = blocks_of("tutorial.md")
+    variables, sign, _, reshare, *afterwards = blocks_of("start/tutorial.md")
     with ThreadPoolExecutor() as pool:
         moving = pool.submit(shell.run, variables, sign, reshare)
         for vertex in cluster.vertices:

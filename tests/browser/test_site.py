@@ -60,7 +60,7 @@ def test_search_finds_a_route_that_links_to_its_fields(page, shots):
 
 
 def test_link_to_a_source_file_shows_it(page, site):
-    page.goto(f"{site}/docs/development.html")
+    page.goto(f"{site}/docs/internals/development.html")
     page.get_by_role("link", name="Makefile").first.click()
     expect(page.locator("article pre")).to_contain_text(".PHONY")
 
@@ -81,7 +81,8 @@ def test_dead_link_fails_the_build(site, tmp_path, link):
     for name in ("docs/site", "requirements"):
         shutil.copytree(CHECKOUT / name, tmp_path / name)
     shutil.copy(CHECKOUT / "Makefile", tmp_path)
-    (tmp_path / "README.md").write_text(f"# Front\n\n{link}\n\n| **Start** | [Page](page.md) |\n")
+    (tmp_path / "README.md").write_text(f"# Front\n\n{link}\n\n[Manual](docs/README.md)\n")
+    (tmp_path / "docs/README.md").write_text("# Manual\n\n## Start\n\n| [Page](../page.md) |\n")
     (tmp_path / "page.md").write_text("# Page\n")
     made = make_docs(tmp_path, f"DOCS_VENV={CHECKOUT}/build/docs-venv")
     [warning] = re.findall("WARNING: .*", made.stderr)

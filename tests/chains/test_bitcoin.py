@@ -109,7 +109,7 @@ def test_electrum_spends_as_in_the_guide_before_and_after_a_reshare(cluster: Clu
 def test_program_of_the_guide_pays_with_bdk(cluster: Cluster, project: Project) -> None:
     key = new_key(cluster, project, "bip340")
     coins = funding([key.described["addresses"]["bitcoin"]] * 3)
-    _, program, _ = guides.blocks("bitcoin")["python"]
+    program, _ = guides.blocks("bitcoin")["python"]
     use = (
         f"coins = bdk.Transaction(bytes.fromhex({coins!r}))\n"
         "wallet.apply_unconfirmed_txs([bdk.UnconfirmedTx(tx=coins, last_seen=1)])\n"
@@ -121,7 +121,7 @@ def test_program_of_the_guide_pays_with_bdk(cluster: Cluster, project: Project) 
 
 
 def test_guide_spends_its_made_up_coin_up_to_the_daily_limit(key: Key, project: Project) -> None:
-    txid = guides.run_until_refused("bitcoin", "".join(guides.blocks("bitcoin")["python"][1:]), project)
+    txid = guides.run_until_refused("bitcoin", "".join(guides.blocks("bitcoin")["python"]), project)
     assert [each["transaction_hash"] for each in key.payments("outcome=signed")] == [txid]
 
 

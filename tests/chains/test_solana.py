@@ -23,7 +23,7 @@ pytestmark = pytest.mark.long
 
 RULE = guides.rule("solana")
 [RECIPIENT], MINT, MAX_FEE = RULE["recipients"], RULE["assets"][1]["contract"], int(RULE["assets"][0]["max_fee"])
-_, HVAC, KEYCHAIN = guides.blocks("solana")["python"]
+HVAC, KEYCHAIN = guides.blocks("solana")["python"]
 # Lines after the guide's program. They sign each argument, and print its transaction or the status of its refusal.
 SIGN_EACH = """
 import sys

@@ -286,7 +286,7 @@ def test_wrong_scheme_and_missing_configuration_are_usage_errors(
 
 
 def test_all_advice_is_about_existing_error_types() -> None:
-    from vertex.errors import ERROR_STATUS
+    from vertex.error_types import ERROR_STATUS
 
     ours = {failures.UNREACHABLE, failures.NOT_WAITED_FOR, failures.BAD_ANSWER, failures.DISAGREEMENT}
     assert failures.NEXT_STEPS.keys() - ours <= ERROR_STATUS.keys()

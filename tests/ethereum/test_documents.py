@@ -1,4 +1,4 @@
-"""Tests that run the Ethereum programs of the README and of docs/ethereum.md without any change."""
+"""Tests that run the Ethereum programs of the README and of docs/use/ethereum.md without any change."""
 
 import re
 from pathlib import Path
@@ -14,7 +14,7 @@ from tests.ethereum.programs import Project
 
 pytestmark = pytest.mark.long
 
-README, GUIDE = CHECKOUT / "README.md", CHECKOUT / "docs" / "ethereum.md"
+README, GUIDE = CHECKOUT / "README.md", CHECKOUT / "docs" / "use/ethereum.md"
 RECIPIENT = "0x" + "35" * 20
 # The interpreter of each section's first block, and the name of its file.
 PROGRAMS = {
@@ -26,7 +26,7 @@ PROGRAMS = {
 
 
 def blocks(page: Path, heading: str) -> list[str]:
-    section = page.read_text().partition(f"\n## {heading}\n")[2].partition("\n## ")[0]
+    section = page.read_text().partition(f"## {heading}\n")[2].partition("\n##")[0]
     return re.findall(r"^```\w+\n(.*?)^```$", section, re.DOTALL | re.MULTILINE)
 
 
@@ -43,8 +43,8 @@ def test_readme_pays_with_the_example_key_up_to_its_limit(cluster: Cluster, chai
 
 
 @pytest.mark.check
-def test_each_section_of_the_guide_is_tested() -> None:
-    assert re.findall(r"^## (.*)", GUIDE.read_text(), re.MULTILINE) == list(PROGRAMS)
+def test_each_program_of_the_guide_is_tested() -> None:
+    assert re.findall(r"^### (.*)", GUIDE.read_text(), re.MULTILINE) == list(PROGRAMS)
 
 
 @pytest.mark.parametrize("heading", PROGRAMS)

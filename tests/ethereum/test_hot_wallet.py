@@ -1,4 +1,4 @@
-"""Tests that follow the first examples of docs/policies.md and docs/wallets.md, as a reader would."""
+"""Tests that follow the first examples of docs/use/policies.md and docs/use/ethereum.md, as a reader would."""
 
 import json
 import re
@@ -28,7 +28,7 @@ def test_hot_wallet_pays_and_refuses_as_the_guide_shows(cluster: Cluster, chain:
     packages.need("jq")
     account, before = Account.generate(cluster), chain.balance(RECIPIENT)
     account.describe_as_example(project.folder, address=account.address, wallet_url=account.url)
-    blocks = BLOCK.findall((CHECKOUT / "docs/policies.md").read_text().split("\n## ")[1])
+    blocks = BLOCK.findall((CHECKOUT / "docs/use/policies.md").read_text().split("\n## ")[1])
     script = f'exec 2>&1; vertex-client() {{ {PYTHON} -m vertex_client "$@"; }}\n'
     script += "".join(code if kind == "sh" else COMMANDS[kind].format(shlex.quote(code)) for kind, code in blocks)
 
@@ -46,7 +46,7 @@ def test_hot_wallet_pays_and_refuses_as_the_guide_shows(cluster: Cluster, chain:
 def test_retry_with_curl_pays_once(new_account: NewAccount, chain: Chain, project: Project) -> None:
     packages.need("curl")
     account = new_account(assets=[ether(max_per_day=10 * ETHER)])
-    (_, script), *_ = BLOCK.findall((CHECKOUT / "docs/wallets.md").read_text())
+    (_, script), *_ = BLOCK.findall((CHECKOUT / "docs/use/ethereum.md").read_text().partition("## Pay once")[2])
     output = project.run("sh", "-ec", script, WALLET_URL=account.url, ADDRESS=account.address)
     paid, retried, refused = map(json.loads, output.splitlines())
     assert chain.receipt(paid["result"])["status"] == "0x1"

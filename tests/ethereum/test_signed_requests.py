@@ -1,4 +1,4 @@
-"""Tests that the recipes of docs/signed-requests.md make signatures that the rule accepts."""
+"""Tests that the recipes of docs/use/signed-requests.md make signatures that the rule accepts."""
 
 import re
 import subprocess
@@ -13,7 +13,8 @@ from keys.policies.builtin import KINDS
 from keys.policies.request import GuardedCall
 from tests.stages.table import CHECKOUT
 
-BLOCKS = re.findall(r"```\w+\n(.*?)```", (CHECKOUT / "docs/signed-requests.md").read_text(), re.DOTALL)
+PAGES = "".join((CHECKOUT / page).read_text() for page in ("docs/use/signed-requests.md", "docs/reference/rules.md"))
+BLOCKS = re.findall(r"```\w+\n(.*?)```", PAGES, re.DOTALL)
 BODY = {"key_id": "02" * 33, "msg": b"hello".hex(), "hash_algo": "sha256"}
 
 

@@ -1,4 +1,4 @@
-"""Checks of the invariants of docs/lifecycle.md, for example that a key is never lost.
+"""Checks of the invariants of docs/internals/lifecycle.md, for example that a key is never lost.
 
 The checks don't use the product's code that decides how a reshare ends, because they must find mistakes in it.
 """

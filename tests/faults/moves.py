@@ -157,7 +157,7 @@ class MoveUnderFaults(Soak):
     def _carry_receipts(self) -> None:
         """Copy the receipts about open and aborted reshares to all vertices.
 
-        Otherwise a share stays `retiring` if the restored database lacks its reshare (docs/backup.md).
+        Otherwise a share stays `retiring` if the restored database lacks its reshare (docs/run/recovery.md).
         """
         listed = [
             line for vertex in self._quorum.vertices.values() for line in vertex.each(Vertex.reshares(limit=1000))

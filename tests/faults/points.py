@@ -1,4 +1,4 @@
-"""The points where the tests can kill a process: before and after each durable step of docs/lifecycle.md, and each step
+"""The points where the tests can kill a process: before and after each durable step of lifecycle.md, and each step
 of a signature, with a room or through one vertex. `plan_faults` has the points in plans.
 
 A *site* is a function of the product that stores or sends something. Its *label* says what a particular call stores or

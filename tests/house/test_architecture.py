@@ -1,11 +1,11 @@
-"""Tests that the files and functions which docs/architecture.md names exist."""
+"""Tests that the files and functions which docs/internals/architecture.md names exist."""
 
 import ast
 import re
 
 from tests.house.test_documents import CHECKOUT, text
 
-PAGE = text("docs/architecture.md")
+PAGE = text("docs/internals/architecture.md")
 FOLDER_ROW = re.compile(r"^\| `(\S+/)` \|(.*)", re.MULTILINE)
 
 

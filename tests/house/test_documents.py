@@ -5,16 +5,19 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
 from django.apps import apps
 from django.urls import URLPattern, URLResolver, get_resolver
 
 from keys.urls import SCHEMES
+from relay import settings as relay
+from tests.house import reference
 from tests.house.test_links import PACKAGES
-from vertex.errors import ERROR_STATUS
+from vertex.error_types import ERROR_STATUS
 from vertex.variables import SETTINGS
+from vertex_input.environment import REFUSED
 
 CHECKOUT = Path(__file__).resolve().parent.parent.parent
-SETTING = re.compile(r"VERTEX_[A-Z0-9_]+|DATABASE_URL|REDIS_URL")
 
 
 def text(name: str) -> str:
@@ -35,7 +38,7 @@ def sources() -> Iterator[tuple[Path, str]]:
 
 
 def test_sections_cited_in_code_exist() -> None:
-    sections = set(re.findall(r"^## (\d+)\. ", text("docs/cryptography.md"), re.MULTILINE))
+    sections = set(re.findall(r"^## (\d+)\. ", text("docs/internals/cryptography.md"), re.MULTILINE))
     cited = {
         (path.name, number)
         for path, source in sources()
@@ -47,7 +50,7 @@ def test_sections_cited_in_code_exist() -> None:
 
 
 def test_protocol_steps_named_in_code_are_documented() -> None:
-    described = set(STEP.findall(text("docs/cryptography.md")))
+    described = set(STEP.findall(text("docs/internals/cryptography.md")))
     named = {
         step for path, source in sources() if path.is_relative_to(CHECKOUT / "mpc") for step in STEP.findall(source)
     }
@@ -55,15 +58,19 @@ def test_protocol_steps_named_in_code_are_documented() -> None:
     assert named <= described
 
 
-def test_every_setting_is_documented() -> None:
-    read = set(SETTINGS)
-    described = {name.removesuffix("_FILE") for name in SETTING.findall(text("docs/settings.md"))}
-    assert len(read) > 20
-    assert described == read
+@pytest.mark.parametrize("name", reference.TABLES)
+def test_generated_page_agrees_with_the_code(name) -> None:
+    assert (reference.FOLDER / name).read_text() == reference.generated(name), "run `make reference`"
+
+
+def test_each_shown_default_can_be_typed_and_means_the_default() -> None:
+    for name, setting in (SETTINGS | relay.SETTINGS).items():
+        if setting.default is not REFUSED and (spelled := reference.spelled_default(setting)):
+            assert setting.kind(spelled) == setting.default, name
 
 
 def test_every_table_is_listed_with_the_time_of_its_deletion() -> None:
-    section = text("docs/monitoring.md").partition("## What grows, and what is deleted")[2].partition("\n## ")[0]
+    section = text("docs/reference/retention.md")
     rows = [line.split("|")[1] for line in section.splitlines() if line.startswith("| `")]
     listed = [name for row in rows for name in re.findall(r"`(\w+)`", row)]
     tables = {model._meta.db_table for model in apps.get_models(include_auto_created=True)}
@@ -92,22 +99,15 @@ def test_every_route_is_documented() -> None:
 
 
 def test_map_of_the_api_guide_covers_exactly_the_routes() -> None:
-    beginnings = tuple(re.findall(r"`(/[^`]+)", text("docs/api.md").partition("## Conventions")[0]))
+    beginnings = tuple(re.findall(r"`(/[^`]+)", text("docs/reference/api.md").partition("## Conventions")[0]))
     there = {normal(route) for route in routes(get_resolver())}
     assert [route for route in there if not route.startswith(beginnings)] == []
     assert [each for each in beginnings if not any(route.startswith(each) for route in there)] == []
 
 
-def test_documented_error_types_exist() -> None:
-    section = text("docs/api.md").partition("## Error types")[2].partition("\n## ")[0]
-    described = set(re.findall(r"`([a-z_]+)`", section))
-    assert len(described) > 15
-    assert described <= ERROR_STATUS.keys()
-
-
 def test_compatibility_page_lists_new_and_missing_routes_correctly() -> None:
     there = {normal(route) for route in routes(get_resolver())}
-    new, _, absent = text("docs/compatibility.md").partition("## Not here")
+    new, _, absent = text("docs/reference/compatibility.md").partition("## Not here")
     named = re.compile(r"`(/[^`?]*)")
     new_routes = {normal(route) for route in named.findall(new)}
     missing = {normal(route) for row in absent.splitlines() for route in named.findall("|".join(row.split("|")[:2]))}

@@ -8,10 +8,11 @@ import pytest
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 MANUAL = sorted([*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md"), CHECKOUT / "client/README.md"])
+PAGES = sorted(CHECKOUT.glob("docs/*/*.md"))
 DOCUMENTS = [*MANUAL, *sorted(CHECKOUT.glob("tests/**/*.md"))]
 PACKAGES = sorted(path.parent for path in CHECKOUT.glob("*/__init__.py"))
 WITH_DEAD_LINKS = {"test_links.py", "test_site.py"}
-TEXT = {".py", ".html", ".css", ".js", ".lua", ".sh", ".cfg", ".yaml", ".toml", ".txt", ""}
+TEXT = {".py", ".html", ".css", ".js", ".lua", ".sh", ".cfg", ".yaml", ".toml", ".txt", ".json", ""}
 
 
 def name_of(path):
@@ -63,10 +64,14 @@ def test_code_cites_only_existing_pages_and_headings():
         for file, text in [*code().items(), ("openapi", (CHECKOUT / "docs/openapi.json").read_text())]
         for line in text.splitlines()
         if ".md" in line
-        for page, anchor in re.findall(r"([\w-]+\.md)\b(?:#([\w-]+))?", line)
+        for page, anchor in re.findall(r"((?:docs/[\w/]*)?[\w-]+\.md)\b(?:#([\w-]+))?", line)
     }
     assert len(cited) > 80
-    gone = [each for each in cited if not any(exists(path, each[2]) for path in DOCUMENTS if path.name == each[1])]
+    gone = [
+        each
+        for each in cited
+        if not any(exists(path, each[2]) for path in DOCUMENTS if each[1] in (path.name, name_of(path)))
+    ]
     assert sorted(gone) == []
 
 
@@ -75,12 +80,12 @@ def test_nothing_cites_a_numbered_decision_record():
     assert [name for name, text in texts.items() if re.search(r"adr(?<!\wadr)s?\b", text.lower())] == []
 
 
-def test_readme_lists_every_page():
-    readme = (CHECKOUT / "README.md").read_text()
-    assert [page.name for page in CHECKOUT.glob("docs/*.md") if f"({name_of(page)}" not in readme] == []
+def test_index_lists_every_page():
+    index = (CHECKOUT / "docs/README.md").read_text()
+    assert [page.name for page in PAGES if f"({page.parent.name}/{page.name})" not in index] == []
 
 
-@pytest.mark.parametrize("page", sorted(CHECKOUT.glob("docs/*.md")), ids=name_of)
+@pytest.mark.parametrize("page", PAGES, ids=name_of)
 def test_title_has_the_words_of_the_file_name(page):
     title = page.read_text().partition("\n")[0].lower().replace(" ", "")
     assert [word for word in page.stem.split("-") if word not in title] == []

@@ -1,5 +1,5 @@
 """Fixtures with companies and a relay that run from the image, each behind TLS. They are installed with the
-commands of docs/install.md.
+commands of docs/run/install.md.
 """
 
 import os
@@ -20,12 +20,10 @@ JOINER = "delta"
 
 
 def documented() -> list[str]:
-    """Return six groups of commands from docs/install.md: those that start the companies, configure the client,
-    reshare a new key, sign after the deletions, propose a policy with callers, and sign through one vertex.
-    """
-    text = (CHECKOUT / "docs/install.md").read_text()
+    """Return the guide's commands that start the companies, configure the client, sign, and add a second relay."""
+    text = (CHECKOUT / "docs/run/install.md").read_text()
     blocks = re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
-    assert len(blocks) == 6
+    assert len(blocks) == 4
     return blocks
 
 

@@ -114,7 +114,7 @@ def keep_bridges() -> None:
 
 
 def host_address() -> str:
-    """Return the address at which containers reach this host, as docs/install.md finds it."""
+    """Return the address at which containers reach this host, as docs/run/install.md finds it."""
     return run("hostname", "-I").split()[0]
 
 

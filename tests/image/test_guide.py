@@ -1,4 +1,4 @@
-"""Test of docs/install.md: three companies reshare a key. Two exchange cards, and sign through one vertex."""
+"""Test of the trial in docs/run/install.md. Its companies then reshare their key, and two of them become peers."""
 
 import re
 from pathlib import Path
@@ -13,12 +13,23 @@ from tests.image.installation import Installation
 pytestmark = pytest.mark.long
 
 SIGNATURE = r"30[0-9a-f]{130,}|[0-9a-f]{64}"
+LET_ALPHA_ASK = r"""
+URL=$(sed -n "s/^VERTEX_PUBLIC_URL='\(.*\)'/\1/p" beta/vertex.env)
+post() { curl -fsS --cacert beta/secrets/certificate -H "Authorization: $ANN" -H Content-Type:application/json \
+  -d "$2" "$URL/admin/policies/$1" | cut -d '"' -f 4; }
+RULE=$(post add-built-in-rule '{"name":"hello","kind":"message_prefix","parameters":{"prefixes":["68656c6c6f"]}}')
+POLICY=$(post create-policy '{"name":"alpha","rules":["'$RULE'"],"callers":["alpha"]}')
+post attach-policy-to-key '{"key_id":"'$KEY'","policy_id":"'$POLICY'"}'
+"""
 
 
 def test_guide_changes_a_quorum_and_signs_through_one_vertex(
     browser: Browser, directory: Path, companies: list[Installation]
 ) -> None:
-    start, configure, reshare, sign, grant, sign_through = documented()
+    start, configure, first_key, _ = documented()
+    reshare = f"{first_key}RID=$(client reshare $KEY --to alpha beta -t 2 --no-watch)\n"
+    sign = "client status $RID --watch --timeout 120\nclient sign $KEY --message hello --by alpha beta"
+    sign_through = "client sign $KEY --message hello --through alpha"
     functions = re.findall(r"^\w+\(\) \{.*\}\n", start + configure, re.MULTILINE)
 
     def shell(commands: str) -> str:
@@ -46,7 +57,7 @@ def test_guide_changes_a_quorum_and_signs_through_one_vertex(
     at_alpha, at_beta = ({name: _signed_in(browser, each, name) for name in each.passwords} for each in (alpha, beta))
     _accept_card(at_alpha, alpha, beta, at_beta["ann"])
     _accept_card(at_beta, beta, alpha, at_alpha["ann"])
-    shell(f"ANN={_new_token(at_beta['ann'])}\n{grant}")
+    shell(f"ANN={_new_token(at_beta['ann'])}\n{LET_ALPHA_ASK}")
     at_beta["ben"].goto("/console/")
     at_beta["ben"].click("a[href*='/about/policy_of_key/']")
     _answer(at_beta["ben"], beta.passwords["ben"], "Change this key's policy", "The key has the new policy.")

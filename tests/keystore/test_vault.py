@@ -30,7 +30,7 @@ pytestmark = pytest.mark.check
 
 NAME = "acceptor/01/02"
 RECORD = f"one/records/{path_of(NAME)}"
-MANUAL = (Path(__file__).parents[2] / "docs/keystore.md").read_text()
+MANUAL = (Path(__file__).parents[2] / "docs/run/keystore.md").read_text()
 
 
 def open_store(server: VaultProxy, prefix: str = "one", **access: Any) -> VaultKeystore:

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from cluster.cluster import CHECKOUT
 from cluster.peers import VertexShare
+from tests.house.reference import METRIC, all_metrics
 from tests.monitoring import shipped
 from tests.monitoring.prometheus import Prometheus
 from tests.vertices.outside import Caller, until
@@ -76,6 +76,6 @@ def test_no_label_names_a_key_or_an_address(prometheus: Prometheus) -> None:
 
 
 def test_documentation_lists_exactly_the_metrics_that_exist(prometheus: Prometheus) -> None:
-    section = (CHECKOUT / "docs/monitoring.md").read_text().partition("## Metrics")[2].partition("\n## ")[0]
-    documented = set(re.findall(r"`((?:vertex|relay)_\w+)`", section))
-    assert documented == {name for name in prometheus.get("/metadata") if name.startswith(("vertex_", "relay_"))}
+    scraped = {name: each for name, [each, *_] in prometheus.get("/metadata").items() if METRIC.fullmatch(name)}
+    documented = {name: (kind, text) for name, kind, _, text in all_metrics()}
+    assert documented == {name: (each["type"], each["help"]) for name, each in scraped.items()}

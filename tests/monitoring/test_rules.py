@@ -1,4 +1,4 @@
-"""Tests of the shipped files without a cluster: promtool's checks, each alert's cases, and the documentation."""
+"""Tests of the shipped files without a cluster: promtool's checks, and each alert's cases."""
 
 import json
 import re
@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from cluster.cluster import CHECKOUT
 from tests import packages
 from tests.monitoring import shipped
 from tests.monitoring.cases import CASES, DENIED, Case
@@ -75,13 +74,6 @@ def test_alert_fires_only_when_it_must(alert: str, tmp_path: Path) -> None:
 
 def test_each_case_belongs_to_an_alert() -> None:
     assert {case.alert for case in CASES} == shipped.ALERTS.keys()
-
-
-def test_each_alert_is_documented_with_its_severity_meaning_and_remedy() -> None:
-    page = (CHECKOUT / "docs/monitoring.md").read_text()
-    rows = re.findall(r"^\| (\**)`((?:Vertex|Relay)\w+)`\** \| [^|]+ \| [^|]+ \|$", page, re.MULTILINE)
-    documented = {name: "critical" if bold else "warning" for bold, name in rows}
-    assert documented == {name: rule["labels"]["severity"] for name, rule in shipped.ALERTS.items()}
 
 
 def test_each_panel_follows_the_dashboards_variables() -> None:

@@ -1,4 +1,4 @@
-"""Tests that a reader and vectors which follow docs/kit-format.md agree with the product (tests/mpc/independent)."""
+"""Tests that a reader and vectors which follow kit-format.md agree with the product (tests/mpc/independent)."""
 
 import json
 import shutil

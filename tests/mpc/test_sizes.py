@@ -1,4 +1,4 @@
-"""Tests that messages have the sizes that docs/cryptography.md states."""
+"""Tests that messages have the sizes that docs/internals/cryptography.md states."""
 
 import re
 from collections import defaultdict
@@ -13,7 +13,7 @@ from mpc import channel
 from mpc.wire import encode
 from tests.mpc.transcripts import SCENARIOS, transcript
 
-PAGE = Path(__file__).parents[2] / "docs" / "cryptography.md"
+PAGE = Path(__file__).parents[2] / "docs" / "internals/cryptography.md"
 ROW = re.compile(
     r"^\| [A-Z]\d(?:, [KRS]\d)* \| `(\w+)` \| (?:all|each) \| ([\d,]+|–) \| ([\d,]+|–) \| ([\d,]+|–) \|$", re.MULTILINE
 )

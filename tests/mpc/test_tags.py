@@ -11,7 +11,7 @@ import pytest
 
 from tests.house.test_links import CHECKOUT, PACKAGES
 
-PAGES = {name: (CHECKOUT / "docs" / name).read_text() for name in ("cryptography.md", "kit-format.md")}
+PAGES = {name: (CHECKOUT / "docs/internals" / name).read_text() for name in ("cryptography.md", "kit-format.md")}
 TAGS = PAGES["cryptography.md"].partition("## 20. ")[2].partition("\n## ")[0]
 # The code's functions, each with its name in the manual and the position of the tag.
 FUNCTIONS = {

@@ -14,7 +14,7 @@ from drf_spectacular.validation import validate_schema
 
 from tests import contract
 from tests.api import Api
-from vertex.errors import ERROR_STATUS
+from vertex.error_types import ERROR_STATUS
 from vertex.openapi import refuses
 
 # Operations that a worker carries out. They accept an Idempotency-Key, and can answer before the work is done (202).

@@ -1,4 +1,4 @@
-"""Tests of the SIEM recipes in docs/event-log.md against the lines that `listen` posts.
+"""Tests of the SIEM recipes in docs/reference/event-log.md against the lines that `listen` posts.
 
 No SIEM runs. The rules and defaults are those of Splunk's props.conf.spec and of Elasticsearch's mapping reference.
 """
@@ -22,7 +22,7 @@ from tests.decided import decide
 from tests.keys.accounts.authenticator import Authenticator
 from tests.reshare.test_events_fail import new_operator
 
-PAGE = (Path(__file__).parents[2] / "docs/event-log.md").read_text()
+PAGE = (Path(__file__).parents[2] / "docs/reference/event-log.md").read_text()
 LONGEST_TERM = 32_766  # bytes; Lucene rejects the whole document if it has a longer one
 
 

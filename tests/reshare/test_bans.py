@@ -1,6 +1,6 @@
 """Tests that a banned party stays banned in refreshes and reshares until operators lift the ban.
 
-See docs/cryptography.md, section 9.
+See docs/internals/cryptography.md, section 9.
 """
 
 from typing import Any

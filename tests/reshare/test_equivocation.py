@@ -1,4 +1,4 @@
-"""Tests of equivocation: a party signs receipts that contradict each other (docs/lifecycle.md, step 8).
+"""Tests of equivocation: a party signs receipts that contradict each other (docs/internals/lifecycle.md, step 8).
 
 Such a party is named, and no share is destroyed automatically until an operator agrees. A vertex with a restored
 keystore stops signing until then.

@@ -1,7 +1,7 @@
 """Run all checks of a release for the present commit, and print one table.
 
 Results and logs stay in .release/, so a further run does only the steps that have not passed. A result also holds for
-a later commit that changes only documents, unless these concern its step.
+later commits, until a change concerns its step.
 """
 
 import argparse
@@ -11,7 +11,7 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
@@ -25,10 +25,14 @@ from tests.upgrade.releases import RELEASES
 
 @dataclass(frozen=True)
 class Step:
-    """One row of the table. No other step runs beside a `heavy` one. One that `expires` runs even if it has passed."""
+    """One row of the table. No other step runs beside a `heavy` one. One that `expires` runs even if it has passed.
+
+    A change concerns the step if it concerns one of its `stages`. Without any, every change does.
+    """
 
     name: str
     command: Sequence[str]
+    stages: Collection[str] = ()
     heavy: bool = False
     expires: bool = False
 
@@ -40,9 +44,9 @@ def all_steps() -> list[Step]:
         Step("lint", ("make", "lint")),
         Step("docs", ("make", "docs")),
         Step("advisories", ("make", "advisories"), expires=True),
-        *(Step(x.name, (*python, "tests.stages", x.name, *options.get(x.name, ())), x.heavy) for x in STAGES),
-        *(Step(f"upgrade-from-{x.commit}", (*python, "tests.upgrade", x.commit)) for x in RELEASES),
-        Step("package-test", (*python, "tests.package"), heavy=True),
+        *(Step(x.name, (*python, "tests.stages", x.name, *options.get(x.name, ())), [x.name], x.heavy) for x in STAGES),
+        *(Step(f"upgrade-from-{x.commit}", (*python, "tests.upgrade", x.commit), ["upgrade"]) for x in RELEASES),
+        Step("package-test", (*python, "tests.package"), ["package", "cluster"], heavy=True),
     ]
 
 
@@ -66,9 +70,7 @@ class Check:
             changed = changes.between(stored["commit"], self.commit, self.repository)
         except (OSError, ValueError, Unavailable):
             stored, changed = None, []
-        is_stale = not all(name.endswith((".md", ".png")) for name in changed) or (
-            changed and step.name in {"docs", *(stage.name for stage in changes.concerned(changed))}
-        )
+        is_stale = any(stage.name in step.stages for stage in changes.concerned(changed)) if step.stages else changed
         return stored if stored and not is_stale else {"result": "not run", "commit": "", "seconds": 0, "runs": 0}
 
     def run(self, step: Step) -> None:

@@ -31,43 +31,43 @@ PROTOCOLS = "keys/signing/ keys/keygen/ keys/exports/ keys/party_lists keys/user
 SESSIONS = f"{PROTOCOLS} keys/calls/ keys/receipts/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
 PAYMENTS = "wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
 STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
-GUIDES = "docs/api docs/openapi docs/event-log docs/policies docs/recovery docs/rooms docs/tutorial"
+GUIDES = "docs/openapi */api.md */errors.md */event-log.md */kits.md */recovery.md */rooms.md */tutorial.md"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 
 # Stages start in this order, so the slowest come first. Those that mostly wait alternate with those that compute.
 STAGES = (
-    Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings docs/install", real=True, heavy=True),
-    Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} docs/recovery", real=True, heavy=True),
+    Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings */install.md", real=True, heavy=True),
+    Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} */recovery.md", real=True, heavy=True),
     Stage("reshare", "test", "reshare peers", APPS),
     Stage("upgrade", "check", "upgrade", f"{STORED} {SESSIONS} cluster/demo/console", real=True),
     Stage(
         "console",
         "test",
         "console audit node vertex keystore",
-        f"{APPS} server/ docs/openapi docs/settings docs/keystore docs/event-log",
+        f"{APPS} server/ docs/openapi */processes.md */keystore.md */event-log.md",
     ),
     Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
     Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
-    Stage("keys", "test", "keys wallets", f"{APPS} docs/policies docs/recovery"),
+    Stage("keys", "test", "keys wallets", f"{APPS} */policies.md */recovery.md"),
     Stage(
         "ethereum",
         "check",
         "ethereum",
-        f"{PAYMENTS} README docs/ethereum docs/policies docs/wallets docs/signed-requests",
+        f"{PAYMENTS} README */ethereum.md */policies.md */rules.md */signed-requests.md",
         real=True,
         heavy=True,
     ),
-    Stage("model", "check", "reshare/model", "reshare/rule/ docs/lifecycle"),
+    Stage("model", "check", "reshare/model", "reshare/rule/ */lifecycle.md"),
     Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware docs/site/", real=True),
     Stage("outside_calls", "check", "outside_calls", f"peers/ wallets/ keystore/ {BACK_ENDS} {SESSIONS}"),
     Stage("spreadsheet", "long", "spreadsheet", "console/toolkit/lists/ console/pages/payment_files"),
     Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
-    Stage("package", "check", "package deploy/charts", f"{PACKAGING} vertex/variables client/ docs/kubernetes"),
-    Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ docs/bitcoin docs/solana", real=True),
+    Stage("package", "check", "package deploy/charts", f"{PACKAGING} vertex/variables client/ */kubernetes.md"),
+    Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ */policies.md */bitcoin.md */solana.md", real=True),
     Stage("rest", "test", "", "*"),
     Stage("cluster", "test", "cluster", "cluster/demo/ cluster/example peers/ reshare/ console/", real=True),
-    Stage("mpc", "test", "mpc", "mpc/ keys/kits/ docs/cryptography docs/kit-format"),
+    Stage("mpc", "test", "mpc", "mpc/ keys/kits/ */cryptography.md */kit-format.md"),
     Stage("bench", "long", "bench", "cluster/bench/ relay/bench", real=True),
     Stage("fuzz", "long", "fuzz", "*views *serializers docs/openapi", real=True),
 )

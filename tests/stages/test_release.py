@@ -5,11 +5,11 @@ import pytest
 from tests.stages.release import Check, Step
 from tests.upgrade.checkout import Unavailable, git
 
-STEPS = [Step(name, ["true"], heavy=name == "image") for name in ("docs", "image", "mpc")]
+STEPS = [Step("docs", ["true"]), Step("image", ["true"], ["image"], heavy=True), Step("mpc", ["true"], ["mpc"])]
 
 
 def commit(repository, name, text="text"):
-    (repository / name).parent.mkdir(exist_ok=True)
+    (repository / name).parent.mkdir(parents=True, exist_ok=True)
     (repository / name).write_text(text)
     author = "-c user.name=test -c user.email=test@example.org -c commit.gpgsign=false"
     for line in ("init", "add .", f"{author} commit -m change"):
@@ -39,9 +39,17 @@ def test_step_whose_result_expires_runs_each_time(check):
 
 
 @pytest.mark.parametrize(
-    ("file", "kept"), [("docs/design.md", ["image", "mpc"]), ("docs/install.md", ["mpc"]), ("keys/new.py", [])]
+    ("file", "kept"),
+    [
+        ("docs/internals/design.md", ["image", "mpc"]),
+        ("docs/run/install.md", ["mpc"]),
+        ("keys/new.py", ["image", "mpc"]),
+        ("mpc/new.py", ["image"]),
+        ("tests/mpc/test_new.py", ["image"]),
+        ("requirements.lock", []),
+    ],
 )
-def test_result_outlasts_only_documents_that_do_not_concern_it(check, file, kept):
+def test_result_outlasts_only_changes_that_do_not_concern_it(check, file, kept):
     check.run_all(STEPS, 1)
     later = commit(check.repository, file)
     assert [step.name for step in STEPS if later.result(step)["result"] == "ok"] == kept

@@ -37,8 +37,8 @@ def test_each_package_has_a_folder_in_make_test(package):
 @pytest.mark.parametrize(
     ("file", "included", "excluded"),
     [
-        ("docs/design.md", {"rest"}, ALL - {"rest"}),
-        ("docs/install.md", {"rest", "image"}, {"keys"}),
+        ("docs/internals/design.md", {"rest"}, ALL - {"rest"}),
+        ("docs/run/install.md", {"rest", "image"}, {"keys"}),
         ("reshare/rule/table.py", {"model", "reshare", "faults"}, {"image", "mpc"}),
         ("keys/migrations/0099_new.py", {"upgrade", "keys"}, {"browser"}),
         ("deploy/backup.sh", {"image", "drill"}, {"mpc"}),

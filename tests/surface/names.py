@@ -85,8 +85,8 @@ def tasks(checkout: Path) -> Iterator[Line]:
     yield "queues", [app.conf.task_default_queue]
     for call in _calls(*(checkout / name for name in APPS)):
         yield "queues", _texts(*(each.value for each in call.keywords if each.arg == "queue"))
-    [page] = (each for each in (checkout / "docs").iterdir() if each.stem in ("settings", "operators"))  # its old name
-    for names in re.findall(r"-Q ([a-z,]+)", page.read_text()):
+    manual = "".join(page.read_text() for page in (checkout / "docs").rglob("*.md"))
+    for names in re.findall(r"-Q ([a-z,]+)", manual):
         yield "queues", names.split(",")
     for name, task in app.tasks.items():
         if not name.startswith("celery."):

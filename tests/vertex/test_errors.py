@@ -9,7 +9,8 @@ from django.db import InterfaceError, OperationalError, ProgrammingError
 from django.http import Http404
 from rest_framework import exceptions
 
-from vertex.errors import ERROR_STATUS, ApiError, as_api_error, exception_handler
+from vertex.error_types import ERROR_STATUS
+from vertex.errors import ApiError, as_api_error, exception_handler
 
 LEAK = "host=db.internal password=hunter2"
 

@@ -1,4 +1,4 @@
-"""Tests against a real PgBouncer, with the configuration of docs/settings.md."""
+"""Tests against a real PgBouncer, with the configuration of docs/reference/processes.md."""
 
 import os
 import re
@@ -25,7 +25,7 @@ from vertex.postgres import rows, watch
 
 pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
 
-MANUAL = Path(__file__).parents[2] / "docs/settings.md"
+MANUAL = Path(__file__).parents[2] / "docs/reference/processes.md"
 WRITE = "DELETE FROM keys_operation WHERE false"
 
 

@@ -1,4 +1,4 @@
-"""The documented contract of the API, read from docs/openapi.json and docs/api.md, and the answers that clients
+"""The documented contract of the API, read from docs/openapi.json and the manual, and the answers that clients
 received in this test run.
 """
 
@@ -85,9 +85,8 @@ def documented(route: Route) -> set[tuple[int, str]]:
 
 
 def documented_errors() -> set[str]:
-    """Return the error types with status 400 that docs/api.md lists."""
-    section = (DOCS / "api.md").read_text().partition("## Error types")[2].partition("\n## ")[0]
-    return set(re.findall(r"`([a-z_]+)`", section))
+    """Return the error types with status 400 that docs/reference/errors.md lists."""
+    return set(re.findall(r"`(\w+)` \| 400", (DOCS / "reference/errors.md").read_text()))
 
 
 def _operation(route: Route) -> dict[str, Any]:

@@ -21,8 +21,8 @@ README = CHECKOUT / "client" / "README.md"
 CLIENT = CHECKOUT / "client" / "src"
 
 
-def blocks(language: str) -> list[str]:
-    return re.findall(rf"^```{language}\n(.*?)^```$", README.read_text(), re.DOTALL | re.MULTILINE)
+def blocks(language: str, page: Path = README) -> list[str]:
+    return re.findall(rf"^```{language}\n(.*?)^```$", page.read_text(), re.DOTALL | re.MULTILINE)
 
 
 @pytest.fixture
@@ -45,8 +45,8 @@ def run(folder: Path, *command: str, stdin: str) -> str:
     return ran.stdout
 
 
-def test_commands_of_the_readme_work(folder: Path) -> None:
-    [walk] = blocks("sh")
+def test_commands_of_the_guide_to_rooms_work(folder: Path) -> None:
+    [walk] = blocks("shell", CHECKOUT / "docs/use/rooms.md")
     output = run(folder, "sh", "-e", stdin=walk)
     assert len(re.findall(r"^der 30[0-9a-f]+$", output, re.MULTILINE)) == 2
     progress, _, keys = output.rpartition("der ")

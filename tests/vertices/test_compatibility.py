@@ -2,7 +2,7 @@
 public clients. Such programs send the raw token, use `GET` to create things, and may send a `Content-Type` without a
 body.
 
-docs/compatibility.md lists the differences that such programs notice.
+docs/reference/compatibility.md lists the differences that such programs notice.
 """
 
 from __future__ import annotations

@@ -106,7 +106,9 @@ def test_all_events_arrive_in_order_although_listen_is_killed_and_the_siem_is_do
     assert SECRET not in (vertex.log_dir / "listen.log").read_text()
 
     (tmp_path / "siem.jsonl").write_bytes(siem.received())
-    [documented] = re.findall(r"^sed .*siem\.jsonl.*$", (CHECKOUT / "docs/event-log.md").read_text(), re.MULTILINE)
+    [documented] = re.findall(
+        r"^sed .*siem\.jsonl.*$", (CHECKOUT / "docs/reference/event-log.md").read_text(), re.MULTILINE
+    )
     subprocess.run(["bash", "-c", documented], cwd=tmp_path, check=True)
     command = [sys.executable, "-m", "audit.verify", tmp_path / "log.jsonl", "--head", f"{last}:{digest.hex()}"]
     verified = subprocess.run(command, cwd=CHECKOUT, env=vertex.worker_env, capture_output=True, text=True)

@@ -72,4 +72,4 @@ def test_every_answer_is_documented_for_its_route() -> None:
 def test_documents_contain_all_error_types() -> None:
     promised = {err_type for route in routes() for status, err_type in documented(route) if status == BAD_REQUEST}
     assert promised == ERROR_TYPES
-    assert documented_errors() == ERROR_TYPES
+    assert documented_errors() == ERROR_TYPES | {"not_paid"}  # only JSON-RPC has that one

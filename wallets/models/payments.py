@@ -19,7 +19,7 @@ class Payment(models.Model):
                         |______________________^
 
     It has a `message` from `signing` on, and holds its nonce as long as it also has `due_at`. From `released` on its
-    message never changes. All versions of a payment have one nonce. docs/wallets.md has the rules.
+    message never changes. All versions of a payment have one nonce. docs/reference/wallets.md has the rules.
     """
 
     class Outcome(models.TextChoices):

@@ -1,4 +1,4 @@
-"""The claims of a signed request (docs/signed-requests.md). Clients write them, and vertices compare them."""
+"""The claims of a signed request (docs/reference/rules.md). Clients write them, and vertices compare them."""
 
 from base64 import b64decode
 from collections.abc import Mapping

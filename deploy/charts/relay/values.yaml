@@ -1,4 +1,4 @@
-# One relay (docs/kubernetes.md). values.schema.json refuses unknown names, and required values that are empty.
+# One relay (docs/run/kubernetes.md). values.schema.json refuses unknown names, and required values that are empty.
 
 url: "" # required: the address for vertices, https://…
 
@@ -9,7 +9,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names
 
-# The limits of docs/relay.md, as strings.
+# The limits of docs/reference/settings.md, as strings.
 settings: {}
 
 # Required: the existing Secret with the files below.
@@ -28,7 +28,7 @@ relay:
   nodeSelector: {}
   tolerations: []
 
-# true: your proxy sends all requests of a room to the same pod (docs/relay.md), so there may be several.
+# true: your proxy sends all requests of a room to the same pod (docs/reference/processes.md), so there may be several.
 routesByRoom: false
 
 podLabels: {}
@@ -52,7 +52,7 @@ ingress:
   enabled: false
   className: ""
   tlsSecret: "" # required with an ingress
-  # The controller must wait 75 s, accept 17 MB, and never repeat a call. For HAProxy (docs/kubernetes.md):
+  # The controller must wait 75 s, accept 17 MB, and never repeat a call. For HAProxy (docs/run/kubernetes.md):
   #   haproxy.org/timeout-server: 75s
   annotations: {}
 

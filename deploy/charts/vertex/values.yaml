@@ -1,4 +1,4 @@
-# One vertex (docs/kubernetes.md). values.schema.json refuses unknown names, and required values that are empty.
+# One vertex (docs/run/kubernetes.md). values.schema.json refuses unknown names, and required values that are empty.
 
 name: "" # required: VERTEX_NAME. Never change it, because shares are encrypted with it.
 url: "" # required: the address for callers, https://…
@@ -11,7 +11,7 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: [] # names
 
-# Settings of all processes (docs/settings.md), as strings. Secrets are refused here, because they belong in `files`.
+# Settings of all processes (docs/reference/settings.md), as strings. Secrets are refused here, because they belong in `files`.
 settings:
   VERTEX_PROXIES: "1" # your proxies that append to X-Forwarded-For
   # Set VERTEX_CORRECTED_ONLY: "1" for a new vertex. As a default, it would make an upgrade refuse older signers.
@@ -104,7 +104,7 @@ ingress:
   enabled: false
   className: ""
   tlsSecret: "" # required with an ingress
-  # The controller must wait 75 s, accept 3 MB, and never repeat a call. For HAProxy (docs/kubernetes.md):
+  # The controller must wait 75 s, accept 3 MB, and never repeat a call. For HAProxy (docs/run/kubernetes.md):
   #   haproxy.org/timeout-server: 75s
   annotations: {}
 

@@ -1,7 +1,7 @@
 """``vertex keystore_rotate`` seals all records of the keystore again under the new master key, while workers run.
 
 If the command is interrupted, run it again. It needs the environment variables of a worker: ``VERTEX_MASTER_KEY`` is
-the new key, ``VERTEX_MASTER_KEY_OTHER`` the old one (docs/keystore.md). Keys inside a hardware token or Vault stay as
+the new key, ``VERTEX_MASTER_KEY_OTHER`` the old one (keystore.md). Keys inside a hardware token or Vault stay as
 they are.
 """
 

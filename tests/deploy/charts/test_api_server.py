@@ -20,7 +20,7 @@ from tests.vertices.outside import until
 from vertex.version import VERSION
 
 pytestmark = pytest.mark.long
-GUIDE = (CHECKOUT / "docs/kubernetes.md").read_text()
+GUIDE = (CHECKOUT / "docs/run/kubernetes.md").read_text()
 FIRST_CHARTS = "c41db5d5"
 OF_GUIDE = {"migrate": 1, "web": 2, "worker": 1, "listen": 2}
 

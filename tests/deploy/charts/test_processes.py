@@ -142,7 +142,7 @@ def test_every_setting_has_its_place_in_a_chart():
 
 
 def test_example_of_the_documents_renders(tmp_path, monkeypatch):
-    page = (CHECKOUT / "docs/kubernetes.md").read_text()
+    page = (CHECKOUT / "docs/run/kubernetes.md").read_text()
     values, _ = re.findall(r"```yaml\n(.*?)```", page, re.DOTALL)
     (tmp_path / "alpha.yaml").write_text(values)
     monkeypatch.chdir(tmp_path)
@@ -154,7 +154,7 @@ def test_example_of_the_documents_renders(tmp_path, monkeypatch):
 
 
 def test_documented_copy_of_a_worker_only_sleeps_has_its_network_policy_and_is_deleted():
-    blocks = re.findall(r"```sh\n(.*?)```", (CHECKOUT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    blocks = re.findall(r"```sh\n(.*?)```", (CHECKOUT / "docs/run/kubernetes.md").read_text(), re.DOTALL)
     [recipe] = [block for block in blocks if "--copy-to" in block]
     commands = {words[1]: words[2:] for words in map(shlex.split, recipe.splitlines()) if words[0] == "kubectl"}
     assert list(commands) == ["debug", "label", "wait", "exec", "delete"]
@@ -165,11 +165,11 @@ def test_documented_copy_of_a_worker_only_sleeps_has_its_network_policy_and_is_d
 
 @pytest.mark.parametrize(("name", "process"), [("least", "migrate"), ("relay", "relay")])
 def test_documented_resolver_is_allowed(name, process):
-    _, values = re.findall(r"```yaml\n(.*?)```", (CHECKOUT / "docs/kubernetes.md").read_text(), re.DOTALL)
+    _, values = re.findall(r"```yaml\n(.*?)```", (CHECKOUT / "docs/run/kubernetes.md").read_text(), re.DOTALL)
     [rule] = yaml.safe_load(values)["networkPolicy"]["dns"]
     assert rule in render(name, values).by_process("NetworkPolicy")[process]["spec"]["egress"]
 
 
 def test_documented_pause_waits_longer_than_any_pod_may_take_to_end():
-    [seconds] = re.findall(r"wait --for=delete .* --timeout=(\d+)s", (CHECKOUT / "docs/kubernetes.md").read_text())
+    [seconds] = re.findall(r"wait --for=delete .* --timeout=(\d+)s", (CHECKOUT / "docs/run/kubernetes.md").read_text())
     assert int(seconds) > max(pod["spec"]["terminationGracePeriodSeconds"] for pod in render("least").pods.values())

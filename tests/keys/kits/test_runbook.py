@@ -1,4 +1,4 @@
-"""Test of the offline commands in docs/recovery.md. tests/vertices/recovery follows the whole page."""
+"""Test of the offline commands in docs/run/recovery.md. tests/vertices/recovery follows the whole page."""
 
 import json
 import shutil

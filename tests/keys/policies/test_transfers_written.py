@@ -87,7 +87,7 @@ def test_rule_is_stored_in_one_form_that_other_parties_accept(admin: Api) -> Non
 
 
 def test_example_of_the_manual_is_a_valid_rule() -> None:
-    manual = (Path(__file__).parents[3] / "docs/policies.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs/use/policies.md").read_text()
     [example] = re.findall(r'```json\n(\{"assets".*?)```', manual, re.DOTALL)
     assert RULE.mistake(RULE.validated(json.loads(example))) is None
 

@@ -1,4 +1,4 @@
-"""The vectors of one pair's base transfers and trees (docs/cryptography.md, sections 3 and 4)."""
+"""The vectors of one pair's base transfers and trees (docs/internals/cryptography.md, sections 3 and 4)."""
 
 import hashlib
 from contextlib import suppress

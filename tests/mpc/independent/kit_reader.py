@@ -1,6 +1,6 @@
 """`python kit_reader.py KITS KEY…`: prints the private key of each kit, with the key files of enough custodians.
 
-It follows docs/kit-format.md, and imports nothing of Vertex.
+It follows docs/internals/kit-format.md, and imports nothing of Vertex.
 """
 
 import base64

@@ -1,4 +1,4 @@
-"""The vectors of the corpus's kits. Each signature, proof and encryption is checked as docs/kit-format.md says."""
+"""The vectors of the corpus's kits. Each signature, proof and encryption is checked as kit-format.md says."""
 
 import hmac
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ CORPUS = Path(__file__).parents[2] / "keys/corpus/kits"
 KEYS = [read_key(CORPUS / f"custodian-{c}.txt") for c in (1, 2)]
 FIRST_PARTY = Ed25519PrivateKey.from_private_bytes(TH("test/identity", b"B"))
 HEADER = {
-    "encoding": "Hex, with the symbols and encodings of docs/kit-format.md. Files are in tests/keys/corpus/kits/.",
+    "encoding": "Hex, with the symbols and encodings of kit-format.md. Files are in tests/keys/corpus/kits/.",
     "encryptions": "By party, then by custodian. `y` is f(c). `row_0` has the values from which C_b is computed.",
     "refused": "At each [offset, hex] of `patches`, write the bytes into the data of the kit's block. They may extend "
     "it. `check` is the first check that fails. Where that is `encryption`, the party has signed the changed part.",

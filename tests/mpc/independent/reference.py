@@ -1,6 +1,6 @@
 """Reference implementation of one two-party multiplication: RVOLE (DKLs23, protocol 5.2) over SoftSpokenOT with k = 2.
 
-It is slow and not constant-time, so use it only in tests. docs/cryptography.md (sections 4 to 6) explains the symbols.
+It is slow and not constant-time, so use it only in tests. cryptography.md (sections 4 to 6) explains the symbols.
 
 A column is stored as an integer, whose bit j belongs to row j. The number of rows, `xi`, also names the form.
 """

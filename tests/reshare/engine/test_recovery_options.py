@@ -1,4 +1,4 @@
-"""Tests of hung attempts (docs/lifecycle.md, step 7) and of the options that operators have for them.
+"""Tests of hung attempts (docs/internals/lifecycle.md, step 7) and of the options that operators have for them.
 
 Another attempt can supersede a hung attempt, or the hung attempt is proposed again under a higher ballot.
 """

@@ -1,7 +1,7 @@
 """`python -m tests.reshare.model.diagram`: prints the states of a share as diagrams, made from the transition table.
 
 A search collects all possible moves. If a move changes the state of a share, the diagram gets an arrow with the name of
-the move's transition. docs/lifecycle.md contains these diagrams, and a test compares the two.
+the move's transition. docs/internals/lifecycle.md contains these diagrams, and a test compares the two.
 """
 
 from collections import defaultdict
@@ -76,7 +76,7 @@ def explored_worlds() -> list[World]:
 
 
 def diagrams() -> str:
-    """Return the diagrams of the old and the new share, as the text that docs/lifecycle.md contains."""
+    """Return the diagrams of the old and the new share, as the text that docs/internals/lifecycle.md contains."""
     old, new = arrows(explored_worlds())
     return f"The old share:\n\n{mermaid(old, Old)}\n\nThe new share:\n\n{mermaid(new, New)}\n"
 

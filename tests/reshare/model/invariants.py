@@ -1,4 +1,4 @@
-"""Checks of the invariants I1 to I5 of docs/lifecycle.md in a state of the model.
+"""Checks of the invariants I1 to I5 of docs/internals/lifecycle.md in a state of the model.
 
 They use the existing shares and all sent receipts. They count the receipts without the code of the commit rule, so that
 a mistake in that code is found.

@@ -211,5 +211,5 @@ def _covered(step: Send, record: Acceptor) -> bool:
 
 
 def test_diagrams_in_lifecycle_md_match_the_transition_table() -> None:
-    # If this fails, copy the output of `python -m tests.reshare.model.diagram` into docs/lifecycle.md.
-    assert diagrams() in (CHECKOUT / "docs" / "lifecycle.md").read_text()
+    # If this fails, copy the output of `python -m tests.reshare.model.diagram` into docs/internals/lifecycle.md.
+    assert diagrams() in (CHECKOUT / "docs" / "internals/lifecycle.md").read_text()

@@ -1,6 +1,6 @@
 """Tests that put deliberate mistakes into the commit rule: the search must find each one.
 
-docs/lifecycle.md lists the mistakes.
+docs/internals/lifecycle.md lists the mistakes.
 """
 
 import pytest

@@ -1,4 +1,4 @@
-"""Test that the curl commands of docs/api.md print the answers which that page shows."""
+"""Test that the curl commands of docs/reference/api.md print the answers which that page shows."""
 
 import re
 
@@ -14,7 +14,9 @@ RANDOM = re.compile(r"[0-9a-f]{8}(…|[0-9a-f-]*)")  # an id or a signature, whi
 
 
 def blocks(language):
-    return "".join(re.findall(rf"^```{language}\n(.*?)^```$", (CHECKOUT / "docs/api.md").read_text(), re.S | re.M))
+    return "".join(
+        re.findall(rf"^```{language}\n(.*?)^```$", (CHECKOUT / "docs/reference/api.md").read_text(), re.S | re.M)
+    )
 
 
 def answers(text):
@@ -26,5 +28,5 @@ def test_commands_of_the_api_guide_print_what_it_shows(cluster, wallet, tmp_path
     example = {"api_key": wallet.parties["a"].user.token, "ed25519": wallet.parties["a"].key["public_key"]}
     (tmp_path / ".cluster").symlink_to(cluster.write_description(example).parent)
     printed = Project(tmp_path, env_with()).run("sh", "-ec", blocks("sh"))
-    assert '"reshare_conflict"' in printed
+    assert '"signature"' in printed
     assert answers(printed) == answers(blocks("text")), printed

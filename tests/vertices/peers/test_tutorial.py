@@ -1,4 +1,4 @@
-"""Tests of the commands in docs/tutorial.md and docs/rooms.md, which are run without any change."""
+"""Tests of the commands in docs/start/tutorial.md and docs/use/rooms.md, which are run without any change."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -30,7 +30,7 @@ def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, tmp_path):
     cluster.forget_failures()
     example = make_example(cluster)
     shell = Shell(tmp_path, cluster, example)
-    variables, sign, passwords, reshare, sign_with_d, audit = blocks_of("tutorial.md")
+    variables, sign, passwords, reshare, sign_with_d, audit = blocks_of("start/tutorial.md")
 
     _, transaction, signed, consoles = shell.run(variables, "echo $TX", sign, passwords)
     assert all(f"{each.url}/console/" in consoles and each.admin_password in consoles for each in cluster.vertices)
@@ -53,7 +53,7 @@ def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, tmp_path):
 
 def test_walk_with_rooms_replaces_c_by_d(cluster, tmp_path):
     packages.need("curl", "jq")
-    _, public_key, *outputs = Shell(tmp_path, cluster).run(*blocks_of("rooms.md"))
+    _, public_key, *outputs = Shell(tmp_path, cluster).run(*blocks_of("use/rooms.md"))
     signed, [early], [*signed_with_d, late] = (list(map(json.loads, each.splitlines())) for each in outputs)
 
     for first, second in (signed, signed_with_d):

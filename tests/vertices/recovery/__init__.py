@@ -1,1 +1,1 @@
-"""Tests that follow docs/recovery.md on real vertices."""
+"""Tests that follow docs/run/recovery.md on real vertices."""

@@ -1,4 +1,4 @@
-"""Vertices at which two operators decide, and the work that docs/recovery.md leaves to them."""
+"""Vertices at which two operators decide, and the work that docs/run/recovery.md leaves to them."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-"""The vertices of docs/recovery.md. Each test gets its own, because it destroys some."""
+"""The vertices of docs/run/recovery.md. Each test gets its own, because it destroys some."""
 
 from collections.abc import Iterator
 from contextlib import ExitStack, closing

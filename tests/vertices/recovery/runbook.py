@@ -1,4 +1,4 @@
-"""A reader of docs/recovery.md, who types its commands and compares their outputs."""
+"""A reader of docs/run/recovery.md, who types its commands and compares their outputs."""
 
 import os
 import re
@@ -25,7 +25,7 @@ COPIED |= {"DECISION": r"([0-9a-f-]{36}) +backups_destroyed"}
 
 def section(title: str, page: str = "recovery") -> str:
     """Return the text between a heading and the next one."""
-    return (CHECKOUT / f"docs/{page}.md").read_text().split(f"# {title}\n")[1].partition("\n#")[0]
+    return (CHECKOUT / f"docs/run/{page}.md").read_text().split(f"# {title}\n")[1].partition("\n#")[0]
 
 
 class Reader:

@@ -1,4 +1,4 @@
-"""Tests of the parts of docs/recovery.md that test_story.py leaves out, and of the errors on the wrong ways."""
+"""Tests of the parts of docs/run/recovery.md that test_story.py leaves out, and of the errors on the wrong ways."""
 
 import shutil
 from contextlib import closing

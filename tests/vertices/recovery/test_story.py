@@ -83,7 +83,7 @@ def restore_b(reader, truth):
     cluster, b = reader.cluster, reader.cluster.vertex("b")
     truth.lose("b")
     truth.lose("c")
-    with reader.part("Too few parties are left"):
+    with reader.part("Too few holders are left"):
         reader.type(2)
     truth.check("a", "2 of its 3 vertices are recorded as lost", "can't sign now, but its backups", IF_FOUND)
     with reader.part("Restore a share"):

@@ -1,1 +1,1 @@
-"""Payments: transactions that this vertex signs and sends once, however often a wallet asks (docs/wallets.md)."""
+"""Payments: transactions that this vertex signs and sends once, however often a wallet asks (wallets.md)."""

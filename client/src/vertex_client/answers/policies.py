@@ -17,7 +17,7 @@ class RuleId(JsonDict):
 
 @dataclass(frozen=True)
 class Rule(RuleId):
-    """A rule. docs/policies.md lists the kinds and their `parameters`."""
+    """A rule. docs/reference/rules.md lists the kinds and their `parameters`."""
 
     name: str
     kind: str
@@ -84,7 +84,7 @@ class Evaluation(JsonDict):
     """The results of all rules for a call. `passes` is True if the call passes every rule.
 
     A chain's message also has `effects`, a `sentence` and `warnings`, or else the reason why it is `unreadable`.
-    docs/policies.md lists the kinds and fields of effects."""
+    docs/reference/rules.md lists the kinds and fields of effects."""
 
     passes: bool
     verdicts: tuple[Verdict, ...]

@@ -85,7 +85,7 @@ class PolicyRoutes:
 
     @Route
     def add_built_in_rule(self, *, name: str, kind: str, parameters: Mapping[str, Any] | None = None) -> Call[RuleId]:
-        """Add a rule that the vertex checks itself. docs/policies.md lists all kinds with parameters."""
+        """Add a rule that the vertex checks itself. docs/reference/rules.md lists all kinds with parameters."""
         return _post("add-built-in-rule", read(RuleId), name=name, kind=kind, parameters=dict(parameters or {}))
 
     @Route

@@ -1,0 +1,85 @@
+"""The API's error types with their HTTP status. `make reference` copies the comments into docs/reference/errors.md."""
+
+ERROR_STATUS = {
+    #: The token is missing, unknown, expired or revoked.
+    "access_denied": 401,
+    #: This `key_id` already has a share, or a protocol is making one. Create a new one.
+    "already_performed_keygen": 400,
+    #: This was decided already.
+    "already_voted": 400,
+    #: There is no such API key, or it is revoked.
+    "api_key_not_found": 400,
+    #: The threshold or the number of parties is impossible, or is not that of the key.
+    "bad_n_and_t_params": 400,
+    #: A receipt is damaged, forged, or about something else.
+    "bad_receipt": 400,
+    #: The request is invalid, and the text names each fault. The status is 413 for too long a body, and 415 for another
+    #: type than JSON.
+    "bad_request_params": 400,
+    #: The batch has too many requests. Split it.
+    "batch_too_large": 400,
+    #: An earlier step is missing, which the text names. Confirm after that step.
+    "deletion_not_ready": 400,
+    #: The protocol has failed. The text names the round, and the parties that were missing or are to blame. `missing: 1
+    #: of b, c` means that either could have signed.
+    "executor_result": 400,
+    #: The vertex has a fault, and has logged it. Repeat the call with the same `Idempotency-Key`.
+    "internal_problem": 500,
+    #: The key is unknown, or belongs to another user or scheme.
+    "key_id_not_exists": 400,
+    #: The key is not generated yet, or not all parties have stored their shares.
+    "key_operation_before_keygen": 400,
+    #: Another party may have the signature. Retry with exactly the same message. See
+    #: docs/reference/api.md#a-failed-signature-may-exist.
+    "may_be_signed": 400,
+    #: The route doesn't take this HTTP method.
+    "method_not_allowed": 405,
+    #: The route, or the object that it names, doesn't exist.
+    "not_found": 404,
+    #: An Ethereum payment was cancelled or replaced in a finalized block.
+    "not_paid": 400,
+    #: A part of the vertex is down or busy. Repeat the call unchanged after `Retry-After`.
+    "not_ready": 503,
+    #: The policy can't be deleted, because keys have it.
+    "policy_in_use_by_keys": 400,
+    #: The policy can't be deleted, because it is the default of users.
+    "policy_in_use_by_users": 400,
+    #: There is no such policy.
+    "policy_not_found": 400,
+    #: A rule or an operator has refused, or an approval is missing.
+    "policy_validation_failed": 400,
+    #: Another reshare is open, a move waits for operators, the share is suspended, or a party is banned.
+    "reshare_conflict": 400,
+    #: This new share can't be used before enough old shares are erased.
+    "reshare_not_complete": 400,
+    #: The relay has made no room.
+    "room_creation_problem": 400,
+    #: The rule can't be deleted, because a policy has it.
+    "rule_in_use": 400,
+    #: There is no such rule.
+    "rule_not_found": 400,
+    #: The policy doesn't have this rule.
+    "rule_not_in_policy": 400,
+    #: `VERTEX_BACKUP` or `VERTEX_BACKUP_PUBLIC_KEY` doesn't allow this backup.
+    "server_share_backup_setting_disabled": 400,
+    #: This share is erased. To reach the key's present share, use the public key as `key_id`.
+    "share_erased": 400,
+    #: A reshare has replaced this share, or its key was exported.
+    "share_superseded": 400,
+    #: The caller has exceeded a limit. Repeat the call unchanged after `Retry-After`.
+    "too_many_requests": 429,
+    #: The user has too many keys without a share. Use or delete some.
+    "too_many_unused_keys": 400,
+    #: The name or address is taken.
+    "unique_violation": 400,
+    #: The user can't be deleted, because it has shares.
+    "user_has_associated_keys": 400,
+    #: There is no such user.
+    "user_id_not_exists": 400,
+    #: Another user has this name.
+    "user_name_already_exists": 400,
+    #: The vertex is stopped until two operators start it.
+    "vertex_stopped": 400,
+    #: The token lacks the role or the scope for this call.
+    "you_have_to_be_admin": 400,
+}
