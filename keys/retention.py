@@ -14,6 +14,7 @@ from django.db.models import Exists, Model, OuterRef, Q, QuerySet
 
 from audit.models import Decision
 from keys import clock
+from keys.accounts.queries import lock_api_keys_of
 from keys.models import ApiKey, CountedRequest, Message, Operation, ProtocolSession, RuleCount, UsedSid, WebhookDelivery
 from keys.users import MADE_WITH
 
@@ -106,9 +107,10 @@ def _delete_api_keys(now: datetime) -> int:
     found = list(ended.order_by("created_at")[:BATCH])
     for key in found:
         with transaction.atomic():
-            issued_to = ApiKey.objects.values_list("issued_to", flat=True).get(
-                pk=key.pk
-            )  # an earlier pass of this loop may have changed it
+            if key.user_id is not None:
+                lock_api_keys_of(key.user_id)  # a revocation that is between A and B would miss C
+            # An earlier pass of this loop may have changed its maker.
+            issued_to = ApiKey.objects.values_list("issued_to", flat=True).get(pk=key.pk)
             ApiKey.objects.filter(issued_to=MADE_WITH + key.pk).update(issued_to=issued_to)
             key.delete()
     return len(found)

@@ -235,6 +235,7 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
 @transaction.atomic
 def user_delete(*, user_id: UUID, actor: str) -> None:
     """Delete a user and its API keys. Raise ApiError if the user has key shares."""
+    lock_api_keys_of(user_id)
     user = _locked(user_id)
     if user.shares.exists():
         raise ApiError("user_has_associated_keys", "this user has key shares")

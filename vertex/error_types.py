@@ -1,11 +1,11 @@
 """The API's error types with their HTTP status. `make reference` copies the comments into docs/reference/errors.md."""
 
 ERROR_STATUS = {
-    #: The token is missing, unknown, expired or revoked.
+    #: The token is missing, unknown, expired or revoked. Or its operator has no group, or a peer is suspended.
     "access_denied": 401,
     #: This `key_id` already has a share, or a protocol is making one. Create a new one.
     "already_performed_keygen": 400,
-    #: This was decided already.
+    #: This was decided already, has ended, or needs no decision.
     "already_voted": 400,
     #: There is no such API key, or it is revoked.
     "api_key_not_found": 400,
@@ -20,8 +20,9 @@ ERROR_STATUS = {
     "batch_too_large": 400,
     #: An earlier step is missing, which the text names. Confirm after that step.
     "deletion_not_ready": 400,
-    #: The protocol has failed. The text names the round, and the parties that were missing or are to blame. `missing: 1
-    #: of b, c` means that either could have signed.
+    #: The call has failed, expired or was cancelled, or a payment can't succeed. After a failed protocol, the text
+    #: names the round, and the parties that were missing or are to blame. `missing: 1 of b, c` means that either could
+    #: have signed.
     "executor_result": 400,
     #: The vertex has a fault, and has logged it. Repeat the call with the same `Idempotency-Key`.
     "internal_problem": 500,
@@ -44,11 +45,12 @@ ERROR_STATUS = {
     "policy_in_use_by_keys": 400,
     #: The policy can't be deleted, because it is the default of users.
     "policy_in_use_by_users": 400,
-    #: There is no such policy.
+    #: There is no such policy, or no received rules or proposal wait.
     "policy_not_found": 400,
     #: A rule or an operator has refused, or an approval is missing.
     "policy_validation_failed": 400,
-    #: Another reshare is open, a move waits for operators, the share is suspended, or a party is banned.
+    #: Another reshare is open, a move is open or rejected, a kit requires a move, the share is suspended, or a party is
+    #: banned.
     "reshare_conflict": 400,
     #: This new share can't be used before enough old shares are erased.
     "reshare_not_complete": 400,
@@ -70,7 +72,7 @@ ERROR_STATUS = {
     "too_many_requests": 429,
     #: The user has too many keys without a share. Use or delete some.
     "too_many_unused_keys": 400,
-    #: The name or address is taken.
+    #: The name or address is taken, or the vertex already has this share.
     "unique_violation": 400,
     #: The user can't be deleted, because it has shares.
     "user_has_associated_keys": 400,

@@ -83,7 +83,7 @@ SETTINGS = {
     "VERTEX_STATIC_ROOT": optional(path),
     #: The settings whose surrounding quotes or spaces belong to their values.
     LITERAL: optional(values.items, []),
-    #: Serves without TLS. Never use it in production.
+    #: Allows plain http, also for outgoing calls, and turns off secure cookies and HSTS. Never use it in production.
     "VERTEX_INSECURE_HTTP": optional(switch, False),
     #: Django's debug mode. Never use it in production.
     "VERTEX_DEBUG": optional(switch, False),
@@ -138,7 +138,7 @@ SETTINGS = {
     "VERTEX_ADMIN_TOKEN": _TOKEN,
     #: A token that reads only `/metrics`. It must differ from the admin token.
     "VERTEX_METRICS_TOKEN": _TOKEN,
-    #: Lets risky actions wait for two operators.
+    #: Requires two operators for risky actions.
     "VERTEX_TWO_PERSON": Setting(switch, True),
     #: Refuses ECDSA's old multiplication, and further holders of ECDSA keys that are known to need it. `vertex init`
     #: turns it on for a new vertex. See docs/internals/cryptography.md#the-two-forms.

@@ -267,7 +267,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "A reshare of {{ $labels.vertex }} has no outcome after its time limit."
-          description: Its page names the late parties. Have them started, or replace or complete the reshare there.
+          description: Its page names the late parties. Have them started, or supersede the reshare or carry it on there.
           manual: docs/use/quorum-changes.md#if-a-change-doesnt-finish
       - alert: VertexEquivocation
         expr: max by (vertex) (vertex_alarms{alarm="two_faces"}) > 0

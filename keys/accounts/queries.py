@@ -45,7 +45,7 @@ def lock_valid_token_later(public_id: str, *, if_invalid: Exception) -> None:
 
 
 def lock_api_keys_of(user_id: UUID) -> None:
-    """Wait until no other transaction makes or revokes API keys of this user, and keep others out until the commit.
+    """Wait until no other transaction changes the API keys of this user, and keep others out until the commit.
 
     The user's row can't be this lock, because the order of locks has API keys before users.
     """

@@ -10,9 +10,11 @@ from django.test.utils import CaptureQueriesContext
 
 from audit import services as audit
 from audit.models import Event
+from keys.accounts.queries import lock_api_keys_of
 from keys.calls.caller import check_caller
 from keys.models import ApiKey, ApiUser, Operation
-from keys.users import api_key_create, api_key_revoke
+from keys.retention import delete_expired
+from keys.users import api_key_create, api_key_revoke, user_delete
 from tests.api import Api, error_of, row_counts
 from tests.keys.views.test_keys import new_key
 from tests.life import start_blocked
@@ -170,3 +172,18 @@ def test_no_api_key_survives_that_a_thief_makes_during_the_revocation(transactio
     with nullcontext() if first == "creation" else pytest.raises(ApiError, match="was revoked"):
         second.result()
     assert not ApiKey.objects.filter(revoked_at=None).exists()
+
+
+@pytest.mark.parametrize("deleted", ["an old API key", "the user"])
+def test_deletion_waits_for_a_revocation_that_has_not_locked_its_rows_yet(transactional_db: None, deleted: str) -> None:
+    user = ApiUser.objects.create(name="alice")
+    first, _ = api_key_create(user_id=user.id, actor="admin")
+    long_ago = first.created_at.replace(year=2000)
+    old, _ = api_key_create(user_id=user.id, actor=f"user:{user.id}", caller=first.public_id, expires_at=long_ago)
+    calls = {"an old API key": delete_expired, "the user": lambda: user_delete(user_id=user.id, actor="admin")}
+    with transaction.atomic():
+        lock_api_keys_of(user.id)
+        deletion = start_blocked(calls[deleted])
+        assert ApiKey.objects.filter(pk=old.pk).exists()
+    deletion.result()
+    assert not ApiKey.objects.filter(pk=old.pk).exists()

@@ -29,18 +29,31 @@ class Stage:
 APPS = "audit/ console/ keys/ keystore/ mpc/ node/ peers/ relay/ reshare/ transactions/ vertex/ wallets/ client/src/"
 PROTOCOLS = "keys/signing/ keys/keygen/ keys/exports/ keys/party_lists keys/users keys/audit_head keys/expected_key"
 SESSIONS = f"{PROTOCOLS} keys/calls/ keys/receipts/ keys/sessions/ keys/shares/ node/ relay/ reshare/"
-PAYMENTS = "wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
-STORED = "*/migrations/ */models keystore/ mpc/ relay/ peers/letters/ audit/ client/src/ vertex/version"
+PAYMENTS = "mpc/ wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
 GUIDES = "docs/openapi */api.md */errors.md */event-log.md */kits.md */recovery.md */rooms.md */tutorial.md"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 
 # Stages start in this order, so the slowest come first. Those that mostly wait alternate with those that compute.
 STAGES = (
-    Stage("image", "check", "image", f"{PACKAGING} server/ vertex/settings */install.md", real=True, heavy=True),
-    Stage("drill", "long", "drill", f"deploy/ keystore/ wallets/ {BACK_ENDS} */recovery.md", real=True, heavy=True),
+    Stage(
+        "image",
+        "check",
+        "image",
+        f"{PACKAGING} */migrations/ server/ vertex/settings vertex/variables */install.md",
+        real=True,
+        heavy=True,
+    ),
+    Stage(
+        "drill",
+        "long",
+        "drill",
+        f"*/migrations/ deploy/ keystore/ wallets/ {BACK_ENDS} */recovery.md",
+        real=True,
+        heavy=True,
+    ),
     Stage("reshare", "test", "reshare peers", APPS),
-    Stage("upgrade", "check", "upgrade", f"{STORED} {SESSIONS} cluster/demo/console", real=True),
+    Stage("upgrade", "check", "upgrade", f"{APPS} cluster/demo/console", real=True),
     Stage(
         "console",
         "test",
@@ -48,7 +61,7 @@ STAGES = (
         f"{APPS} server/ docs/openapi */processes.md */keystore.md */event-log.md",
     ),
     Stage("vertices", "check", "vertices", f"{APPS} server/ client/ {GUIDES}", real=True),
-    Stage("faults", "check", "faults", f"peers/ keystore/ {SESSIONS}", real=True),
+    Stage("faults", "check", "faults", f"mpc/ peers/ keystore/ {SESSIONS}", real=True),
     Stage("keys", "test", "keys wallets", f"{APPS} */policies.md */recovery.md"),
     Stage(
         "ethereum",
@@ -60,7 +73,7 @@ STAGES = (
     ),
     Stage("model", "check", "reshare/model", "reshare/rule/ */lifecycle.md"),
     Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware docs/site/", real=True),
-    Stage("outside_calls", "check", "outside_calls", f"peers/ wallets/ keystore/ {BACK_ENDS} {SESSIONS}"),
+    Stage("outside_calls", "check", "outside_calls", f"audit/ keys/ peers/ wallets/ keystore/ {BACK_ENDS} {SESSIONS}"),
     Stage("spreadsheet", "long", "spreadsheet", "console/toolkit/lists/ console/pages/payment_files"),
     Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
     Stage("package", "check", "package deploy/charts", f"{PACKAGING} vertex/variables client/ */kubernetes.md"),
