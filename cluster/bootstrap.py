@@ -1,6 +1,7 @@
 """The command that prints the path of a Python for Vertex: the running one if it fits, or else conda-forge's build.
 
 The Makefile runs it before any package is installed. So it needs only the standard library, and loads in Python 3.6.
+With `--locked`, it always prints conda-forge's build.
 """
 
 import os
@@ -26,12 +27,15 @@ def main() -> None:
     problem = supported.problem(sys.platform, sys.version_info[:2])
     if sys.platform != "linux":
         sys.exit(problem)
-    if not problem and find_spec("ensurepip"):
+    fits = not problem and find_spec("ensurepip")
+    if fits and "--locked" not in sys.argv:
         print(Path(sys.executable).resolve())
         return
     try:
         print(_locked_python())
     except NoDownload as reason:
+        if fits:
+            sys.exit(f"The Python from conda-forge is not used, because {reason}.")
         sys.exit(
             f"{problem or 'This Python lacks ensurepip, which virtual environments need.'}\n"
             f"The Python from conda-forge is not used, because {reason}.\n"

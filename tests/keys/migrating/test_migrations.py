@@ -56,6 +56,7 @@ def go_back() -> None:
     call_command("migrate", "keys", "0011", verbosity=0)
 
 
+@pytest.mark.long
 def test_approvals_keep_their_ids_requests_and_times(upgrade: Upgrade) -> None:
     listed = [approval_of(each) for each in approvals().order_by("created_at")]
     for name, before, now in zip(APPROVALS, upgrade.approvals, listed, strict=True):
@@ -134,6 +135,7 @@ def test_migrate_gives_the_groups_all_their_permissions() -> None:
 
 
 @pytest.mark.usefixtures("app_role")
+@pytest.mark.long
 def test_way_back_restores_the_first_release_and_leads_forward_again(upgrade: Upgrade, settings: Any) -> None:
     today = schema()
     assert repeat("approved")
