@@ -132,6 +132,13 @@ def refused_certificates() -> Iterator[tuple[str, str]]:
 
 def message_faults() -> Iterator[tuple[str, str]]:
     """Yield the fault and its remedy for each recipient whose messages fail, or are not attempted."""
+    is_worker = bool(settings.VERTEX_MASTER_KEY)  # only workers need the mail server
+    if (
+        is_worker
+        and not settings.VERTEX_MAIL_URL
+        and Operator.objects.filter(is_active=True).exclude(email="").exists()
+    ):
+        yield "operators have mail addresses, but no mail can be sent", "set VERTEX_MAIL_URL, or remove the addresses"
     for recipient in waiting().order_by("name"):
         unsent = recipient.messages.filter(sent_at=None).count()
         what = f"{recipient.format} messages to {recipient.name} wait ({unsent:,})"

@@ -31,6 +31,8 @@ def cause_of_outage(exc: BaseException | None) -> str:
             return "the database of this vertex does not answer"
         case ProgrammingError(__cause__=psycopg.errors.UndefinedTable() | psycopg.errors.InsufficientPrivilege()):
             return "the database of this vertex lacks tables or rights, as during a restore"
+        case ProgrammingError(__cause__=psycopg.errors.UndefinedColumn()):
+            return "the database of this vertex lacks a column, as before its migration"
         case redis.OutOfMemoryError():
             return "the Redis of this vertex is full"
         case kombu_exceptions.OperationalError():

@@ -30,6 +30,7 @@ from keys import clock
 from keys.models import KeyShare
 from keys.safeguards.stopping import MAX_REASON
 from keys.selectors import public_key_hex
+from peers.kits.checks import waiting_keys
 from peers.kits.files import unfinished_kits
 from peers.models import Plan, PlannedKey
 from peers.plans import facts, progress
@@ -41,6 +42,7 @@ from peers.plans.state import PlanState, read
 from reshare.erasure_progress import ERASING
 from reshare.models import Reshare
 
+_KIT_WAITS = "The kit waits until the key has no open quorum change, refresh, suspension or earlier attempt."
 _STAGES = {
     "idle": ("waiting", "warn"),
     "left_out": ("left out", "bad"),
@@ -81,6 +83,8 @@ def lines_of(plans: QuerySet[Plan]) -> list[dict[str, Any]]:
                 "New shares are stored, and wait for the old holders to confirm. See “Shares being replaced” on the "
                 "overview."
             )
+        if not missing and waiting_keys(state):
+            missing = _KIT_WAITS
         detail = "It has ended." if plan.ended_at or plan.stop else missing or "No answer or approval is missing."
         heading = plan_words.heading_of(state)
         lines.append({"heading": heading, "detail": detail, "since": plan.created_at, "url": progress_url(plan)})
@@ -257,6 +261,7 @@ def _live(state: PlanState) -> dict[str, Any]:
 def _live_kits(state: PlanState) -> dict[str, Any]:
     """Return the progress of a plan of recovery kits."""
     plan, done = state.plan, len(state.in_stage("done"))
+    waiting = dict.fromkeys(waiting_keys(state), _KIT_WAITS)
     retried = {} if plan.ended_at else {"failed": ("will be tried again", "busy")}
     lines = [
         {
@@ -264,7 +269,7 @@ def _live_kits(state: PlanState) -> dict[str, Any]:
             "url": page_url(KeyShare(id=key.share_id)) if key.row.share_id else "",
             "public_key": about.public_key,
             "stage": badge(*(_STAGES | retried).get(key.stage, ("running", "busy"))),
-            "reason": key.refusal.text if key.refusal else key.row.error,
+            "reason": key.refusal.text if key.refusal else waiting.get(key.index, key.row.error),
         }
         for key, about in zip(state.keys, state.content.keys, strict=True)
     ]

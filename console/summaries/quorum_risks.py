@@ -64,7 +64,7 @@ def planned_move_warnings(statement: Statement) -> Iterator[Risk]:
         yield (note if role == "joins" else danger)(text, _AGREED)
     if new == len(plan["staying"]) + len(plan["joining"]) and old < len(plan["staying"]) + len(plan["leaving"]):
         text = f"All {new} holders must then sign together. If one loses its share, nobody can sign."
-        yield (note if role == "leaves" else danger)(text, "Ask for a quorum with a spare holder, or for a kit.")
+        yield (note if role == "leaves" else danger)(text, "Ask for a spare holder, or check that a kit exists.")
     if plan["absent"]:
         yield caution(absent_text(plan, joins=role == "joins"), "Check that it is gone or refuses: it is not asked.")
     yield from move_warnings(statement, without=(OTHER_SIZE,) if role == "stays" else (OTHER_SIZE, NO_RULES))

@@ -31,6 +31,7 @@ def choose(file: Path | None, *, required: bool = False) -> Secret | None:
     if file is not None:
         return _in_file(file)
     if not (sys.stdin and sys.stdin.isatty()):
+        sys.stderr.write("No passphrase is asked for, because there is no terminal. See `vertex kit encrypt`.\n")
         return None
     if not sys.stdout.isatty():  # a script that was started at a terminal must not wait for an answer
         sys.stderr.write("No passphrase is asked for, because the output is redirected. See `vertex kit encrypt`.\n")

@@ -2,6 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Hashable
+from uuid import UUID
 
 import msgspec
 from django.db.models import Q
@@ -68,12 +69,25 @@ def check_keys(state: PlanState) -> None:
             _follow_refresh(state, key)
     idle = state.in_stage("idle")
     shares = KeyShare.objects.defer("sealed_share").in_bulk([key.share_id for key in idle])
-    listed = list(shares.values())
-    held = {*conflicts_of(listed), *open_moves_of(listed, every=False)}
+    held = _held_up(list(shares.values()))
     for key in idle:
         if shares[key.share_id].exported_at is not None:
             state.leave_out(key, state.own_refusal("changed", "the key was exported whole since the request"))
     state.waiting = {key.index for key in state.in_stage("idle") if key.share_id in held}
+
+
+def waiting_keys(state: PlanState) -> set[int]:
+    """Return the indexes of the keys that `check_keys` lets wait here, or that a peer has reported as busy."""
+    if state.plan.kind != "kit" or state.plan.ended_at or state.plan.stop:
+        return set()
+    idle = state.in_stage("idle")
+    held = _held_up(list(KeyShare.objects.defer("sealed_share").filter(id__in=[key.row.share_id for key in idle])))
+    busy = {index for heard in state.heard.values() for index in heard.busy}
+    return {key.index for key in idle if key.row.share_id in held or key.index in busy}
+
+
+def _held_up(shares: list[KeyShare]) -> set[UUID]:
+    return {*conflicts_of(shares), *open_moves_of(shares, every=False)}
 
 
 def _follow_refresh(state: PlanState, key: KeyState) -> None:

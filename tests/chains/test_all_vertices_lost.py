@@ -53,7 +53,7 @@ def test_funds_survive_two_reshares_and_the_loss_of_all_vertices(doomed, project
     shares = {scheme: make_key(vertices, scheme, api_keys=tokens)[0] for scheme in SCHEMES}
     keys = {scheme: share.public_key for scheme, share in shares.items()}
     for vertex, safe in zip(vertices, safes, strict=True):
-        run("new", "--key", safe)
+        run("new", "--key", safe, "--no-passphrase")
         enrol(vertices, safe.name, vertex.name, read_key(safe))
     kits.write_text(make_kits(list(shares.values()), vertices))
     custodians = (f"--custodian={shown(safe)[1]}" for safe in safes)

@@ -67,7 +67,10 @@ BAD = {
         "[vertices.a]\nurl = 'https://a'\ntoken_env = 'NO_SUCH'",
         "NO_SUCH, which is not set: set it",
     ),
-    "no such file": ("[vertices.a]\nurl = 'https://a'\ntoken_file = 'none'", "none can't be read: No such file"),
+    "no such file": (
+        "[vertices.a]\nurl = 'https://a'\ntoken_file = 'none'",
+        "none does not exist: `vertex-client users",
+    ),
     "others can read it": (A + "token_file = 'open'", r"can read .*open: name a private copy \(install -m 600 "),
     "a link to an open file": (A + "token_file = 'private/link'", "other users can read"),
     "an empty file": (A + "token_file = 'empty'\nadmin_token_file = 'b.admin'", "token_file: .*empty is empty"),

@@ -97,6 +97,14 @@ def test_unfit_python_finds_the_downloaded_one_without_a_network(machine, monkey
     assert capsys.readouterr().out == f"{prefix}/bin/python3\n"
 
 
+def test_locked_python_can_be_chosen_instead_of_one_that_fits(machine, monkeypatch, capsys):
+    monkeypatch.setattr(os, "sync", lambda: None)
+    monkeypatch.setattr(sys, "argv", ["bootstrap", "--locked"])
+    prefix = programs.install_once("python", programs.PYTHON.lock.read_bytes(), lambda folder, _: folder.mkdir())
+    machine(12, "ensurepip")
+    assert capsys.readouterr().out == f"{prefix}/bin/python3\n"
+
+
 @pytest.mark.parametrize(
     ("platform", "minor", "installed", "reason", "command"),
     [

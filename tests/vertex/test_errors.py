@@ -55,6 +55,7 @@ def test_unknown_error_type_raises_an_exception() -> None:
         (OperationalError(LEAK), 503, "not_ready"),
         (InterfaceError(LEAK), 503, "not_ready"),
         (during_restore(psycopg.errors.UndefinedTable()), 503, "not_ready"),
+        (during_restore(psycopg.errors.UndefinedColumn()), 503, "not_ready"),
         (during_restore(psycopg.errors.InsufficientPrivilege()), 503, "not_ready"),
         (during_restore(psycopg.errors.SyntaxError()), 500, "internal_problem"),
         (redis.ConnectionError(LEAK), 503, "not_ready"),

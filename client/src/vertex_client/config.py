@@ -190,6 +190,8 @@ def _token(folder: Path, table: Mapping[str, Any], kind: str) -> str | None:
         named = arguments.file(f"{kind}_file", table[f"{kind}_file"])
         if LIKE_A_TOKEN.fullmatch(str(named)) and not os.path.exists(folder / named):
             raise ConfigError(f"{kind}_file must be the name of a file that exists, not the token itself")
+        if kind == "token" and not os.path.lexists(folder / named):
+            raise ConfigError(f"token_file {folder / named} does not exist: `vertex-client users create` writes it")
         with _located(f"{kind}_file: "):
             return read_private(folder / named)
     return None

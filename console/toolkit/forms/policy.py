@@ -66,8 +66,8 @@ class PolicyForm(ServiceForm):
         "Peers that may ask for signatures",
         {},
         required=False,
-        help_text="They need a rule that checks what is signed: about Ethereum transactions or the beginning of "
-        "messages, an operator's approval of signatures, or a rule server.",
+        help_text="They need a rule that checks what is signed: about payments, Ethereum transactions, signed requests "
+        "or the beginning of messages, an operator's approval of signatures, or a rule server.",
     )
     callers_sign_anything = Tick(
         "These peers need no such rule", "This lets them have anything signed that no rule refuses."

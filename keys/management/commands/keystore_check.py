@@ -45,7 +45,7 @@ class Command(BaseCommand):
             self.stdout.write(f"{len(stale)} records are under the other master key: keep it, and run keystore_rotate")
         if store.kind == "files" and not settings.VERTEX_KEYSTORE_UNCOPIED:
             self.stdout.write(
-                "make sure that its volume is never copied or snapshotted, then set VERTEX_KEYSTORE_UNCOPIED=1"
+                "make sure that the keystore is never copied or snapshotted, then set VERTEX_KEYSTORE_UNCOPIED=1"
             )
         self.stdout.write(f"keystore {store.id} ({store.kind}): {len(present)} keys, {records} journal records")
         if lost:

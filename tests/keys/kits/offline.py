@@ -57,7 +57,7 @@ def frozen(scheme):
 def recovered(folder, kits, *options, custodians=CUSTODIANS):
     """Let the custodians open a file of kits for a new machine. Return the folder in which that recovers the keys."""
     machine, pieces = folder / "machine.key", []
-    run("new", "--key", machine)
+    run("new", "--key", machine, "--no-passphrase")
     for number, key in enumerate(custodians):
         pieces += ["--piece", folder / f"{number}.pieces"]
         run("open", kits, "--key", key, *to(machine), "--out", pieces[-1])

@@ -98,7 +98,7 @@ def test_frozen_drills_are_valid():
 
 
 def test_new_key_answers_a_challenge():
-    printed = ok("new --key new")
+    printed = ok("new --key new --no-passphrase")
     code = custodians.new_code()
     Path("challenge").write_text(custodians.challenge(custodians.parse_public(printed), code))
     assert ok("answer challenge --key new") == f"{code}\n"

@@ -8,7 +8,7 @@ from contextlib import suppress
 import pytest
 
 from keys.kits.files import SECRET_KEY, block, blocks_at
-from tests.keys.kits.offline import CORPUS, CUSTODIANS, PASSWORD, frozen, refusal, run
+from tests.keys.kits.offline import CORPUS, CUSTODIANS, PASSWORD, attempt, frozen, refusal, run
 from tests.mpc.pairs import flip
 
 pytestmark = pytest.mark.check
@@ -82,3 +82,9 @@ def test_wrong_passphrase_is_asked_for_again(monkeypatch):
     typed = iter(["wrong", PASSWORD])
     monkeypatch.setattr("getpass.getpass", lambda prompt: next(typed))
     assert run("show", "--key", ENCRYPTED) == run("show", "--key", CUSTODIANS[0])
+
+
+def test_new_key_without_a_terminal_comes_with_a_warning(tmp_path):
+    code, printed, warning = attempt("new", "--key", tmp_path / "key")
+    assert (code, printed) == (0, run("show", "--key", tmp_path / "key"))
+    assert warning.startswith("No passphrase")

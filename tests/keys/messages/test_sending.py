@@ -186,3 +186,12 @@ def test_chat_obeys_retry_after_and_the_list_of_hosts(receiver, settings):
     settings.SECRET_KEY = "another" * 8
     deliver()
     assert ("add the channel again" in faults()[0], len(receiver.requests)) == (True, 1)
+
+
+def test_doctor_in_a_worker_reports_addresses_without_a_mail_server(settings):
+    settings.VERTEX_MAIL_URL, settings.VERTEX_MASTER_KEY = "", "ab" * 32
+    assert faults() == []
+    person("ann", "approver")
+    assert faults() == ["operators have mail addresses, but no mail can be sent"]
+    settings.VERTEX_MASTER_KEY = ""
+    assert faults() == []

@@ -8,6 +8,7 @@ from django.utils import timezone
 from msgspec.structs import replace
 
 from audit.models import Kit
+from console.pages.plans import _live_kits, lines_of
 from keys.models import KeyShare, Operation, ProtocolSession
 from keys.safeguards import stopping
 from keystore import keystore
@@ -149,6 +150,19 @@ def test_plan_waits_for_a_refresh_at_each_vertex_and_goes_on_with_the_new_share(
     new = replace_share()
     assert scene.step(plan).keys[0].row.attempts == 0
     assert next_run(scene, plan).release().share == new
+
+
+@pytest.mark.parametrize(
+    ("here", "at_c", "waits"), [("retiring", [], True), ("active", [0], True), ("active", [], False)]
+)
+def test_console_says_why_an_approved_kit_waits(scene, here, at_c, waits):
+    plan = driven(scene)
+    KeyShare.objects.update(state=here)
+    scene.report(plan, "b", "ready")
+    scene.report(plan, "c", "ready", busy=at_c)
+    [line] = lines_of(Plan.objects.all())
+    [key] = _live_kits(scene.state(plan))["keys"]
+    assert ["no open quorum change" in text for text in (line["detail"], key["reason"])] == [waits, waits]
 
 
 @pytest.mark.parametrize("change", [{"threshold": 3}, {"parties": ["00" * 32] * 3}], ids=["threshold", "parties"])

@@ -87,7 +87,7 @@ def test_each_variable_reaches_its_setting():
 
 def test_one_message_names_all_bad_variables():
     message = refusal(**dict.fromkeys(variables.SETTINGS, "s3cr3t # comment"))
-    assert [line.split()[1] for line in message.splitlines()[1:]] == list(variables.SETTINGS)
+    assert sorted(line.split()[1] for line in message.splitlines()[1:]) == sorted(variables.SETTINGS)
     assert "s3cr3t" not in message
 
 

@@ -42,7 +42,7 @@ kits = typer.Typer(help="Make and download recovery kits, and add their drills."
 Name = Annotated[str, typer.Argument(help="The custodian's name at this vertex")]
 PublicKey = Annotated[str, typer.Argument(help="The custodian's public key, which `vertex kit show` prints")]
 STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you_have_to_be_admin")} | {
-    "not_found": "check the name or id. A vertex of 0.2.0 has no kits, and needs an upgrade",
+    "not_found": "check the name or id, and that the kit is finished. Only a vertex of 0.3.0 or newer has kits",
     "a drill is not valid here: not a Drill": "a vertex of 0.3.0 can't read dated drills: add them at a newer peer, "
     "or let the custodians run `vertex kit drill --undated`",
 }
