@@ -80,10 +80,10 @@ def waiting_keys(state: PlanState) -> set[int]:
     """Return the indexes of the keys that `check_keys` lets wait here, or that a peer has reported as busy."""
     if state.plan.kind != "kit" or state.plan.ended_at or state.plan.stop:
         return set()
-    idle = state.in_stage("idle")
-    held = _held_up(list(KeyShare.objects.defer("sealed_share").filter(id__in=[key.row.share_id for key in idle])))
+    idle = [key for key in state.in_stage("idle") if key.row.share_id]
+    held = _held_up(list(KeyShare.objects.defer("sealed_share").filter(id__in=[key.share_id for key in idle])))
     busy = {index for heard in state.heard.values() for index in heard.busy}
-    return {key.index for key in idle if key.row.share_id in held or key.index in busy}
+    return {key.index for key in idle if key.share_id in held or key.index in busy}
 
 
 def _held_up(shares: list[KeyShare]) -> set[UUID]:
