@@ -34,7 +34,7 @@ def encrypt(options: Namespace) -> Iterator[str]:
     check_new(options.out)
     key = read_key(options.key, options.passphrase_file)
     if (passphrase := passphrases.choose(options.new_passphrase_file, required=True)) is None:
-        raise InputError("a passphrase is needed: type it at a terminal, or use --new-passphrase-file")
+        raise InputError("a passphrase is needed: use --new-passphrase-file, or a terminal without a redirection")
     write_new(options.out, secret_text(key, passphrase))
     yield f"Wrote {options.out}. Drill with it, and then destroy {options.key} and its copies."
 

@@ -30,11 +30,9 @@ def choose(file: Path | None, *, required: bool = False) -> Secret | None:
     """Return the passphrase for a new key: that in a file, one typed at a terminal, or None. Raises InputError."""
     if file is not None:
         return _in_file(file)
-    if not (sys.stdin and sys.stdin.isatty()):
-        sys.stderr.write("No passphrase is asked for, because there is no terminal. See `vertex kit encrypt`.\n")
-        return None
-    if not sys.stdout.isatty():  # a script that was started at a terminal must not wait for an answer
-        sys.stderr.write("No passphrase is asked for, because the output is redirected. See `vertex kit encrypt`.\n")
+    if reason := _why_not_to_ask():
+        if not required:
+            sys.stderr.write(f"No passphrase is asked for, because {reason}. See `vertex kit encrypt`.\n")
         return None
     typed = _ask(f"New passphrase, without which the key is lost{'' if required else ' (empty for none)'}: ")
     if _ask("The same again: ") != typed:
@@ -45,6 +43,12 @@ def choose(file: Path | None, *, required: bool = False) -> Secret | None:
         raise InputError("the passphrase is empty, so nothing was written: repeat the command, and type one")
     sys.stderr.write("Warning: this key has no passphrase, so any copy of its file works. See `vertex kit encrypt`.\n")
     return None
+
+
+def _why_not_to_ask() -> str:
+    if not (sys.stdin and sys.stdin.isatty()):
+        return "there is no terminal"
+    return "" if sys.stdout.isatty() else "the output is redirected"  # a script must not wait for an answer
 
 
 def encrypt(secret: bytes, passphrase: Secret) -> bytes:

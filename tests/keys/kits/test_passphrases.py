@@ -88,3 +88,8 @@ def test_new_key_without_a_terminal_comes_with_a_warning(tmp_path):
     code, printed, warning = attempt("new", "--key", tmp_path / "key")
     assert (code, printed) == (0, run("show", "--key", tmp_path / "key"))
     assert warning.startswith("No passphrase")
+
+
+def test_encrypting_without_a_terminal_names_only_the_remedy(tmp_path):
+    [line] = refusal("encrypt", "--key", CUSTODIANS[0], "--out", tmp_path / "copy").splitlines()
+    assert ("--new-passphrase-file" in line, list(tmp_path.iterdir())) == (True, [])
