@@ -286,3 +286,4 @@ ADVICE: dict[str, Callable[[], str]] = {
     "multiplication": multiplication_check.advice,
     "keystore": _keystore_advice,
 }
+WARNING = {"peers"}  # the checks whose advice names something that doesn't work, but is no fault of this vertex

@@ -182,8 +182,8 @@ def test_doctor_names_the_peers_that_a_relay_does_not_reach(use, db, monkeypatch
     for server, known in ((complete, derived), (partial, [ways["b"].inbound])):
         server.answers["/relay/letterboxes/find"] = 200, {"letterboxes": known}
     call_command("doctor", stdout=(printed := StringIO()))
-    lines = [line.strip() for line in printed.getvalue().splitlines() if line.startswith(" ")]
-    assert len(lines) == 3
+    first, *lines, last = map(str.strip, printed.getvalue().splitlines())
+    assert (first, len(lines), last) == ("peers: warning", 3, "nothing is wrong here, but read the warning")
     assert lines[0].startswith(f"c can't be reached through {partial.name}: ")
     assert lines[1].startswith(f"another relay's operator can block letters to b at {partial.name}: ")
     assert lines[2].startswith(f"{older.name} does not show which peers use it")

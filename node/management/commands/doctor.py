@@ -4,7 +4,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
-from node.doctor import ADVICE, UNCHECKED, faults, notes
+from node.doctor import ADVICE, UNCHECKED, WARNING, faults, notes
 
 
 class Command(BaseCommand):
@@ -12,18 +12,23 @@ class Command(BaseCommand):
     requires_system_checks = []
 
     def handle(self, *args: Any, **options: Any) -> None:
-        wrong = 0
+        wrong, has_warned = 0, False
         for name, fault in faults():
             if fault is not None:
                 wrong += 1
                 self.stdout.write(f"{name}: WRONG. {fault.what}\n    To mend it: {fault.mend}")
                 continue
             is_unchecked, why = UNCHECKED.get(name, (lambda: False, ""))
-            self.stdout.write(f"{name}: not checked. {why}" if is_unchecked() else f"{name}: ok")
-            for line in ADVICE[name]().splitlines() if name in ADVICE else ():
+            advice = ADVICE[name]().splitlines() if name in ADVICE else []
+            if advice and name in WARNING:
+                has_warned = True
+                self.stdout.write(f"{name}: warning")
+            else:
+                self.stdout.write(f"{name}: not checked. {why}" if is_unchecked() else f"{name}: ok")
+            for line in advice:
                 self.stdout.write(f"    {line}")
         for note in notes():
             self.stdout.write(f"note: {note}")
         if wrong:
             raise CommandError(f"{wrong} faults found: mend them as shown above")
-        self.stdout.write("nothing is wrong")
+        self.stdout.write("nothing is wrong here, but read the warning" if has_warned else "nothing is wrong")
