@@ -206,7 +206,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     }
     if state is not None:
         live |= plans.progress_of(state, missing) | _of_plan(state, about, live)
-        return live | _of_skipped(state, live) if live["phase"] == plan_words.SKIPPED else live
+        return live | _without_result(state, live)
     change = _change([key["facts"] for key in keys], vertices, shown.name)
     waits = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
     return live | {
@@ -257,8 +257,9 @@ def _of_plan(state: PlanState, about: Mapping[str, Any], live: Mapping[str, Any]
     }
 
 
-def _of_skipped(state: PlanState, live: Mapping[str, Any]) -> dict[str, Any]:
-    """Return the variables that differ if the move went on without this vertex. It doesn't learn which keys moved."""
-    keys = [key | {"stage": "", "reason": ""} for key in live["keys"]]
-    outdated = skipped.warnings_of(plan=state.plan)
-    return {"keys": keys, "stages": str(len(state.keys)), "reason": "", "outdated": outdated}
+def _without_result(state: PlanState, live: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the variables that differ if only others have the move's result. They don't say which keys have moved."""
+    unknown = {"keys": [key | {"stage": "", "reason": ""} for key in live["keys"]], "stages": str(len(state.keys))}
+    if live["phase"] == plan_words.SKIPPED:
+        return unknown | {"reason": "", "outdated": skipped.warnings_of(plan=state.plan)}
+    return unknown if live["phase"] == plan_words.REPORTED else {}

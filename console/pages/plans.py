@@ -38,7 +38,7 @@ from peers.plans.decisions import kind_of
 from peers.plans.members import Members
 from peers.plans.orders import plan_cancel
 from peers.plans.requests import SCHEDULE
-from peers.plans.state import PlanState, read
+from peers.plans.state import KeyState, PlanState, read
 from reshare.erasure_progress import ERASING
 from reshare.models import Reshare
 
@@ -224,6 +224,12 @@ def _after_refresh(plan: Any) -> str:
     return plan_words.UNERASED if plan.reshare_state in (*ERASING, None) else "aborted"
 
 
+def _stage(key: KeyState, stages: Mapping[str, tuple[str, str]]) -> Text:
+    if key.stage == "left_out" and key.refusal is not None and key.refusal.cause.code == "finished":
+        return badge("no result here", "warn")
+    return badge(*stages.get(key.stage, ("running", "busy")))
+
+
 def _live(state: PlanState) -> dict[str, Any]:
     """Return the progress of a new key or a refresh. A refresh's plan ends before its old shares are erased."""
     plan, key, about = state.plan, state.keys[0], state.content.keys[0]
@@ -237,7 +243,7 @@ def _live(state: PlanState) -> dict[str, Any]:
         "name": facts.title_of(about),
         "url": page_url(share) if share is not None and is_made else "",
         "public_key": public_key_hex(share.scheme, share.public_key) if share is not None and is_made else "",
-        "stage": badge(*_STAGES.get(key.stage, ("running", "busy"))),
+        "stage": _stage(key, _STAGES),
         "missing": missing,
         "reshare_url": page_url(reshare) if reshare is not None else "",
         "reason": key.row.error if key.stage == "idle" else "",
@@ -268,7 +274,7 @@ def _live_kits(state: PlanState) -> dict[str, Any]:
             "name": facts.title_of(about),
             "url": page_url(KeyShare(id=key.share_id)) if key.row.share_id else "",
             "public_key": about.public_key,
-            "stage": badge(*(_STAGES | retried).get(key.stage, ("running", "busy"))),
+            "stage": _stage(key, _STAGES | retried),
             "reason": key.refusal.text if key.refusal else waiting.get(key.index, key.row.error),
         }
         for key, about in zip(state.keys, state.content.keys, strict=True)

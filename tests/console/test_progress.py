@@ -224,3 +224,12 @@ def test_joiner_names_an_absent_leaver_as_reported(operator: Client, scene: Scen
     [shown] = admin.call(f"GET /keys/{moved.share.id}/ledger").json()["generations"][0]["holdings"]
     assert (shown["holder"], shown["reported_holder"], shown["reported_by"]) == (None, "d", "b")
     assert admin.call("POST /ledger/lost", {"holder": "d"}).status_code == 400
+
+
+@pytest.mark.parametrize("kind", ["move", "key"])
+def test_result_that_a_restore_has_lost_is_not_called_left_out(operator, scene, kind):
+    plan = scene.waiting(kind, "joining")
+    scene.deliver("b", End(plan.id, 0, scene.cause("b", "finished")))
+    scene.step(plan)
+    text = progress_text(operator, plan)
+    assert [each in text for each in ("reported as done", "lacks the result", "left out")] == [True, True, False]

@@ -45,8 +45,9 @@ KIT_COST = (
     "Nothing revokes a kit, except paying the funds to a new key."
 )
 SKIPPED = "done without this vertex"
+REPORTED = "reported as done"
 # The causes of an end that is no failure.
-_ENDS = {"cancelled": "cancelled", "went_on": SKIPPED, "finished": "reported as done"}
+_ENDS = {"cancelled": "cancelled", "went_on": SKIPPED, "finished": REPORTED}
 UNERASED = "old shares remain"
 LOST = "old share lost"
 _PHASES = {
