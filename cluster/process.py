@@ -20,8 +20,9 @@ class StartError(RuntimeError):
     """The error raised if a child process fails to start. The message names it and contains the end of its log."""
 
 
-def _die_with_parent(parent: int, sig: int) -> Callable[[], None]:
-    prctl = ctypes.CDLL(None, use_errno=True).prctl
+def die_with_parent(sig: int) -> Callable[[], None]:
+    """Return a `preexec_fn` with which a child gets this signal when the thread that has started it ends."""
+    parent, prctl = os.getpid(), ctypes.CDLL(None, use_errno=True).prctl
 
     def in_child() -> None:
         # Choose the signal that this child gets when its parent ends. A change of user would reset this choice, but
@@ -107,7 +108,7 @@ def spawn(
             user=user,
             group=user,
             extra_groups=None if user is None else [],
-            preexec_fn=_die_with_parent(os.getpid(), death_signal),  # noqa: PLW1509  it only makes two system calls
+            preexec_fn=die_with_parent(death_signal),  # noqa: PLW1509  it only makes two system calls
         )
     if stdin is not None:
         assert popen.stdin is not None

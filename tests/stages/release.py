@@ -8,6 +8,7 @@ import argparse
 import fcntl
 import json
 import os
+import signal
 import subprocess
 import sys
 import time
@@ -16,6 +17,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from pathlib import Path
 
+from cluster.process import die_with_parent
 from tests import packages, vectors
 from tests.stages import changes, running
 from tests.stages.table import CHECKOUT, STAGES
@@ -80,8 +82,8 @@ class Check:
         begun, log = time.monotonic(), self.folder / f"{step.name}.log"
         print(f"{step.name} begins\n", end="", flush=True)
         with log.open("w") as output:
-            environment = os.environ | {"VERTEX_CI": "1"}
-            code = subprocess.call(step.command, cwd=self.repository, env=environment, stdout=output, stderr=output)
+            options = {"env": os.environ | {"VERTEX_CI": "1"}, "preexec_fn": die_with_parent(signal.SIGTERM)}
+            code = subprocess.call(step.command, cwd=self.repository, stdout=output, stderr=output, **options)
         self._require_unchanged()
         result = {"result": "FAILED" if code else "ok", "commit": self.commit, "runs": before["runs"] + 1}
         log.with_suffix(".json").write_text(json.dumps(result | {"seconds": time.monotonic() - begun}))

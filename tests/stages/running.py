@@ -3,6 +3,7 @@
 import os
 import re
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -14,6 +15,7 @@ from pathlib import Path
 
 import pytest
 
+from cluster.process import die_with_parent
 from cluster.rundir import RunDir
 from tests.logs.collector import Collector
 from tests.stages.table import CHECKOUT, Stage, files_of
@@ -25,6 +27,17 @@ SHARED_FOLDER = "STAGES_SHARED_FOLDER"  # the variable with a folder that all st
 def usual_jobs() -> int:
     """Return how many stages run at a time. Servers that the user has named serve only one."""
     return 1 if os.environ.get("DATABASE_URL") else min(len(os.sched_getaffinity(0)) + 1, 6)
+
+
+def call(command: Sequence[str], **options: object) -> int:
+    """Run a command, and return its exit code. If this process is killed, the command stops as after Ctrl-C."""
+    follow_parent = die_with_parent(signal.SIGINT)
+
+    def prepare() -> None:
+        signal.signal(signal.SIGINT, signal.SIG_DFL)  # a shell's background jobs ignore it
+        follow_parent()
+
+    return subprocess.call(command, preexec_fn=prepare, **options)
 
 
 def run_all(chosen: dict[Stage, Collection[str]], jobs: int, options: Sequence[str]) -> list[str]:
@@ -75,7 +88,7 @@ def _run(stage: Stage, targets: Collection[str], options: Sequence[str], shared:
         log = stack.enter_context((on_disk / "output").open("a+", errors="replace"))
         sys.stdout.write(f"  {stage.name} begins; its output is in {log.name}\n")
         sys.stdout.flush()
-        code = subprocess.call(command, cwd=CHECKOUT, env=environment, stdout=log, stderr=subprocess.STDOUT)
+        code = call(command, cwd=CHECKOUT, env=environment, stdout=log, stderr=subprocess.STDOUT)
         if code not in (OK, EMPTY, pytest.ExitCode.TESTS_FAILED):
             _keep_all_logs(folder / "tests", on_disk / "logs")
         log.seek(0)

@@ -1,6 +1,8 @@
 """Tests of the table of stages, of the choice among them, and of their exit codes."""
 
 import re
+import subprocess
+import sys
 from fnmatch import fnmatch
 from unittest.mock import Mock
 
@@ -84,6 +86,13 @@ def test_make_test_installs_no_package_and_fails_with_a_stage(monkeypatch, tmp_p
     monkeypatch.setattr(packages, "install", Mock())
     assert command.main(["test"]) == code
     packages.install.assert_called_once_with(set())
+
+
+def test_stage_is_interrupted_when_its_runner_is_killed():
+    stage = "import os, time; os.kill(os.getppid(), 9); time.sleep(30)"
+    runner = "import sys; from tests.stages.running import call; call(sys.argv[1:])"
+    done = subprocess.run([sys.executable, "-c", runner, sys.executable, "-c", stage], capture_output=True, text=True)
+    assert "KeyboardInterrupt" in done.stderr
 
 
 def test_test_of_make_test_fails_if_it_needs_a_package():
