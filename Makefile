@@ -13,6 +13,8 @@ PY := $(VENV)/bin/python
 INSTALLED := $(VENV)/.installed
 # The client is a separate package, which is used without installing it.
 export PYTHONPATH := $(CURDIR)/client/src
+# Most installed modules are never imported, so each is compiled at its first use.
+unexport PYTHONDONTWRITEBYTECODE
 
 # Settings for commands that need no servers. The database doesn't exist, and the key protects nothing.
 WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=redis://localhost \
@@ -38,7 +40,7 @@ python:
 
 $(INSTALLED): requirements/dev.lock $(call if_broken,$(VENV))
 	@$(NEW_VENV)
-	$(PY) -m pip install --quiet --disable-pip-version-check --require-hashes -r requirements/dev.lock
+	$(PY) -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r requirements/dev.lock
 	@touch $@
 
 # A quorum change on four real vertices. ARGS=--all adds further steps, and ARGS=--keep leaves the consoles open.
