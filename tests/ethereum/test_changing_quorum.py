@@ -14,7 +14,7 @@ import wallycore as wally
 from coincurve import PublicKey
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
-from cluster.caller import Caller, Refused
+from cluster.caller import Caller
 from cluster.peers import allow, call, listed, move_key
 from cluster.steady import steadily
 from cluster.transfers import transfer
@@ -29,9 +29,9 @@ from transactions.bitcoin import Wallet
 
 APPROVE_ABOVE = 1_000
 # The holders and the threshold after each change, and the absent leaver. An unchanged quorum is a refresh.
-SHORT = [("abd", 2, ""), ("abd", 2, "")]
 ROUND = [
-    *SHORT,
+    ("abd", 2, ""),
+    ("abd", 2, ""),
     ("abcde", 3, ""),
     ("abcde", 3, ""),
     ("ace", 2, ""),
@@ -44,10 +44,9 @@ ROUND = [
 
 
 class Programs:
-    """The programs of a's users. None of them repeats a call, but for `repeats` of a wallet's that ran out of time."""
+    """The programs of a's users. None of them repeats a call."""
 
-    def __init__(self, cluster, chain, repeats=0):
-        self.repeats = repeats
+    def __init__(self, cluster, chain):
         self.account, self.named = Account.generate(cluster), HeldKey.generate(cluster, "ed25519")
         self.account.set_rule(assets=[ether(approve_above=APPROVE_ABOVE), {"chain": "bitcoin", "max_fee": "1000"}])
         for share in self.named.shares.values():
@@ -66,16 +65,6 @@ class Programs:
         public, der, message = map(bytes.fromhex, (self.key.public_key, signature["der"], request["msg"]))
         assert PublicKey(public).verify(der, message, hasher=keccak256)
 
-    def as_wallet(self, send, *request):
-        for _ in range(self.repeats):
-            try:
-                return send(*request)
-            except (RpcError, Refused) as error:
-                if not any(words in str(error) for words in ("in time", "time for this call was over")):
-                    raise
-                print("repeated:", error)
-        return send(*request)
-
     def rest(self):
         request = self.request(1)
         self.verify(request, self.account.ask("POST /ecdsa/sign", request))
@@ -83,7 +72,7 @@ class Programs:
     def json_rpc(self):
         [sender] = self.account.rpc.call("eth_accounts")
         payment = {"from": sender, "to": self.recipient, "value": "0x1"}
-        self.as_wallet(self.account.rpc.call, "eth_sendTransaction", payment)
+        self.account.rpc.call("eth_sendTransaction", payment)
 
     def psbt(self):
         payment = samples.draft(self.coins, change=next(self.nonces))
@@ -93,7 +82,7 @@ class Programs:
     def transit(self):
         message = b"\0" + secrets.token_bytes(16)
         body = {"input": b64encode(message).decode()}
-        answer = self.as_wallet(self.named.ask, "POST /wallets/transit/v1/transit/sign/payroll", body)
+        answer = self.named.ask("POST /wallets/transit/v1/transit/sign/payroll", body)
         public = Ed25519PublicKey.from_public_bytes(bytes.fromhex(self.named.shares["a"].public_key))
         public.verify(b64decode(answer["data"]["signature"].removeprefix("vault:v1:")), message)
 
@@ -153,21 +142,13 @@ def change_beside_large_payment(cluster, programs, old, new, threshold, absent):
     assert payment.approvals == Counter(signers)
 
 
-@pytest.mark.parametrize(
-    ("changes", "repeats", "pause"),
-    [
-        # It shares the cores with other stages, where a wallet's few seconds would measure the machine's load.
-        pytest.param(SHORT, 5, 1, id="2 changes"),
-        pytest.param(ROUND * 2, 0, 0.2, id="20 changes", marks=[pytest.mark.long, pytest.mark.timeout(1800)]),
-    ],
-)
-def test_no_call_fails_and_none_is_paid_or_approved_twice_while_the_quorum_changes(
-    cluster, chain, changes, repeats, pause
-):
-    programs, old = Programs(cluster, chain, repeats), "abc"
+@pytest.mark.long  # in CI, tests/peers/test_generations.py has the calls during a change
+@pytest.mark.timeout(1800)
+def test_no_call_fails_and_none_is_paid_or_approved_twice_while_the_quorum_changes(cluster, chain):
+    programs, old, changes = Programs(cluster, chain), "abc", ROUND * 2
     with ExitStack() as stack:
         ways = programs.rest, programs.json_rpc, programs.psbt, programs.transit
-        calls = {way.__name__: stack.enter_context(steadily(way, pause=pause)) for way in ways}
+        calls = {way.__name__: stack.enter_context(steadily(way, pause=0.2)) for way in ways}
         for new, threshold, absent in changes:
             change_beside_large_payment(cluster, programs, old, new, threshold, absent)
             old = new

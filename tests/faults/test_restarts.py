@@ -20,8 +20,8 @@ from tests.faults.restarts import OUTAGES, Network
 from tests.vertices.outside import in_parallel, until
 from tests.vertices.test_client_peers import verify
 
-# In CI, tests/outside_calls lets each call to PostgreSQL and the relay fail, and other stages restart both for real.
-SHORT = ("web", "worker", "redis_lost", *(pytest.param(name, marks=pytest.mark.long) for name in ("postgres", "relay")))
+pytestmark = pytest.mark.long  # in CI, tests/outside_calls lets calls to the servers fail
+SHORT = ("web", "worker", "redis_lost", "postgres", "relay")
 MOST_LINES = 5  # of one warning or error, for one request or session in one process
 EARLY = ("waiting", "moving")  # a key's stages before its new shares are stored
 
@@ -133,7 +133,6 @@ def test_restart(owner, signers, name):
     outlast(owner, signers, name, 1, [["waiting"]])
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("name", OUTAGES)
 def test_long_outage(owner, signers, name):
     outlast(owner, signers, name, 20, [EARLY, ["waiting"], []])

@@ -22,7 +22,7 @@ CALLS = {
     "refresh": (Refresh, "ed25519"),
     "move": (Move, "ed25519"),
 }
-SAMPLES = {"ecdsa_signature": 10, "signature_in_room": 10, "payment": 15, "refresh": 3, "move": 1}
+SAMPLES = {"signature": 40, "ecdsa_signature": 10, "signature_in_room": 10, "payment": 15, "refresh": 3, "move": 1}
 
 
 def run(installed, name, fault=None):
@@ -67,17 +67,13 @@ def try_faults(installed, record_property):
     return try_each
 
 
-def test_signature_through_one_vertex_ends_rightly_after_each_fault(try_faults):
-    try_faults("signature", list)
-
-
 @pytest.mark.parametrize("name", SAMPLES)
 def test_call_ends_rightly_after_sampled_faults(try_faults, name):
     try_faults(name, lambda faults: one_of_each_step(faults)[: SAMPLES[name]])
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["ecdsa_signature", "signature_in_room", "payment"])
+@pytest.mark.parametrize("name", ["signature", "ecdsa_signature", "signature_in_room", "payment"])
 def test_call_ends_rightly_after_each_fault(try_faults, name):
     try_faults(name, list)
 

@@ -25,6 +25,7 @@ from tests.vertices.peers.plans import Users
 from tests.vertices.peers.test_kits import Owner
 from tests.vertices.peers.test_refreshes import confirm_deletions
 
+pytestmark = pytest.mark.long  # in CI, tests/peers/plans/test_relay_choice.py shows the choice
 FAULTS = ("drops everything", "is off", "drops rooms", "hangs")
 Answer = tuple[int, str, bytes]
 
@@ -125,7 +126,7 @@ def users(cluster: TwoRelays) -> Users:
     return Users(cluster)
 
 
-@pytest.mark.parametrize("fault", [FAULTS[0], *(pytest.param(each, marks=pytest.mark.long) for each in FAULTS[1:])])
+@pytest.mark.parametrize("fault", FAULTS)
 def test_move_completes_although_the_leaver_and_its_relay_fail_after_the_first_erasure(
     cluster: TwoRelays, users: Users, fault: str
 ) -> None:
@@ -140,7 +141,6 @@ def test_move_completes_although_the_leaver_and_its_relay_fail_after_the_first_e
     moved.sign(moved.body(signers=["d"]))
 
 
-@pytest.mark.long  # tests/peers/plans/test_relay_choice.py shows the choice in CI
 @pytest.mark.parametrize("fault", FAULTS)
 def test_others_remove_a_leaver_whose_relay_has_failed_before_the_move(
     cluster: TwoRelays, users: Users, fault: str
@@ -156,7 +156,6 @@ def test_others_remove_a_leaver_whose_relay_has_failed_before_the_move(
     until(lambda: users.states(key.public_key)["c"], ["erased"])  # by the ledger's letters
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fault", FAULTS)
 def test_key_is_made_and_refreshed_without_the_first_relay(cluster: TwoRelays, users: Users, fault: str) -> None:
     cluster.begin_fault(fault)
@@ -167,7 +166,6 @@ def test_key_is_made_and_refreshed_without_the_first_relay(cluster: TwoRelays, u
     until(lambda: users.states(key.public_key), {name: ["erased", "active"] for name in "abc"})
 
 
-@pytest.mark.long
 def test_kit_is_made_although_the_first_relay_drops_rooms(cluster: TwoRelays, users: Users) -> None:
     for number, name in enumerate("abc", 1):
         kits.enrol(cluster.vertices[:3], f"safe{number}", name, custodian_key(number))

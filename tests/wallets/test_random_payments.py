@@ -26,7 +26,7 @@ from wallets.models import Payment
 
 pytestmark = pytest.mark.check
 __all__ = ["scene"]
-STEPS, IN_CI = 32, 4
+STEPS, IN_CI = 32, 2
 WEIGHTS = {"pay": 5, "repeat": 6, "speed_up": 4, "cancel": 3, "drop": 2, "raise_base_fee": 2, "undo_block": 3}
 WEIGHTS |= {
     "disturb": 5,

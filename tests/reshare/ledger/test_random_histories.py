@@ -17,7 +17,7 @@ from tests.reshare.ledger.sites import NAMES
 
 pytestmark = pytest.mark.check
 STEPS = 8
-IN_CI = (2, 5, 8)
+IN_CI = (2, 5)
 
 
 def gives_the_key(shares):

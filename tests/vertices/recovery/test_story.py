@@ -6,10 +6,12 @@ from collections import defaultdict
 from functools import partial
 from itertools import combinations
 
+import pytest
 from coincurve import PublicKey
 
 from tests.vertices.outside import until
 
+pytestmark = pytest.mark.long  # in CI, tests/reshare/ledger/test_losses.py has a recovery in one process
 THRESHOLD = 2
 IF_FOUND = "What is lost could sign, alone or with the backups listed here, if somebody finds it."
 TOO_LITTLE = "but too few to sign."
