@@ -2,6 +2,7 @@
 
 import http.client
 import json
+import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import Executor
 from dataclasses import dataclass
@@ -13,6 +14,7 @@ from uuid import uuid4
 from cluster.vertex import Vertex
 
 TIMEOUT = 90.0  # seconds; longer than a vertex takes to answer any call
+UNUSED = 60.0  # seconds after which a connection is replaced, because a vertex closes it after 75
 
 
 class Refused(RuntimeError):
@@ -30,13 +32,14 @@ class Caller:
         self._url, self._token = url, token
         self._connection = http.client.HTTPConnection(urlsplit(url).netloc, timeout=TIMEOUT)
         self._headers = {"Authorization": token, "Content-Type": "application/json"}
+        self._used_at = time.monotonic()
 
     def on_new_connection(self) -> "Caller":
         """Return a caller with the same token on a new connection."""
         return Caller(self._url, self._token)
 
     def close(self) -> None:
-        """Close the connection. The next call opens a new one. A vertex closes connections that are long unused."""
+        """Close the connection. The next call opens a new one."""
         self._connection.close()
 
     def call(self, method: str, path: str, body: Any = None, *, expected: int = http.client.OK) -> Any:
@@ -48,10 +51,16 @@ class Caller:
         answer = self._send("POST", path, body, self._headers | {"Prefer": "respond-async"}, http.client.ACCEPTED)
         return f"/operations/{answer['operation_id']}"
 
+    def _request(self, method: str, path: str, body: bytes | None, headers: dict[str, str]) -> http.client.HTTPResponse:
+        if time.monotonic() - self._used_at > UNUSED:
+            self.close()
+        self._used_at = time.monotonic()
+        self._connection.request(method, path, body, headers)
+        return self._connection.getresponse()
+
     def _send(self, method: str, path: str, body: Any, headers: dict[str, str], expected: int) -> Any:
         content = None if body is None else json.dumps(body).encode()
-        self._connection.request(method, path, content, headers)
-        response = self._connection.getresponse()
+        response = self._request(method, path, content, headers)
         is_text = response.status == expected and response.getheader("Content-Type") == "text/plain"
         answer = response.read().decode() if is_text else json.loads(response.read())
         if response.status != expected:
@@ -64,8 +73,7 @@ class Caller:
     def repeat(self, path: str, times: int) -> None:
         """Send `times` GET requests in a row, and ignore the answers. Raise Refused if a status is not 200."""
         for _ in range(times):
-            self._connection.request("GET", path, headers=self._headers)
-            response = self._connection.getresponse()
+            response = self._request("GET", path, None, self._headers)
             answer = response.read()
             if response.status != http.client.OK:
                 raise Refused(f"GET {path}", response.status, json.loads(answer))
