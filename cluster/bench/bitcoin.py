@@ -118,7 +118,6 @@ class BitcoinKey:
         """Sign hashes with the key itself. Raise RuntimeError if a request fails."""
         more = {"hash_algo": "none"} if self._scheme == "ecdsa" else {}
         requests = [{"msg": os.urandom(32).hex(), **more} for _ in range(size)]
-        self._caller.close()  # because the vertex closes a connection that was unused during the other's turn
         begun = time.monotonic()
         answers = self._caller.post(f"/{self._scheme}/batch-sign", {"key_id": self._key_id, "sign_requests": requests})
         seconds = time.monotonic() - begun
@@ -130,7 +129,6 @@ class BitcoinKey:
         """Spend new coins at new paths, so that no cache helps. Raise RuntimeError if an input stays unsigned."""
         psbt = _payment(self._wallet, range(self._used, self._used + size))
         self._used += size
-        self._caller.close()
         begun = time.monotonic()
         answer = self._caller.post("/wallets/bitcoin/psbt", {"key_id": self._key_id, "psbt": b64encode(psbt).decode()})
         seconds = time.monotonic() - begun

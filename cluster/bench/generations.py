@@ -47,10 +47,6 @@ class RefreshedKey(wallet.WalletKey):
         for database in self._databases:
             database.close()
 
-    def reconnect(self) -> None:
-        """Let the next call use a new connection, because a vertex closes unused ones."""
-        self._caller.close()
-
     def live_a_day(self) -> None:
         """Sign, refresh the key, and wait until both vertices have ended that."""
         for _ in range(DAILY):
@@ -85,7 +81,6 @@ class RefreshedKey(wallet.WalletKey):
         added = {"policy_id": self.policy_ids[0], "rule_id": made["rule_id"]}
         call(self._vertex, "POST /admin/policies/add-rule-to-policy", added)
         self._approved = [payment(10**6 + number) for number in range(WARM_UPS + TURNS)]
-        self.reconnect()
         for fields in self._approved:
             with suppress(Refused):  # a call with a room doesn't wait for its decision
                 self._caller.post("/ecdsa/sign", {"key_id": self._key_id, **fields, **new_room(2)})
@@ -126,7 +121,6 @@ def _compare(young: RefreshedKey, old: RefreshedKey, name: str, work: Callable[[
     times: dict[RefreshedKey, list[float]] = {young: [], old: []}
     for key in times:
         key.analyze()
-        key.reconnect()
     for turn in range(WARM_UPS + TURNS):
         for key in (young, old) if turn % 2 else (old, young):
             begun = time.monotonic()

@@ -154,12 +154,6 @@ class Side:
             for kind in ("share", "keygen", "stored"):
                 (self._vertex.keystore / "journal" / f"{kind}.{entry}").touch(mode=0o600)
                 (self._vertex.keystore / "keys" / secrets.token_hex(16)).touch(mode=0o600)
-        self.disconnect()
-
-    def disconnect(self) -> None:
-        """Close the connections to both vertices, which have been idle for too long."""
-        for caller in (*self._callers.values(), self._partner.user):
-            caller.close()
 
     @cached_property
     def _operator(self) -> httpx.Client:
