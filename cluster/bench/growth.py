@@ -155,6 +155,11 @@ class Side:
                 (self._vertex.keystore / "journal" / f"{kind}.{entry}").touch(mode=0o600)
                 (self._vertex.keystore / "keys" / secrets.token_hex(16)).touch(mode=0o600)
 
+    def disconnect(self) -> None:
+        """Close the connections to both vertices, as is necessary after a restart."""
+        for caller in (*self._callers.values(), self._partner.user):
+            caller.close()
+
     @cached_property
     def _operator(self) -> httpx.Client:
         """A client at the console. It signs in at its first use, because its session could expire during `fill`."""
