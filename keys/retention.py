@@ -16,7 +16,7 @@ from audit.models import Decision
 from keys import clock
 from keys.accounts.queries import lock_api_keys_of
 from keys.models import ApiKey, CountedRequest, Message, Operation, ProtocolSession, RuleCount, UsedSid, WebhookDelivery
-from keys.users import MADE_WITH
+from keys.users import MADE_WITH, lock_against_releases
 
 BATCH = 200  # maximum number of rows of each kind that one sweep deletes
 MESSAGE_LIFE = timedelta(days=30)  # of mail and chat messages, sent or not
@@ -109,6 +109,7 @@ def _delete_api_keys(now: datetime) -> int:
         with transaction.atomic():
             if key.user_id is not None:
                 lock_api_keys_of(key.user_id)  # a revocation that is between A and B would miss C
+            lock_against_releases(Q(pk=key.pk) | Q(issued_to=MADE_WITH + key.pk))
             # An earlier pass of this loop may have changed its maker.
             issued_to = ApiKey.objects.values_list("issued_to", flat=True).get(pk=key.pk)
             ApiKey.objects.filter(issued_to=MADE_WITH + key.pk).update(issued_to=issued_to)

@@ -223,13 +223,17 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     for member_id in family:  # the loop also visits the ids that it appends
         made = ApiKey.objects.filter(issued_to=MADE_WITH + member_id).exclude(public_id=caller)
         family += made.values_list("public_id", flat=True)
-    in_order = Collate("public_id", "C")  # as a release locks the API keys of its calls
-    list(locked_fairly(ApiKey, no_key=True).filter(public_id__in=family).order_by(in_order))
+    lock_against_releases(Q(public_id__in=family))
     with audit.recorded_last():  # write events last, as signing does, to avoid deadlocks
         for member_id in family:
             if ApiKey.objects.filter(public_id=member_id, revoked_at=None).update(revoked_at=timezone.now()):
                 end_sessions_of_token(member_id)
                 audit.record(action="api_key.revoked", actor=actor, subject=member_id, data={})
+
+
+def lock_against_releases(condition: Q) -> None:
+    """Lock some API keys of one user for a change, in the order in which a release locks those of its calls."""
+    list(locked_fairly(ApiKey, no_key=True).filter(condition).order_by(Collate("public_id", "C")))
 
 
 @transaction.atomic

@@ -19,13 +19,14 @@ from vertex import queries
 from vertex.postgres.prepared import Connection
 
 M = TypeVar("M", bound=Model)
+MOST_FAIR = 1000  # rows, because each takes one of PostgreSQL's shared locks, of which it has 6,400 by default
 
 
 def locked_fairly(model: type[M], *, no_key: bool = False) -> QuerySet[M]:
     """Return `select_for_update` of a table whose rows releases lock together: policies, API keys and peers.
 
     A release that comes later waits for this transaction. Read whole rows, because `values` would drop the queue.
-    Lock at most 1,000 rows, because each takes one of PostgreSQL's shared locks, of which it has 6,400 by default.
+    Lock at most `MOST_FAIR` rows.
     """
     queue = queries.writers_queue(model)
     rows = model._default_manager.select_for_update(no_key=no_key).annotate(queue=queue)

@@ -15,6 +15,7 @@ from keys.policies.builtin import KINDS
 from keys.policies.changes import Authority, actor_of, keys_under, record_change
 from keys.signals import callers_changed
 from vertex.errors import ApiError
+from vertex.locks import MOST_FAIR, locked_fairly
 
 PeerFinder = Callable[[Collection[str]], Mapping[str, str]]
 _FINDERS: list[PeerFinder] = []
@@ -99,9 +100,10 @@ def remove_caller(*, name: str, actor: str) -> None:
     Call this in the transaction that removes the peer, after locking the peer and before recording any event. `name` is
     the peer's own spelling. The caller ends the peer's open requests.
     """
+    are_few = Policy.objects.filter(callers__contains=[name]).count() <= MOST_FAIR
+    policies = locked_fairly(Policy) if are_few else Policy.objects.select_for_update()
     # Lock all before the first event, and in the order in which a signature locks its two policies.
-    # `locked_fairly` would exceed its limit if each of very many keys has its own policy.
-    for policy in list(Policy.objects.select_for_update().filter(callers__contains=[name]).order_by("name")):
+    for policy in list(policies.filter(callers__contains=[name]).order_by("name")):
         policy.callers = [caller for caller in policy.callers if caller != name]
         policy.callers_sign_anything = policy.callers_sign_anything and bool(policy.callers)
         policy.save(update_fields=["callers", "callers_sign_anything"])
