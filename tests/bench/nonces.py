@@ -62,6 +62,9 @@ def main() -> None:
             begun = time.monotonic()
             paid = pay_at_once(account, chain, PAYMENTS)
             more = {"seconds": time.monotonic() - begun, "repeated calls": len(paid.errors)}
+            if (len(set(paid.nonces)), chain.balance(paid.recipient)) != (PAYMENTS, sum(paid.values)):
+                raise RuntimeError(f"a payment was not made exactly once: {paid}")
+    more["filled gaps"] = max(paid.nonces) + 1 - PAYMENTS
     in_a_row = len(set(paid.nonces) & set(range(PAYMENTS)))
     Figure(f"wallet nonces in a row, {PAYMENTS} payments at once", in_a_row, "", PAYMENTS, more, at_least=True).show()
 
