@@ -43,7 +43,7 @@ def test_joiners_see_the_kit_and_its_risk_before_they_approve(cluster, users):
             for vertex in map(vertices.get, progress.undecided):
                 for move in (each for each in vertex.moves().results if each.state == "waiting"):
                     words = ("decisions", "approve", move.decision_id, "--yes")
-                    assert "accept_kit_risk" in command(vertex, *words).output
+                    assert "--accept-kit-risk" in command(vertex, *words).output
                     assert command(vertex, *words, "--accept-kit-risk").exit_code == 0
         assert progress.stages == {"moved": 1}
         [listed] = vertices["d"].key_ledger(key.public_key).kits
