@@ -6,6 +6,7 @@ from django.db import connection
 
 from cluster.queries import end_connections
 from tests.outside_calls.calls import Users
+from tests.outside_calls.faults import try_faults  # noqa: F401
 from tests.outside_calls.vertices import World
 from transactions.ethereum import address_of
 

@@ -32,6 +32,7 @@ SESSIONS = f"{PROTOCOLS} keys/calls/ keys/receipts/ keys/sessions/ keys/shares/ 
 PAYMENTS = "mpc/ wallets/ transactions/ keys/policies/ keys/chains/ keys/effects keys/kits/ peers/signing/"
 GUIDES = "docs/openapi */api.md */errors.md */event-log.md */kits.md */recovery.md */rooms.md */tutorial.md"
 BACK_ENDS = "vertex/postgres/ vertex/redis vertex/back_ends"
+CALLS = f"audit/ keys/ peers/ keystore/ {BACK_ENDS} {SESSIONS}"
 PACKAGING = "Dockerfile .dockerignore hatch_build manage.py deploy/ relay/compose vertex/command vertex/probe"
 
 # Stages start in this order, so the slowest come first. Those that mostly wait alternate with those that compute.
@@ -52,6 +53,7 @@ STAGES = (
         real=True,
         heavy=True,
     ),
+    Stage("reshare_steps", "long", "outside_calls/test_reshare_steps.py", CALLS),
     Stage("reshare", "test", "reshare peers", APPS),
     Stage("upgrade", "check", "upgrade", f"{APPS} cluster/demo/console", real=True),
     Stage(
@@ -71,16 +73,16 @@ STAGES = (
         real=True,
         heavy=True,
     ),
+    Stage("rest", "test", "", "*"),
     Stage("model", "check", "reshare/model", "reshare/rule/ */lifecycle.md"),
     Stage("browser", "check", "browser", "console/ keys/accounts/ vertex/middleware docs/site/", real=True),
-    Stage("outside_calls", "check", "outside_calls", f"audit/ keys/ peers/ wallets/ keystore/ {BACK_ENDS} {SESSIONS}"),
+    Stage("outside_calls", "check", "outside_calls", f"{CALLS} wallets/"),
+    Stage("mpc", "test", "mpc", "mpc/ keys/kits/ */cryptography.md */kit-format.md"),
     Stage("spreadsheet", "long", "spreadsheet", "console/toolkit/lists/ console/pages/payment_files"),
     Stage("monitoring", "check", "monitoring", "*metrics *gauges *alarms *monitoring server/counts", real=True),
     Stage("package", "check", "package deploy/charts", f"{PACKAGING} vertex/variables client/ */kubernetes.md"),
     Stage("chains", "check", "chains", f"{PAYMENTS} client/src/ */policies.md */bitcoin.md */solana.md", real=True),
-    Stage("rest", "test", "", "*"),
     Stage("cluster", "test", "cluster", "cluster/demo/ cluster/example peers/ reshare/ console/", real=True),
-    Stage("mpc", "test", "mpc", "mpc/ keys/kits/ */cryptography.md */kit-format.md"),
     Stage("bench", "long", "bench", "cluster/bench/ relay/bench", real=True),
     Stage("fuzz", "long", "fuzz", "*views *serializers docs/openapi", real=True),
 )
