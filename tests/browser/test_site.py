@@ -52,7 +52,8 @@ def test_search_finds_a_route_that_links_to_its_fields(page, shots):
     found.wait_for()
     page.screenshot(path=shots / "search.png")
     found.click()
-    body = page.locator("section:has(> :target)").get_by_role("link", name="ReshareRequest")
+    section = page.locator(":target").locator("..")  # Playwright's `:has` needs seconds on this large page
+    body = section.get_by_role("link", name="ReshareRequest")
     body.hover()
     page.screenshot(path=shots / "reference.png")
     body.click()
