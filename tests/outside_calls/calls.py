@@ -132,7 +132,8 @@ class Call:
                 self.check_error(vertex, response.json())
             if response.status_code != 503:
                 return response
-            if not vertex.rows("SELECT FROM keys_operation WHERE idempotency_key = %s", key):
+            is_operation = not route.startswith(("GET ", "POST /decisions/"))
+            if is_operation and not vertex.rows("SELECT FROM keys_operation WHERE idempotency_key = %s", key):
                 self._freed[vertex] |= set(vertex.values("SELECT id FROM keys_protocolsession WHERE round = 0"))
                 self.check_freed(vertex, response.json())
             time.sleep(int(response.headers["Retry-After"]))
