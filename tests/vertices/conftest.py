@@ -7,6 +7,7 @@ from functools import cache
 from pathlib import Path
 
 import pytest
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from cluster.cluster import Cluster
 from cluster.embedded import Servers
@@ -14,6 +15,7 @@ from tests.vertices.listener import Listener
 from tests.vertices.outside import Party, in_parallel, keygen, new_party
 
 Key = list[Party]
+BACKUP_KEY = X25519PrivateKey.generate()
 
 
 @pytest.hookimpl(wrapper=True)
@@ -33,12 +35,15 @@ def listener() -> Iterator[Listener]:
 
 
 class MixedCluster(Cluster):
-    """Six vertices with different settings. F requires two people for each decision. D and E allow backups of
-    shares.
+    """Six vertices with different settings. F requires two people for each decision. C allows encrypted backups of
+    shares, and D and E plain ones.
     """
 
     def settings_of(self, name: str) -> dict[str, str]:
         settings = {"VERTEX_EXPORT": "1"} | ({"VERTEX_TWO_PERSON": "1"} if name == "f" else {})
+        if name == "c":
+            public = BACKUP_KEY.public_key().public_bytes_raw().hex()
+            return settings | {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": public}
         return settings | ({"VERTEX_BACKUP": "plaintext"} if name in "de" else {})
 
 

@@ -12,6 +12,9 @@ from coincurve import PrivateKey, PublicKeyXOnly
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from cluster.cluster import Cluster
+from keys.kits.backup_container import BACKUP, Container, parse_content
+from mpc.sealing import unseal
+from tests.vertices.conftest import BACKUP_KEY
 from tests.vertices.contract import SCHEMES
 from tests.vertices.outside import (
     Caller,
@@ -100,6 +103,15 @@ def test_share_backup_is_refused_unless_the_operator_enables_it(
     first = key_of(scheme)[0]
     disabled = "server_share_backup_setting_disabled"
     assert first.user.refused(f"GET /{scheme}/backup/export-key-share/{first.key_id}") == disabled
+
+
+def test_operator_gets_a_backup_that_the_backup_key_opens(new_parties: Callable[..., list[Party]]) -> None:
+    *_, c = parties = new_parties(3, "ed25519")
+    public = keygen(parties, 2)
+    backup = c.admin.ok(f"POST /keys/{c.key_id}/backup", {})
+    assert backup["export_type"] == "encrypted"
+    share = parse_content(unseal(BACKUP_KEY, Container.parse(backup["key_share"]).body, BACKUP))[1]
+    assert bytes.fromhex(public) in share.encode()
 
 
 @pytest.mark.parametrize("scheme", SCHEMES)
