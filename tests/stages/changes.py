@@ -11,6 +11,8 @@ from tests.upgrade.checkout import Unavailable, git, resolve
 
 # All tests depend on the packages, on pytest's settings, and on the code that starts servers and vertices.
 EVERYTHING = re.compile(r"requirements|pyproject|tests/(conftest|servers|logs/plugin)\.py|cluster/(locks/|\w+\.py)")
+# The folder with the results of `make release-check`. They can be committed, and never count as a change.
+RESULTS = ".release"
 _DIFF = ("diff", "--name-only", "--no-renames", "-z")
 _IMPORT = re.compile(r"^ *from (tests[\w.]*) import (\([^)]*\)|.*)", re.MULTILINE)
 
@@ -30,7 +32,8 @@ def _names(repository: Path, *command: str) -> list[str]:
     done = git(*command, repository=repository)
     if done.returncode:
         raise Unavailable(f"git can't compare the files: {done.stderr.decode().strip()}")
-    return done.stdout.decode(errors="replace").split("\0")[:-1]
+    names = done.stdout.decode(errors="replace").split("\0")[:-1]
+    return [name for name in names if not name.startswith(f"{RESULTS}/")]
 
 
 def concerned(names: Iterable[str]) -> dict[Stage, str]:

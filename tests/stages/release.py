@@ -1,7 +1,7 @@
 """Run all checks of a release for the present commit, and print one table.
 
 Results and logs stay in .release/, so a further run does only the steps that have not passed. A result also holds for
-later commits, until a change concerns its step.
+later commits, until a change concerns its step. Commit the results to continue in another checkout.
 """
 
 import argparse
@@ -56,7 +56,8 @@ class Check:
     """The steps' results for a repository's commit. Raises Unavailable if its work tree differs from the commit."""
 
     def __init__(self, repository: Path) -> None:
-        self.repository, self.commit, self.folder = repository, resolve("HEAD", repository), repository / ".release"
+        self.repository, self.commit = repository, resolve("HEAD", repository)
+        self.folder = repository / changes.RESULTS
         self._require_unchanged()
         self.folder.mkdir(exist_ok=True)
 
@@ -86,7 +87,7 @@ class Check:
             code = subprocess.call(step.command, cwd=self.repository, stdout=output, stderr=output, **options)
         self._require_unchanged()
         result = {"result": "FAILED" if code else "ok", "commit": self.commit, "runs": before["runs"] + 1}
-        log.with_suffix(".json").write_text(json.dumps(result | {"seconds": time.monotonic() - begun}))
+        log.with_suffix(".json").write_text(json.dumps(result | {"seconds": round(time.monotonic() - begun)}) + "\n")
         print(f"{step.name}: {f'FAILED, see {log}' if code else 'ok'}\n", end="", flush=True)
 
     def run_all(self, steps: Sequence[Step], jobs: int) -> None:

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.stages.release import Check, Step
+from tests.stages.table import CHECKOUT
 from tests.upgrade.checkout import Unavailable, git
 
 STEPS = [Step("docs", ["true"]), Step("image", ["true"], ["image"], heavy=True), Step("mpc", ["true"], ["mpc"])]
@@ -19,7 +20,7 @@ def commit(repository, name, text="text"):
 
 @pytest.fixture
 def check(tmp_path):
-    return commit(tmp_path, ".gitignore", ".release")
+    return commit(tmp_path, ".gitignore", (CHECKOUT / ".gitignore").read_text())
 
 
 def test_second_run_repeats_only_what_has_not_passed(check):
@@ -53,6 +54,15 @@ def test_result_outlasts_only_changes_that_do_not_concern_it(check, file, kept):
     check.run_all(STEPS, 1)
     later = commit(check.repository, file)
     assert [step.name for step in STEPS if later.result(step)["result"] == "ok"] == kept
+
+
+def test_committed_results_hold_in_a_clone_without_their_logs(check, tmp_path_factory):
+    steps, clone = [*STEPS, Step("rest", ["true"], ["rest"])], tmp_path_factory.mktemp("clone")
+    check.run_all(steps, 1)
+    commit(check.repository, ".gitignore", (check.repository / ".gitignore").read_text())  # only the results are new
+    git("clone", ".", str(clone), repository=check.repository).check_returncode()
+    assert Check(clone).report(steps)
+    assert {file.suffix for file in (clone / ".release").iterdir()} == {".json"}
 
 
 def test_step_during_which_a_file_changes_has_no_result(check):
