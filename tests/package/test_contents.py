@@ -21,6 +21,7 @@ from vertex.version import VERSION
 
 METADATA = f"vertex_mpc-{VERSION}.dist-info"
 NOT_PRODUCT = (
+    ".release/",
     "tests/",
     "docs/",
     "client/",
