@@ -1,5 +1,6 @@
 """Policies made from the rules that the parties of an old quorum sent in a reshare."""
 
+import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import Any
 from uuid import UUID
@@ -17,6 +18,9 @@ from keys.policies.content import why_missing
 from keys.policies.editing import check_server, policy_store, rule_store
 from keys.validation.name_forms import shortened
 from vertex.errors import ApiError
+
+# What earlier moves have put before a rule's name: an `about`, which ends with an id, and the rule's number.
+_EARLIER_MOVES = re.compile(r"\A.*[0-9a-f]{12}(\.\d+\)| \d+)? \d+: ")
 
 
 @transaction.atomic
@@ -96,7 +100,7 @@ def policy_with_rules(
     for number, given in enumerate(rule for received_policy in received for rule in received_policy["rules"]):
         effect = _effect(given["kind"], given["parameters"])
         if effect not in rules:
-            name = shortened(f"{about} {number}: {given['name']}", 200)
+            name = shortened(f"{about} {number}: {_EARLIER_MOVES.sub('', given['name'])}", 200)
             rules[effect] = present.get(effect) or made.get(effect) or _received_rule(name, given, actor)
     policy_store(policy, lock_rules(rule.id for rule in (*held, *rules.values())), actor)
     made.update({effect: rule for effect, rule in rules.items() if effect not in present})
