@@ -4,7 +4,7 @@ Nothing here erases a share. Verified receipts are stored, and the commit rule d
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 from uuid import UUID
@@ -155,15 +155,33 @@ def _store(verified: _Verified, actor: str) -> int:
             return 0  # the commit rule must first activate this share. The sender repeats the entry
         bundle = Bundle(entry.receipts, entry.preimage)
         new = receive(rid=verified.attempt.rid, bundle=bundle, actor=actor, is_inherited=True)
-    for key_id in sorted(verified.key_ids):
-        account = GenerationEvidence(key_id, entry.gid)
-        with transaction.atomic(), audit.recorded_last():
-            store_outcomes(account)
-            for encoded, declared in verified.declared.items():
-                if (generation := _generation_of(declared, account)) is not None:
-                    new += store_declaration(generation, encoded, declared, source=Source.RECEIVED)
+    new += sum(_apply(GenerationEvidence(key_id, entry.gid), verified.declared) for key_id in sorted(verified.key_ids))
     if new and verified.declared:
         wake_lost(entry.gid)
+    return new
+
+
+def take_from_other_keys(key_id: UUID, gid: bytes) -> None:
+    """Apply the evidence about a generation that only other `Key`s of this vertex have got.
+
+    Letters and files update each `Key` with this public key, but a reshare or an own declaration updates only its own.
+    No peer repairs that, because it has no receipt that this vertex lacks.
+    """
+    if others := [other for other in accounts_of(gid) if other.key_id != key_id]:
+        account = GenerationEvidence(key_id, gid)
+        missing = {encoded for other in others for encoded in other.declared}.difference(account.declared)
+        if _apply(account, {encoded: declarations.parse(encoded) for encoded in sorted(missing)}):
+            wake_lost(gid)
+
+
+def _apply(account: GenerationEvidence, received: Mapping[bytes, Declaration]) -> int:
+    """Update a key's holdings from the stored receipts and these declarations. Return the number of new ones."""
+    new = 0
+    with transaction.atomic(), audit.recorded_last():
+        store_outcomes(account)
+        for encoded, declared in received.items():
+            if (generation := _generation_of(declared, account)) is not None:
+                new += store_declaration(generation, encoded, declared, source=Source.RECEIVED)
     return new
 
 

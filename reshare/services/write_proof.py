@@ -19,6 +19,7 @@ from keys.models import KeyShare, Receipt, Scheme, Statement
 from keys.names import verified_names
 from keys.receipts.signed import parse_unverified
 from keys.selectors import public_key_hex
+from keys.shares.generations import later_keys
 from keys.shares.kits import certificates_of
 from mpc.identity import encode_keygen_id
 from reshare.engine.queries import decisions_about_each
@@ -111,6 +112,10 @@ def _keys(scope: Scope, rows: Sequence[Reshare], moved: Sequence[MovedKey]) -> t
     for key_id, scheme, public_key in same.values_list("identity", "scheme", "public_key").distinct():
         if (named := public_key_hex(scheme, public_key) or "") in titles:
             public_keys[key_id] = named
+    # So does a vertex whose first attempt to join was aborted.
+    for earlier, later in later_keys(shares.values("public_key")).items():
+        if later in public_keys:
+            public_keys[earlier] = public_keys[later]
     return titles, public_keys
 
 
