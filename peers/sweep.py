@@ -28,7 +28,6 @@ def sweep() -> None:
     replies.sweep()  # also without peers, because the last one may just have been removed
     waking.sweep()
     starting.sweep()
-    ledger.sweep()  # also without peers, because it compares this vertex's own keys too
     letterboxes = list(Peer.objects.values_list("letterbox", "letterbox_secret"))
     if any(None in letterbox for letterbox in letterboxes):
         request_letterboxes()
@@ -36,6 +35,7 @@ def sweep() -> None:
         awaited.sweep()
         revived.sweep()
         parties.sweep()
+        ledger.sweep()
         unfinished.forgive()
         store_refusals()
 

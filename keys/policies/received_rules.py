@@ -20,7 +20,7 @@ from keys.validation.name_forms import shortened
 from vertex.errors import ApiError
 
 # What earlier moves have put before a rule's name: an `about`, which ends with an id, and the rule's number.
-_EARLIER_MOVES = re.compile(r"\A.*[0-9a-f]{12}(\.\d+\)| \d+)? \d+: ")
+_EARLIER_MOVES = re.compile(r"\A.*(\([0-9a-f]{12}\.\d+\)|-[0-9a-f]{4}-[0-9a-f]{12}( \d+)?) \d+: ")
 
 
 @transaction.atomic

@@ -14,6 +14,7 @@ from django.db import transaction
 from audit import declarations
 from audit import services as audit
 from audit.declarations import Declaration
+from audit.holdings import standing
 from audit.models import Holding
 from audit.queries import mark_replaced_later
 from keys import clock
@@ -162,15 +163,20 @@ def _store(verified: _Verified, actor: str) -> int:
 
 
 def take_from_other_keys(key_id: UUID, gid: bytes) -> None:
-    """Apply the evidence about a generation that only other `Key`s of this vertex have got.
+    """End a key's holdings of one generation by the evidence that only other `Key`s of this vertex have got.
 
     Letters and files update each `Key` with this public key, but a reshare or an own declaration updates only its own.
     No peer repairs that, because it has no receipt that this vertex lacks.
     """
     if others := [other for other in accounts_of(gid) if other.key_id != key_id]:
-        account = GenerationEvidence(key_id, gid)
-        missing = {encoded for other in others for encoded in other.declared}.difference(account.declared)
-        if _apply(account, {encoded: declarations.parse(encoded) for encoded in sorted(missing)}):
+        places = {row.place for row in standing().filter(key_id=key_id, origin=gid)}
+        known = {encoded: declarations.parse(encoded) for other in others for encoded in other.declared}
+        destructions = {
+            encoded: declared
+            for encoded, declared in known.items()
+            if declared.destroyed_at is not None and (declared.gid, declared.party, declared.kind) in places
+        }
+        if _apply(GenerationEvidence(key_id, gid), destructions):
             wake_lost(gid)
 
 

@@ -21,7 +21,7 @@ def received_name(name, about):
 
 @pytest.mark.django_db
 @pytest.mark.parametrize("about", ABOUT.values(), ids=ABOUT)
-@pytest.mark.parametrize("name", ["limit", "tier 2: 10 ETH (daily)"])
+@pytest.mark.parametrize("name", ["limit", "tier 2: 10 ETH (daily)", "account 123456789012 2: limit"])
 def test_rule_that_is_passed_on_again_names_only_its_last_move(name, about):
     last = "Treasury from d (4e7451af27d3.1)"
     assert received_name(received_name(name, about), last) == f"{last} 0: {name}"

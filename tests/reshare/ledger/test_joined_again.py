@@ -2,11 +2,12 @@
 
 import pytest
 from django.db import transaction
-from django.db.models.functions import Now
 
+from audit import declarations
+from audit.declarations import Declaration
 from audit.models import Holding
-from peers.models import Peer
-from peers.sweep import sweep
+from keys.shares.holdings import Generation, Source, store_declaration
+from keys.shares.identities import identity_open
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.reading import read
 from tests.decided import abort
@@ -47,20 +48,42 @@ def test_erasure_that_arrives_in_a_room_ends_the_share_that_a_letter_has_listed(
     assert listed_at_d(sites, admin) == []
 
 
+def add_file_of_a(sites, admin):
+    file = admin.call(f"GET /keys/{sites.at('a').key_id}/ledger/receipts").json()
+    sites.become("d")
+    assert admin.call("POST /ledger/receipts", file).status_code == 200
+
+
 @pytest.mark.long
-def test_own_destruction_ends_the_backup_that_a_file_has_listed_at_a_vertex_without_peers(sites, admin):
+def test_own_destruction_ends_the_backup_that_a_file_has_listed_while_all_peers_are_down(sites, admin):
     sites.reshare("abd", confirming="ab")
     sites.back_up("d")
     sites.reshare("abd", confirming="ab")
-    file = admin.call(f"GET /keys/{sites.at('a').key_id}/ledger/receipts").json()
-    sites.become("d")
-    with transaction.atomic():
-        Peer.objects.filter(id__in=list(Peer.objects.select_for_update().values_list("id", flat=True))).delete()
-    assert admin.call("POST /ledger/receipts", file).status_code == 200
+    add_file_of_a(sites, admin)
     # a has not learned that d has destroyed the share of its first attempt.
     assert listed_at_d(sites, admin) == ["backup", "parked"]
+    sites.down = {"a", "b", "c"}
     sites.state_destroyed("d", sites.holding("d", "d", "backup"))
-    Holding.objects.exclude(due_at=None).update(due_at=Now())
-    sweep()
-    sites.run_tasks()
+    sites.write_letters()
     assert listed_at_d(sites, admin) == []
+
+
+@pytest.mark.long
+def test_comparison_adds_no_second_row_about_a_copy_that_exists(sites, admin):
+    """That row would lack the first one's recorded loss or stated destruction."""
+    sites.reshare("abd", confirming="ab")
+    sites.down = {"b"}
+    sites.reshare("ad", confirming="ad")
+    add_file_of_a(sites, admin)
+    old = sites.holding("d", "b", "share")
+    identity = sites.at("b").share.identity
+    declared = Declaration(party=old.party, gid=old.gid, kind="backup", since=1, serial=1)
+    encoded = declarations.issue(identity_open(identity), declared)
+    sites.become("d")
+    with transaction.atomic():
+        store_declaration(Generation(old.key_id, old.gid, old.gid, 2, True), encoded, declared, source=Source.RECEIVED)
+    sites.down = {"a", "b", "c"}
+    sites.write_letters()
+    sites.become("d")
+    assert Holding.objects.filter(gid=old.gid, party=old.party, kind="share").count() == 2
+    assert Holding.objects.filter(kind="backup").count() == 1
