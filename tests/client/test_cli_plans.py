@@ -254,10 +254,17 @@ def test_failure_of_a_later_page_of_moves_loses_no_earlier_one(run: Any) -> None
 
 
 CANCELLED = {"err_type": "executor_result", "err_msg": "no key has moved: it was cancelled by admin"}
+WENT_ON = CANCELLED | {"err_msg": "b has gone on without this vertex: ask it for the outcome"}
 # For each case: the operation after the call, the seconds to wait for its end, the exit code, and a part of the output.
 CANCELLATIONS = {
     "a worker ends it": (operation(action="move", state="failed", error=CANCELLED), 10, 0, "no key has moved"),
     "keys have moved": (operation(action="move", state="done"), 10, failures.FAILED, "keys have moved"),
+    "the others have gone on": (
+        operation(action="move", state="failed", error=WENT_ON),
+        10,
+        failures.FAILED,
+        "gone on",
+    ),
     "a reshare runs": (operation(action="move"), 0, failures.TIMEOUT, "has begun, and goes on"),
 }
 
@@ -270,6 +277,15 @@ def test_cancel_waits_for_the_end_of_a_move(
     monkeypatch.setattr(cancelling, "ENDS_WITHIN", seconds)
     ran = run(Cluster(a=vertex(later, **{"/operations/0a/cancel": operation(action="move")})), "cancel", "0a")
     assert (ran.exit_code, text in ran.stdout) == (code, True)
+
+
+@pytest.mark.parametrize(
+    ("message", "asks_again"), [(WENT_ON["err_msg"], False), ("this vertex knows of no moved key: it is late", True)]
+)
+def test_move_that_others_may_have_finished_points_to_the_present_quorum(message, asks_again, run):
+    failed = operation(state="failed", error=CANCELLED | {"err_msg": message}, move_ids=["m"])
+    ran = run(Cluster(a=vertex(failed, **{"/moves/m": planned_move("failed", "waiting")})), *RESHARE.split())
+    assert ("see the present quorum" in ran.stderr, "ask again" in ran.stderr) == (True, asks_again)
 
 
 STORED = key_share(state="quarantined")

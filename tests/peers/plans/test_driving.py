@@ -9,10 +9,12 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision
-from keys.models import ApiKey
+from keys.models import ApiKey, KeyShare
 from peers.letters.plan_kinds import Ask, End, Position, Start
 from peers.models import Peer, Plan
 from peers.plans import ending, orders, progress
+from reshare.models import MovedKey
+from reshare.orders.moves import CHANGED
 from tests.api import Api, error_of
 from tests.peers.plans.scene import Scene
 
@@ -110,6 +112,35 @@ def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: 
     scene.deliver("b", End(scene.checked(Plan.objects.get()).id, 1, scene.cause("b", "went_on")))
     error = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]
     assert error["err_msg"].startswith("b has gone on without this vertex")
+
+
+UNKNOWN, NONE = "this vertex knows of no moved key: ", "no key has moved: "
+# The leaver, the old threshold, the vertex that ends the move, the state of this vertex's share, and the answer.
+FAILURES = {
+    "a leaver has learned of the reshare from a ledger": ("a", 2, "a", "erased", UNKNOWN),
+    "a leaver ends it": ("a", 2, "a", "active", UNKNOWN),
+    "a restored vertex has no old share": ("c", 2, "a", "erased", UNKNOWN),
+    "a leaver that is needed ends it": ("a", 3, "a", "active", NONE),
+    "a vertex of the new quorum refuses": ("a", 2, "b", "active", NONE),
+    "a vertex that stays ends it": ("c", 2, "a", "active", NONE),
+}
+
+
+@pytest.mark.parametrize("case", FAILURES)
+def test_call_says_that_no_key_has_moved_only_if_that_is_certain(scene: Scene, alice: Api, case: str) -> None:
+    leaver, threshold, ender, share_state, answer = FAILURES[case]
+    scene.key(user=alice.user, threshold=threshold)
+    call = alice.call("POST /moves", {"from": leaver, "to": "d"}).json()
+    plan = scene.checked(Plan.objects.get())
+    if share_state == "erased":
+        KeyShare.objects.update(state="erased", sealed_share=None, data_key=None, erased_at=timezone.now())
+        MovedKey.objects.update(refused=CHANGED)
+        scene.step(plan)
+    elif ender == "a":
+        scene.reject(plan)
+    else:
+        scene.report(plan, ender, "rejected", cause=scene.cause(ender, "rejected"))
+    assert alice.call(f"GET /operations/{call['operation_id']}").json()["error"]["err_msg"].startswith(answer)
 
 
 def test_driver_starts_only_when_all_present_vertices_are_ready(scene: Scene) -> None:

@@ -9,7 +9,7 @@ import typer
 from vertex_client import arguments
 from vertex_client.answers import Operation
 from vertex_client.calls import Call
-from vertex_client.cli.failures import FAILED, TIMEOUT, print_failure
+from vertex_client.cli.failures import FAILED, TIMEOUT, is_done_elsewhere, print_failure
 from vertex_client.cli.session import Reason, Session, one_vertex
 from vertex_client.cli.show import as_json
 from vertex_client.config import example_of
@@ -69,7 +69,8 @@ def _outcome(operation: Operation) -> tuple[str, int]:
     """Return the line and the exit code for an operation. The code is 0 only if the call has ended without effect."""
     if operation.error is not None:
         error = operation.error
-        return f"the call has ended: {error.err_msg}", FAILED if error.err_type == "may_be_signed" else 0
+        has_effect = error.err_type == "may_be_signed" or is_done_elsewhere(error.err_msg)
+        return f"the call has ended: {error.err_msg}", FAILED if has_effect else 0
     if operation.finished_at is None and not operation.action.endswith("sign"):
         return "a part of the call has begun, and goes on: `vertex-client watch` shows its end", TIMEOUT
     if operation.finished_at is None:

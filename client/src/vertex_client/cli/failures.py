@@ -70,6 +70,11 @@ _ABOUT_SIGNATURES = re.compile("request is not signed|request signature|too few 
 _SIGN_REQUEST = "sign the request with enough of the listed keys: add --request-key FILE for each"
 
 
+def is_done_elsewhere(message: str) -> bool:
+    """Return whether an operation's error says that other vertices have carried the request out."""
+    return "reports it as done" in message or "has gone on without this vertex" in message
+
+
 def failure_data(error: VertexError) -> dict[str, object]:
     """Return a failure as data for `--json`."""
     data: dict[str, object] = {"err_type": error.err_type, "err_msg": error.err_msg, "status": error.status}

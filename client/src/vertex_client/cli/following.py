@@ -11,7 +11,16 @@ from vertex_client import waiting
 from vertex_client.answers import Move, Operation, PeerOutcome
 from vertex_client.arguments import printable
 from vertex_client.calls import without_none
-from vertex_client.cli.failures import ENDED, FAILED, PEER_STEPS, REJECTED, TIMEOUT, error_console, print_failure
+from vertex_client.cli.failures import (
+    ENDED,
+    FAILED,
+    PEER_STEPS,
+    REJECTED,
+    TIMEOUT,
+    error_console,
+    is_done_elsewhere,
+    print_failure,
+)
 from vertex_client.cli.session import Session
 from vertex_client.cli.show import as_json
 from vertex_client.cli.through import INTERRUPTED, ChosenVertex
@@ -177,10 +186,12 @@ class Follower:
 
 def _steps(error: VertexError) -> list[str]:
     """Return what to do after an operation has failed. The same Idempotency-Key would get the same failure."""
-    if "reports it as done" in error.err_msg:
-        return ["see the present quorum: vertex-client keys"]
+    look = "see the present quorum: vertex-client keys"
+    if is_done_elsewhere(error.err_msg):
+        return [look]
     condition = "if you still want it" if "cancelled by" in error.err_msg else "once the cause is removed"
-    return [f"the request has ended: {condition}, ask again, without reusing an --idempotency-key"]
+    again = f"the request has ended: {condition}, ask again, without reusing an --idempotency-key"
+    return [look, again] if "knows of no moved key" in error.err_msg else [again]
 
 
 def _code(vertices: Iterable[PeerOutcome], moves: Sequence[Move]) -> int:

@@ -99,7 +99,7 @@ class PlanRoutes:
     ) -> Call[Replacement]:
         """Ask to replace the vertex `leaving` by `joining` in these keys, by default in all of the caller's keys.
 
-        Returns at once. The operation fails only if no key has moved, so read `failed` in its result."""
+        Returns at once. The operation succeeds if it has moved any key, so read `failed` in its result."""
         named = None if key_ids is None else arguments.listed("key_ids", key_ids)
         if named == []:
             raise InputError("key_ids names no key: name those that move, or pass None for all")
