@@ -16,7 +16,7 @@ from peers.kits.files import stored_kits, unfinished_kits
 from peers.letters.plan_kinds import Cause, End
 from peers.models import Plan
 from peers.plans import own_part, progress
-from peers.plans.causes import IF_GONE
+from peers.plans.causes import IF_GONE, PlanRefusal
 from peers.plans.content import works_without
 from peers.plans.state import PlanState, read
 from reshare.erasure_progress import erasures_of
@@ -30,7 +30,6 @@ _WHAT = {
     "refresh": "the shares were not refreshed",
     "kit": "no kit was stored",
 }
-_REPORTS = ("went_on", "finished")  # the causes by which another vertex reports a result
 
 
 def end_letter(state: PlanState, recipient: str) -> End:
@@ -81,8 +80,8 @@ def _answer(operation_id: UUID, state: PlanState) -> None:
         return
     states = sorted([state, *map(read, others)], key=lambda plan_state: plan_state.plan.created_at)
     if not any(plan_state.in_stage("done") for plan_state in states):
-        telling = next(filter(_may_have_moved, states), states[0])
-        operations.finish(operation_id=call.id, error=_error(telling, _about_unfinished(states)))
+        named = next(filter(_report_of, states), None) or next(filter(_may_have_moved, states), states[0])
+        operations.finish(operation_id=call.id, error=_error(named, _about_unfinished(states)))
         return
     of_many = {"move": _moved, "kit": _kits}.get(call.action)
     result = of_many(states, call.arguments.get("left_out", {})) if of_many else _made(state)
@@ -96,29 +95,31 @@ def _about_unfinished(states: Sequence[PlanState]) -> str:
     return f". Kits of failed attempts may exist, and stay in the ledger: {number}" if number else ""
 
 
+def _report_of(state: PlanState) -> PlanRefusal | None:
+    """Return another vertex's report that it has a result which this vertex lacks."""
+    refusals = filter(None, [*(key.refusal for key in state.keys), state.stop])
+    return next((refusal for refusal in refusals if refusal.cause.code in ("went_on", "finished")), None)
+
+
 def _may_have_moved(state: PlanState) -> bool:
     """Return whether keys may have moved, although this vertex has no result.
 
-    The others can go on without a leaver, unless a vertex of the new quorum has refused. A share that is no longer in
-    use may have been replaced by this move, while this vertex was away or before its database was restored.
+    The others may be able to go on without a leaver. A share that is not active may have been replaced by this move,
+    before this vertex's database was restored.
     """
-    if state.plan.kind != "move":
-        return False
-    causes = [key.refusal.cause for key in state.keys if key.refusal is not None]
-    is_needless = works_without(state.content, [state.own])
-    return any(key.seen.share != KeyShare.State.ACTIVE for key in state.keys) or any(
-        cause.code in _REPORTS or (is_needless and cause.vertex not in state.content.new) for cause in causes
-    )
+    is_replaced = any(key.seen.share != KeyShare.State.ACTIVE for key in state.keys)
+    return state.plan.kind == "move" and (is_replaced or works_without(state.content, [state.own]))
 
 
 def _error(state: PlanState, note: str) -> ApiError:
-    refusal = progress.refusal_of(state) or state.own_refusal("ended")
+    report = _report_of(state)
+    refusal = report or progress.refusal_of(state) or state.own_refusal("ended")
     text, cause = refusal.text, refusal.cause
     if cause.code == "late":
         text += f" ({progress.missing_of(state)})"
-    if cause.code not in _REPORTS and _may_have_moved(state):
-        text = f"this vertex knows of no moved key: {text}. First ask the others whether they have finished the move"
-    elif cause.code not in _REPORTS:
+    if report is None and _may_have_moved(state):
+        text = f"this vertex knows of no moved key: {text}. If it was away, the others may have finished the move"
+    elif report is None:
         text = f"{_WHAT[state.plan.kind]}: {text}"
     if cause.vertex in state.content.leaving and cause.vertex != state.own and cause.code != "finished":
         text += f". To go on without {state.members.name(cause.vertex)}, repeat the call and name it in `absent`"

@@ -107,8 +107,9 @@ def test_restored_driver_ends_a_move_once_a_peer_reports_all_its_keys_as_done(sc
 
 
 def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: Scene, alice: Api) -> None:
-    scene.key(user=alice.user)
+    first, _ = scene.key(user=alice.user), scene.key(user=alice.user)
     call = alice.call("POST /moves", {"from": "a", "to": "d"}).json()
+    MovedKey.objects.filter(share=first.share).update(refused=CHANGED)
     scene.deliver("b", End(scene.checked(Plan.objects.get()).id, 1, scene.cause("b", "went_on")))
     error = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]
     assert error["err_msg"].startswith("b has gone on without this vertex")
@@ -121,7 +122,7 @@ FAILURES = {
     "a leaver ends it": ("a", 2, "a", "active", UNKNOWN),
     "a restored vertex has no old share": ("c", 2, "a", "erased", UNKNOWN),
     "a leaver that is needed ends it": ("a", 3, "a", "active", NONE),
-    "a vertex of the new quorum refuses": ("a", 2, "b", "active", NONE),
+    "another vertex ends it, but its attempts may go on": ("a", 2, "b", "active", UNKNOWN),
     "a vertex that stays ends it": ("c", 2, "a", "active", NONE),
 }
 
@@ -139,7 +140,7 @@ def test_call_says_that_no_key_has_moved_only_if_that_is_certain(scene: Scene, a
     elif ender == "a":
         scene.reject(plan)
     else:
-        scene.report(plan, ender, "rejected", cause=scene.cause(ender, "rejected"))
+        scene.deliver(ender, End(plan.id, 1, scene.cause(ender, "cancelled")))
     assert alice.call(f"GET /operations/{call['operation_id']}").json()["error"]["err_msg"].startswith(answer)
 
 

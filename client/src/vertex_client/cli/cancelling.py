@@ -66,7 +66,7 @@ def _cancel(vertex: Vertex, call: Call[Operation]) -> Operation:
 
 
 def _outcome(operation: Operation) -> tuple[str, int]:
-    """Return the line and the exit code for an operation. The code is 0 only if the call has ended without effect."""
+    """Return the line and the exit code for an operation. The code is 0 if it has ended without a known effect."""
     if operation.error is not None:
         error = operation.error
         has_effect = error.err_type == "may_be_signed" or is_done_elsewhere(error.err_msg)
