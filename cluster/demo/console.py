@@ -64,7 +64,8 @@ class Operator:
     def approve_move(self, move_id: str, *, reason: str) -> None:
         """Let the keys of a move go."""
         page = self._link(f"/console/reshare/move/{move_id}/change/", f".*/move/{move_id}/")
-        if "The keys may move" not in self.decide(page, reason=reason):
+        self.decide(page, reason=reason)
+        if self.can_confirm(page):
             raise RuntimeError("the console did not accept the approval")
 
     def approve_next(self, *, reason: str) -> str:
