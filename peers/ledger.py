@@ -25,7 +25,7 @@ from peers.parties.exchange import question_for
 from peers.parties.statements import held_by
 from peers.queries import holders_of
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
-from reshare.ledger.intake import take_from_other_keys, take_in_worker
+from reshare.ledger.intake import share_between_keys, take_in_worker
 from reshare.ledger.queries import take_due_kits
 from vertex import redis_commands
 from vertex.celery import enqueue
@@ -47,13 +47,13 @@ def sweep() -> None:
 def ledger_task(generations: list[tuple[str, str]]) -> None:
     """Send the digests of these keys' generations to their holders. Ask all peers about parties without a name.
 
-    First take what this vertex's other `Key`s know about these generations.
+    First let this vertex's own `Key`s share what they know about these generations.
     """
     digests, unnamed = defaultdict[str, dict[str, str]](dict), dict[bytes, bytes]()
     drill_days = {}
+    for gid in sorted({gid for _, gid in generations}) if reconciled() else ():
+        share_between_keys(bytes.fromhex(gid))
     for key_id, gid in generations:
-        if reconciled():
-            take_from_other_keys(UUID(key_id), bytes.fromhex(gid))
         account = GenerationEvidence(UUID(key_id), bytes.fromhex(gid))
         audience = account.audience()
         holders = {bytes(party): name for party, name in holders_of(audience)}

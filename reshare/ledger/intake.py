@@ -162,21 +162,23 @@ def _store(verified: _Verified, actor: str) -> int:
     return new
 
 
-def take_from_other_keys(key_id: UUID, gid: bytes) -> None:
-    """End a key's holdings of one generation by the evidence that only other `Key`s of this vertex have got.
+def share_between_keys(gid: bytes) -> None:
+    """End the holdings of one generation in each `Key` of this vertex by the evidence that only another one has got.
 
     Letters and files update each `Key` with this public key, but a reshare or an own declaration updates only its own.
     No peer repairs that, because it has no receipt that this vertex lacks.
     """
-    if others := [other for other in accounts_of(gid) if other.key_id != key_id]:
-        places = {row.place for row in standing().filter(key_id=key_id, origin=gid)}
-        known = {encoded: declarations.parse(encoded) for other in others for encoded in other.declared}
+    if len(accounts := accounts_of(gid)) < 2:
+        return
+    known = {encoded: declarations.parse(encoded) for account in accounts for encoded in account.declared}
+    for account in accounts:
+        places = {row.place for row in standing().filter(key_id=account.key_id, origin=gid)}
         destructions = {
             encoded: declared
             for encoded, declared in known.items()
             if declared.destroyed_at is not None and (declared.gid, declared.party, declared.kind) in places
         }
-        if _apply(GenerationEvidence(key_id, gid), destructions):
+        if places and _apply(GenerationEvidence(account.key_id, gid), destructions):
             wake_lost(gid)
 
 

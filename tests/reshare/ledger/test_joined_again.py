@@ -1,13 +1,18 @@
 """Tests of the one ledger of a vertex that has two `Key`s for a public key, because its first joining was aborted."""
 
+from datetime import timedelta
+
 import pytest
 from django.db import transaction
+from django.db.models.functions import Now
 
 from audit import declarations
 from audit.declarations import Declaration
+from audit.holdings import standing
 from audit.models import Holding
 from keys.shares.holdings import Generation, Source, store_declaration
 from keys.shares.identities import identity_open
+from peers import ledger
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.reading import read
 from tests.decided import abort
@@ -43,8 +48,10 @@ def test_erasure_that_arrives_in_a_room_ends_the_share_that_a_letter_has_listed(
     sites.down = set()
     sites.run()
     assert sites.ledgers("abcd") == []
-    listed_at_d(sites, admin)  # ledger and proof agree before the next comparison too
-    sites.write_letters()
+    listed_at_d(sites, admin)  # ledger and proof agree before the next sweep too
+    standing().update(due_at=Now() + timedelta(hours=1))  # as for a share that has been listed for long
+    ledger.sweep()
+    sites.run_tasks()
     assert listed_at_d(sites, admin) == []
 
 
