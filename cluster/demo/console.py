@@ -65,7 +65,7 @@ class Operator:
         """Let the keys of a move go."""
         page = self._link(f"/console/reshare/move/{move_id}/change/", f".*/move/{move_id}/")
         self.decide(page, reason=reason)
-        if self.can_confirm(page):
+        if "decide" in _Page(self._get(page)).forms:
             raise RuntimeError("the console did not accept the approval")
 
     def approve_next(self, *, reason: str) -> str:

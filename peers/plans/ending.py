@@ -118,7 +118,7 @@ def _error(state: PlanState, note: str) -> ApiError:
     if cause.code == "late":
         text += f" ({progress.missing_of(state)})"
     if report is None and _may_have_moved(state):
-        text = f"this vertex knows of no moved key: {text}. If it was away, the others may have finished the move"
+        text = f"this vertex knows of no moved key: {text}. Others may have finished the move without this vertex"
     elif report is None:
         text = f"{_WHAT[state.plan.kind]}: {text}"
     if cause.vertex in state.content.leaving and cause.vertex != state.own and cause.code != "finished":

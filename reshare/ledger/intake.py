@@ -171,26 +171,40 @@ def share_between_keys(gid: bytes) -> None:
     if len(accounts := accounts_of(gid)) < 2:
         return
     known = {encoded: declarations.parse(encoded) for account in accounts for encoded in account.declared}
-    for account in accounts:
-        places = {row.place for row in standing().filter(key_id=account.key_id, origin=gid)}
-        destructions = {
+    destructions = {encoded: declared for encoded, declared in known.items() if declared.destroyed_at is not None}
+    if sum(_end_holdings(account, destructions) for account in accounts):
+        wake_lost(gid)
+
+
+def _end_holdings(account: GenerationEvidence, destructions: Mapping[bytes, Declaration]) -> int:
+    """Do `_apply` for a key that has holdings, with only the destructions about these."""
+    rows = standing().filter(key_id=account.key_id, origin=account.gid)
+    if not rows.exists():
+        return 0
+    with transaction.atomic(), audit.recorded_last():
+        store_outcomes(account)  # first, because it can add holdings
+        places = {row.place for row in rows}
+        about = {
             encoded: declared
-            for encoded, declared in known.items()
-            if declared.destroyed_at is not None and (declared.gid, declared.party, declared.kind) in places
+            for encoded, declared in destructions.items()
+            if (declared.gid, declared.party, declared.kind) in places
         }
-        if places and _apply(GenerationEvidence(account.key_id, gid), destructions):
-            wake_lost(gid)
+        return _store_declarations(account, about)
 
 
 def _apply(account: GenerationEvidence, received: Mapping[bytes, Declaration]) -> int:
     """Update a key's holdings from the stored receipts and these declarations. Return the number of new ones."""
-    new = 0
     with transaction.atomic(), audit.recorded_last():
         store_outcomes(account)
-        for encoded, declared in received.items():
-            if (generation := _generation_of(declared, account)) is not None:
-                new += store_declaration(generation, encoded, declared, source=Source.RECEIVED)
-    return new
+        return _store_declarations(account, received)
+
+
+def _store_declarations(account: GenerationEvidence, received: Mapping[bytes, Declaration]) -> int:
+    return sum(
+        store_declaration(generation, encoded, declared, source=Source.RECEIVED)
+        for encoded, declared in received.items()
+        if (generation := _generation_of(declared, account)) is not None
+    )
 
 
 def store_outcomes(account: GenerationEvidence) -> None:

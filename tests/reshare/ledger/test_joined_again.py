@@ -13,6 +13,7 @@ from audit.models import Holding
 from keys.shares.holdings import Generation, Source, store_declaration
 from keys.shares.identities import identity_open
 from peers import ledger
+from reshare.ledger.intake import share_between_keys
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.reading import read
 from tests.decided import abort
@@ -94,3 +95,18 @@ def test_comparison_adds_no_second_row_about_a_copy_that_exists(sites, admin):
     sites.become("d")
     assert Holding.objects.filter(gid=old.gid, party=old.party, kind="share").count() == 2
     assert Holding.objects.filter(kind="backup").count() == 1
+
+
+@pytest.mark.long
+def test_key_that_learns_of_the_first_attempt_also_learns_of_its_destructions(sites):
+    parked = sites.holding("d", "b", "parked")
+    declared = Declaration(party=parked.party, gid=parked.gid, kind="parked", since=1, serial=1, destroyed_at=2)
+    encoded = declarations.issue(identity_open(sites.at("b").share.identity), declared)
+    sites.deal("abd")
+    sites.become("d")
+    Holding.objects.filter(gid=parked.gid).exclude(key_id=parked.key_id).delete()
+    with transaction.atomic():
+        generation = Generation(parked.key_id, parked.gid, parked.origin, 2, True)
+        assert store_declaration(generation, encoded, declared, source=Source.RECEIVED)
+    share_between_keys(parked.origin)
+    assert sorted(sites.owners[row.party] for row in standing().filter(gid=parked.gid)) == ["a", "a", "d", "d"]
