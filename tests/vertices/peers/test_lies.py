@@ -243,8 +243,9 @@ def test_claim_to_the_party_of_another_vertex_is_ignored(liar: TakenOver) -> Non
         until(lambda: liar.count("peers_activity", f"{of_liar} AND named_until IS NULL", LIAR), 0)
         assert liar.count("peers_peerparty", f"{of_liar} AND party = %s", LIAR, row[0]) == 0
     finally:
-        cluster.sql(VICTIM, "DELETE FROM peers_peerparty WHERE party = %s", row[0])
-        cluster.sql(VICTIM, "INSERT INTO peers_peerparty (party, peer_id) VALUES (%s, %s)", *row)
+        # One statement, because the victim can learn the party from its true holder at any time.
+        restore = "INSERT INTO peers_peerparty (party, peer_id) VALUES (%s, %s) ON CONFLICT (party)"
+        cluster.sql(VICTIM, f"{restore} DO UPDATE SET peer_id = excluded.peer_id", *row)
 
 
 @pytest.fixture
