@@ -138,6 +138,15 @@ def declarations_about(key_id: UUID, origin: bytes) -> list[bytes]:
     return [encoded for (encoded,) in fetch(query, [origin, key_id])]
 
 
+def make_holdings_due() -> None:
+    """Make all holdings due that wait for a later comparison. Skip those that another transaction is changing."""
+    query = """
+        UPDATE audit_holding SET due_at = now()
+         WHERE id = ANY(ARRAY(SELECT id FROM audit_holding WHERE due_at > now() FOR UPDATE SKIP LOCKED))
+    """
+    execute(query, [])
+
+
 def take_due_holdings(*, limit: int, shortest: float, longest: float) -> list[tuple[UUID, bytes]]:
     """Return the keys and origins of holdings that are due. Delay those that stand by a tenth of their quiet time."""
     query = """

@@ -24,6 +24,7 @@ from peers.models import Peer
 from peers.parties.exchange import question_for
 from peers.parties.statements import held_by
 from peers.queries import holders_of
+from reshare.engine.losses import wake_if_erased
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.intake import share_between_keys, take_in_worker
 from reshare.ledger.queries import take_due_kits
@@ -37,9 +38,9 @@ _LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once mo
 _A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a digest or an entry
 
 
-def sweep() -> None:
-    """Have a worker compare the holdings and kits that are due with the peers."""
-    if due := sorted({*take_due(_AT_ONCE), *take_due_kits(_AT_ONCE)}):
+def sweep(*, has_peers: bool = True) -> None:
+    """Have a worker check the holdings and kits that are due. Kits stay due until there is a peer."""
+    if due := sorted({*take_due(_AT_ONCE), *(take_due_kits(_AT_ONCE) if has_peers else ())}):
         enqueue(ledger_task, [(str(key_id), gid.hex()) for key_id, gid in due])
 
 
@@ -47,12 +48,15 @@ def sweep() -> None:
 def ledger_task(generations: list[tuple[str, str]]) -> None:
     """Send the digests of these keys' generations to their holders. Ask all peers about parties without a name.
 
-    First let this vertex's own `Key`s share what they know about these generations.
+    First apply the evidence that this vertex has stored already, because no peer would send that again.
     """
     digests, unnamed = defaultdict[str, dict[str, str]](dict), dict[bytes, bytes]()
     drill_days = {}
-    for gid in sorted({gid for _, gid in generations}) if reconciled() else ():
-        share_between_keys(bytes.fromhex(gid))
+    for origin in sorted({bytes.fromhex(gid) for _, gid in generations}) if reconciled() else ():
+        wake_if_erased(origin)
+        share_between_keys(origin)
+    if not (peers := list(Peer.objects.values_list("name", flat=True))):
+        return
     for key_id, gid in generations:
         account = GenerationEvidence(UUID(key_id), bytes.fromhex(gid))
         audience = account.audience()
@@ -63,7 +67,7 @@ def ledger_task(generations: list[tuple[str, str]]) -> None:
         shares = KeyShare.objects.filter(identity=account.key_id).exclude(chain_code=None)
         for code in shares.values_list("chain_code", flat=True)[:1] if audience - holders.keys() else ():
             unnamed |= dict.fromkeys(audience - holders.keys(), bytes(code or b""))
-    for name in Peer.objects.values_list("name", flat=True) if unnamed else list(digests):
+    for name in peers if unnamed else list(digests):
         days = {gid: drill_days[gid] for gid in digests[name] if drill_days[gid]}
         question = question_for(uuid4(), unnamed)
         send_if_possible(name, msgspec.structs.replace(question, ledger=digests[name], drill_days=days))

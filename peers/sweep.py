@@ -5,6 +5,7 @@ from typing import Any
 
 from audit import services as audit
 from audit.models import Decision
+from audit.queries import make_holdings_due
 from keys.models import ProtocolSession
 from keys.policies.changes import keys_under
 from keys.sessions.services import UNSTARTED, session_fail
@@ -35,16 +36,17 @@ def sweep() -> None:
         awaited.sweep()
         revived.sweep()
         parties.sweep()
-        ledger.sweep()
         unfinished.forgive()
         store_refusals()
+    ledger.sweep(has_peers=bool(letterboxes))
 
 
 def peer_admitted(*, peer: Peer, **_: Any) -> None:
-    """Open the letterbox of a new or resumed peer, after the commit. Statements must name its present card."""
+    """Open the letterbox of a new or resumed peer, and compare ledgers soon. Statements must name its present card."""
     for policy in policies_naming(peer.name):
         on_callers_changed(shares=keys_under(policy))
     after_commit(request_letterboxes)
+    after_commit(make_holdings_due)
 
 
 def peer_barred(*, peer: Peer, **_: Any) -> None:

@@ -1,8 +1,12 @@
 """Tests of the record that a holder is lost, and of what the key then survives."""
 
+from datetime import timedelta
+
 import pytest
+from django.db import transaction
 from django.utils import timezone
 
+from audit.holdings import take_due
 from audit.models import Decision, Event, Holding
 from console.toolkit.forms.requests import QuorumForm, ReplacementForm
 from keys import clock
@@ -12,6 +16,8 @@ from node.gauges import work
 from peers.models import Activity, Peer
 from peers.own_keys import own_keys
 from peers.plans.members import Members
+from peers.signals import peer_admitted
+from peers.sweep import sweep
 from reshare import selectors
 from reshare.erasure_progress import erasures_of
 from reshare.ledger.selectors import ledgers_of_keys
@@ -198,6 +204,40 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
     events = WebhookDelivery.objects.order_by("created_at").values_list("event", flat=True)
     logged = Event.objects.filter(action__in=set(events)).order_by("seq").values_list("action", flat=True)
     assert list(events) == list(logged) == ["reshare.lost", "reshare.found"] * 2
+
+
+@pytest.mark.parametrize(
+    "has_peers", [pytest.param(True, marks=pytest.mark.long), pytest.param(False, marks=pytest.mark.check)]
+)
+def test_erasure_in_a_hello_message_ends_a_lost_share_and_its_reshare(sites, has_peers):
+    sites.generate("abc")
+    sites.down = {"c"}
+    sites.reshare("ab", confirming="ab")
+    record(sites, "a", encode_keygen_id(sites.at("c").identity))
+    assert ending_at(sites, "a") == ("complete", "lost", [])
+    lost, sites.down = Reshare.objects.get(), {"a"}
+    sites.write_letters()
+    sites.down = set()
+    sites.reshare("ab", confirming="ab")
+    sites.become("a")
+    if not has_peers:
+        with transaction.atomic():
+            for peer in Peer.objects.select_for_update():
+                peer.delete()
+    sweep()
+    sites.run_tasks()
+    lost.refresh_from_db()
+    assert (sites.ledgers("a"), lost.state, lost.lost_at) == ([], "clean", None)
+
+
+def test_admitted_peer_makes_the_holdings_due(worker):
+    learn_peers()
+    key = new_key()
+    old = holding(key, "b", "share")
+    Holding.objects.update(due_at=timezone.now() + timedelta(hours=1))
+    with transaction.atomic():
+        peer_admitted.send(sender=Peer, peer=Peer.objects.get(name="beta"))
+    assert take_due(10) == [(old.key_id, old.origin)]
 
 
 @pytest.mark.long
