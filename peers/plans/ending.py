@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Any
 from uuid import UUID
 
+import msgspec
 import structlog
 from django.conf import settings
 from django.db.models.functions import Now
@@ -18,7 +19,7 @@ from peers.models import Plan
 from peers.plans import own_part, progress
 from peers.plans.causes import IF_GONE, PlanRefusal
 from peers.plans.content import works_without
-from peers.plans.state import PlanState, read
+from peers.plans.state import REASON_LENGTH, KeyState, PlanState, read
 from reshare.erasure_progress import erasures_of
 from reshare.models import Move
 from vertex.errors import ApiError
@@ -30,6 +31,8 @@ _WHAT = {
     "refresh": "the shares were not refreshed",
     "kit": "no kit was stored",
 }
+_REPORTS = ("went_on", "finished")  # the causes by which another vertex reports a result that this vertex lacks
+_UNCERTAIN = ". Others may have finished the move without this vertex"  # the client recognises these words
 
 
 def end_letter(state: PlanState, recipient: str) -> End:
@@ -46,6 +49,7 @@ def end(state: PlanState) -> None:
     plan.ended_at = state.now
     plan.save(update_fields=["ended_at", "stop"])
     Move.objects.filter(id=plan.id, plan=plan, state=Move.State.WAITING).update(state=Move.State.REJECTED)
+    _mark_uncertain(state)
     if plan.kind != "refresh":
         own_part.withdraw_decision(state)
     if state.joins:
@@ -58,6 +62,26 @@ def end(state: PlanState) -> None:
     log.info("plan_ended", plan=str(plan.id), kind=plan.kind, done=done, left_out=data["left_out"], cause=cause)
     if plan.operation_id is not None:
         _answer(plan.operation_id, state)
+
+
+def _mark_uncertain(state: PlanState) -> None:
+    """Extend the reason of each key that may have moved. It is stored, because later reshares replace the share too."""
+    for key in state.in_stage("left_out"):
+        if (refusal := key.refusal) is not None and refusal.cause.code not in _REPORTS and _may_have_moved(state, key):
+            reason = refusal.text.removesuffix(": ask again")
+            state.update(key, refusal=msgspec.to_builtins(PlanRefusal(refusal.cause, reason + _UNCERTAIN)))
+            key.moved.update(refused=reason[: REASON_LENGTH - len(_UNCERTAIN)] + _UNCERTAIN)
+
+
+def _may_have_moved(state: PlanState, key: KeyState) -> bool:
+    """Return whether a key may have moved, although this vertex has no result.
+
+    The others may be able to go on without a leaver. A share that is not active may have been replaced by this move,
+    before this vertex's database was restored.
+    """
+    if state.plan.kind != "move" or state.joins:
+        return False
+    return key.seen.share not in (None, KeyShare.State.ACTIVE) or works_without(state.content, [state.own])
 
 
 def _discard_unused(state: PlanState) -> None:
@@ -80,7 +104,7 @@ def _answer(operation_id: UUID, state: PlanState) -> None:
         return
     states = sorted([state, *map(read, others)], key=lambda plan_state: plan_state.plan.created_at)
     if not any(plan_state.in_stage("done") for plan_state in states):
-        named = next(filter(_report_of, states), None) or next(filter(_may_have_moved, states), states[0])
+        named = next(filter(_report_of, states), None) or next(filter(_is_uncertain, states), states[0])
         operations.finish(operation_id=call.id, error=_error(named, _about_unfinished(states)))
         return
     of_many = {"move": _moved, "kit": _kits}.get(call.action)
@@ -98,27 +122,21 @@ def _about_unfinished(states: Sequence[PlanState]) -> str:
 def _report_of(state: PlanState) -> PlanRefusal | None:
     """Return another vertex's report that it has a result which this vertex lacks."""
     refusals = filter(None, [*(key.refusal for key in state.keys), state.stop])
-    return next((refusal for refusal in refusals if refusal.cause.code in ("went_on", "finished")), None)
+    return next((refusal for refusal in refusals if refusal.cause.code in _REPORTS), None)
 
 
-def _may_have_moved(state: PlanState) -> bool:
-    """Return whether keys may have moved, although this vertex has no result.
-
-    The others may be able to go on without a leaver. A share that is not active may have been replaced by this move,
-    before this vertex's database was restored.
-    """
-    is_replaced = any(key.seen.share != KeyShare.State.ACTIVE for key in state.keys)
-    return state.plan.kind == "move" and (is_replaced or works_without(state.content, [state.own]))
+def _is_uncertain(state: PlanState) -> bool:
+    return any(_may_have_moved(state, key) for key in state.keys)
 
 
 def _error(state: PlanState, note: str) -> ApiError:
     report = _report_of(state)
     refusal = report or progress.refusal_of(state) or state.own_refusal("ended")
-    text, cause = refusal.text, refusal.cause
+    text, cause = refusal.text.removesuffix(_UNCERTAIN), refusal.cause
     if cause.code == "late":
         text += f" ({progress.missing_of(state)})"
-    if report is None and _may_have_moved(state):
-        text = f"this vertex knows of no moved key: {text}. Others may have finished the move without this vertex"
+    if report is None and _is_uncertain(state):
+        text = f"this vertex knows of no moved key: {text}{_UNCERTAIN}"
     elif report is None:
         text = f"{_WHAT[state.plan.kind]}: {text}"
     if cause.vertex in state.content.leaving and cause.vertex != state.own and cause.code != "finished":

@@ -77,21 +77,20 @@ def position(state: PlanState, *, with_proofs: bool) -> Position:
     """Return this vertex's position, for the driver."""
     stage, stop = stage_of(state), state.stop
     proofs = {key.index: state.proofs[key.index].get(state.own) for key in state.in_stage("idle") if with_proofs}
-    refusals = {key.index: key.refusal for key in state.in_stage("left_out") if stop is None or key.refusal != stop}
+    stop_cause = stop.cause if stop is not None else None
+    causes = {key.index: key.refusal.cause for key in state.in_stage("left_out") if key.refusal is not None}
     backups = backups_decision(state)
     return Position(
         state.plan.id,
         stage,
         state.plan.turn,
         state.plan.driver,
-        cause=stop.cause if stop is not None else None,
+        cause=stop_cause,
         decision=state.plan.decision if stage == "approval" else backups.decision_id if backups else None,
         until=int(backups.until.timestamp()) if backups else None,
         proofs={index: proof for index, proof in proofs.items() if proof is not None},
         rules=state.rules.get(state.own) if with_proofs else None,
-        left_out={
-            index: refusal.cause for index, refusal in refusals.items() if refusal and refusal.cause.vertex == state.own
-        },
+        left_out={index: cause for index, cause in causes.items() if cause.vertex == state.own and cause != stop_cause},
         busy=sorted(state.waiting.union(key.index for key in state.in_stage(*IN_FLIGHT))),
         done=[key.index for key in state.in_stage("done")],
         no_grant=state.joins and stage == "ready" and not _grants_initiator(state),

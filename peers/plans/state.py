@@ -32,6 +32,7 @@ from vertex.locks import queued
 # A step turns `complete` into `done`, and `failed` into `idle`.
 KeyStage = Literal["idle", "starting", "joining", "running", "stored", "complete", "failed", "done", "left_out"]
 IN_FLIGHT: tuple[KeyStage, ...] = ("starting", "joining", "running", "stored")
+REASON_LENGTH = 300  # of `MovedKey.refused`
 _R = Reshare.State
 
 
@@ -235,7 +236,7 @@ class PlanState:
     def leave_out(self, key: KeyState, refusal: PlanRefusal) -> None:
         """Start no further attempt at an idle key. Its move then no longer covers it."""
         self.update(key, refusal=msgspec.to_builtins(refusal))
-        key.moved.filter(refused="").update(refused=refusal.text[:300])
+        key.moved.filter(refused="").update(refused=refusal.text[:REASON_LENGTH])
 
     def proof(self, key: KeyState, proofs: dict[str, PartyProof]) -> None:
         """Store verified party proofs of a key."""

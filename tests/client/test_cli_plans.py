@@ -255,6 +255,7 @@ def test_failure_of_a_later_page_of_moves_loses_no_earlier_one(run: Any) -> None
 
 CANCELLED = {"err_type": "executor_result", "err_msg": "no key has moved: it was cancelled by admin"}
 WENT_ON = CANCELLED | {"err_msg": "b has gone on without this vertex: ask it for the outcome"}
+UNCERTAIN = CANCELLED | {"err_msg": "it is late. Others may have finished the move without this vertex"}
 # For each case: the operation after the call, the seconds to wait for its end, the exit code, and a part of the output.
 CANCELLATIONS = {
     "a worker ends it": (operation(action="move", state="failed", error=CANCELLED), 10, 0, "no key has moved"),
@@ -265,6 +266,7 @@ CANCELLATIONS = {
         failures.FAILED,
         "gone on",
     ),
+    "the outcome is unknown": (operation(action="move", state="failed", error=UNCERTAIN), 10, failures.FAILED, "may"),
     "a reshare runs": (operation(action="move"), 0, failures.TIMEOUT, "has begun, and goes on"),
 }
 
@@ -279,9 +281,7 @@ def test_cancel_waits_for_the_end_of_a_move(
     assert (ran.exit_code, text in ran.stdout) == (code, True)
 
 
-@pytest.mark.parametrize(
-    ("message", "asks_again"), [(WENT_ON["err_msg"], False), ("this vertex knows of no moved key: it is late", True)]
-)
+@pytest.mark.parametrize(("message", "asks_again"), [(WENT_ON["err_msg"], False), (UNCERTAIN["err_msg"], True)])
 def test_move_that_others_may_have_finished_points_to_the_present_quorum(message, asks_again, run):
     failed = operation(state="failed", error=CANCELLED | {"err_msg": message}, move_ids=["m"])
     ran = run(Cluster(a=vertex(failed, **{"/moves/m": planned_move("failed", "waiting")})), *RESHARE.split())

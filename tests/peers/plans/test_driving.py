@@ -7,12 +7,13 @@ from uuid import uuid4
 
 import pytest
 from django.utils import timezone
+from vertex_client.cli.failures import is_done_elsewhere, may_be_done_elsewhere
 
 from audit.models import Decision
 from keys.models import ApiKey, KeyShare
 from peers.letters.plan_kinds import Ask, End, Position, Start
 from peers.models import Peer, Plan
-from peers.plans import ending, orders, progress
+from peers.plans import ending, orders, own_part, progress
 from reshare.models import MovedKey
 from reshare.orders.moves import CHANGED
 from tests.api import Api, error_of
@@ -104,6 +105,7 @@ def test_restored_driver_ends_a_move_once_a_peer_reports_all_its_keys_as_done(sc
     assert ([key.stage for key in scene.state(plan).keys], plan.ended_at) == (["left_out", "idle"], None)
     scene.report(plan, "b", "ready", done=[0, 1])
     assert (plan.ended_at is not None, plan.stop["cause"]["code"]) == (True, "finished")
+    assert is_done_elsewhere(plan.stop["text"])
 
 
 def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: Scene, alice: Api) -> None:
@@ -113,6 +115,7 @@ def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: 
     scene.deliver("b", End(scene.checked(Plan.objects.get()).id, 1, scene.cause("b", "went_on")))
     error = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]
     assert error["err_msg"].startswith("b has gone on without this vertex")
+    assert is_done_elsewhere(error["err_msg"])
 
 
 UNKNOWN, NONE = "this vertex knows of no moved key: ", "no key has moved: "
@@ -141,7 +144,31 @@ def test_call_says_that_no_key_has_moved_only_if_that_is_certain(scene: Scene, a
         scene.reject(plan)
     else:
         scene.deliver(ender, End(plan.id, 1, scene.cause(ender, "cancelled")))
-    assert alice.call(f"GET /operations/{call['operation_id']}").json()["error"]["err_msg"].startswith(answer)
+    error = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]["err_msg"]
+    assert (error.startswith(answer), error.count("Others may")) == (True, answer == UNKNOWN)
+    move = alice.call(f"GET /moves/{plan.id}").json()
+    for text in (error, move["plan"]["reason"], move["keys"][0]["reason"]):
+        assert (may_be_done_elsewhere(text), "ask again" in text) == (answer == UNKNOWN, False)
+
+
+@pytest.mark.parametrize(("leaver", "is_uncertain"), [("a", True), ("c", False)])
+def test_partly_done_move_names_the_keys_that_others_may_have_moved(scene, alice, leaver, is_uncertain):
+    first, second = scene.key(user=alice.user), scene.key(user=alice.user)
+    call = alice.call("POST /moves", {"from": leaver, "to": "d"}).json()
+    plan = scene.checked(Plan.objects.get())
+    plan.keys.filter(share=first.share).update(done=True)
+    MovedKey.objects.filter(share=second.share).update(refused=CHANGED)
+    scene.report(plan, "bcd", "ready", done=[0])
+    [reason] = alice.call(f"GET /operations/{call['operation_id']}").json()["result"]["failed"].values()
+    assert (may_be_done_elsewhere(reason), "ask again" in reason) == (is_uncertain, not is_uncertain)
+
+
+@pytest.mark.parametrize("role", ["leaving", "staying", "joining"])
+def test_only_a_leaver_doubts_that_its_rejection_has_ended_the_move(scene, role):
+    plan = scene.waiting("move", role)
+    scene.reject(plan)
+    assert may_be_done_elsewhere(progress.plan_detail(plan)["reason"]) == (role == "leaving")
+    assert own_part.position(scene.state(plan), with_proofs=False).left_out == {}
 
 
 def test_driver_starts_only_when_all_present_vertices_are_ready(scene: Scene) -> None:

@@ -9,7 +9,7 @@ import typer
 from vertex_client import arguments
 from vertex_client.answers import Operation
 from vertex_client.calls import Call
-from vertex_client.cli.failures import FAILED, TIMEOUT, is_done_elsewhere, print_failure
+from vertex_client.cli.failures import FAILED, TIMEOUT, may_be_done_elsewhere, print_failure
 from vertex_client.cli.session import Reason, Session, one_vertex
 from vertex_client.cli.show import as_json
 from vertex_client.config import example_of
@@ -27,7 +27,7 @@ def cancel(
     admin: Annotated[bool, typer.Option("--admin", help="Use the admin token, for a call of any user")] = False,
     reason: Reason = None,
 ) -> None:
-    """Cancel a call through one vertex. Exit with 1 if it has succeeded already, and with 4 if it may still succeed."""
+    """Cancel a call through one vertex. Exit with 1 if it has or may have succeeded, and with 4 if it still runs."""
     session: Session = context.obj
     with session.quorum() as quorum:
         if not (operation_id := arguments.digits(operation)):
@@ -66,11 +66,11 @@ def _cancel(vertex: Vertex, call: Call[Operation]) -> Operation:
 
 
 def _outcome(operation: Operation) -> tuple[str, int]:
-    """Return the line and the exit code for an operation. The code is 0 if it has ended without a known effect."""
+    """Return the line and the exit code for an operation. The code is 0 only if the call has ended without effect."""
     if operation.error is not None:
         error = operation.error
-        has_effect = error.err_type == "may_be_signed" or is_done_elsewhere(error.err_msg)
-        return f"the call has ended: {error.err_msg}", FAILED if has_effect else 0
+        may_have_effect = error.err_type == "may_be_signed" or may_be_done_elsewhere(error.err_msg)
+        return f"the call has ended: {error.err_msg}", FAILED if may_have_effect else 0
     if operation.finished_at is None and not operation.action.endswith("sign"):
         return "a part of the call has begun, and goes on: `vertex-client watch` shows its end", TIMEOUT
     if operation.finished_at is None:

@@ -75,6 +75,11 @@ def is_done_elsewhere(message: str) -> bool:
     return "reports it as done" in message or "has gone on without this vertex" in message
 
 
+def may_be_done_elsewhere(message: str) -> bool:
+    """Return whether an operation's error says that other vertices have carried the request out, or may have."""
+    return is_done_elsewhere(message) or "Others may have finished the move" in message
+
+
 def failure_data(error: VertexError) -> dict[str, object]:
     """Return a failure as data for `--json`."""
     data: dict[str, object] = {"err_type": error.err_type, "err_msg": error.err_msg, "status": error.status}

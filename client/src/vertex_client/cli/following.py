@@ -19,6 +19,7 @@ from vertex_client.cli.failures import (
     TIMEOUT,
     error_console,
     is_done_elsewhere,
+    may_be_done_elsewhere,
     print_failure,
 )
 from vertex_client.cli.session import Session
@@ -191,7 +192,7 @@ def _steps(error: VertexError) -> list[str]:
         return [look]
     condition = "if you still want it" if "cancelled by" in error.err_msg else "once the cause is removed"
     again = f"the request has ended: {condition}, ask again, without reusing an --idempotency-key"
-    return [look, again] if "knows of no moved key" in error.err_msg else [again]
+    return [look, again] if may_be_done_elsewhere(error.err_msg) else [again]
 
 
 def _code(vertices: Iterable[PeerOutcome], moves: Sequence[Move]) -> int:
