@@ -98,7 +98,7 @@ def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str
     refusal = progress.refusal_of(state) if phase == "failed" else state.stop
     answers = plan_words.missing_answers(outcomes) if is_open else []
     if phase == "failed":
-        phase = plan_words.end_of(plan.stop)
+        phase = plan_words.end_of(plan.stop, plan_words.NO_RESULT if progress.is_uncertain(state) else "failed")
     return {
         "heading": plan_words.heading_of(state),
         "phase": phase,
@@ -226,7 +226,7 @@ def _after_refresh(plan: Any) -> str:
 
 def _stage(key: KeyState, stages: Mapping[str, tuple[str, str]]) -> Text:
     if key.stage == "left_out" and key.refusal is not None and key.refusal.cause.code == "finished":
-        return badge("no result here", "warn")
+        return plan_words.phase_badge(plan_words.NO_RESULT)
     return badge(*stages.get(key.stage, ("running", "busy")))
 
 

@@ -9,7 +9,7 @@ from audit.names import uuids_in
 from audit.services.people import OPERATOR
 from keys.models import Message
 from node.notices.notice import Notice, quoted, unreadable
-from node.notices.subjects import cause_of_abort, cause_of_failure, move_in_words
+from node.notices.subjects import cause_of_abort, move_in_words, refusal_of_move
 from reshare.models import Reshare
 
 BATCH = 500
@@ -39,10 +39,16 @@ def _move_ended(event: Event) -> Notice | None:
     if (move := move_in_words(event.subject)) is None:
         return None
     done, left = event.data["done"], event.data["left_out"]
-    outcome = f"is complete for only {done} of its keys" if done and left else "is complete" if done else "has failed"
+    refusal = refusal_of_move(event.subject) if left else None
+    if refusal is not None and (refusal.is_uncertain or refusal.is_done_elsewhere):
+        outcome = "has ended without a result at this vertex" + (f" for {left} of its keys" if done else "")
+    elif done:
+        outcome = f"is complete for only {done} of its keys" if left else "is complete"
+    else:
+        outcome = "has failed"
     sentence = f"A quorum change {outcome} ({move})"
-    if left and (cause := cause_of_failure(event.subject)):
-        sentence += f", because {cause}"
+    if refusal is not None:
+        sentence += f", because {refusal.text}"
     page = f"reshare/move/{event.subject}/change/"
     return Notice(topic=f"move:{event.subject}", kind=Message.Kind.ENDED, sentence=sentence, page=page)
 

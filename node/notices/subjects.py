@@ -9,10 +9,10 @@ from keys.messages.formats import without_links
 from keys.names import verified_names
 from node.notices.notice import quoted
 from peers.models import Plan
-from peers.plans.causes import worded
+from peers.plans.causes import UNCERTAIN, PlanRefusal, worded
 from peers.plans.content import parse
 from peers.plans.members import Members
-from peers.plans.progress import refusal_of
+from peers.plans.progress import is_uncertain, refusal_of
 from peers.plans.state import read
 from reshare.models import MovedKey, Reshare
 from reshare.selectors import progress
@@ -77,11 +77,13 @@ def names_in(subject: str, statement: Mapping[str, Any]) -> list[str]:
     return [*dict.fromkeys(names), *moved.values_list("facts__name", flat=True)]
 
 
-def cause_of_failure(move_id: str) -> str:
+def refusal_of_move(move_id: str) -> PlanRefusal | None:
     """Return why a move through one vertex has left keys out. The stored sentence may have details, so word it anew."""
     state = read(Plan.objects.get(id=UUID(move_id)))
-    refusal = refusal_of(state)
-    return without_links(worded(refusal.cause, state.members, ()).text) if refusal is not None else ""
+    if (refusal := refusal_of(state)) is None:
+        return None
+    text = without_links(worded(refusal.cause, state.members, ()).text)
+    return PlanRefusal(refusal.cause, text.removesuffix(": ask again") + UNCERTAIN if is_uncertain(state) else text)
 
 
 def move_in_words(subject: str) -> str | None:

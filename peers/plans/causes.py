@@ -17,6 +17,7 @@ _POLICY, _CONFLICT, _BAD, _FAILED = (
     "executor_result",
 )
 IF_GONE = "If a vertex or its share is lost, reshare without that vertex, and name it in `absent`"
+UNCERTAIN = ". Others may have finished the move without this vertex"  # the client recognises these words
 # The error type and the sentence for each code.
 _CODES = {
     "rejected": (_POLICY, "the operators of {vertex} have rejected it"),
@@ -72,6 +73,16 @@ class PlanRefusal(Struct, frozen=True):
     def err_type(self) -> str:
         """The type of the error for a call that fails for this cause."""
         return _CODES.get(self.cause.code, _CODES["ended"])[0]
+
+    @property
+    def is_done_elsewhere(self) -> bool:
+        """True if another vertex reports a result that this vertex lacks."""
+        return self.cause.code in ("went_on", "finished")
+
+    @property
+    def is_uncertain(self) -> bool:
+        """True if the key may have moved nevertheless. The end of its plan adds these words."""
+        return self.text.endswith(UNCERTAIN)
 
 
 class LetterRefused(Exception):

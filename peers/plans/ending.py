@@ -17,7 +17,7 @@ from peers.kits.files import stored_kits, unfinished_kits
 from peers.letters.plan_kinds import Cause, End
 from peers.models import Plan
 from peers.plans import own_part, progress
-from peers.plans.causes import IF_GONE, PlanRefusal
+from peers.plans.causes import IF_GONE, UNCERTAIN, PlanRefusal
 from peers.plans.content import works_without
 from peers.plans.state import REASON_LENGTH, KeyState, PlanState, read
 from reshare.erasure_progress import erasures_of
@@ -31,8 +31,6 @@ _WHAT = {
     "refresh": "the shares were not refreshed",
     "kit": "no kit was stored",
 }
-_REPORTS = ("went_on", "finished")  # the causes by which another vertex reports a result that this vertex lacks
-_UNCERTAIN = ". Others may have finished the move without this vertex"  # the client recognises these words
 
 
 def end_letter(state: PlanState, recipient: str) -> End:
@@ -67,10 +65,10 @@ def end(state: PlanState) -> None:
 def _mark_uncertain(state: PlanState) -> None:
     """Extend the reason of each key that may have moved. It is stored, because later reshares replace the share too."""
     for key in state.in_stage("left_out"):
-        if (refusal := key.refusal) is not None and refusal.cause.code not in _REPORTS and _may_have_moved(state, key):
+        if (refusal := key.refusal) is not None and not refusal.is_done_elsewhere and _may_have_moved(state, key):
             reason = refusal.text.removesuffix(": ask again")
-            state.update(key, refusal=msgspec.to_builtins(PlanRefusal(refusal.cause, reason + _UNCERTAIN)))
-            key.moved.update(refused=reason[: REASON_LENGTH - len(_UNCERTAIN)] + _UNCERTAIN)
+            state.update(key, refusal=msgspec.to_builtins(PlanRefusal(refusal.cause, reason + UNCERTAIN)))
+            key.moved.update(refused=reason[: REASON_LENGTH - len(UNCERTAIN)] + UNCERTAIN)
 
 
 def _may_have_moved(state: PlanState, key: KeyState) -> bool:
@@ -104,7 +102,7 @@ def _answer(operation_id: UUID, state: PlanState) -> None:
         return
     states = sorted([state, *map(read, others)], key=lambda plan_state: plan_state.plan.created_at)
     if not any(plan_state.in_stage("done") for plan_state in states):
-        named = next(filter(_report_of, states), None) or next(filter(_is_uncertain, states), states[0])
+        named = next(filter(_report_of, states), None) or next(filter(progress.is_uncertain, states), states[0])
         operations.finish(operation_id=call.id, error=_error(named, _about_unfinished(states)))
         return
     of_many = {"move": _moved, "kit": _kits}.get(call.action)
@@ -122,21 +120,17 @@ def _about_unfinished(states: Sequence[PlanState]) -> str:
 def _report_of(state: PlanState) -> PlanRefusal | None:
     """Return another vertex's report that it has a result which this vertex lacks."""
     refusals = filter(None, [*(key.refusal for key in state.keys), state.stop])
-    return next((refusal for refusal in refusals if refusal.cause.code in _REPORTS), None)
-
-
-def _is_uncertain(state: PlanState) -> bool:
-    return any(_may_have_moved(state, key) for key in state.keys)
+    return next((refusal for refusal in refusals if refusal.is_done_elsewhere), None)
 
 
 def _error(state: PlanState, note: str) -> ApiError:
     report = _report_of(state)
     refusal = report or progress.refusal_of(state) or state.own_refusal("ended")
-    text, cause = refusal.text.removesuffix(_UNCERTAIN), refusal.cause
+    text, cause = refusal.text.removesuffix(UNCERTAIN), refusal.cause
     if cause.code == "late":
         text += f" ({progress.missing_of(state)})"
-    if report is None and _is_uncertain(state):
-        text = f"this vertex knows of no moved key: {text}{_UNCERTAIN}"
+    if report is None and progress.is_uncertain(state):
+        text = f"this vertex knows of no moved key: {text}{UNCERTAIN}"
     elif report is None:
         text = f"{_WHAT[state.plan.kind]}: {text}"
     if cause.vertex in state.content.leaving and cause.vertex != state.own and cause.code != "finished":

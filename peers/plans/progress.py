@@ -32,6 +32,11 @@ def refusal_of(state: PlanState) -> PlanRefusal | None:
     return next((key.refusal for key in state.in_stage("left_out")), state.stop)
 
 
+def is_uncertain(state: PlanState) -> bool:
+    """Return whether the other vertices may have moved a key that this ended plan has left out."""
+    return any(key.refusal is not None and key.refusal.is_uncertain for key in state.in_stage("left_out"))
+
+
 def outcomes_of(state: PlanState) -> list[dict[str, str]]:
     """Return the name and outcome of each vertex, and the decision that waits there if it is known."""
     return sorted(_outcomes(state).values(), key=lambda outcome: outcome["name"].lower())

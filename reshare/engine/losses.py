@@ -61,7 +61,8 @@ def wake_lost(gid: bytes) -> None:
 def wake_if_erased(gid: bytes) -> None:
     """Do `wake_lost` if a party that was recorded as lost has signed the erasure of its share of this generation.
 
-    The hello messages of a later reshare can bring that receipt, and a task that should apply it can be lost.
+    The hello messages of a later reshare can bring that receipt, and a task that should apply it can be lost. Ended
+    holdings count too, because a letter ends a holding before a worker updates its attempt.
     """
     lost = Holding.objects.filter(origin=gid, gid=gid, kind__in=SHARES).exclude(lost_at=None)
     if Receipt.objects.filter(gid=gid, kind=DELETED, party__in=lost.values("party")).exists():

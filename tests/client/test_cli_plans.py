@@ -285,7 +285,7 @@ def test_cancel_waits_for_the_end_of_a_move(
 def test_move_that_others_may_have_finished_points_to_the_present_quorum(message, asks_again, run):
     failed = operation(state="failed", error=CANCELLED | {"err_msg": message}, move_ids=["m"])
     ran = run(Cluster(a=vertex(failed, **{"/moves/m": planned_move("failed", "waiting")})), *RESHARE.split())
-    assert ("see the present quorum" in ran.stderr, "ask again" in ran.stderr) == (True, asks_again)
+    assert ("for the present quorum" in ran.stderr, "ask again" in ran.stderr) == (True, asks_again)
 
 
 STORED = key_share(state="quarantined")

@@ -176,6 +176,14 @@ def test_cancelled_request_is_called_cancelled(operator: Client, scene: Scene) -
     assert "1 key, “wallet 1”: c leaves and d joins" in listed
 
 
+def test_leavers_page_does_not_call_a_move_failed_that_others_may_have_finished(operator, scene):
+    plan = scene.waiting("move", "leaving")
+    scene.deliver("b", End(plan.id, plan.turn, scene.cause("b", "late")))
+    text = progress_text(operator, plan)
+    assert "It has ended, as b reports: it was not finished in time. Others may have finished the move" in text
+    assert ("no result here" in text, "failed" in text, text.count("Others may")) == (True, False, 1)
+
+
 def test_initiator_is_warned_of_a_joiner_that_will_not_sign_for_it(operator: Client, scene: Scene) -> None:
     plan, warning = scene.waiting("move", "initiator"), "The settings at d don't let this vertex ask for signatures."
     assert warning not in progress_text(operator, plan)

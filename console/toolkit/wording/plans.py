@@ -46,6 +46,7 @@ KIT_COST = (
 )
 SKIPPED = "done without this vertex"
 REPORTED = "reported as done"
+NO_RESULT = "no result here"
 # The causes of an end that is no failure.
 _ENDS = {"cancelled": "cancelled", "went_on": SKIPPED, "finished": REPORTED}
 UNERASED = "old shares remain"
@@ -57,6 +58,7 @@ _PHASES = {
     "done": "good",
     "failed": "bad",
     SKIPPED: "warn",
+    NO_RESULT: "warn",
     UNERASED: "warn",
     LOST: "gone",
     "aborted": "bad",

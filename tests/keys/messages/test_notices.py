@@ -19,6 +19,7 @@ from node.notices import events
 from node.notices.alarms import Alarms
 from node.notices.decisions import waiting_decisions
 from node.notices.notice import quoted
+from peers.letters.plan_kinds import End
 from reshare.models import Reshare
 from tests.console import cases
 from tests.console.cases import IDS, MAKERS, learn_peers
@@ -183,6 +184,19 @@ def test_move_of_several_keys_has_one_message_for_its_decision_and_one_for_its_e
     failed = f"A quorum change has failed {about}, because the operators of d have rejected it."
     assert (queued(), queued()) == ([("ann", failed)], [])
     assert_links_open(ann)
+
+
+@pytest.mark.parametrize(
+    ("code", "words"), [("late", "in time. Others may have finished the move"), ("went_on", "b has gone on without")]
+)
+def test_leavers_message_does_not_call_a_move_failed_that_others_may_have_finished(scene, code, words):
+    person("ann", "approver")
+    plan = scene.waiting("move", "leaving")
+    queued()
+    scene.deliver("b", End(plan.id, plan.turn, scene.cause("b", code)))
+    [(_, sentence)] = queued()
+    assert sentence.startswith("A quorum change has ended without a result at this vertex")
+    assert words in sentence
 
 
 def test_new_approver_is_told_of_a_decision_that_already_waits(held, monkeypatch):

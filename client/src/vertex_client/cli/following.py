@@ -187,7 +187,7 @@ class Follower:
 
 def _steps(error: VertexError) -> list[str]:
     """Return what to do after an operation has failed. The same Idempotency-Key would get the same failure."""
-    look = "see the present quorum: vertex-client keys"
+    look = "ask the other companies for the present quorum, which `vertex-client keys` shows there"
     if is_done_elsewhere(error.err_msg):
         return [look]
     condition = "if you still want it" if "cancelled by" in error.err_msg else "once the cause is removed"
