@@ -222,7 +222,7 @@ def test_confirmation_waits_until_the_vote_is_cast(monkeypatch: pytest.MonkeyPat
     cast = reshare([party("id-a", "remaining", here=True, stored=True, vote="confirmed")])
     steps = [progress(), progress(), Progress.from_views(RID, {"a": read(Reshare)(cast)}, {})]
     quorum = Scripted(confirm=Answers({"a": 1}, {}))
-    monkeypatch.setattr(quorum, "progress", lambda _: steps.pop(0), raising=False)
+    monkeypatch.setattr(quorum, "progress", lambda _, **__: steps.pop(0), raising=False)
     lines = Ran(monkeypatch, quorum, "confirm", RID, "a", "--yes").out.splitlines()
     assert lines[0] == "a: accepted"
     assert "confirmed 1 of 2" in lines[1]

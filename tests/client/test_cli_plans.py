@@ -233,6 +233,11 @@ def test_moves_are_listed_with_the_names_of_peers_and_the_stages_of_their_keys(r
     assert json.loads(run(cluster, "--json", "moves").stdout)[0]["move_id"] == "m"
 
 
+def test_move_without_an_approval_is_not_listed_as_rejected_by_operators(run):
+    cancelled = planned_move("failed", "refused") | {"state": "rejected"}
+    assert " rejected or ended " in run(Cluster(a={"/moves": {"results": [cancelled], "next": None}}), "moves").stdout
+
+
 def test_older_vertex_is_asked_only_about_its_newest_moves_and_a_failure_loses_no_row(run: Any) -> None:
     moves = [planned_move("done", "moved") | {"move_id": f"m{number}"} for number in range(30)]
     lines = [{name: value for name, value in each.items() if name != "stages"} for each in moves]
@@ -311,7 +316,8 @@ def test_refresh_names_the_vertices_with_old_shares(left: str, last: str, run: A
     states = [operation(action="ecdsa.refresh", state="done", result=each) for each in results]
     ran = run(Cluster(a=vertex(*states, **{"/keys/new": [STORED, key_share()]})), "refresh", PUBLIC)
     assert (ran.exit_code, ran.stdout) == (0, "key_id new\n")
-    assert ran.stderr.splitlines()[-2:] == ["waits for the deletion of the old shares at b, c", last]
+    waits = "waits for the deletion of the old shares at b, c; operators may have to confirm it in the console"
+    assert ran.stderr.splitlines()[-2:] == [waits, last]
 
 
 @pytest.mark.parametrize("command", [MOVE, "watch m"])

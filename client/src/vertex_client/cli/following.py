@@ -36,6 +36,7 @@ PLAN_PEER_STEPS = {
 UNHEARD = frozenset({"silent", "unreachable", "suspended"})
 NEEDS_ALL = "a refresh waits for all parties: if one is gone, cancel it, and use reshare with --absent"
 ERASING = "waits for the deletion of the old shares; `vertex-client status` shows whose"
+ERASING_AT = "waits for the deletion of the old shares at {}; operators may have to confirm it in the console"
 
 
 @dataclass
@@ -93,7 +94,7 @@ class Follower:
             if state != "quarantined":
                 return operation
             names = ", ".join(operation.result.get("awaited", ()))
-            waits = f"waits for the deletion of the old shares at {names}" if names else ERASING
+            waits = ERASING_AT.format(names) if names else ERASING
             if self.timeout is not None and time.monotonic() - started >= self.timeout:
                 raise StillPending(f"the refresh {waits}")
             if not self.session.json and self._shown != waits:

@@ -28,6 +28,7 @@ from vertex_client.cli.session import (
 )
 from vertex_client.cli.show import as_json, follow_progress, move_text, progress_data, progress_table
 from vertex_client.cli.through import chosen_key, chosen_keys
+from vertex_client.errors import QuorumError
 from vertex_client.quorum import MoveProgress, Progress, Quorum, Reshared
 from vertex_client.quorum.together import Answers
 
@@ -251,15 +252,25 @@ def _ask(session: Session, quorum: Quorum, rid: str, question: str, yes: bool) -
     """Show the reshare and ask for a confirmation, unless `yes` is True."""
     if yes:
         return
-    session.console.print(progress_table(quorum.progress(rid)))
+    session.console.print(progress_table(quorum.progress(rid, as_admin=True)))
     typer.confirm(question, abort=True)
+
+
+def _progress_after(quorum: Quorum, rid: str, answered: Answers[Reshare]) -> Progress:
+    """Return the progress after a vote. A failed reading must not make an accepted vote look like a failure."""
+    try:
+        return quorum.progress(rid, as_admin=True)
+    except QuorumError as error:
+        if not answered.answers:
+            raise
+        return Progress.from_views(rid, answered.answers, error.failures)
 
 
 def _report_votes(session: Session, quorum: Quorum, rid: str, answered: Answers[Reshare]) -> None:
     """Wait until the accepted votes appear in the reshare's progress, then print it and the failures."""
     deadline = time.monotonic() + CAST_WITHIN
     while True:
-        now = quorum.progress(rid)
+        now = _progress_after(quorum, rid, answered)
         missing = [each.name for each in now.parties if each.vertex in answered.answers and each.vote is None]
         if not missing or time.monotonic() > deadline:
             break

@@ -146,7 +146,9 @@ def _print_moves(session: Session, lines: Sequence[MoveLine]) -> None:
     def row(line: MoveLine) -> tuple[str, ...]:
         vertices = ", ".join(sorted(line.peer_names.get(name, name) for name in line.vertices))
         stages = stage_counts(line.stages) if line.stages else "unknown"
-        return line.move_id, utc(line.created_at), line.state, vertices, stages
+        # The API also says `rejected` if a move was cancelled, or has expired, before operators decided.
+        decision = "rejected or ended" if line.state == "rejected" else line.state
+        return line.move_id, utc(line.created_at), decision, vertices, stages
 
     table = text_table(("move", "asked (UTC)", "decision here", "vertices", "keys"), map(row, lines))
     table.columns[0].no_wrap = True  # people copy the id

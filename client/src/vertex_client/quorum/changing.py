@@ -154,9 +154,13 @@ class Changing(Members):
         """Vote against a reshare at these vertices (admin)."""
         return await self.call_each(at, lambda name, vertex: vertex.abort(rid, reason=reason))
 
-    async def progress(self, rid: str) -> Progress:
-        """Return the progress of a reshare. Raises QuorumError if no vertex knows the reshare."""
-        found = await self.call_each(None, lambda name, vertex: vertex.reshare(rid))
+    async def progress(self, rid: str, *, as_admin: bool = False) -> Progress:
+        """Return the progress of a reshare. Raises QuorumError if no vertex knows the reshare.
+
+        With `as_admin`, use the admin tokens, which also show the reshares of other users.
+        """
+        call = replace(AsyncVertex.reshare(rid), as_admin=arguments.switch("as_admin", as_admin))
+        found = await self.call_each(None, lambda name, vertex: vertex.send(call))
         if not found.answers:
             found.all(f"reshare {rid}")
         failures = {name: error for name, error in found.failures.items() if error.err_type != "not_found"}
