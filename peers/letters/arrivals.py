@@ -25,6 +25,7 @@ MAX_WAITING = 100  # letters of one letterbox that wait for a worker
 MAX_A_MINUTE = 12_000  # letters of one letterbox; it bounds the ids that Redis must remember
 THREADS, THREADS_EACH = 16, 4  # threads of a worker for all letterboxes, and for one
 _KEPT = 30  # seconds after which letters that no worker takes are dropped
+_MAX_SIGNALS = 16  # of one letterbox. They wake several threads and workers, which then read all its letters
 log = structlog.get_logger()
 
 
@@ -79,14 +80,15 @@ class Arrivals:
 
     def _push(self, letterbox: str, letter: bytes) -> bool:
         name, self._last = _list(letterbox), time.monotonic()
-        waiting, *_ = redis_commands.send(
+        waiting, *_, surplus = redis_commands.send(
             ("RPUSH", name, msgspec.msgpack.encode((self._relay, letter))),
             ("LTRIM", name, 0, MAX_WAITING - 1),
             ("EXPIRE", name, _KEPT),
-            # All peers share the signals. With one for each letter, a flood would queue before the other peers.
-            ("LREM", _signals(), 0, letterbox),
             ("RPUSH", _signals(), letterbox),
+            ("LPOS", _signals(), letterbox, "RANK", _MAX_SIGNALS + 1),
         )
+        if surplus is not None:  # all peers share the list of signals, so a flood must not lengthen it
+            redis_commands.send(("LREM", _signals(), 1, letterbox))
         return bool(waiting <= MAX_WAITING)
 
 
@@ -117,8 +119,6 @@ class LetterReader(ListReader):
         left = 0
         try:
             entry, left = redis_commands.send(("LPOP", _list(letterbox)), ("LLEN", _list(letterbox)))
-            if left and not self._ending.is_set():  # one signal can stand for many letters
-                self._signal(letterbox)
             if entry is not None:
                 relay, letter = msgspec.msgpack.decode(entry)
                 self._read(relay, letterbox.partition(" ")[0], letter)

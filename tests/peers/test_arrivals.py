@@ -111,12 +111,12 @@ def test_peer_whose_letters_are_slow_gets_few_threads_and_delays_no_other(beta: 
     assert len(set(taken(read, MAX_WAITING - THREADS_EACH))) == MAX_WAITING - THREADS_EACH
 
 
-def test_flood_puts_only_one_signal_before_that_of_another_peer(beta):
+def test_flood_puts_only_few_signals_before_that_of_another_peer(beta):
     gamma, queue = Sender.accepted("gamma"), Arrivals(RELAY)
     for letter in [*numbered(beta, 2 * MAX_WAITING), (gamma.letterbox, b"gamma")]:
         queue.pass_on([letter])
     [signals] = redis_commands.send(("LRANGE", arrivals._signals(), 0, -1))
-    assert signals == [beta.letterbox.encode(), gamma.letterbox.encode()]
+    assert signals == [*[beta.letterbox.encode()] * 16, gamma.letterbox.encode()]
 
 
 def test_letter_that_raises_an_error_costs_no_thread(beta: Sender, start: Start) -> None:
