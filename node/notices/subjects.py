@@ -12,7 +12,7 @@ from peers.models import Plan
 from peers.plans.causes import UNCERTAIN, PlanRefusal, worded
 from peers.plans.content import parse
 from peers.plans.members import Members
-from peers.plans.progress import is_uncertain, refusal_of
+from peers.plans.progress import is_uncertain, refusal_of, report_of
 from peers.plans.state import read
 from reshare.models import MovedKey, Reshare
 from reshare.selectors import progress
@@ -80,7 +80,7 @@ def names_in(subject: str, statement: Mapping[str, Any]) -> list[str]:
 def refusal_of_move(move_id: str) -> PlanRefusal | None:
     """Return why a move through one vertex has left keys out. The stored sentence may have details, so word it anew."""
     state = read(Plan.objects.get(id=UUID(move_id)))
-    if (refusal := refusal_of(state)) is None:
+    if (refusal := report_of(state) or refusal_of(state)) is None:
         return None
     text = without_links(worded(refusal.cause, state.members, ()).text)
     return PlanRefusal(refusal.cause, text.removesuffix(": ask again") + UNCERTAIN if is_uncertain(state) else text)

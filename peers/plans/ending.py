@@ -102,7 +102,7 @@ def _answer(operation_id: UUID, state: PlanState) -> None:
         return
     states = sorted([state, *map(read, others)], key=lambda plan_state: plan_state.plan.created_at)
     if not any(plan_state.in_stage("done") for plan_state in states):
-        named = next(filter(_report_of, states), None) or next(filter(progress.is_uncertain, states), states[0])
+        named, *_ = [*filter(progress.report_of, states), *filter(progress.is_uncertain, states), *states]
         operations.finish(operation_id=call.id, error=_error(named, _about_unfinished(states)))
         return
     of_many = {"move": _moved, "kit": _kits}.get(call.action)
@@ -117,14 +117,8 @@ def _about_unfinished(states: Sequence[PlanState]) -> str:
     return f". Kits of failed attempts may exist, and stay in the ledger: {number}" if number else ""
 
 
-def _report_of(state: PlanState) -> PlanRefusal | None:
-    """Return another vertex's report that it has a result which this vertex lacks."""
-    refusals = filter(None, [*(key.refusal for key in state.keys), state.stop])
-    return next((refusal for refusal in refusals if refusal.is_done_elsewhere), None)
-
-
 def _error(state: PlanState, note: str) -> ApiError:
-    report = _report_of(state)
+    report = progress.report_of(state)
     refusal = report or progress.refusal_of(state) or state.own_refusal("ended")
     text, cause = refusal.text.removesuffix(UNCERTAIN), refusal.cause
     if cause.code == "late":

@@ -32,6 +32,12 @@ def refusal_of(state: PlanState) -> PlanRefusal | None:
     return next((key.refusal for key in state.in_stage("left_out")), state.stop)
 
 
+def report_of(state: PlanState) -> PlanRefusal | None:
+    """Return another vertex's report that it has a result which this vertex lacks."""
+    refusals = filter(None, [*(key.refusal for key in state.keys), state.stop])
+    return next((refusal for refusal in refusals if refusal.is_done_elsewhere), None)
+
+
 def is_uncertain(state: PlanState) -> bool:
     """Return whether the other vertices may have moved a key that this ended plan has left out."""
     return any(key.refusal is not None and key.refusal.is_uncertain for key in state.in_stage("left_out"))

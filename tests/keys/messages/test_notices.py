@@ -20,7 +20,7 @@ from node.notices.alarms import Alarms
 from node.notices.decisions import waiting_decisions
 from node.notices.notice import quoted
 from peers.letters.plan_kinds import End
-from reshare.models import Reshare
+from reshare.models import MovedKey, Reshare
 from tests.console import cases
 from tests.console.cases import IDS, MAKERS, learn_peers
 from tests.decided import abort, confirm, decide
@@ -191,7 +191,8 @@ def test_move_of_several_keys_has_one_message_for_its_decision_and_one_for_its_e
 )
 def test_leavers_message_does_not_call_a_move_failed_that_others_may_have_finished(scene, code, words):
     person("ann", "approver")
-    plan = scene.waiting("move", "leaving")
+    plan = scene.waiting("move", "leaving", keys=2)
+    MovedKey.objects.filter(pk=plan.keys.get(index=0 if code == "went_on" else 1).moved_id).update(refused="changed")
     queued()
     scene.deliver("b", End(plan.id, plan.turn, scene.cause("b", code)))
     [(_, sentence)] = queued()
