@@ -64,12 +64,15 @@ class MoveAdmin(GrowingAdmin):
         found = super().get_changelist_instance(request)
         first = MovedKey.objects.filter(move=OuterRef("pk")).order_by("id")
         about = (Subquery(first.values_list(KeyTransform(fact, "facts"))[:1]) for fact in ("old", "new", "name"))
-        rows = Move.objects.filter(id__in=[row.id for row in found.result_list]).values_list("pk", "plan__stop", *about)
-        changes = {pk: {"old": old, "new": new, "name": name, "stop": stop} for pk, stop, old, new, name in rows}
+        rows = Move.objects.filter(id__in=[row.id for row in found.result_list])
+        changes = {
+            pk: {"old": old, "new": new, "name": name, "stop": stop, "ended_at": ended_at}
+            for pk, stop, ended_at, old, new, name in rows.values_list("pk", "plan__stop", "plan__ended_at", *about)
+        }
         known, names = known_digits(), names_of(keygen_ids_in(changes))
         for row in found.result_list:
             key = changes.get(row.id, {})
-            row.key_name, row.stop = key.get("name"), key.get("stop")
+            row.key_name, row.stop, row.ended_at = key.get("name"), key.get("stop"), key.get("ended_at")
             is_known = key.get("old") and key.get("new")
             row.change = _change([key], Vertices(row.vertices, known), names.get) if is_known else ""
         return found
@@ -88,8 +91,11 @@ class MoveAdmin(GrowingAdmin):
     @display(description="state", ordering="state")
     def state_badge(self, move: Any) -> SafeString:
         """Show the decision about a move, or why nobody has decided."""
-        is_rejected = move.state == Move.State.REJECTED
-        return plan_words.phase_badge(plan_words.end_of(move.stop, move.state)) if is_rejected else badge(move.state)
+        # The end of a plan also gives its undecided move the state REJECTED.
+        is_rejected = move.stop["cause"]["code"] == "rejected" if move.stop else move.ended_at is None
+        if move.state != Move.State.REJECTED or is_rejected:
+            return badge(move.state)
+        return plan_words.phase_badge(plan_words.end_of(move.stop, "ended"))
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None

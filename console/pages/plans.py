@@ -34,6 +34,7 @@ from peers.kits.checks import waiting_keys
 from peers.kits.files import unfinished_kits
 from peers.models import Plan, PlannedKey
 from peers.plans import facts, progress
+from peers.plans.causes import UNCERTAIN, PlanRefusal
 from peers.plans.decisions import kind_of
 from peers.plans.members import Members
 from peers.plans.orders import plan_cancel
@@ -63,6 +64,14 @@ def _asker(actor: str, names: Mapping[str, str]) -> Text:
         return "this vertex's schedule"
     role = {"operator": "the operator ", "user": "the API user "}.get(actor.partition(":")[0], "")
     return format_html("{}{}", role, actor_name(actor, names))
+
+
+def _with_canceller(refusal: PlanRefusal) -> Text:
+    """Return a refusal's sentence. If someone here has cancelled the plan, it has their name instead of their id."""
+    before, by, actor = refusal.text.removesuffix(UNCERTAIN).partition("it was cancelled by ")
+    if before or not actor.startswith(("operator:", "user:")):
+        return refusal.text
+    return format_html("{}{}{}", by, _asker(actor, names_of([actor])), UNCERTAIN if refusal.is_uncertain else "")
 
 
 def states_of(plans: Iterable[Plan]) -> list[PlanState]:
@@ -108,6 +117,7 @@ def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str
         **facts.reason_of(state),
         "is_open": is_open,
         "reason": refusal.text if refusal is not None and state.in_stage("left_out", "idle") else "",
+        "shown_reason": _with_canceller(refusal) if refusal is not None else "",
         "end_is_reported": refusal is not None and refusal.cause.vertex != state.own and not state.drives,
         "missing": plan_words.missing_text([*answers, *also_missing]),
         "reporter": "" if state.drives else state.members.name(plan.driver),

@@ -22,3 +22,11 @@ def test_accepted_vote_is_reported_although_the_progress_cannot_be_read(run, com
     cluster = Cluster(a={f"/reshares/{RID}": refusal(403, "access_denied"), f"/reshares/{RID}/{route}": view})
     ran = run(cluster, command, RID, "a", "--yes")
     assert (ran.exit_code, ran.stdout.splitlines()[0], "access_denied" in ran.stdout) == (0, "a: accepted", True)
+
+
+def test_vote_is_not_called_uncast_if_its_vertex_cannot_be_read(run, monkeypatch):
+    monkeypatch.setattr("vertex_client.cli.reshares.CAST_WITHIN", 0)
+    view = reshare([party("id-a", "remaining", here=True, vote=None)])
+    cluster = Cluster(a={f"/reshares/{RID}": refusal(403, "access_denied"), f"/reshares/{RID}/abort": view})
+    ran = run(cluster, "abort", RID, "a", "--yes")
+    assert (ran.exit_code, "a: accepted" in ran.stdout, "not cast yet" in ran.stdout) == (0, True, False)

@@ -87,6 +87,17 @@ def test_both_clients_yield_each_change_once_and_outlast_a_restart() -> None:
     assert (steps[-1].operation.result, asyncio.run(watch())) == (RESHARED, steps)
 
 
+@pytest.mark.parametrize(
+    ("leaver", "absent", "awaited"),
+    [("gamma", [], "a, c"), ("gamma", ["c"], "a"), ("a vertex without a party list", ["c"], "a")],
+)
+def test_deletions_are_awaited_by_the_peers_names_and_not_from_absent_vertices(leaver, absent, awaited):
+    move = planned_move("running", "stored", absent=absent)
+    move["keys"][0]["waits_for"] = ["a", leaver]
+    vertex = Cluster(a={"/operations/O": operation(move_ids=["m"]), "/moves/m": move}).memories["a"]
+    assert next(iter(vertex.client().watch("O"))).waiting_for == f"the deletion of old shares at {awaited}"
+
+
 def test_failed_operation_raises_its_error_with_the_peers() -> None:
     error = {"err_type": "policy_validation_failed", "err_msg": "b has rejected", "peers": outcomes(b="rejected")}
     with pytest.raises(VertexError) as caught:

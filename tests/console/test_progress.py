@@ -12,10 +12,11 @@ from audit.models import Deletion, Event, Holding
 from audit.names import names_of
 from console.pages.plans import progress_url
 from console.pages.policy_pages import page_url
-from keys.models import KeyShare
+from keys.models import ApiUser, KeyShare
 from peers.letters.plan_kinds import End
 from peers.models import Plan
 from peers.plans import facts
+from peers.plans.orders import plan_cancel
 from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey, Reshare
 from reshare.services.move_keys import UNSIGNED, move_detail
@@ -88,7 +89,7 @@ def test_open_request_offers_the_orders_that_can_work(
     assert Event.objects.get(action="plan.cancelled").data["reason"] == "a mistake"
     scene.step(plan)
     answer = operator.get(progress_url(plan))
-    assert "It has ended: it was cancelled by operator:operator." in visible(answer)
+    assert "It has ended: it was cancelled by the operator operator." in visible(answer)
     assert not any(each in visible(answer) for each in (*orders, "Missing", "Decide about"))
     assert "data-refresh" not in answer.content.decode()
     assert "has ended already" in order(operator, plan, "cancel")
@@ -182,6 +183,29 @@ def test_leavers_page_does_not_call_a_move_failed_that_others_may_have_finished(
     text = progress_text(operator, plan)
     assert "It has ended, as b reports: it was not finished in time. Others may have finished the move" in text
     assert ("no result here" in text, "failed" in text, text.count("Others may")) == (True, False, 1)
+
+
+def test_list_calls_a_move_rejected_only_if_operators_have_rejected_it(operator, scene):
+    expired = scene.waiting("move", "staying")
+    scene.deliver("b", End(expired.id, expired.turn, scene.cause("b", "late")))
+    assert "rejected" not in (state := state_in_list(operator))
+    assert "ended" in state
+    scene.reject(scene.waiting("move", "staying"))
+    assert "rejected" in state_in_list(operator)
+
+
+def state_in_list(operator):
+    """Return the cell with the state of the newest move."""
+    return operator.get("/console/reshare/move/").content.decode().split("field-state_badge")[1].split("</td>")[0]
+
+
+def test_page_names_the_api_user_who_has_cancelled(operator, scene):
+    plan, user = scene.waiting("move", "leaving"), ApiUser.objects.create(name="<i>shop</i>")
+    plan_cancel(plan_id=plan.id, actor=f"user:{user.id}")
+    scene.step(plan)
+    page = operator.get(progress_url(plan)).content.decode()
+    assert "it was cancelled by the API user &lt;i&gt;shop&lt;/i&gt;. Others may have finished" in page
+    assert str(user.id) not in page
 
 
 def test_initiator_is_warned_of_a_joiner_that_will_not_sign_for_it(operator: Client, scene: Scene) -> None:

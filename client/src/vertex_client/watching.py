@@ -74,10 +74,17 @@ def missing_steps(moves: Sequence[Move], peers: Sequence[PeerOutcome] = (), deci
     steps += [backups_step("this vertex's", *each) for each in own.items()]
     others = (each for each in vertices if each.decision_id not in own)
     steps += [backups_step(f"{each.name}'s", each.decision_id, each.until) for each in others if each.until]
-    stored = [key for move in going for key in move.keys if key.stage in ("stored", "committed")]
-    if names := sorted({name for key in stored for name in key.waits_for}):
+    if names := sorted({name for move in going for name in _awaited(move)}):
         steps.append(f"the deletion of old shares at {', '.join(names)}")
     return "; ".join(steps)
+
+
+def _awaited(move: Move) -> set[str]:
+    """Return the vertices for whose deletions a move waits, by their names at the called vertex."""
+    names = {name for key in move.keys if key.stage in ("stored", "committed") for name in key.waits_for}
+    if absent := set(move.plan.absent if move.plan is not None else ()):
+        names &= set(move.vertices)  # one that was absent from the start has a placeholder instead of a name
+    return {move.peer_names.get(name, name) for name in names} - absent
 
 
 class _Watch(ABC, Generic[T]):

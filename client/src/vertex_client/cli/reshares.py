@@ -271,14 +271,14 @@ def _report_votes(session: Session, quorum: Quorum, rid: str, answered: Answers[
     deadline = time.monotonic() + CAST_WITHIN
     while True:
         now = _progress_after(quorum, rid, answered)
-        missing = [each.name for each in now.parties if each.vertex in answered.answers and each.vote is None]
+        missing = [each for each in now.parties if each.vertex in answered.answers and each.vote is None]
         if not missing or time.monotonic() > deadline:
             break
         time.sleep(POLL)
     if not session.json and answered.answers:
         session.line(f"{', '.join(answered.answers)}: accepted")
-        if missing:
-            session.line(f"{', '.join(missing)}: not cast yet; another operator may have to approve it in the console")
+        if uncast := [each.name for each in missing if each.vertex not in now.failures]:
+            session.line(f"{', '.join(uncast)}: not cast yet; another operator may have to approve it in the console")
     _print(session, now)
     if answered.failures:
         print_failures(error_console(), answered.failures, session.json)
