@@ -89,10 +89,10 @@ def test_both_clients_yield_each_change_once_and_outlast_a_restart() -> None:
 
 @pytest.mark.parametrize(
     ("leaver", "absent", "awaited"),
-    [("gamma", [], "a, c"), ("gamma", ["c"], "a"), ("a vertex without a party list", ["c"], "a")],
+    [("c", [], "a, c"), ("c", ["c"], "a"), ("a vertex without a party list", ["c"], "a")],
 )
-def test_deletions_are_awaited_by_the_peers_names_and_not_from_absent_vertices(leaver, absent, awaited):
-    move = planned_move("running", "stored", absent=absent)
+def test_no_deletion_is_awaited_from_an_absent_vertex(leaver, absent, awaited):
+    move = planned_move("running", "stored", absent=absent) | {"vertices": {"a": "1", "c": "2"}}
     move["keys"][0]["waits_for"] = ["a", leaver]
     vertex = Cluster(a={"/operations/O": operation(move_ids=["m"]), "/moves/m": move}).memories["a"]
     assert next(iter(vertex.client().watch("O"))).waiting_for == f"the deletion of old shares at {awaited}"

@@ -185,7 +185,7 @@ def test_leavers_page_does_not_call_a_move_failed_that_others_may_have_finished(
     assert ("no result here" in text, "failed" in text, text.count("Others may")) == (True, False, 1)
 
 
-def test_list_calls_a_move_rejected_only_if_operators_have_rejected_it(operator, scene):
+def test_list_tells_an_expired_move_from_a_rejected_one(operator, scene):
     expired = scene.waiting("move", "staying")
     scene.deliver("b", End(expired.id, expired.turn, scene.cause("b", "late")))
     assert "rejected" not in (state := state_in_list(operator))

@@ -80,11 +80,11 @@ def missing_steps(moves: Sequence[Move], peers: Sequence[PeerOutcome] = (), deci
 
 
 def _awaited(move: Move) -> set[str]:
-    """Return the vertices for whose deletions a move waits, by their names at the called vertex."""
+    """Return the vertices for whose deletions a move waits."""
     names = {name for key in move.keys if key.stage in ("stored", "committed") for name in key.waits_for}
     if absent := set(move.plan.absent if move.plan is not None else ()):
         names &= set(move.vertices)  # one that was absent from the start has a placeholder instead of a name
-    return {move.peer_names.get(name, name) for name in names} - absent
+    return names - absent
 
 
 class _Watch(ABC, Generic[T]):
