@@ -100,9 +100,10 @@ def test_both_sides_count_requests_and_record_the_last_contact(cluster: Companie
         until(lambda: [now - then for now, then in zip(counts(), before, strict=True)], [Counter(added)] * 2)
 
     until(lambda: cluster.sql("d", "SELECT FROM keys_protocolsession WHERE kind = 'sign' AND finished_at IS NULL"), [])
+    [(begun,)] = cluster.sql("c", "SELECT now()")  # first, because any letter after the reset can be the recorded one
     for name in "cd":
         cluster.sql(name, "UPDATE peers_activity SET last_contact = NULL")
-    before, [(begun,)] = counts(), cluster.sql("c", "SELECT now()")
+    before = counts()
     for _ in range(2):
         pair.sign(at="c")
     until_counted(done=2)
