@@ -12,6 +12,15 @@ from relay.wakes import CHANNEL, Waiter
 from tests.outside_calls.scheduler import TICK
 
 API_KEY = "the API key of all vertices"
+# The scripts get the simulated time as their last two arguments. It is a year ahead, so Redis itself deletes no key
+# whose end they have computed from it. `_EXPIRE` does that.
+_AHEAD = 365 * 86_400
+_CLOCK = "local SIMULATED = {table.remove(ARGV, #ARGV - 1), table.remove(ARGV)}\n"
+_EXPIRE = f"""local passed = ARGV[1] - redis.call('TIME')[1]
+              for _, key in ipairs(redis.call('KEYS', 'relay:*')) do
+                local left = redis.call('PTTL', key) / 1000
+                if left > {_AHEAD // 2} and left <= passed then redis.call('DEL', key) end
+              end"""
 
 
 class LocalRelay:
@@ -22,8 +31,11 @@ class LocalRelay:
         self._scheduler, self._application = scheduler, Application({})
         pool = redis.ConnectionPool.from_url(redis_url, protocol=2)
         self._redis, self._signals = pool.make_connection(), pool.make_connection()
-        for _, text in _SCRIPTS.values():
-            _ask(self._redis, "SCRIPT", "LOAD", text)
+        self._hashes = {
+            name: _ask(self._redis, "SCRIPT", "LOAD", _CLOCK + text.replace("redis.call('TIME')", "SIMULATED"))
+            for name, (_, text) in _SCRIPTS.items()
+        }
+        self._second = 0
         _ask(self._signals, "SUBSCRIBE", CHANNEL)
 
         async def sleep(waiter, seconds, **_):
@@ -61,7 +73,11 @@ class LocalRelay:
         return answer["status"], answer["body"]
 
     async def _run_script(self, name, key, *arguments):
-        result = _ask(self._redis, "EVALSHA", _SCRIPTS[name][0], 1, key, *arguments)
+        second, microseconds = divmod(int((self._scheduler.now + _AHEAD) * 1e6), 10**6)
+        if second != self._second:
+            self._second = second
+            _ask(self._redis, "EVAL", _EXPIRE, 0, second)
+        result = _ask(self._redis, "EVALSHA", self._hashes[name], 1, key, *arguments, second, microseconds)
         wakes = self._application._service.wakes
         signal = _ask(self._signals, "PING")  # the script's signals come before the answer
         while signal[0] == b"message":

@@ -1,7 +1,13 @@
 """Each call ends rightly, whichever outside call fails."""
 
+import time
+
 import pytest
 
+from keys.sessions.relays import relay
+from relay.client import RelayRefused
+from relay.settings import UNJOINED_LIFE
+from tests.life import RELAY
 from tests.outside_calls.calls import Payment
 from tests.outside_calls.faults import one_of_each_step
 
@@ -29,3 +35,15 @@ def test_payment_that_no_worker_takes_gives_its_nonce_back(installed, monkeypatc
             assert payment.request("invoice")["error"]["data"]["err_type"] == "not_ready"
         assert payment.a.values("SELECT nonce FROM wallets_payment") == [None]
         assert payment.request("invoice")["result"] == world.node.chain.mined[0].hash
+
+
+def test_room_expires_by_the_simulated_clock(installed):
+    """With the real clock at the relay, a run's steps would depend on the machine's load."""
+    world, _ = installed
+    with world.running(""):
+        room = relay(RELAY).create_room(2)
+        for seconds, expected in (UNJOINED_LIFE - 5, "not_joined"), (10, "room_not_found"):
+            time.sleep(seconds)
+            with pytest.raises(RelayRefused) as caught:
+                relay(RELAY).parties(room, party="ab" * 32)
+            assert caught.value.err_type == expected
