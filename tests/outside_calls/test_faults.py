@@ -38,7 +38,7 @@ def test_payment_that_no_worker_takes_gives_its_nonce_back(installed, monkeypatc
 
 
 def test_room_expires_by_the_simulated_clock(installed):
-    """With the real clock at the relay, a run's steps would depend on the machine's load."""
+    # With the real clock at the relay, a run's steps would depend on the machine's load.
     world, _ = installed
     with world.running(""):
         room = relay(RELAY).create_room(2)
