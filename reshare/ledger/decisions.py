@@ -11,6 +11,7 @@ from typing import Any, ClassVar
 from uuid import UUID
 
 from celery import shared_task
+from django.db import transaction
 from django.db.models import Exists, OuterRef, QuerySet
 
 from audit import services as audit
@@ -58,7 +59,7 @@ class HoldingDecision(DecisionKind):
             rows = self.candidates().filter(origin=named.origin, gid=named.gid, party=named.party, kind=named.kind)
         else:
             return []
-        return list(rows.select_for_update().order_by("key_id", "party", "id")[:AT_ONCE])
+        return lock_together(rows)
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         if not (rows := self.locked(subject)):
@@ -70,6 +71,24 @@ class HoldingDecision(DecisionKind):
         if _statement(rows) != decision.statement:
             raise ApiError("bad_request_params", "the facts have changed since you saw them: read the current ones")
         self.apply(rows)
+
+
+def lock_together(rows: QuerySet[Holding], limit: int = AT_ONCE) -> list[Holding]:
+    """Lock and return the first of these holdings, up to `limit`.
+
+    Workers lock holdings in the order of their evidence. To avoid a deadlock, hold none while waiting for another.
+    """
+    rows = rows.order_by("key_id", "party", "id")
+    while True:
+        wanted = set(rows.values_list("id", flat=True)[:limit])
+        with transaction.atomic():
+            locked = list(rows.filter(id__in=wanted).select_for_update(skip_locked=True))
+            if not (busy := wanted - {row.id for row in locked}):
+                return locked
+            transaction.set_rollback(True)  # this releases the locks
+        with transaction.atomic():
+            rows.filter(id=min(busy)).select_for_update().first()
+            transaction.set_rollback(True)
 
 
 def _statement(stored: list[Holding]) -> dict[str, Any]:

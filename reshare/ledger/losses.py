@@ -23,7 +23,7 @@ from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.names import verified_names
 from mpc.identity import decode_keygen_id
-from reshare.ledger.decisions import AT_ONCE, HOLDER, HoldingDecision
+from reshare.ledger.decisions import AT_ONCE, HOLDER, HoldingDecision, lock_together
 from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
 from vertex.errors import ApiError
@@ -65,8 +65,7 @@ class VertexLost(HoldingDecision):
         else:
             parties, rows = _parties_of(subject.removeprefix(HOLDER)), self.of_holders()
         present = _lock_present_shares(parties)
-        listed = rows.filter(party__in=list(parties)).select_for_update().order_by("key_id", "party", "id")
-        return [*present, *listed[: AT_ONCE - len(present)]]
+        return [*present, *lock_together(rows.filter(party__in=list(parties)), AT_ONCE - len(present))]
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         if subject.startswith(HOLDER) and not _parties_of(subject.removeprefix(HOLDER)):
@@ -102,7 +101,7 @@ class VertexFound(HoldingDecision):
             rows = self.candidates().filter(party=share.party, kind__in=SHARES)
         else:
             return super().locked(subject)
-        return list(rows.select_for_update().order_by("key_id", "party", "id")[:AT_ONCE])
+        return lock_together(rows)
 
     def apply(self, rows: list[Holding]) -> None:
         found = Holding.objects.filter(id__in=[row.id for row in rows])
