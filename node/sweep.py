@@ -14,6 +14,7 @@ from node import queries
 from peers.generations import withdraw_futile_decisions
 from peers.plans.orders import delete_old_plans
 from peers.sweep import sweep as sweep_peers
+from reshare.engine.losses import wake_lost
 from reshare.orders import wake
 from reshare.orders.kept_backups import review_decisions
 from reshare.services import clean_up, restore_backup
@@ -55,6 +56,7 @@ def clean_once() -> bool:
         return True
     restore_backup.requeue_lost_agreements()
     request_declarations()
+    wake_lost()
     sealed_secrets.request_renewal()
     delete_old_questions()
     decisions_expire()

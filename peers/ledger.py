@@ -24,7 +24,7 @@ from peers.models import Peer
 from peers.parties.exchange import question_for
 from peers.parties.statements import held_by
 from peers.queries import holders_of
-from reshare.engine.losses import wake_if_erased
+from reshare.engine.losses import wake_lost
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.intake import share_between_keys, take_in_worker
 from reshare.ledger.queries import take_due_kits
@@ -53,7 +53,7 @@ def ledger_task(generations: list[tuple[str, str]]) -> None:
     digests, unnamed = defaultdict[str, dict[str, str]](dict), dict[bytes, bytes]()
     drill_days = {}
     for origin in sorted({bytes.fromhex(gid) for _, gid in generations}) if reconciled() else ():
-        wake_if_erased(origin)
+        wake_lost(origin)
         share_between_keys(origin)
     if not (peers := list(Peer.objects.values_list("name", flat=True))):
         return

@@ -8,11 +8,10 @@ from typing import NamedTuple
 
 from audit import services as audit
 from audit.holdings import standing
-from audit.losses import SHARES, lost_among
+from audit.losses import lost_among
 from audit.models import Holding
-from keys.models import Receipt
-from keys.receipts.signed import DELETED
 from reshare import webhook_events
+from reshare.engine import queries
 from reshare.engine.snapshot import Snapshot
 from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
@@ -52,18 +51,10 @@ def report_change(row: Reshare, state: Reshare.State, *, is_lost: bool) -> None:
         audit.record(action="reshare.found", actor="system", subject=str(row.id), data={"rid": row.attempt})
 
 
-def wake_lost(gid: bytes) -> None:
-    """Have workers update the lost attempts of a generation. No sweep does so, because they have ended."""
-    for row in Reshare.objects.filter(gid=gid).exclude(lost_at=None).select_related("session").defer("hellos"):
-        wake_worker(row)
+def wake_lost(gid: bytes | None = None) -> None:
+    """Have workers update the lost attempts that the ledger or a receipt has outdated, of one generation or of all.
 
-
-def wake_if_erased(gid: bytes) -> None:
-    """Do `wake_lost` if a party that was recorded as lost has signed the erasure of its share of this generation.
-
-    The hello messages of a later reshare can bring that receipt, and a task that should apply it can be lost. Ended
-    holdings count too, because a letter ends a holding before a worker updates its attempt.
+    Nothing polls them, because they have ended. So `listen` calls this periodically, in case a task is lost.
     """
-    lost = Holding.objects.filter(origin=gid, gid=gid, kind__in=SHARES).exclude(lost_at=None)
-    if Receipt.objects.filter(gid=gid, kind=DELETED, party__in=lost.values("party")).exists():
-        wake_lost(gid)
+    for row in queries.outdated_lost_attempts(gid):
+        wake_worker(row)

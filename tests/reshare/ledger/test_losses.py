@@ -7,12 +7,13 @@ from django.db import transaction
 from django.utils import timezone
 
 from audit.holdings import take_due
-from audit.models import Decision, Event, Holding
+from audit.models import Decision, Deletion, Event, Holding
 from console.toolkit.forms.requests import QuorumForm, ReplacementForm
 from keys import clock
 from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpoint
 from mpc.identity import encode_keygen_id
 from node.gauges import work
+from node.sweep import clean_once
 from peers.models import Activity, Peer
 from peers.own_keys import own_keys
 from peers.plans.members import Members
@@ -29,6 +30,7 @@ from tests.audit.console import client_of
 from tests.console.cases import GID, IDS, PARTIES, hexes, holding, learn_peers, move, new_key
 from tests.console.pages import visible
 from tests.decided import abort, decide
+from tests.life import start_blocked
 from tests.reshare.console import submit_decision
 from tests.reshare.ledger.test_answers import samples
 
@@ -230,6 +232,56 @@ def test_erasure_in_a_hello_message_ends_a_lost_share_and_its_reshare(sites, has
     assert (sites.ledgers("a"), lost.state, lost.lost_at) == ([], "clean", None)
 
 
+def lose_tasks_and_clean(sites):
+    """Drop the tasks of vertex a, and run its periodic work. Return the number of reshares that it wakes."""
+    sites.become("a")
+    sites.vertex.tasks.clear()
+    clean_once()
+    woken = [task for task, _ in sites.vertex.tasks].count("reshare.advance")
+    sites.run_tasks()
+    return woken
+
+
+@pytest.mark.check
+def test_lost_reshare_follows_the_ledger_although_its_tasks_are_lost(sites, monkeypatch):
+    sites.generate("abcd", 3)
+    rows = sites.deal("ab")
+    sites.down = {"c", "d"}
+    sites.vote(rows, "ab")
+    sites.write_letters(1)
+    record(sites, "a", "c")
+    record(sites, "a", "d")
+    assert (lose_tasks_and_clean(sites), ending_at(sites, "a")) == (0, ("complete", "lost", []))
+    assert decide("vertex_found", "holder:c", "admin", acknowledged=True)
+    assert (lose_tasks_and_clean(sites), ending_at(sites, "a")) == (1, ("complete", "polled", []))
+    record(sites, "a", "c")
+    for name, erased, ending in (("c", 3, ("complete", "lost", [])), ("d", 4, ("clean", "", []))):
+        sites.down.remove(name)
+        with monkeypatch.context() as patch:
+            patch.setattr("tests.reshare.ledger.sites.TASKS", ["peers.ledger"])
+            sites.write_letters()
+        assert (lose_tasks_and_clean(sites), ending_at(sites, "a")) == (1, ending)
+        assert (Deletion.objects.filter(state="erased").count(), lose_tasks_and_clean(sites)) == (erased, 0)
+
+
+@pytest.mark.parametrize("first", [0, 1])
+@pytest.mark.parametrize("kind", ["vertex_lost", "vertex_found", "copies_destroyed"])
+def test_decision_holds_no_holding_while_it_waits_for_another(transactional_db, worker, settings, kind, first):
+    key, settings.VERTEX_TWO_PERSON = new_key(), False
+    learn_peers()
+    name, held = ("alpha", "backup") if kind == "copies_destroyed" else ("beta", "share")
+    ids = sorted(holding(key, name[0], held, bytes([number]) * 32).id for number in (1, 2))
+    rows = Holding.objects.filter(id__in=ids)
+    rows.update(holder=name, lost_at=timezone.now() if kind == "vertex_found" else None)
+    with transaction.atomic():
+        rows.select_for_update().get(id=ids[first])
+        decision = start_blocked(lambda: decide(kind, f"holder:{name}", "admin", acknowledged=True))
+        free = len(rows.select_for_update(skip_locked=True))
+    decision.result()
+    assert free == 2
+    assert rows.filter(lost_at=None, stated_at=None).count() == (2 if kind == "vertex_found" else 0)
+
+
 def test_admitted_peer_makes_the_holdings_due(worker):
     learn_peers()
     key = new_key()
@@ -251,7 +303,7 @@ def test_aborted_reshare_ends_when_its_last_parked_share_is_lost(sites):
     sites.write_letters(1)
     sites.run()
     assert (sites.ledgers("ab"), ending_at(sites, "b")) == (["d parked"], ("aborted", "polled", []))
-    assert ending_at(sites, "a") == ("aborted", "lost", [])
+    assert (lose_tasks_and_clean(sites), ending_at(sites, "a")) == (0, ("aborted", "lost", []))
     sites.down = set()
     sites.run()
     sites.write_letters()
