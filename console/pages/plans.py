@@ -24,7 +24,6 @@ from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, names_on
 from console.toolkit.status.progress import missing_in_reshare
 from console.toolkit.wording import plans as plan_words
-from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text, badge
 from keys import clock
 from keys.models import KeyShare
@@ -34,11 +33,9 @@ from peers.kits.checks import waiting_keys
 from peers.kits.files import unfinished_kits
 from peers.models import Plan, PlannedKey
 from peers.plans import facts, progress
-from peers.plans.causes import UNCERTAIN, PlanRefusal
 from peers.plans.decisions import kind_of
 from peers.plans.members import Members
 from peers.plans.orders import plan_cancel
-from peers.plans.requests import SCHEDULE
 from peers.plans.state import KeyState, PlanState, read
 from reshare.erasure_progress import ERASING
 from reshare.models import Reshare
@@ -56,22 +53,6 @@ _STAGES = {
 def progress_url(plan: Plan) -> str:
     """Return the address of the page that shows a plan's progress."""
     return reverse("admin:reshare_move_change", args=[plan.id]) if plan.kind == "move" else page_url(plan)
-
-
-def _asker(actor: str, names: Mapping[str, str]) -> Text:
-    """Return an actor with its role, so that no name can pass for another role."""
-    if actor == SCHEDULE:
-        return "this vertex's schedule"
-    role = {"operator": "the operator ", "user": "the API user "}.get(actor.partition(":")[0], "")
-    return format_html("{}{}", role, actor_name(actor, names))
-
-
-def _with_canceller(refusal: PlanRefusal) -> Text:
-    """Return a refusal's sentence. If someone here has cancelled the plan, it has their name instead of their id."""
-    before, by, actor = refusal.text.removesuffix(UNCERTAIN).partition("it was cancelled by ")
-    if before or not actor.startswith(("operator:", "user:")):
-        return refusal.text
-    return format_html("{}{}{}", by, _asker(actor, names_of([actor])), UNCERTAIN if refusal.is_uncertain else "")
 
 
 def states_of(plans: Iterable[Plan]) -> list[PlanState]:
@@ -112,12 +93,12 @@ def progress_of(state: PlanState, also_missing: Iterable[Text] = ()) -> dict[str
         "heading": plan_words.heading_of(state),
         "phase": phase,
         "state": plan_words.phase_badge(phase),
-        "asked_by": _asker(plan.asked_by, names_of([plan.asked_by])),
+        "asked_by": plan_words.asker(plan.asked_by, names_of([plan.asked_by])),
         "plan": plan,
         **facts.reason_of(state),
         "is_open": is_open,
         "reason": refusal.text if refusal is not None and state.in_stage("left_out", "idle") else "",
-        "shown_reason": _with_canceller(refusal) if refusal is not None else "",
+        "shown_reason": plan_words.with_canceller(refusal.text) if refusal is not None else "",
         "end_is_reported": refusal is not None and refusal.cause.vertex != state.own and not state.drives,
         "missing": plan_words.missing_text([*answers, *also_missing]),
         "reporter": "" if state.drives else state.members.name(plan.driver),
@@ -181,7 +162,7 @@ class PlanAdmin(GrowingAdmin):
 
     @display(description="asked by")
     def asker(self, plan: Plan) -> Text:
-        return _asker(plan.asked_by, names_on(plan))
+        return plan_words.asker(plan.asked_by, names_on(plan))
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None

@@ -192,7 +192,7 @@ class ReshareAdmin(GrowingAdmin):
             "state": _state_badge(row),
             "detail": detail,
             "names": names,
-            "old_ring": _ring(detail, names, "old"),
+            "old_ring": _ring(detail, names, "old", is_lost=is_lost),
             "new_ring": _ring(detail, names, "new"),
             "part": _PARTS[row.role],
             "deletion": deletion,
@@ -262,7 +262,7 @@ def _ids(detail: dict[str, Any], names: dict[str, str]) -> list[Fact]:
     return [*ids, *party_ids((party["keygen_id"] for party in detail["parties"]), names)]
 
 
-def _ring(detail: dict[str, Any], names: dict[str, str], which: str) -> Ring:
+def _ring(detail: dict[str, Any], names: dict[str, str], which: str, *, is_lost: bool = False) -> Ring:
     """Draw the old or the new quorum. A party is green if its old share is erased, or its new share stored."""
     done = "deleted" if which == "old" else "stored"
     parties = []
@@ -270,5 +270,6 @@ def _ring(detail: dict[str, Any], names: dict[str, str], which: str) -> Ring:
         if party[done] is not None:
             tone = "good" if party[done] else "bad" if which == "new" and party["failed"] else "gone"
             name = plain_name(party["keygen_id"], names)
-            parties.append((names.get(party["keygen_id"]), tone, f"{name}: {_TITLES[done, party[done]]}"))
+            title = "old share lost" if is_lost and not party[done] else _TITLES[done, party[done]]
+            parties.append((names.get(party["keygen_id"]), tone, f"{name}: {title}"))
     return ring(detail[f"{which}_quorum"]["threshold"], parties)

@@ -40,6 +40,7 @@ def test_cancel_uses_the_admin_token_only_if_asked(words: list[str], token: str,
     cluster = Cluster(a={}, b={CANCEL: refusal(404, "not_found")})
     ran = run(cluster, "cancel", "0a", "--at", "b", *words)
     assert (ran.exit_code, "→ check the id" in ran.stderr) == (failures.FAILED, True)
+    assert "not a move's" in ran.stderr
     assert [request.headers["Authorization"] for request in cluster.memories["b"].requests] == [token]
 
 

@@ -203,9 +203,10 @@ def test_page_names_the_api_user_who_has_cancelled(operator, scene):
     plan, user = scene.waiting("move", "leaving"), ApiUser.objects.create(name="<i>shop</i>")
     plan_cancel(plan_id=plan.id, actor=f"user:{user.id}")
     scene.step(plan)
-    page = operator.get(progress_url(plan)).content.decode()
-    assert "it was cancelled by the API user &lt;i&gt;shop&lt;/i&gt;. Others may have finished" in page
-    assert str(user.id) not in page
+    for url in (progress_url(plan), f"/console/audit/decision/about/move/{plan.id}/"):
+        page = operator.get(url, follow=True).content.decode()
+        assert "it was cancelled by the API user &lt;i&gt;shop&lt;/i&gt;. Others may have finished" in page
+        assert str(user.id) not in page
 
 
 def test_initiator_is_warned_of_a_joiner_that_will_not_sign_for_it(operator: Client, scene: Scene) -> None:

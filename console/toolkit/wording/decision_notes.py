@@ -9,6 +9,7 @@ from django.urls import reverse
 from audit.models import Decision
 from audit.services.agreement import Agreement, AnswerEffect
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, permission_error
+from console.toolkit.wording.plans import with_canceller
 from peers.kits.decision import MakeKit
 from peers.models import Plan
 from peers.plans.decisions import NewKey, PlannedMove
@@ -44,7 +45,7 @@ def notes_when_closed(subject: str, last: Decision | None) -> dict[str, Any]:
     page = "reshare_move" if Move.objects.filter(id=UUID(subject)).exists() else "peers_plan" if plan else ""
     return {
         "meaning": "",
-        "why_over": reason or (_ENDS.get(last.state) if last is not None else None),
+        "why_over": with_canceller(reason) if reason else (_ENDS.get(last.state) if last is not None else None),
         "progress_url": reverse(f"admin:{page}_change", args=[subject]) if page else "",
     }
 

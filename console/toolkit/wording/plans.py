@@ -7,13 +7,16 @@ from django.conf import settings
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
-from audit.names import ReportedName
+from audit.names import ReportedName, names_of
+from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text, badge, counted, joined, quoted
 from console.toolkit.wording.parties import change_text, quorum_text, vertex_label, vertex_labels
 from keys.models import Scheme
 from peers.plans import facts
+from peers.plans.causes import UNCERTAIN
 from peers.plans.content import PlanContent
 from peers.plans.members import STRANGER
+from peers.plans.requests import SCHEDULE
 from peers.plans.state import PlanState
 from peers.selectors import NAME
 
@@ -190,3 +193,19 @@ def vertex_rows(state: PlanState, outcomes: Iterable[Mapping[str, str]]) -> list
 
 def _outcome(vertex: Mapping[str, str]) -> _Outcome:
     return _OUTCOMES.get(vertex["outcome"]) or _Outcome(vertex["outcome"], "gone")
+
+
+def asker(actor: str, names: Mapping[str, str]) -> Text:
+    """Return an actor with its role, so that no name can pass for another role."""
+    if actor == SCHEDULE:
+        return "this vertex's schedule"
+    role = {"operator": "the operator ", "user": "the API user "}.get(actor.partition(":")[0], "")
+    return format_html("{}{}", role, actor_name(actor, names))
+
+
+def with_canceller(reason: str) -> Text:
+    """Return the reason for a plan's end. If someone here has cancelled it, replace their id by their name."""
+    before, by, actor = reason.removesuffix(UNCERTAIN).partition("it was cancelled by ")
+    if before or not actor.startswith(("operator:", "user:")):
+        return reason
+    return format_html("{}{}{}", by, asker(actor, names_of([actor])), UNCERTAIN if reason.endswith(UNCERTAIN) else "")

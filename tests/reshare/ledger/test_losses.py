@@ -192,7 +192,8 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
         assert ending_at(sites, "b") == ("complete", "polled", overdue)
         assert ending_at(sites, "a") == (("complete", "lost", []) if is_lost else ("complete", "polled", overdue))
         assert ("Shares being replaced" in visible(viewer.get("/console/"))) != is_lost
-        text = visible(viewer.get(page))
+        text = visible(shown := viewer.get(page))
+        assert (b"old share exists</title>" in shown.content) != is_lost
         assert ("old share lost" in text, "Missing" in text, "record its share" in text) == (
             is_lost,
             *[not is_lost] * 2,
@@ -203,6 +204,7 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
     sites.write_letters()
     sites.run()
     assert (sites.ledgers("abc"), ending_at(sites, "a")) == ([], ("clean", "", []))
+    assert b"<dt>Ended</dt>" not in viewer.get(page).content  # it would have the time of the loss
     events = WebhookDelivery.objects.order_by("created_at").values_list("event", flat=True)
     logged = Event.objects.filter(action__in=set(events)).order_by("seq").values_list("action", flat=True)
     assert list(events) == list(logged) == ["reshare.lost", "reshare.found"] * 2

@@ -38,7 +38,11 @@ def cancel(
         except VertexError as error:
             if error.err_type != "not_found":
                 raise
-            print_failure(error, ["check the id and the vertex. Another user's call needs --admin"], session.json)
+            advice = [
+                "check the id and the vertex. Another user's call needs --admin",
+                "give the operation's id, not a move's. Operators can also cancel a move on its page in the console",
+            ]
+            print_failure(error, advice, session.json)
             raise typer.Exit(FAILED) from error
         text, code = _outcome(answer)
         session.line(as_json(answer) if session.json else arguments.printable(text))
