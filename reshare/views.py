@@ -108,7 +108,7 @@ class Delete(UserView):
     def delete(self, request: Request, key_id: str) -> Response:
         """Delete a share. This can't be undone.
 
-        To erase an `active` share, repeat this call after operators have approved it.
+        To erase an `active` share, retry with the same `Idempotency-Key` after operators have approved.
 
         For a `retiring` share, this call is the vertex's vote to delete it. If the share's policy leaves that vote to
         operators, the answer is `deletion_not_ready`. A `superseded` share is erased at once, or answers

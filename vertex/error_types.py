@@ -24,14 +24,15 @@ ERROR_STATUS = {
     #: names the round, and the parties that were missing or are to blame. `missing: 1 of b, c` means that either could
     #: have signed.
     "executor_result": 400,
-    #: The vertex has a fault, and has logged it. Repeat the call with the same `Idempotency-Key`.
+    #: The vertex has a fault, and has logged it. Retry with the same `Idempotency-Key`, unless the error asks for a
+    #: new one.
     "internal_problem": 500,
     #: The key is unknown, or belongs to another user or scheme.
     "key_id_not_exists": 400,
     #: The key is not generated yet, or not all parties have stored their shares.
     "key_operation_before_keygen": 400,
-    #: Another party may have the signature. Retry with exactly the same message. See
-    #: docs/reference/api.md#a-failed-signature-may-exist.
+    #: Another party may have the signature. Retry exactly the same message, with the same `Idempotency-Key` unless
+    #: the error asks for a new one. See docs/reference/api.md#a-failed-signature-may-exist.
     "may_be_signed": 400,
     #: The route doesn't take this HTTP method.
     "method_not_allowed": 405,
@@ -39,7 +40,7 @@ ERROR_STATUS = {
     "not_found": 404,
     #: An Ethereum payment was cancelled or replaced in a finalized block.
     "not_paid": 400,
-    #: A part of the vertex is down or busy. Repeat the call unchanged after `Retry-After`.
+    #: A part of the vertex is down or busy. Retry after `Retry-After`, with the same `Idempotency-Key`.
     "not_ready": 503,
     #: The policy can't be deleted, because keys have it.
     "policy_in_use_by_keys": 400,
@@ -68,7 +69,7 @@ ERROR_STATUS = {
     "share_erased": 400,
     #: A reshare has replaced this share, or its key was exported.
     "share_superseded": 400,
-    #: The caller has exceeded a limit. Repeat the call unchanged after `Retry-After`.
+    #: The caller has exceeded a limit. Retry after `Retry-After`, with the same `Idempotency-Key`.
     "too_many_requests": 429,
     #: The user has too many keys without a share. Use or delete some.
     "too_many_unused_keys": 400,

@@ -20,6 +20,7 @@ from django.utils.deprecation import MiddlewareMixin
 from vertex import door, metrics
 from vertex.errors import CONSOLE, ApiError, json_error
 from vertex.requests import valid_request_id
+from vertex.retry_advice import SAME_KEY, with_advice
 from vertex.throttles import address_of
 
 # The console's content security policy: no inline script or style, no eval.
@@ -107,6 +108,8 @@ def _busy(request: HttpRequest) -> HttpResponse | None:
     if ticket is None or ticket.refusal is None:
         return None
     request.resolver_match, view = ticket.match, door.view_of(ticket.match)
+    if "HTTP_IDEMPOTENCY_KEY" in request.META:
+        ticket.refusal.message = with_advice(ticket.refusal.body, SAME_KEY)["err_msg"]
     answer = view.busy_answer(request, ticket.refusal) if hasattr(view, "busy_answer") else json_error(ticket.refusal)
     answer.headers["Content-Length"] = str(len(answer.content))
     return answer

@@ -99,14 +99,20 @@ class ErrorSerializer(serializers.Serializer[Any]):
 
     err_msg = serializers.CharField(help_text="Text for people. It may change.")
     err_type = serializers.ChoiceField(choices=sorted(ERROR_STATUS), help_text="Type of the error, for programs.")
-    decision_id = serializers.UUIDField(required=False, help_text="Repeat the call when this is approved.")
+    decision_id = serializers.UUIDField(
+        required=False,
+        help_text="Retry when this is approved, with the same `Idempotency-Key` unless the error asks for a new one.",
+    )
     digests = serializers.ListField(
         child=serializers.CharField(),
         required=False,
         help_text="The hashes that may be signed already. For Ed25519 and BIP340, each message's SHA-256.",
     )
     peers = PeerOutcomeSerializer(many=True, required=False)
-    advice = serializers.CharField(required=False, help_text="For a wallet's payment: repeat, replace, check or none.")
+    advice = serializers.CharField(
+        required=False,
+        help_text="For a wallet's payment: repeat (with the same `Idempotency-Key`), replace, check or none.",
+    )
     errors = serializers.ListField(  # type: ignore[assignment]
         child=serializers.CharField(), required=False, help_text="At /wallets/transit: type and text, as Vault has it."
     )

@@ -9,6 +9,7 @@ from django.conf import settings
 from audit.peer_names import name_peers_in
 from vertex.error_types import ERROR_STATUS
 from vertex.errors import ApiError, as_api_error
+from vertex.retry_advice import SAME_ARRAY, SAME_KEY, lacks_advice, with_advice
 from wallets.steps import Steps, run_together
 
 PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003
@@ -56,6 +57,20 @@ def refuse(body: Any, error: Exception) -> Json | list[Json]:
     if isinstance(body, list) and 0 < len(body) <= 10 * settings.VERTEX_MAX_BATCH:
         return [_answer(call, refusal) for call in body]
     return _answer(body, refusal)
+
+
+def with_retry_advice(answers: Json | list[Json]) -> Json | list[Json]:
+    """Return the answers to a request that has an Idempotency-Key. A retry must keep it, or it is a second payment."""
+    if isinstance(answers, list):
+        return [_advised(reply, SAME_ARRAY) for reply in answers]
+    return _advised(answers, SAME_KEY)
+
+
+def _advised(reply: Json, advice: str) -> Json:
+    if first_err_type(reply) not in ERROR_STATUS or not lacks_advice(reply["error"]["data"]):
+        return reply
+    data = with_advice(reply["error"]["data"], advice)
+    return reply | {"error": reply["error"] | {"message": f"{data['err_type']}: {data['err_msg']}", "data": data}}
 
 
 def first_err_type(answers: Json | list[Json]) -> str | None:

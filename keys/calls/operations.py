@@ -20,6 +20,7 @@ from keys.calls.call import Call
 from keys.models import Operation
 from keys.webhooks.events import operation_finished
 from vertex.errors import ApiError
+from vertex.outages import is_backend_down
 from vertex.postgres.rows import attach, new
 
 State = Operation.State
@@ -66,6 +67,20 @@ def store_or_find(operation: Operation) -> Operation | None:
     if bytes(found.request_digest or b"") != operation.request_digest:
         raise ApiError("bad_request_params", "this Idempotency-Key was used for another request; choose a new one")
     return found
+
+
+def is_replayed(call: Call, body: Any) -> bool:
+    """Return whether this response body is stored under the call's Idempotency-Key, so that a retry gets it again.
+
+    Return False during an outage, because a retry with the same key is always safe.
+    """
+    stored = Operation.objects.filter(caller=call.caller, idempotency_key=call.idempotency_key)
+    try:
+        return body in stored.values_list("result", flat=True)
+    except Exception as error:
+        if not is_backend_down(error):
+            raise
+        return False
 
 
 def read_again(operation: Operation) -> Operation:
@@ -175,9 +190,6 @@ def _finish_batch(part_id: UUID) -> None:
     if all(status == HTTPStatus.SERVICE_UNAVAILABLE for status, _ in ended):
         finish(operation_id=batch.id, error=ApiError.from_body(ended[0][1]))
     else:
-        for status, result in ended:
-            if status == HTTPStatus.SERVICE_UNAVAILABLE:
-                result["err_msg"] += ". The batch keeps its Idempotency-Key, so send this request with a new one"
         finish(operation_id=batch.id, result=[batch_item(status, result) for status, result in ended])
 
 

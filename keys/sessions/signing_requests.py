@@ -120,7 +120,7 @@ def unfinished_error(operation_id: UUID, digests: Sequence[str]) -> ApiError:
     if not digests:
         return ApiError("not_ready", f"the call is still starting, and may sign: see /operations/{operation_id}")
     why = f"signing was not finished in time, and goes on: see /operations/{operation_id}"
-    return may_be_signed(digests, f"{why}, or use the same Idempotency-Key")
+    return may_be_signed(digests, why)
 
 
 def batch_answer(session: ProtocolSession, results: Sequence[Result | SignedPsbt]) -> list[dict[str, Any]]:

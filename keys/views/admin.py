@@ -63,7 +63,7 @@ class GenerateApiKey(AdminView):
     @extend_schema(parameters=[GenerateKeySerializer, IDEMPOTENCY_KEY], responses=IssuedKeyAnswer)
     def get(self, request: Request) -> Response:
         """Create another API key for a user. It is shown only once. If the user has key shares, another
-        operator must approve. Repeat the call after that."""
+        operator must approve. Then retry with the same `Idempotency-Key`."""
         fields = valid(GenerateKeySerializer, request.query_params.dict())
         user_id, life = fields["user_id"], fields.get("expires_in")
         caller = principal_in(request)

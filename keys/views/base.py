@@ -30,11 +30,13 @@ from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.views.authentication import principal_in, user_in
 from keys.views.invalid_calls import report_invalid_call
 from keys.views.refusals import RecordingView
-from keys.views.request_check import check_request
+from keys.views.request_check import check_request, declared
 from vertex.auth import IsAdmin, IsUser
 from vertex.door import prefers_async
 from vertex.errors import RETRY_AFTER, ApiError
+from vertex.openapi import IDEMPOTENCY_KEY
 from vertex.requests import request_id
+from vertex.retry_advice import NEW_KEY, SAME_KEY, with_advice
 
 M = TypeVar("M", bound=Model | dict[str, Any])
 
@@ -53,6 +55,18 @@ class ApiView(RecordingView):
         """Check the permissions, and then the parts of the request that the view doesn't read."""
         super().initial(request, *args, **kwargs)
         check_request(self, request)
+
+    def finalize_response(self, request: Request, response: Response, *args: Any, **kwargs: Any) -> Response:
+        """Advise a retry with the same Idempotency-Key, unless the error already says which key to use."""
+        if "HTTP_IDEMPOTENCY_KEY" in request.META and request.method in self.allowed_methods:
+            headers = declared(type(self), str(request.method)).headers  # type: ignore[arg-type]  # it is hashable
+            if IDEMPOTENCY_KEY.name in headers:
+                response.data = self.with_retry_advice(response.data)
+        return super().finalize_response(request, response, *args, **kwargs)
+
+    def with_retry_advice(self, body: Any) -> Any:
+        """Return the response body for a request that has an Idempotency-Key."""
+        return with_advice(body, SAME_KEY)
 
 
 class AdminView(ApiView):
@@ -138,7 +152,22 @@ def perform_call(
     """
     preference = preference_in(request)
     call = _call_in(request, action, replace(preference, respond_async=True) if at_once else preference)
-    return _response(performing.perform(call, start=start, cancel=cancel, unfinished=unfinished, answer_key=answer_key))
+    try:
+        answer = performing.perform(call, start=start, cancel=cancel, unfinished=unfinished, answer_key=answer_key)
+    except ApiError as error:  # it can be stored too, such as a room's refusal
+        error.message = _advise_new_key(call, error.body, error.status)["err_msg"]
+        raise
+    if isinstance(answer, Answer):
+        answer = replace(answer, body=_advise_new_key(call, answer.body, answer.status))
+    return _response(answer)
+
+
+def _advise_new_key(call: Call, body: Any, status: int) -> Any:
+    """Return a response body whose errors advise a new Idempotency-Key, if the call's key would only replay them."""
+    if call.idempotency_key is None or status in (429, 503):  # these are never replayed
+        return body
+    advised = with_advice(body, NEW_KEY)
+    return advised if advised != body and operations.is_replayed(call, body) else body
 
 
 def run_call_now(request: Request, *, action: str, make: performing.Make) -> Response:

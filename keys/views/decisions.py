@@ -124,7 +124,8 @@ class DecisionView(ApiView):
     @refuses("not_found")
     @extend_schema(responses=DecisionDetailAnswer)
     def get(self, request: Request, decision_id: str) -> Response:
-        """Get a decision. If a call waits for it, repeat the call once the decision is `taken`."""
+        """Get a decision. If a call waits for it, retry that once the decision is `taken`, with the same
+        `Idempotency-Key` unless its error asks for a new one."""
         return Response(decision_answer(request, _found(request, decision_id)))
 
 

@@ -126,7 +126,7 @@ class OperatorBackup(OperatorDecision):
     @extend_schema(request=DecisionSerializer, parameters=[IDEMPOTENCY_KEY], responses={200: BackupAnswer})
     def post(self, request: Request, key_id: str) -> Response:
         """Back up any user's share as an operator. If two operators must decide, the first call proposes it, and is
-        refused with a `decision_id`. Repeat it after the approval.
+        refused with a `decision_id`. After the approval, retry with the same `Idempotency-Key`.
 
         It needs `VERTEX_BACKUP=encrypted`, but no grant `allows`. The call is never asynchronous, and a retry with its
         `Idempotency-Key` is answered without the backup.

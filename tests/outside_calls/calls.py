@@ -132,6 +132,7 @@ class Call:
                 self.check_error(vertex, response.json())
             if response.status_code != 503:
                 return response
+            assert "new Idempotency-Key" not in response.json()["err_msg"]
             is_operation = not route.startswith(("GET ", "POST /decisions/"))
             if is_operation and not vertex.rows("SELECT FROM keys_operation WHERE idempotency_key = %s", key):
                 self._freed[vertex] |= set(vertex.values("SELECT id FROM keys_protocolsession WHERE round = 0"))
@@ -252,6 +253,7 @@ class Payment(Call):
             self.check_error(self.a, error)
             assert error["err_type"] in ("not_ready", "may_be_signed"), f"the payment fails: {error}"
             assert error.get("advice", "repeat") == "repeat", f"the wallet must not repeat: {error}"
+            assert "same Idempotency-Key" in error["err_msg"]
             may_end = time.time() - begun > WALLETS_PATIENCE - 2 or self.fault.call.text.startswith("node")
             assert may_end or not self.a.rows(_STORED), f"the call is stored, but gets the error {error}"
             if "nothing was signed" in error["err_msg"]:

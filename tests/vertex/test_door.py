@@ -192,6 +192,8 @@ async def test_calls_that_do_not_wait_pass_while_all_places_are_taken(web, alice
         refused = await web.send(*SIGN, authorization=alice.token)
         assert (refused.error, refused.headers["Retry-After"]) == ((503, "not_ready"), "2")
         assert "busy" in refused.json["err_msg"]
+        keyed = await web.send(*SIGN, authorization=alice.token, idempotency_key="k")
+        assert "same Idempotency-Key" in keyed.json["err_msg"]
         assert (await web.send(*SIGN, authorization=alice.token, prefer="respond-async")).error == usual.error
         assert (await web.send(*READ, authorization=alice.token)).status == 200
 

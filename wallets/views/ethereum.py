@@ -84,6 +84,10 @@ class JsonRpcView(UserView):
         answers = json_rpc.refuse(_parsed(request.body), error)
         return with_err_type(JsonResponse(answers, safe=False, headers=error.headers), error.err_type)
 
+    def with_retry_advice(self, body: Any) -> Any:
+        """Handle both forms of errors, because those before authentication are not JSON-RPC."""
+        return json_rpc.with_retry_advice(body) if self._is_authenticated else super().with_retry_advice(body)
+
     def perform_authentication(self, request: Request) -> None:
         super().perform_authentication(request)
         self._is_authenticated = True

@@ -368,4 +368,3 @@ def test_batch_expires_with_its_parts(batch_with_parts: tuple[Operation, list[Op
     assert operations.end_overdue() == 2
     operation.refresh_from_db()
     assert result_types(operation.result) == ["Signature", "not_ready", "not_ready"]
-    assert operation.result[1]["Error"]["err_msg"].endswith("send this request with a new one")

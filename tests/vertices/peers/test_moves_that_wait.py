@@ -49,7 +49,7 @@ def test_key_moves_without_a_leaver_that_has_rejected(users: Users, key: Wallet)
     call.decide("c", "reject")
     error = call.error()
     assert (error["err_type"], outcomes(error)["c"]) == ("policy_validation_failed", "rejected")
-    assert error["err_msg"].endswith("To go on without c, repeat the call and name it in `absent`")
+    assert "To go on without c, repeat the call and name it in `absent`" in error["err_msg"]
     call.until_ended()
     assert (call.attempts(), users.states(key.public_key)) == (0, UNMOVED)
 

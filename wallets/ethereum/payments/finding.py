@@ -172,4 +172,5 @@ class Payer:
 
 
 def _key_is_taken() -> ApiError:
-    return ApiError("bad_request_params", "this Idempotency-Key was used for another payment; choose a new one")
+    advice = "retry that one unchanged with the same Idempotency-Key, and use a new one only for a separate payment"
+    return ApiError("bad_request_params", f"this Idempotency-Key was used for another payment; {advice}")

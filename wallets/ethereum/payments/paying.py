@@ -69,7 +69,8 @@ def _begin(chain: ChainClient, payment: Payment, request: TransactionRequest) ->
     if payment.message is None:
         if payment.nonce != request.nonce:
             text = (
-                f"the equal payment that had nonce {request.nonce} has given it back: repeat that one, without a nonce"
+                f"the equal payment that had nonce {request.nonce} has given it back: repeat that one, without a "
+                "nonce, and with the same Idempotency-Key that it had, if any"
             )
             raise ApiError("executor_result", f"nothing was signed: {text}")
         if (mined := (yield from outcomes.forgotten_hash(chain, payment, request))) is not None:

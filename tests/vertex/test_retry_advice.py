@@ -1,0 +1,108 @@
+"""An error that advises a retry names the Idempotency-Key to use, and following that advice works."""
+
+from typing import Any
+from unittest.mock import Mock
+
+import pytest
+
+from keys.models import Operation
+from keys.sessions.signing_requests import may_be_signed
+from keys.users import api_key_create
+from relay.client import RelayRefused
+from tests.api import Api
+from tests.life import Vertex
+from tests.wallets.cases import ONCE
+from tests.wallets.scene import PAYMENT, URL, Scene, scene
+from vertex.errors import ApiError
+from vertex.retry_advice import NEW_KEY, SAME_ARRAY, SAME_KEY
+
+__all__ = ["scene"]
+
+SIGN = "POST /ecdsa/sign"
+LOST = ApiError("executor_result", "the worker was lost; repeat the call")
+OUTAGE = ApiError("not_ready", "the relay is down")
+# For each case: how signing fails, and the advice of a signing route.
+FAILURES = {
+    "outage": (OUTAGE, SAME_KEY),
+    "missing approval": (ApiError("policy_validation_failed", "repeat it afterwards", retry_after=1), SAME_KEY),
+    "lost worker": (LOST, NEW_KEY),
+    "fault in a worker": (ApiError("internal_problem", "an internal error occurred"), NEW_KEY),
+    "withheld signature": (may_be_signed(["00"], "beta did not finish"), NEW_KEY),
+}
+
+
+def to_sign(scene: Scene) -> dict[str, Any]:
+    return {"key_id": str(scene.key.id), "msg": b"\x19hello".hex(), "hash_algo": "keccak256"}
+
+
+@pytest.mark.parametrize(("failure", "advice"), FAILURES.values(), ids=FAILURES)
+def test_signing_route_advises_a_new_key_only_if_the_same_one_replays_the_error(
+    scene: Scene, failure: ApiError, advice: str
+) -> None:
+    scene.local_failures = [failure]
+    error = scene.api.call(SIGN, to_sign(scene), idempotency_key="k").json()
+    assert error["err_msg"] == f"{failure.message}. {advice}"
+    assert scene.api.call(f"GET /operations/{Operation.objects.get().id}").json()["error"] == error
+    retry = scene.api.call(SIGN, to_sign(scene), idempotency_key="k")
+    if advice == NEW_KEY:
+        assert retry.json() == error
+        retry = scene.api.call(SIGN, to_sign(scene), idempotency_key="new")
+    assert retry.status_code == 200
+
+
+@pytest.mark.parametrize("case", FAILURES)
+def test_payment_always_advises_the_same_key_and_is_paid_once(scene: Scene, case: str) -> None:
+    scene.local_failures = [FAILURES[case][0]]
+    scene.pay("k")
+    assert scene.error["message"].endswith(SAME_KEY)
+    assert scene.pay("k") == scene.mined[0].hash
+    scene.work()
+    assert scene.paid() == ONCE
+
+
+def test_payment_in_an_array_is_retried_with_the_whole_array(scene: Scene) -> None:
+    scene.local_failures = [None, "withheld"]
+    calls = [{"id": number, "method": "eth_sendTransaction", "params": [PAYMENT]} for number in range(2)]
+    assert scene.api.call(URL, calls, idempotency_key="k").json()[1]["error"]["message"].endswith(SAME_ARRAY)
+    hashes = [reply["result"] for reply in scene.api.call(URL, calls, idempotency_key="k").json()]
+    assert hashes == [transaction.hash for transaction in scene.mined]
+
+
+def test_call_in_progress_advises_the_same_key(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("peers.views.signing.end_overdue_call", lambda operation_id: None)
+    scene.local_failures = ["slow"]
+    error = scene.api.call(SIGN, to_sign(scene), idempotency_key="k", prefer="wait=1").json()
+    assert error["err_msg"].endswith(SAME_KEY)
+    scene.finish_slow()
+    assert scene.api.call(SIGN, to_sign(scene), idempotency_key="k").status_code == 200
+
+
+def test_failed_request_of_a_finished_batch_needs_a_new_key(scene: Scene) -> None:
+    scene.local_failures = [None, OUTAGE]
+    body = {"sign_requests": [to_sign(scene), to_sign(scene) | {"msg": "1900"}]}
+    first, second = (scene.api.call("POST /ecdsa/batch-sign", body, idempotency_key="k").json() for _ in range(2))
+    assert first[1]["Error"]["err_msg"].endswith(NEW_KEY)
+    assert first == second
+
+
+@pytest.mark.django_db(transaction=True)
+def test_used_room_needs_a_new_key(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    a, b = (vertex.party(name) for name in "ab")
+    caller = Api(api_key_create(user_id=a.user.id, actor="admin")[1])
+    body = {"key_id": str(a.key_id), "num_parties": 2, "threshold": 2, "others_keygen_ids": [b.keygen_id]}
+
+    def keygen(key: str) -> Any:
+        room = {"room_uuid": vertex.room(2)}
+        return caller.call("POST /ecdsa/keygen", body | room, idempotency_key=key, prefer="respond-async")
+
+    with monkeypatch.context() as patch:
+        patch.setattr(vertex.relay, "join", Mock(side_effect=RelayRefused("room_used", "used")))
+        assert keygen("k").json()["err_msg"].endswith(f"a new room. {NEW_KEY}")
+    assert [keygen(key).status_code for key in ("k", "new")] == [400, 202]
+
+
+def test_request_without_a_key_is_not_told_to_use_one(scene: Scene) -> None:
+    scene.local_failures = [LOST, LOST]
+    assert scene.api.call(SIGN, to_sign(scene)).json() == LOST.body
+    scene.pay()
+    assert scene.error["data"] == LOST.body
