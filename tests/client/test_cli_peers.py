@@ -139,6 +139,10 @@ FAILURES = {
             "→ repeat the command",
         ],
     ),
+    "the key is free again": (
+        error("policy_validation_failed", err_msg="To retry, use the same Idempotency-Key", decision_id="M"),
+        ["→ this vertex's operators must approve", "→ repeat the command with the same --idempotency-key"],
+    ),
     "no quorum": (
         error("executor_result", peers=[{"name": "b", "outcome": "silent"}, {"name": "c", "outcome": "clock"}]),
         ["  b did not answer: ask its", "  c refused, because the two clocks differ: correct", "→ nothing was signed"],

@@ -18,10 +18,10 @@ class VertexError(Exception):
     * `status`: the HTTP status, or 0 if there was no answer.
     * `request_id`: the id by which the vertices' logs name the call. Tracebacks show it.
     * `decision_id`: the id of the decision that operators must take first.
-    * `digests`: hashes (hex) of messages for which another party may already have a signature. Repeat the call with
-      exactly these messages, and sign no others in their place.
+    * `digests`: hashes (hex) of messages for which another party may already have a signature. Retry exactly these
+      messages, with the same `idempotency_key` unless `err_msg` asks for a new one. Sign no others in their place.
     * `peers`: what each peer did, if a call through one vertex has failed.
-    * `idempotency_key`: the call's Idempotency-Key. If the answer was lost, repeat the call with it to get the outcome.
+    * `idempotency_key`: the call's Idempotency-Key. If the answer was lost, retry with the same one to get the outcome.
     """
 
     def __init__(
@@ -70,7 +70,7 @@ class BadAnswer(VertexError):
 class StillPending(TimeoutError):
     """A call that goes on at the vertex after the client's wait for it has ended.
 
-    To wait again, repeat the same call with `idempotency_key`. Sign nothing in its place."""
+    To wait again, repeat the call with the same `idempotency_key`. Sign nothing in its place."""
 
     def __init__(self, message: str, operation_id: str = "", idempotency_key: str | None = None) -> None:
         super().__init__(message)

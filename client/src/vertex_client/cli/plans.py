@@ -23,7 +23,7 @@ from vertex_client.vertex import Vertex
 from vertex_input.values import items
 
 STEPS = NEXT_STEPS | {
-    "executor_result": "once the cause is removed, repeat the command",
+    "executor_result": "once the cause is removed, repeat the command, with a new --idempotency-key if you gave one",
     "reshare_conflict": "`vertex-client moves` and `vertex-client status` show what is open: wait for it, or end it",
 }
 TOO_OLD = "this vertex is too old to ask peers for this: upgrade it, or add the other vertices to the configuration"

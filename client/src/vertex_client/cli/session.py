@@ -136,7 +136,7 @@ Wait = Annotated[
     float | None, typer.Option(help="Wait this long for approvals: 90, or 2h", parser=parse_seconds, metavar="TIME")
 ]
 IdempotencyKey = Annotated[
-    str | None, typer.Option(help="A name for this call. A repetition with it gets the same outcome")
+    str | None, typer.Option(help="A name for this call. A retry with the same name gets its outcome")
 ]
 Yes = Annotated[bool, typer.Option("--yes", help="Don't ask")]
 Reason = Annotated[str | None, typer.Option(help="The reason, for the event log")]

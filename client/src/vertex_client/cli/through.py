@@ -266,7 +266,8 @@ def _steps(error: VertexError, idempotency_key: str | None, *, waited: bool) -> 
 
     If the call has `waited`, its end has withdrawn its decisions, so no operator can approve them.
     """
-    again = "repeat the command" + ("" if idempotency_key is None else " with a new --idempotency-key")
+    which = "the same" if "same Idempotency-Key" in error.err_msg else "a new"
+    again = "repeat the command" + ("" if idempotency_key is None else f" with {which} --idempotency-key")
     if error.err_msg.startswith("cancelled by"):
         return [f"nothing was signed: if you still want the signature, {again}"]
     needs_approval = error.decision_id or any(peer.outcome == "approval" for peer in error.peers)
