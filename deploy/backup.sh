@@ -106,6 +106,7 @@ restore() { # [TIME]
         [[ -z ${1:-} ]] || echo "recovery_target_action = promote"
     } >>"$new/postgresql.auto.conf"
     touch "$new/recovery.signal"
+    chown postgres:postgres "${data%/*}" # on a new volume, mkdir has just created it for root only
     chown -R postgres:postgres "$new"
     chmod 0700 "$new"
     for each in /backup/*/whole/*Z; do # this restore undoes newer copies, so no later restore may use them

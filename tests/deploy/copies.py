@@ -141,10 +141,10 @@ class Backup:
         until(lambda: ask(self.postgres, stored), True)
 
     def lose_database(self) -> None:
-        """Crash PostgreSQL, delete its data, and stop the service."""
+        """Crash PostgreSQL, stop the service, and delete the data with its parent folder, which a new volume lacks."""
         self.postgres.abandon()
         self.stop()
-        shutil.rmtree(self.data)
+        shutil.rmtree(self.data.parent)
 
     def restore(self, *time: str) -> None:
         """Restore the database, start PostgreSQL, and wait for the end of its recovery."""

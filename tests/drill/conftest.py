@@ -7,7 +7,7 @@ from tests.image.conftest import COMPANIES, companies, directory, image, relay
 __all__ = ["companies", "directory", "image", "relay"]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def names() -> tuple[str, ...]:
     """The names of all companies that are installed."""
     return COMPANIES

@@ -12,11 +12,10 @@ from tests.image.installation import Installation, until_holds
 
 
 class Database:
-    """PostgreSQL and its backup service, without the other services of a vertex."""
+    """An installation's PostgreSQL and its backup service."""
 
     def __init__(self, installation: Installation) -> None:
         self._installation = installation
-        installation.compose("up", "--detach", "postgres", "backup")
         until_holds(self._answers)
 
     def run(self, statement: str) -> str:
@@ -75,6 +74,7 @@ def database(image: None, tmp_path: Path) -> Iterator[Database]:
     call(*init, "vertex", "lost", "--name", "lost", "--url", url, "--relay", "relay/vertices/lost.json", *people)
     installation = Installation(tmp_path / "lost")
     try:
+        installation.compose("up", "--detach", "postgres", "backup")
         yield Database(installation)
     finally:
         installation.remove()
