@@ -58,6 +58,7 @@ RELEASES = (
     Release("15820cbd", dialect="Decisions", protocol=2, has_peers=False, **_BEFORE_0_3),
     Release("c41db5d5", dialect="Decisions", protocol=2, **_BEFORE_0_3),
     Release("5fced2a8", dialect="Decisions", protocol=2),
+    Release("828711d7", dialect="Decisions", protocol=2),
 )
 
 
