@@ -7,10 +7,11 @@ from pathlib import Path
 from typing import Any
 
 import relay.settings
-from deploy.compose_files import read_env, read_yaml
+from deploy.compose_files import read_yaml
 from deploy.first_release import OVERRIDE, PROCESSES, environment_of, load_compose, merge
 from deploy.questions import InvalidAnswer
 from vertex import environment, variables
+from vertex_input.env_files import UnclearValue, read_env
 from vertex_input.files import read_text
 from vertex_input.kinds import authority_file, certificate_file
 from vertex_input.values import unquoted
@@ -45,7 +46,7 @@ def installation(directory: Path, compose_file: str) -> list[str]:
             for name, service in compose["services"].items()
             if name in SERVICES
         }
-    except InvalidAnswer as error:  # compose reads more forms, and takes variables from the shell too
+    except (InvalidAnswer, UnclearValue) as error:  # compose reads more forms, and the shell's variables too
         return [f"The settings were not checked, because {error}."]
     found = services(environments, _mounted(compose, directory))
     refuse([problem for _, problem in found.problems])

@@ -1,4 +1,4 @@
-"""Compose files, their variables, and files such as `.env`, read as Docker Compose reads them."""
+"""Compose files and their variables, read as Docker Compose reads them."""
 
 import re
 from collections.abc import Callable, Mapping
@@ -6,17 +6,7 @@ from typing import Any
 
 import yaml
 
-from deploy.questions import InvalidAnswer
-
-_LINE = re.compile(
-    r"""(?:export\s+)?(?P<name>[A-Za-z_]\w*)\s*=
-    (?: \s*'(?P<single>[^']*)'\s* | \s*"(?P<double>[^"\\]*)"\s* | (?P<bare>(?!\s*['"]).*?)(?=\s\#|$)\s* )
-    (?:\#.*)?""",
-    re.VERBOSE,
-)
-_VARIABLE = re.compile(
-    r"\$(?:(?P<dollar>\$)|(?P<plain>[A-Za-z_]\w*)|\{(?P<name>\w+)(?:(?P<colon>:?)(?P<kind>[-?])(?P<word>[^${}]*))?\}|\{)"
-)
+from vertex_input.env_files import expand
 
 
 class _Loader(yaml.CSafeLoader):
@@ -34,34 +24,9 @@ def read_yaml(text: str) -> Any:
     return yaml.load(text, _Loader)  # noqa: S506  it is a safe loader
 
 
-def read_env(text: str, file: str, known: Mapping[str, str] | None = None) -> dict[str, str]:
-    """Return the variables in the text of a file. Raise InvalidAnswer for a line whose value is not certain.
-
-    The values can name earlier variables of the file, and `known` ones.
-    """
-    variables: dict[str, str] = {}
-    for number, line in enumerate(map(str.strip, text.splitlines()), start=1):
-        if not line or line.startswith("#"):
-            continue
-        found = _LINE.fullmatch(line)
-        if found is None:
-            raise InvalidAnswer(f"line {number} of {file} can't be read: write it as NAME='value'")
-        if found["single"] is not None:
-            variables[found["name"]] = found["single"]
-            continue
-        try:
-            value = found["double"] or (found["bare"] or "").strip()
-            variables[found["name"]] = _substitute(value, {**variables, **(known or {})})
-        except InvalidAnswer:  # its message would show the part of a secret that follows a `$`
-            raise InvalidAnswer(
-                f"line {number} of {file} has a $ that names no known variable: write it as NAME='value'"
-            ) from None
-    return variables
-
-
 def substitute(document: Any, variables: Mapping[str, str]) -> Any:
-    """Replace `${NAME}` in all values of a compose file. Raise InvalidAnswer if a variable has no value or default."""
-    return _map_texts(document, lambda text: _substitute(text, variables))
+    """Replace `${NAME}` in all values of a compose file. Raise UnclearValue if a variable has no value or default."""
+    return _map_texts(document, lambda text: expand(text, variables))
 
 
 def escape(document: Any) -> Any:
@@ -75,20 +40,3 @@ def _map_texts(document: Any, change: Callable[[str], str]) -> Any:
     if isinstance(document, list):
         return [_map_texts(value, change) for value in document]
     return change(document) if isinstance(document, str) else document
-
-
-def _substitute(text: str, variables: Mapping[str, str]) -> str:
-    def value_of(found: re.Match[str]) -> str:
-        if found["dollar"]:
-            return "$"
-        name = found["plain"] or found["name"]
-        if name is None:
-            raise InvalidAnswer("a variable has an unusual form: write it as ${NAME} or ${NAME:-default}")
-        if name in variables and (variables[name] or not found["colon"]):
-            return variables[name]
-        if found["kind"] == "-":
-            return found["word"]
-        # Compose may have taken the value from the shell, so an empty one would be a guess.
-        raise InvalidAnswer(f"{name} has no value in .env: add the one with which the installation runs")
-
-    return _VARIABLE.sub(value_of, text)

@@ -12,13 +12,14 @@ from urllib.parse import unquote, urlsplit
 import yaml
 
 from deploy import check
-from deploy.compose_files import escape, read_env, read_yaml
+from deploy.compose_files import escape, read_yaml
 from deploy.credentials import new_secret, postgres_password
 from deploy.directory import PACKAGES, env_file
 from deploy.first_release import OVERRIDE, PROCESSES, FirstRelease
 from deploy.questions import host_of, url
 from deploy.vertex import server_files
 from vertex.variables import MIN_SECRET
+from vertex_input.env_files import read_env
 
 # The settings that are now files in secrets/, each with the service from which it is taken.
 SECRETS = {

@@ -9,11 +9,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
-from deploy.compose_files import read_env
 from deploy.credentials import redis_user, self_signed
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
 from vertex_input import values
+from vertex_input.env_files import read_env
 from vertex_input.files import read_text
 
 PACKAGES = Path(__file__).resolve().parent.parent  # a checkout, or site-packages

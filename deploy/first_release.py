@@ -8,9 +8,10 @@ from typing import Any
 
 import yaml
 
-from deploy.compose_files import read_env, read_yaml, substitute
+from deploy.compose_files import read_yaml, substitute
 from deploy.directory import PACKAGES
 from deploy.questions import InvalidAnswer
+from vertex_input.env_files import read_env
 from vertex_input.files import read_text
 
 OVERRIDE = "compose.override.yaml"
@@ -47,7 +48,7 @@ def is_first_release(directory: Path) -> bool:
 
 
 def read(originals: Path, directory: Path) -> FirstRelease:
-    """Read the FILES in `originals`, and the files in `directory` that they name. Raise InvalidAnswer if that fails."""
+    """Read the FILES in `originals`, and the files in `directory` that they name. Raise InputError if that fails."""
     variables = read_env(read_text(originals / ".env"), ".env")
     compose = _compose(originals)
     others = [name for name in _OTHER_OVERRIDES if (directory / name).exists()]

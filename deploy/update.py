@@ -13,7 +13,7 @@ from pathlib import Path
 from cryptography import x509
 
 from deploy import check, first_release, relay, vertex
-from deploy.compose_files import read_env, read_yaml
+from deploy.compose_files import read_yaml
 from deploy.conversion import convert
 from deploy.credentials import new_secret, self_signed
 from deploy.directory import (
@@ -30,6 +30,7 @@ from deploy.directory import (
 )
 from deploy.questions import InvalidAnswer, host_of
 from vertex.version import VERSION
+from vertex_input.env_files import read_env
 from vertex_input.files import read_bytes, read_text
 from vertex_input.kinds import certificates
 

@@ -10,12 +10,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from deploy import questions
-from deploy.compose_files import read_env
 from deploy.directory import check_format, locked, put, with_variables
 from deploy.first_release import OVERRIDE
 from deploy.questions import InvalidAnswer, RelayAccess
 from vertex_input import values
 from vertex_input.addresses import keys_by_host
+from vertex_input.env_files import read_env
 from vertex_input.errors import InputError
 from vertex_input.files import read_text
 from vertex_input.kinds import RELAY_LABEL, certificates, certificates_by_relay, relay_name

@@ -81,11 +81,13 @@ def _failed(check: str, error: Exception) -> Fault:
 
 def _settings() -> Iterator[Fault]:
     url = httpx.URL(settings.VERTEX_PUBLIC_URL)
-    if url.scheme != "https" or settings.INSECURE_HTTP:
+    if not settings.VERTEX_PUBLIC_URL:
+        yield Fault("VERTEX_PUBLIC_URL is not set", "set it to the https:// address at which callers reach this vertex")
+    elif url.scheme != "https" or settings.INSECURE_HTTP:
         yield Fault(
             "callers reach this vertex without TLS", "set VERTEX_PUBLIC_URL to https://…, and no VERTEX_INSECURE_HTTP"
         )
-    if not validate_host(url.host, settings.ALLOWED_HOSTS):
+    if url.host and not validate_host(url.host, settings.ALLOWED_HOSTS):
         yield Fault(f"calls to {url.host} are refused", "add this host to VERTEX_ALLOWED_HOSTS")
     if settings.DEBUG:
         yield Fault("error pages show the vertex's memory", "remove VERTEX_DEBUG")
@@ -140,6 +142,9 @@ def _processes() -> Iterator[Fault]:
     for process in ("worker", "listen"):
         if not liveness.alive(process):
             yield Fault(f"no {process} runs", f"start the service `{process}`, and read its log if it ends again")
+    if liveness.alive("worker"):
+        for queue in liveness.unserved_queues():
+            yield Fault(f"no worker serves the `{queue}` queue", f"start a worker without -Q, or add {queue} to its -Q")
     if fault := liveness.keystore_fault():
         yield Fault(f"a worker can't use its keystore: {fault}", "do as this says, or see docs/run/keystore.md")
     if fault := liveness.keystore_fault("write-fault"):
@@ -154,14 +159,14 @@ def _processes() -> Iterator[Fault]:
         )
 
 
-def _is_local() -> bool:
-    """Return whether the public URL names localhost. In a container, that is not the host that callers reach."""
-    return httpx.URL(settings.VERTEX_PUBLIC_URL).host == "localhost"
+def _has_no_address() -> bool:
+    """Return whether the public URL is missing or names localhost, which in a container is not the callers' host."""
+    return httpx.URL(settings.VERTEX_PUBLIC_URL).host in ("", "localhost")
 
 
 def _address() -> Iterator[Fault]:
     url = httpx.URL(settings.VERTEX_PUBLIC_URL)
-    if _is_local():
+    if _has_no_address():
         return
     # API clients verify the certificate themselves. So this only checks that the address reaches this vertex, and that
     # the certificate does not expire soon.
@@ -271,7 +276,7 @@ UNCHECKED: dict[str, tuple[Callable[[], bool], str]] = {
         "The service `backup` is not in use: check your own backups",
     ),
     "clocks": (has_unread_clocks, "A server doesn't show its time. The other clocks agree"),
-    "address": (_is_local, "VERTEX_PUBLIC_URL names localhost"),
+    "address": (_has_no_address, "VERTEX_PUBLIC_URL names localhost or no host"),
     "certificates": (lambda: not has_servers(), "No webhook, rule server or OpenID provider is in use"),
     "chains": (lambda: not settings.VERTEX_ETHEREUM_NODES, "VERTEX_ETHEREUM_NODES names no node"),
     "siem": (lambda: siem.backlog() is None, "No SIEM is in use"),

@@ -32,6 +32,18 @@ def _relay() -> bool:
     return True
 
 
+class UnservedQueues(Exception):
+    """Workers are running, but none of them serves these queues."""
+
+
+def _worker() -> bool:
+    if not liveness.alive("worker"):
+        return False
+    if queues := liveness.unserved_queues():
+        raise UnservedQueues(f"none serves the {' or '.join(queues)} queue")
+    return True
+
+
 def _keystore() -> bool:
     if fault := liveness.keystore_fault():
         raise RuntimeError(fault)
@@ -43,7 +55,7 @@ CHECKS: dict[str, Callable[[], bool]] = {
     "redis": _redis,
     "relay": _relay,
     "reconciled": liveness.reconciled,
-    "worker": lambda: liveness.alive("worker"),
+    "worker": _worker,
     "listen": lambda: liveness.alive("listen"),
     "keystore": _keystore,
 }
@@ -100,6 +112,8 @@ def _failure(name: str, check: Callable[[], bool]) -> tuple[str, str] | None:
         return None if check() else (name, "no heartbeat")
     except relay_check.NoRelayWorks as error:
         return f"{name} (too old: upgrade it)" if error.too_old else name, str(error)
+    except UnservedQueues as error:
+        return f"{name} ({error})", str(error)
     except Exception as error:
         return name, f"{type(error).__name__}: {error}"
 
@@ -128,7 +142,7 @@ class Ready(Probe):
     @extend_schema(responses=Text("status"), auth=[])
     def get(self, request: Request) -> Response:
         """Return 200 while the vertex is ready. That needs a database and a Redis that accept changes, a working relay,
-        reconciliation, the heartbeats of a worker and of `listen`, and a keystore that answers the workers."""
+        reconciliation, a worker for each required queue, `listen`, and a keystore that answers the workers."""
         if missing := readiness.failing():
             raise ApiError("not_ready", f"not ready: {', '.join(missing)}")
         return Response({"status": "ready"})

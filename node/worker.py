@@ -62,8 +62,9 @@ def _prepare() -> None:
 
 
 @worker_ready.connect
-def _worker_ready(**kwargs: Any) -> None:
-    liveness.start_heartbeat("worker")
+def _worker_ready(sender: Any, **kwargs: Any) -> None:
+    queues = [name for name in settings.CELERY_TASK_QUEUES if name in sender.app.amqp.queues.consume_from]
+    liveness.start_heartbeat("worker", queues)
     metrics.counts.start("worker")
     keeper = MarkKeeper()
     Thread(target=keeper.run, name="mark", daemon=True).start()

@@ -14,6 +14,9 @@ from celery.worker import consumer
 from django.conf import settings
 from django.db import transaction
 
+from vertex import celery_command
+
+celery_command.prepare()
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
 
 RECONNECT_AFTER = 1.0  # seconds

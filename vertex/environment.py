@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Iterator, Mapping
 
+from vertex import dotenv
 from vertex.chain_settings import is_exposed
 from vertex.variables import SETTINGS
 from vertex_input.environment import LITERAL, Environment, one_line
@@ -26,7 +27,7 @@ def load(variables: Mapping[str, str]) -> Environment:
     """Return the settings of this process. Raise UnusableSettings, which names all problems, if there is one."""
     env = read(variables)
     if env.problems:
-        raise UnusableSettings(env.report())
+        raise UnusableSettings(env.report() + dotenv.advice())
     for warning in env.warnings:
         logging.getLogger(__name__).warning(warning)
     return env

@@ -2,7 +2,7 @@
 
 import threading
 import time
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import lru_cache
 from typing import Literal
@@ -22,6 +22,7 @@ BEAT_EVERY = 0.5  # seconds between two heartbeats
 LATE = 1.5  # seconds without a heartbeat after which a process may have missed a peer's answer
 _LISTED = b"listed"  # a member of the set of uncompared parties, because Redis has no empty sets
 ALIVE_FOR = 15  # seconds without a heartbeat after which a process counts as dead
+REQUIRED_QUEUES = ("sign", "protocol", "life")  # without a worker for `webhooks`, its tasks go to `life`
 FAULT_FOR = 40  # seconds; a worker repeats the fault of its keystore sooner
 KeystoreFault = Literal["fault", "write-fault"]  # the keystore can't be used at all, or only can't be written
 
@@ -50,10 +51,10 @@ def _name(what: str) -> str:
     return f"{settings.VERTEX_NAME}:{what}"
 
 
-def send_heartbeat(process: str) -> None:
-    """Record that a process (`worker`, `listen`, or a worker for `webhooks`) is alive."""
-    name = _name(f"heartbeat:{process}")
-    left, _ = redis_commands.send(("PTTL", name), ("SET", name, str(time.time()), "EX", ALIVE_FOR))
+def send_heartbeat(process: str, queues: Collection[str] = ()) -> None:
+    """Record that a process (`worker` or `listen`) is alive, and that it serves these queues."""
+    beats = [("SET", _name(f"heartbeat:{name}"), str(time.time()), "EX", ALIVE_FOR) for name in (process, *queues)]
+    left, *_ = redis_commands.send(("PTTL", _name(f"heartbeat:{process}")), *beats)
     if _is_late(left):
         record_interruption()
 
@@ -93,8 +94,13 @@ def require_worker() -> None:
 
 
 def alive(process: str) -> bool:
-    """Return whether a process has sent a heartbeat in the last `ALIVE_FOR` seconds."""
+    """Return whether a process, or a worker of this queue, has sent a heartbeat in the last `ALIVE_FOR` seconds."""
     return bool(connection().exists(_name(f"heartbeat:{process}")))
+
+
+def unserved_queues() -> list[str]:
+    """Return the required queues that no running worker serves."""
+    return [queue for queue in REQUIRED_QUEUES if not alive(queue)]
 
 
 def set_keystore_fault(fault: str, kind: KeystoreFault = "fault") -> None:
@@ -166,14 +172,14 @@ def compared(party: bytes) -> bool:
     return bool(done or (listed and not left))
 
 
-def start_heartbeat(process: str) -> threading.Thread:
+def start_heartbeat(process: str, queues: Collection[str] = ()) -> threading.Thread:
     """Start a daemon thread that sends heartbeats until the process ends, even if Redis is down for a while."""
 
     def run() -> None:
         while True:
             probe.touch()
             try:
-                send_heartbeat(process)
+                send_heartbeat(process, queues)
             except redis.RedisError:
                 log.exception("heartbeat_failed")
             time.sleep(BEAT_EVERY)

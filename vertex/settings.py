@@ -5,7 +5,7 @@ from pathlib import Path
 from urllib.parse import quote, urlsplit
 
 from server.tuning import collect_rarely
-from vertex import back_ends, environment, logs, postgres
+from vertex import back_ends, dotenv, environment, logs, postgres
 from vertex.rates import Rate
 from vertex.version import VERSION
 
@@ -166,6 +166,12 @@ X_FRAME_OPTIONS = "DENY"
 SECURE_HSTS_SECONDS = 0 if INSECURE_HTTP or urlsplit(VERTEX_PUBLIC_URL).hostname == "localhost" else 31_536_000
 DATA_UPLOAD_MAX_MEMORY_SIZE = VERTEX_MAX_BODY
 APPEND_SLASH = False
+SILENCED_SYSTEM_CHECKS = [
+    "security.W003",  # ConsoleCsrf is Django's CSRF middleware, but the check doesn't recognise subclasses
+    "security.W005",  # HSTS for subdomains would affect hosts that don't belong to this vertex
+    "security.W008",  # the proxy serves only HTTPS, and health probes reach `web` over plain HTTP
+    "security.W021",  # HSTS preloading applies to a whole domain, so its owner must decide
+]
 
 INSTALLED_APPS = [
     "unfold",
@@ -245,13 +251,17 @@ CELERY_TASK_ACKS_LATE = False
 CELERY_TASK_SERIALIZER = "json"
 CELERY_ACCEPT_CONTENT = ["json"]
 CELERY_TASK_DEFAULT_QUEUE = "life"
+# A worker without -Q serves all of these.
+CELERY_TASK_QUEUES = {
+    name: {"exchange": name, "routing_key": name} for name in ("life", "protocol", "sign", "webhooks")
+}
 CELERY_BROKER_CONNECTION_RETRY_ON_STARTUP = True
 CELERY_BROKER_CONNECTION_MAX_RETRIES = None
 CELERY_BROKER_CHANNEL_ERROR_RETRY = True  # otherwise a worker ends when its Redis becomes a replica
 CELERY_WORKER_CANCEL_LONG_RUNNING_TASKS_ON_CONNECTION_LOSS = True  # no effect without late acks, but False warns
 CELERY_WORKER_CONSUMER = "vertex.celery:Consumer"
 CELERY_WORKER_HIJACK_ROOT_LOGGER = False
-CELERY_WORKER_ENABLE_REMOTE_CONTROL = False
+CELERY_WORKER_ENABLE_REMOTE_CONTROL = False  # otherwise anyone with access to Redis could inspect and stop workers
 CELERY_WORKER_SEND_TASK_EVENTS = False
 # The prefix separates vertices that share a Redis server. Database numbers don't separate Redis channels.
 CELERY_BROKER_TRANSPORT_OPTIONS = {
@@ -326,7 +336,7 @@ FORMAT_MODULE_PATH = "vertex.formats"
 TIME_ZONE = "UTC"
 USE_TZ = True
 STATIC_URL = "/static/"
-_WRITABLE = BASE_DIR if (BASE_DIR / "manage.py").exists() else Path()  # never site-packages
+_WRITABLE = BASE_DIR if dotenv.is_checkout() else Path()  # never site-packages
 STATIC_ROOT = env("VERTEX_STATIC_ROOT") or str(_WRITABLE / "staticfiles")
 WHITENOISE_USE_FINDERS = True
 WHITENOISE_AUTOREFRESH = False

@@ -57,7 +57,7 @@ def _share_threads(sender: Any, **kwargs: Any) -> None:
 
 @worker_ready.connect
 def _start_runners(sender: Any, **kwargs: Any) -> None:
-    """Start the threads for signatures if the worker's option `-Q` names their queue."""
+    """Start the threads for signatures if this worker serves their queue."""
     if signature_queue.NAME in sender.app.amqp.queues.consume_from:
         turns = Turns(signature_queue.NAME, threads=sender.pool.limit)
         runners = signature_queue.SignatureReader(partial(turns.run, "sign"), threads=sender.pool.limit)

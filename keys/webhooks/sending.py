@@ -16,7 +16,6 @@ from typing import Any
 import httpx
 import structlog
 from celery import shared_task
-from celery.signals import worker_ready
 from django.db import connection, transaction
 from django.db.models import F
 from django.db.models.functions import Now
@@ -26,8 +25,8 @@ from audit import services as audit
 from keys import clock
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks import queries, signing
-from keys.webhooks.events import QUEUE, request_sending
-from vertex import certificate_faults, liveness, outbound
+from keys.webhooks.events import request_sending
+from vertex import certificate_faults, outbound
 
 log = structlog.get_logger()
 State = WebhookDelivery.State
@@ -68,12 +67,6 @@ def send_task() -> None:
                 pass
         finally:
             _senders.release()
-
-
-@worker_ready.connect
-def _announce_sender(sender: Any, **kwargs: Any) -> None:
-    if QUEUE in sender.app.amqp.queues.consume_from:
-        liveness.start_heartbeat(QUEUE)
 
 
 def schedule_due_deliveries() -> bool:

@@ -22,7 +22,6 @@ from vertex import redis_commands
 from wallets.ethereum.payments import states
 
 KINDS = ("keygen", "import", "sign", "export", "reshare", "kit")
-CELERY_QUEUES = ("life", "protocol", "sign", "webhooks")
 _UNENDED = (Reshare.State.WAITING, *Reshare.OPEN, Reshare.State.COMPLETE)
 
 
@@ -65,8 +64,8 @@ def decisions() -> Iterator[Metric]:
 def queues() -> Iterator[Metric]:
     """Yield the lengths of the workers' queues. `sign` has both Celery's tasks and the signatures."""
     prefix = settings.CELERY_BROKER_TRANSPORT_OPTIONS["global_keyprefix"]
-    answers = redis_commands.send(*(("LLEN", f"{prefix}{name}") for name in CELERY_QUEUES))
-    lengths = dict(zip(CELERY_QUEUES, answers, strict=True))
+    answers = redis_commands.send(*(("LLEN", f"{prefix}{name}") for name in settings.CELERY_TASK_QUEUES))
+    lengths = dict(zip(settings.CELERY_TASK_QUEUES, answers, strict=True))
     lengths[signature_queue.NAME] += signature_queue.length()
     yield gauges("vertex_queue_length", "Tasks that no worker has taken yet", "queue", lengths)
 

@@ -11,11 +11,10 @@ from typing import Any
 import pytest
 import yaml
 
-from deploy.compose_files import read_env
 from deploy.init import main
-from deploy.questions import InvalidAnswer
 from tests.deploy.first_release import VARIABLES, write
 from tests.deploy.test_init import read
+from vertex_input.env_files import UnclearValue, read_env
 
 SHARED = "  VERTEX_PROXIES:"  # a line in the environment of all processes
 RANDOM = {"postgres.env", "secrets/backup_password", "secrets/certificate", "secrets/certificate_key"}
@@ -237,5 +236,5 @@ def test_env_file_is_read_as_compose_reads_it(line: str, value: str) -> None:
 
 @pytest.mark.parametrize("line", ['A="a\\nb"', "A=pa$word", "A=${B:+c}", "A"])
 def test_value_that_is_not_certain_is_refused(line: str) -> None:
-    with pytest.raises(InvalidAnswer):
+    with pytest.raises(UnclearValue):
         read_env(line, ".env")

@@ -14,11 +14,11 @@ import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
 
-from deploy.compose_files import read_env
 from deploy.credentials import self_signed
 from deploy.init import main
 from tests.deploy import first_release
 from vertex.version import VERSION
+from vertex_input.env_files import read_env
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 

@@ -9,12 +9,13 @@ from pathlib import Path
 import pytest
 
 from deploy import check, directory
-from deploy.compose_files import read_env, read_yaml
+from deploy.compose_files import read_yaml
 from deploy.first_release import environment_of
 from deploy.init import main
 from tests.deploy.test_init import here, read
 from tests.deploy.test_saved_files import append, save_on_windows
 from vertex import environment
+from vertex_input.env_files import read_env
 
 __all__ = ["here"]
 

@@ -1,5 +1,6 @@
 """Tests of the management commands with files and arguments as people write them."""
 
+import io
 import json
 
 import pytest
@@ -12,6 +13,7 @@ from tests.saved import pipe_in, saved_forms
 
 pytestmark = pytest.mark.django_db
 ZOE = {"username": "zoë", "groups": ["approver"], "account": "https://id.example 1"}
+PASSWORD = "a long enough password"
 BEN = {"username": "ben", "groups": ["viewer"]}
 
 
@@ -33,6 +35,45 @@ def test_saved_file_of_operators_means_the_same(ensure, tmp_path):
     untidy = {"username": " zoe\u0308 ", "groups": ["Approver "], "account": " https://id.example  1\r"}
     (tmp_path / "operators").write_text(json.dumps([untidy]))
     assert ensure(b"", str(tmp_path / "operators")) == unchanged
+
+
+@pytest.fixture
+def type_in(monkeypatch):
+    """A function that runs `ensure_operators` in a terminal, and types these lines."""
+
+    def run(*lines):
+        terminal = io.StringIO("".join(f"{line}\n" for line in lines))
+        terminal.isatty = lambda: True
+        monkeypatch.setattr("sys.stdin", terminal)
+        monkeypatch.setattr("keys.management.commands.ensure_operators.getpass", input)
+        call_command("ensure_operators")
+        return Operator.objects.get()
+
+    return run
+
+
+@pytest.mark.parametrize(
+    ("typed", "groups"), [("", {"operator", "approver"}), ("Viewer,auditor", {"viewer", "auditor"})]
+)
+def test_prompt_creates_an_operator_and_empty_answers_change_nothing(type_in, typed, groups):
+    type_in("", "ann", typed, PASSWORD, PASSWORD)
+    ann = type_in("ann", "", "")
+    assert (ann.check_password(PASSWORD), {group.name for group in ann.groups.all()}) == (True, groups)
+    assert Event.objects.filter(action="operator.ensured").count() == 1
+
+
+@pytest.mark.parametrize(
+    ("passwords", "error"),
+    [((), "cancelled"), (("",), "needs a password"), ((PASSWORD, "other"), "don't match"), (("a", "a"), "too short")],
+)
+def test_prompt_creates_nobody_without_a_good_password(type_in, passwords, error):
+    with pytest.raises(CommandError, match=error):
+        type_in("ann", "", *passwords)
+    assert not Operator.objects.exists()
+
+
+def test_json_is_still_accepted_in_a_terminal(type_in):
+    assert type_in(*json.dumps([BEN], indent=2).splitlines()).username == "ben"
 
 
 REFUSED = {

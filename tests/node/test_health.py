@@ -1,5 +1,6 @@
 """Tests of the routes for health probes, for the version and for metrics."""
 
+import re
 from collections.abc import Callable
 from threading import Event, Thread
 from types import SimpleNamespace
@@ -10,7 +11,7 @@ import pytest
 import redis
 
 from mpc import params
-from node import health
+from node import doctor, health
 from tests.api import Api, error_of
 from vertex import liveness
 from vertex.version import VERSION
@@ -102,9 +103,31 @@ def test_real_checks_find_missing_services(db: None, settings: Any) -> None:
         liveness.connection().delete(f"{settings.VERTEX_NAME}:{name}")
     assert health.Readiness().failing() == ["relay", "reconciled", "worker", "listen"]
     liveness.set_reconciled(True)
-    liveness.send_heartbeat("worker")
+    liveness.send_heartbeat("worker", liveness.REQUIRED_QUEUES)
     liveness.send_heartbeat("listen")
     assert health.Readiness().failing() == ["relay"]
+
+
+@pytest.mark.parametrize(
+    ("workers", "unserved"),
+    [(["life"], ["sign", "protocol"]), (["sign,protocol,webhooks"], ["life"]), (["sign", "protocol,life"], [])],
+)
+def test_readiness_and_doctor_name_each_queue_without_a_worker(db, workers, unserved):
+    liveness.connection().flushdb()
+    liveness.set_reconciled(True)
+    liveness.send_heartbeat("listen")
+    for queues in workers:
+        liveness.send_heartbeat("worker", queues.split(","))
+    readiness = health.Readiness()
+    assert readiness.passing()["worker"] == (not unserved)
+    for report in (readiness.failing(), [fault.what for fault in doctor.CHECKS["processes"]()]):
+        assert re.findall("sign|protocol|life|webhooks", " ".join(report)) == unserved
+
+
+def test_doctor_reports_a_missing_public_url_once(settings):
+    settings.VERTEX_PUBLIC_URL, settings.VERTEX_TWO_PERSON = "", True
+    faults = [fault.what for name in ("settings", "address") for fault in doctor.CHECKS[name]()]
+    assert faults == ["VERTEX_PUBLIC_URL is not set"]
 
 
 def test_version_is_returned(anonymous: Api) -> None:

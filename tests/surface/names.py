@@ -82,7 +82,7 @@ def tasks(checkout: Path) -> Iterator[Line]:
     from vertex.celery import app
 
     app.loader.import_default_modules()
-    yield "queues", [app.conf.task_default_queue]
+    yield "queues", list(app.amqp.queues)
     for call in _calls(*(checkout / name for name in APPS)):
         yield "queues", _texts(*(each.value for each in call.keywords if each.arg == "queue"))
     manual = "".join(page.read_text() for page in (checkout / "docs").rglob("*.md"))

@@ -3,6 +3,8 @@
 The file has the form ``[{"username", "password", "groups": [...]}]``. The command applies all of it or nothing.
 """
 
+import sys
+from getpass import getpass
 from pathlib import Path
 from typing import Any
 
@@ -12,32 +14,58 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DataError, transaction
 
 from audit import services as audit
-from keys.accounts.operators import OperatorEntry, groups_ensure, operator_ensure
+from keys.accounts.operators import GROUPS, OperatorEntry, groups_ensure, operator_ensure
 from keys.models import Operator
 from vertex_input.inputs import STANDARD_INPUT, name_of, parse_json, read_input
 
 
 class Command(BaseCommand):
-    help = "Make the operators' groups and the operators given as JSON in a file or on standard input."
+    help = (
+        "Create or update operators, who sign in to the console. In a terminal, it asks for one operator. Otherwise it "
+        'reads JSON such as [{"username": "ann", "password": "...", "groups": ["operator", "approver"]}].'
+    )
 
     def add_arguments(self, parser: CommandParser) -> None:
-        parser.add_argument("file", type=Path, nargs="?", default=STANDARD_INPUT, help="default: standard input")
+        parser.add_argument("file", type=Path, nargs="?", help="a JSON file, or - for standard input")
         parser.add_argument("--first", action="store_true", help="do nothing if there is an operator already")
 
-    def handle(self, *args: Any, file: Path, first: bool, **options: Any) -> None:
+    def handle(self, *args: Any, file: Path | None, first: bool, **options: Any) -> None:
         groups_ensure()
         if first and Operator.objects.exists():
             return
         try:
-            entries = _read(file)
+            entries = _entries(_ask() if file is None and sys.stdin.isatty() else _read(file or STANDARD_INPUT))
             changed = _apply(entries)
+        except (EOFError, KeyboardInterrupt):
+            raise CommandError("cancelled") from None
         except ValueError as error:
             raise CommandError(f"stopped without a change; correct the input and repeat: {error}") from error
         self.stdout.write(f"{len(entries)} operators, changed: {', '.join(changed) or 'none'}")
 
 
-def _read(file: Path) -> list[OperatorEntry]:
-    data = parse_json(read_input(file), name_of(file))
+def _read(file: Path) -> object:
+    return parse_json(read_input(file), name_of(file))
+
+
+def _ask() -> object:
+    """Ask for one operator in the terminal, and return the answers in the form of the JSON input."""
+    username = ""
+    while not username:
+        username = input("Username: ").strip()
+    if username.startswith("["):  # JSON that was pasted, or piped through `ssh -t`
+        return parse_json(f"{username}\n{sys.stdin.read()}", name_of(STANDARD_INPUT))
+    operator = Operator.objects.filter(username=Operator.normalize_username(username)).first()
+    default = ", ".join(sorted(operator.groups.values_list("name", flat=True))) if operator else "operator, approver"
+    groups = input(f"Groups ({', '.join(GROUPS)}) [{default}]: ").strip() or default
+    password = getpass("New password (leave empty to keep it): " if operator else "Password: ")
+    if not (password or operator):
+        raise ValueError("a new operator needs a password")
+    if password and password != getpass("Password (again): "):
+        raise ValueError("the two passwords don't match")
+    return [{"username": username, "password": password, "groups": groups.replace(",", " ").split()}]
+
+
+def _entries(data: object) -> list[OperatorEntry]:
     try:
         entries = msgspec.convert(data, list[OperatorEntry])
     except msgspec.ValidationError as error:

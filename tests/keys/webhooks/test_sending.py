@@ -10,7 +10,6 @@ from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from email.utils import formatdate
 from typing import Any
-from unittest.mock import Mock
 
 import pytest
 from Crypto.Hash import HMAC, SHA256
@@ -407,8 +406,7 @@ def test_few_threads_wait_for_endpoints(monkeypatch: pytest.MonkeyPatch) -> None
 def test_messages_go_to_a_queue_that_a_worker_takes(monkeypatch: pytest.MonkeyPatch, queues: str, used: str) -> None:
     sent: list[str] = []
     monkeypatch.setattr(app, "send_task", lambda name, args, queue: sent.append(queue))
-    monkeypatch.setattr(liveness, "start_heartbeat", liveness.send_heartbeat)
     liveness.connection().flushdb()
-    sending._announce_sender(Mock(**{"app.amqp.queues.consume_from": queues.split(",")}))
+    liveness.send_heartbeat("worker", queues.split(","))
     sending.request_sending()
     assert sent == [used]

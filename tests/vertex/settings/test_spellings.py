@@ -114,7 +114,7 @@ def test_no_setting_bypasses_the_reader():
         f"{path.relative_to(CHECKOUT)}: {found}"
         for folder in folders
         for path in (CHECKOUT / folder).rglob("*.py")
-        if path != CHECKOUT / "vertex/command.py"  # it only replaces the settings by placeholders
+        if path not in (CHECKOUT / "vertex/command.py", CHECKOUT / "vertex/dotenv.py")  # they only fill the environment
         for found in re.findall(r"\w*\(?os\.(?:environ|getenv)[.\w]*(?:[(\[]\"\w+)?|from os import", path.read_text())
         if "DJANGO_SETTINGS_MODULE" not in found
     }

@@ -209,6 +209,7 @@ def test_process_ends_with_all_bad_variables_and_no_traceback(command, code):
     of_relay = {"RELAY_API_KEYS": "s3cr3t", "RELAY_REDIS_URL": "redis://:s3cr3t/1@h", "RELAY_MAX_BODY": "2M"}
     of_vertex = {"VERTEX_TWO_PERSON": "enabled", "DATABASE_URL": "postgresql://u:s3cr3t/1@h/v", "VERTEX_RATE": "1/M"}
     env = of_relay | of_vertex | {name: value for name, value in os.environ.items() if name.startswith("PYTHON")}
+    env["VERTEX_DOTENV"] = ""
     ended = subprocess.run([sys.executable, *command.split()], cwd=CHECKOUT, env=env, capture_output=True, text=True)
     assert ended.returncode == code
     assert [name for name in (of_relay if "relay" in command else of_vertex) if name not in ended.stderr] == []
