@@ -68,6 +68,14 @@ def lock_run_dir(run_dir: Path) -> TextIO:
     return lock
 
 
+def write_private(path: Path, text: str) -> Path:
+    """Write a file with secrets (mode 600) atomically, and return its path."""
+    descriptor, temporary = tempfile.mkstemp(dir=path.parent)  # only the owner can read it
+    with os.fdopen(descriptor, "w") as file:
+        file.write(text)
+    return Path(temporary).replace(path)
+
+
 class Cluster:
     """A context manager that runs a cluster. Use it in the main thread, because its processes end with that thread.
 
@@ -140,6 +148,7 @@ class Cluster:
         self._say(f"{time.monotonic() - begun:5.1f} s  servers and relay are up")
         self._migrate()
         self._say(f"{time.monotonic() - begun:5.1f} s  database migrated")
+        self._stack.callback(self._remove_keystores)
         self._stack.callback(self._stop_vertices)
         for _ in range(self._parties):
             self._new_vertex()
@@ -147,6 +156,9 @@ class Cluster:
         self._say(f"{time.monotonic() - begun:5.1f} s  {self._parties} vertices are ready")
 
     def _migrate(self) -> None:
+        self._migrate_database(self.databases.template_url)
+
+    def _migrate_database(self, owner_url: str) -> None:
         run(
             "migrate",
             manage(CHECKOUT, "migrate", "--no-input", "--skip-checks"),
@@ -154,7 +166,7 @@ class Cluster:
             log=self.run_dir / "migrate.log",
             env=base_env()
             | {
-                "DATABASE_URL": self.databases.template_url,
+                "DATABASE_URL": owner_url,
                 "REDIS_URL": self.servers.redis_url(0),
                 "VERTEX_SECRET_KEY": "this-key-only-lets-the-settings-load",
                 "VERTEX_APP_ROLE": self.databases.role,
@@ -245,7 +257,10 @@ class Cluster:
             vertex.terminate()
         for vertex in self.vertices:
             vertex.stop()
-            # Remove the keystore, because it contains secrets and is useless without the vertex's database.
+
+    def _remove_keystores(self) -> None:
+        """Remove the keystores, because they contain secrets and are useless without the vertices' databases."""
+        for vertex in self.vertices:
             shutil.rmtree(vertex.keystore, ignore_errors=True)
 
     def write_description(self, example: Mapping[str, str] | None = None) -> Path:
@@ -263,11 +278,7 @@ class Cluster:
         return self.write_private("cluster.json", json.dumps(description, indent=2) + "\n")
 
     def write_private(self, name: str, text: str) -> Path:
-        """Write a file with secrets (mode 600) atomically and return its path. It is deleted when the cluster stops."""
-        descriptor, temporary = tempfile.mkstemp(dir=self.run_dir)  # only the owner can read it
-        with os.fdopen(descriptor, "w") as file:
-            file.write(text)
-        path = self.run_dir / name
-        Path(temporary).replace(path)
+        """Write a file with secrets that is deleted when the cluster stops, and return its path."""
+        path = write_private(self.run_dir / name, text)
         self._stack.callback(path.unlink, missing_ok=True)
         return path

@@ -12,14 +12,14 @@ from cluster.embedded import Servers
 class Databases:
     """The databases of one cluster. Vertices connect with a role that doesn't own the tables."""
 
-    def __init__(self, servers: Servers) -> None:
+    def __init__(self, servers: Servers, *, suffix: str = "", password: str = "") -> None:
         self._servers = servers
         # A random suffix, because several clusters can share an existing server.
-        self._suffix = secrets.token_hex(4)
+        self._suffix = suffix or secrets.token_hex(4)
         self._template = f"vertex_{self._suffix}_template"
         self._made: set[str] = set()
         self.role = f"vertex_app_{self._suffix}"
-        self._password = secrets.token_hex(24)
+        self._password = password or secrets.token_hex(24)
 
     @property
     def template_url(self) -> str:
@@ -37,10 +37,14 @@ class Databases:
         name = self._name(vertex)
         queries.copy_database(self._server, name, source=self._template)
         self._made.add(name)
-        return self._servers.database_url(name, user=self.role, password=self._password)
+        return self.app_url(vertex)
+
+    def app_url(self, vertex: str) -> str:
+        """Return the URL with which a vertex connects."""
+        return self._servers.database_url(self._name(vertex), user=self.role, password=self._password)
 
     def owner_url(self, vertex: str) -> str:
-        """Return the URL of a vertex's database for the role that owns the tables. Tests use it."""
+        """Return the URL of a vertex's database for the role that owns the tables."""
         return self._servers.database_url(self._name(vertex))
 
     def copy(self, vertex: str, label: str) -> str:

@@ -15,7 +15,7 @@ import redis
 
 from cluster.ports import reserve_port
 from cluster.process import Child, StartError, run, spawn
-from cluster.rundir import RunDir, server_user
+from cluster.rundir import RunDir, ServerDir, server_user
 from cluster.server_programs import server_programs
 from vertex_input.values import unquoted
 
@@ -63,12 +63,12 @@ class Postgres:
 
     OWNER = "vertex_owner"
 
-    def __init__(self, run_dir: RunDir, settings: Mapping[str, str] = POSTGRES_SETTINGS) -> None:
+    def __init__(self, run_dir: ServerDir, settings: Mapping[str, str] = POSTGRES_SETTINGS, password: str = "") -> None:
         self.user = server_user()
         self._settings = settings
         self._home = run_dir.make("pg", user=self.user)
         self._log = run_dir.path / "postgres.log"
-        self._password = secrets.token_hex(24)
+        self._password = password or secrets.token_hex(24)
         self._programs = server_programs().postgres
         self._env = {"PATH": "/usr/bin:/bin", "LC_ALL": "C", "HOME": str(self._home), "TZ": "UTC"}
         self.child: Child | None = None
@@ -98,7 +98,7 @@ class Postgres:
         deadline = time.monotonic() + START_TIMEOUT
         while self._left_over() and time.monotonic() < deadline:
             time.sleep(0.03)
-        settings = {**self._settings, "unix_socket_directories": str(self._home)}
+        settings = {"unix_socket_directories": str(self._home), **self._settings}
         self.child = spawn(
             "postgres",
             [self._programs / "postgres", "-D", self._home / "data", *(f"--{k}={v}" for k, v in settings.items())],
@@ -126,9 +126,12 @@ class Postgres:
             return False
         return True
 
+    @property
+    def _host(self) -> str:
+        return quote(str(self._home), safe="")
+
     def url(self, name: str, user: str | None = None, password: str | None = None) -> str:
-        host = quote(str(self._home), safe="")
-        return f"postgresql://{user or self.OWNER}:{password or self._password}@{host}/{name}"
+        return f"postgresql://{user or self.OWNER}:{password or self._password}@{self._host}/{name}"
 
     def stop(self) -> None:
         """Shut down fast: roll back open transactions and write all data to disk."""
@@ -147,13 +150,13 @@ class Postgres:
 class Valkey:
     """Valkey or Redis on a loopback port, with a password. It writes nothing to disk."""
 
-    def __init__(self, run_dir: RunDir) -> None:
+    def __init__(self, run_dir: RunDir, port: int = 0, password: str = "") -> None:
         self.user = server_user()
         self._home = run_dir.make("redis", user=self.user)
         self._log = run_dir.path / "redis.log"
-        self._password = secrets.token_hex(24)
+        self._password = password or secrets.token_hex(24)
         self._program = server_programs().redis
-        self.port = reserve_port()
+        self.port = port or reserve_port()
         self.child: Child | None = None
 
     def start(self) -> None:

@@ -136,7 +136,7 @@ def manage(checkout: Path, *arguments: str | Path) -> list[str | Path]:
 
 
 def base_env() -> dict[str, str]:
-    """Return the environment for Python children, without the settings and secrets of this process."""
+    """Return the environment for Python children, without the settings and secrets of this process or .env."""
     kept = {name: os.environ[name] for name in ("PATH", "TMPDIR", "SSL_CERT_FILE") if name in os.environ}
     # Let numpy use one thread, because sessions run in parallel already.
-    return kept | {"LANG": "C.UTF-8", "PYTHONUNBUFFERED": "1", "OPENBLAS_NUM_THREADS": "1"}
+    return kept | {"LANG": "C.UTF-8", "PYTHONUNBUFFERED": "1", "OPENBLAS_NUM_THREADS": "1", "VERTEX_DOTENV": ""}

@@ -107,8 +107,8 @@ VAULT = Programs(
 )
 PYTHON = Programs(
     name="python",
-    title="Python 3.13 and its libraries",
-    specs=("python 3.13.* *_cp313",),  # not the free-threaded build, for which wheels are missing
+    title="Python 3.12 and its libraries",
+    specs=("python 3.12.* *_cpython",),  # CI uses this build, so keep it at the version in the Dockerfile
     instead="Only a machine without a supported Python needs them.",
 )
 LOCKED = {programs.name: programs for programs in (SERVERS, VAULT, PYTHON)}

@@ -14,11 +14,13 @@ from cluster.process import Child, StartError, base_env, python, spawn
 class Relay:
     """A relay on a loopback port, with one API key. It stores its data in one Redis database."""
 
-    def __init__(self, redis_url: str, log_dir: Path, checkout: Path, name: str = "relay") -> None:
+    def __init__(
+        self, redis_url: str, log_dir: Path, checkout: Path, name: str = "relay", *, port: int = 0, api_key: str = ""
+    ) -> None:
         self.name, self.redis_url = name, redis_url
-        self.api_key = secrets.token_hex(24)
+        self.api_key = api_key or secrets.token_hex(24)
         self.metrics_token = secrets.token_hex(32)
-        self.port = reserve_port()
+        self.port = port or reserve_port()
         self._log = log_dir / f"{name}.log"
         self._checkout = checkout
         self._env = base_env() | {

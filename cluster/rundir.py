@@ -67,8 +67,23 @@ def clean_stale(base: Path) -> None:
             os.close(descriptor)
 
 
-class RunDir:
-    """A directory for servers. Other users can open files in it, but can't list it.
+class ServerDir:
+    """An existing directory in which servers keep their files."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+
+    def make(self, name: str, *, user: int | None, mode: int = 0o700) -> Path:
+        """Create a directory in this one, owned by `user`."""
+        path = self.path / name
+        path.mkdir(mode=mode, exist_ok=True)
+        if user is not None:
+            os.chown(path, user, user)
+        return path
+
+
+class RunDir(ServerDir):
+    """A temporary directory for servers. Other users can open files in it, but can't list it.
 
     Its path is short enough for a Unix socket. It has no capital letters, because it is the host in a database URL, and
     URL parsers convert hosts to lower case.
@@ -84,15 +99,7 @@ class RunDir:
         hidden = Path(tempfile.mkdtemp(prefix=f".{PREFIX}", dir=bases[0]))
         hidden.chmod(0o711)
         self._descriptor = _lock(hidden)
-        self.path = hidden.rename(hidden.with_name(hidden.name.removeprefix(".")))
-
-    def make(self, name: str, *, user: int | None, mode: int = 0o700) -> Path:
-        """Create a directory in this one, owned by `user`."""
-        path = self.path / name
-        path.mkdir(mode=mode)
-        if user is not None:
-            os.chown(path, user, user)
-        return path
+        super().__init__(hidden.rename(hidden.with_name(hidden.name.removeprefix("."))))
 
     def remove(self) -> None:
         shutil.rmtree(self.path, ignore_errors=True)

@@ -89,3 +89,10 @@ def _version(program: Path) -> tuple[int, int]:
         return 0, 0
     found = re.search(rb"(\d+)(?:\.(\d+))?", printed)
     return (int(found[1]), int(found[2] or 0)) if found else (0, 0)
+
+
+if __name__ == "__main__":
+    try:
+        server_programs()
+    except StartError as error:
+        raise SystemExit(str(error)) from None

@@ -2,6 +2,7 @@
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -10,7 +11,6 @@ import pytest
 
 from cluster import bootstrap, programs
 from cluster.cluster import CHECKOUT
-from vertex import supported
 
 # A Python without packages that claims another version. `{setup}` can hide a module.
 PYTHON = """#!{real} -S
@@ -132,9 +132,11 @@ def test_download_needs_no_package_but_rattler():
     assert subprocess.run([sys.executable, "-S", "-c", script], cwd=CHECKOUT, check=False).returncode == 0
 
 
-def test_locks_have_the_newest_supported_python_and_the_tested_rattler():
+def test_locks_have_the_python_of_the_images_and_the_tested_rattler():
     files = [each["file"] for each in json.loads((programs.LOCKS / "python-linux-64.json").read_text())]
-    assert any(file.startswith(f"python-3.{supported.NEWEST}.") for file in files)
+    images = (CHECKOUT / "Dockerfile").read_text() + (CHECKOUT / ".devcontainer/Dockerfile").read_text()
+    [version] = set(re.findall(r"FROM python:([\d.]+)", images))
+    assert any(file.startswith(f"python-{version}.") for file in files)
     [pin] = [word for word in (CHECKOUT / "requirements/demo.txt").read_text().split() if "rattler==" in word]
     assert pin in bootstrap.RATTLER.read_text().split()
 
@@ -149,4 +151,4 @@ def test_python_without_packages_downloads_one_that_makes_environments(tmp_path)
     python = subprocess.check_output([sys.executable, "-S", "-c", script], cwd=CHECKOUT, env=env, text=True).strip()
     assert python.startswith(str(tmp_path))
     subprocess.run([python, "-m", "venv", tmp_path / "venv"], check=True)
-    assert "(python 3.13)" in subprocess.check_output([tmp_path / "venv/bin/pip", "--version"], text=True)
+    assert "(python 3.12)" in subprocess.check_output([tmp_path / "venv/bin/pip", "--version"], text=True)

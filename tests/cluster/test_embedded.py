@@ -174,7 +174,7 @@ def test_failed_start_removes_everything(monkeypatch: pytest.MonkeyPatch) -> Non
 
 @pytest.mark.parametrize("sig", [signal.SIGKILL, signal.SIGTERM])
 def test_servers_end_with_their_owner_and_their_files_are_removed_later(sig: int, servers: EmbeddedServers) -> None:
-    # The directory is inside another one, where the stages that run beside this one don't remove stale ones.
+    # The directory is inside another one, where the tests that run beside this one don't remove stale ones.
     command = [sys.executable, "-c", OWNER, str(servers.run_dir)]
     owner = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
     assert owner.stdin is not None

@@ -152,9 +152,9 @@ def test_failed_start_gives_the_reason(cluster_servers: Servers, checkout: Path,
 COMMAND = """
 import sys
 from pathlib import Path
-from cluster import __main__ as main, cluster
+from cluster import __main__ as main, cluster, foreground
 cluster.CHECKOUT = Path(sys.argv.pop(1))
-main.TUNABLE += ("VERTEX_NOTES",)
+foreground.TUNABLE += ("VERTEX_NOTES",)
 sys.exit(main.main(cluster.CHECKOUT / ".cluster"))
 """
 

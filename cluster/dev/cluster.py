@@ -1,0 +1,105 @@
+"""The development cluster's processes."""
+
+import socket
+from collections.abc import Callable, Mapping
+
+import redis
+
+from cluster.cluster import CHECKOUT, Cluster
+from cluster.database import Databases
+from cluster.dev.servers import running_servers
+from cluster.dev.state import LISTENERS, NAMES, State
+from cluster.process import StartError
+from cluster.relay import Relay
+from cluster.vertex import PROCESSES, WEB, Vertex
+
+SPARE = "mine"  # an empty database for a vertex that a developer starts by hand
+
+
+class DevCluster(Cluster):
+    """Four vertices and a relay, whose databases and keystores survive a restart."""
+
+    def __init__(self, state: State, settings: Mapping[str, str], say: Callable[[str], None]) -> None:
+        super().__init__(len(NAMES), state.folder, settings=settings, say=say)
+        self.state = state
+
+    def _start(self) -> None:
+        state = self.state
+        self._check_ports()
+        self.servers = self._stack.enter_context(running_servers(state))
+        self.databases = Databases(self.servers, suffix="dev", password=state.secret("role"))
+        self._say("Applying migrations...")
+        self._prepare_databases()
+
+        self._say("Starting the relay and the vertices...")
+        redis_url, api_key = self.servers.redis_url(0), state.secret("relay")
+        self.relay = Relay(redis_url, self.run_dir, CHECKOUT, port=state.port("relay"), api_key=api_key)
+        self.relays = [self.relay]
+        self._stack.callback(self.relay.stop)
+        self.relay.start()
+        self.vertices = [self._vertex(name, number) for number, name in enumerate(NAMES, 1)]
+        self._stack.callback(self._stop_vertices)
+        for vertex in self.vertices:
+            vertex.start()
+            if not state.saved.is_set_up:
+                vertex.create_operators()
+        self.wait_ready()
+
+    def _check_ports(self) -> None:
+        for listener in LISTENERS:
+            port = self.state.port(listener)
+            try:
+                socket.create_server(("127.0.0.1", port)).close()
+            except OSError as error:
+                other = "" if self.state.saved.is_set_up else ', or choose other ports: make dev ARGS="--port 9100"'
+                raise StartError(f"Port {port} ({listener}) is in use. Stop the program that uses it{other}") from error
+
+    def _prepare_databases(self) -> None:
+        if self.state.saved.is_set_up:
+            for name in NAMES:
+                self._migrate_database(self.owner_url(name))
+            return
+        self.databases.prepare()
+        self.databases.create(SPARE)
+        self._migrate()
+        for name in NAMES:
+            self.databases.create(name)
+
+    def _vertex(self, name: str, number: int) -> Vertex:
+        def secret(label: str) -> str:
+            return self.state.secret(f"{name} {label}")
+
+        return Vertex(
+            name=name,
+            directory=self.run_dir / "vertices" / name,
+            database_url=self.databases.app_url(name),
+            redis_url=self.servers.redis_url(number),
+            settings=self._settings(),
+            checkout=CHECKOUT,
+            port=self.state.port(name),
+            admin_token=secret("admin token"),
+            master_key=secret("master key"),
+            secret_key=secret("secret key"),
+            metrics_token=secret("metrics token"),
+            # One developer signs in to all four consoles.
+            admin_password=self.state.secret("operator")[:20],
+            approver_password=self.state.secret("approver")[:20],
+        )
+
+    def reload_pages(self) -> None:
+        """Restart the web processes, which cache templates and static files. Raise StartError if one fails."""
+        for vertex in self.vertices:
+            vertex.restart(WEB)
+        self.wait_ready()
+
+    def reload_code(self) -> None:
+        """Restart all Python processes. Raise StartError if one fails."""
+        for vertex in self.vertices:
+            for process in PROCESSES:
+                vertex.kill(process)
+            with redis.Redis.from_url(vertex.redis_url) as client:
+                client.flushdb()  # the old heartbeats would make it look ready; the sweep queues lost tasks again
+            vertex.start()
+        self.relay.stop()
+        self.relay.start()
+        self.wait_ready()
