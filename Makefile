@@ -10,6 +10,8 @@ SEED ?= 1
 READERS ?= ethereum bitcoin solana kit
 VENV := .venv
 PY := $(VENV)/bin/python
+PYTEST = $(PY) -m pytest -q -n auto $(ARGS)
+SUITES ?= $(shell $(PY) -m tests.suites)
 INSTALLED := $(VENV)/.installed
 # The client is a separate package, which is used without installing it.
 export PYTHONPATH := $(CURDIR)/client/src
@@ -18,9 +20,9 @@ unexport PYTHONDONTWRITEBYTECODE
 
 # Settings for commands that need no servers. The database doesn't exist, and the key protects nothing.
 WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=redis://localhost \
-	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0
+	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0 VERTEX_DOTENV=
 
-.PHONY: install demo test check test-and-check check-long release-check image image-test drill model cluster bench coverage mutants faults soak fuzz load \
+.PHONY: help dev servers install demo test check test-and-check check-long release-check image image-test drill model cluster bench coverage mutants faults soak fuzz load \
 	fuzz-readers screenshots upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-chains clean
 
 PRINT_PYTHON = python="$(PYTHON)"; "$$python" -I -c "" 2>/dev/null \
@@ -32,9 +34,18 @@ NEW_VENV = python=$$($(PRINT_PYTHON)) && rm -f $@ $(@D)/bin/python* && echo "$$p
 if_broken = $(shell $(1)/bin/python -I -c "import pip" 2>/dev/null || echo broken)
 .PHONY: broken python
 
+# Plain `make` installs, and shows what to do next.
+.PHONY: default
+default: install help
+
+## List the targets.
+help:
+	@awk -F: '/^## / { text = substr($$0, 4) } /^[a-z-]+:/ && text { printf "%-15s %s\n", $$1, text; text = "" }' Makefile
+
+## Create .venv with the locked packages. All other targets do this when needed.
 install: $(INSTALLED)
 
-# Prints the path of a supported Python, after a download if necessary.
+## Print the path of a supported Python, after a download if necessary.
 python:
 	@$(PRINT_PYTHON)
 
@@ -43,61 +54,70 @@ $(INSTALLED): requirements/dev.lock $(call if_broken,$(VENV))
 	$(PY) -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r requirements/dev.lock
 	@touch $@
 
-# A quorum change on four real vertices. ARGS=--all adds further steps, and ARGS=--keep leaves the consoles open.
+## Show a quorum change on four real vertices. ARGS=--all adds more steps; ARGS=--keep leaves the consoles open.
 demo: $(INSTALLED)
 	@exec $(PY) -m cluster.demo $(ARGS)
 
-# The tests for each commit. They need only Python's packages and the two servers.
-test: $(INSTALLED)
-	@exec $(PY) -m tests.stages test
+## Run a cluster that keeps its data and reloads edited code. ARGS=--reset deletes the data.
+dev: $(INSTALLED)
+	@exec $(PY) -m cluster.dev $(ARGS)
 
-# The slower tests, and a real run of each part.
-check: $(INSTALLED)
-	@exec $(PY) -m tests.stages check
+# Downloads PostgreSQL and Valkey if the tests need them, because pytest would hide the progress.
+servers: $(INSTALLED)
+	@test -n "$$DATABASE_URL" || $(PY) -m cluster.server_programs
 
-# Both, as CI runs them. Each stage starts only once, and no core waits for the last stage of `make test`.
-test-and-check: $(INSTALLED)
-	@exec $(PY) -m tests.stages test check
+## Run the fast tests. They need no system packages. ARGS go to pytest.
+test: servers
+	@exec $(PYTEST)
 
-# The tests that are too slow for CI.
-check-long: $(INSTALLED)
-	@exec $(PY) -m tests.stages long
+## Run the other tests that CI requires, including a browser, killed workers and the upgrade from the last release.
+check: servers
+	@$(PY) -m tests.packages check
+	@exec $(PYTEST) --suite check
 
-# All stages, the advisories, the upgrades and the package test. A further run does only what has not passed.
-release-check: $(INSTALLED)
-	@exec $(PY) -m tests.stages.release $(ARGS)
+test-and-check: test check
 
-# Fills real vertices of a release, upgrades them and uses everything. Without FROM=<commit>, it tests all releases.
-# It needs the repository's history.
+## Run all slow suites, which takes hours, or only SUITES="faults browser". ARGS=--resume continues a run.
+check-long: servers
+	@$(PY) -m tests.packages $(SUITES)
+	@failed=; for suite in $(SUITES); do echo "Suite $$suite"; $(PYTEST) --suite $$suite; \
+		case $$? in 0) ;; 2) exit 2 ;; *) failed="$$failed $$suite" ;; esac; \
+	done; test -z "$$failed" || { echo "Failed suites:$$failed" >&2; exit 1; }
+
+## Run every automated step of the release checklist in CONTRIBUTING.md.
+release-check:
+	$(MAKE) --keep-going lint test check check-long package-test docs advisories
+
+## Test the upgrade from every release, or only FROM=<commit>. Needs the git history.
 upgrade-test: $(INSTALLED)
 	@exec $(PY) -m tests.upgrade $(FROM)
 
-# Installs the wheel and the git URL into new environments, and runs `vertex demo` and `vertex init` there.
+## Install the wheel and the git URL into new environments, and run `vertex demo` and `vertex init` there.
 package-test: $(INSTALLED)
 	@exec $(PY) -m tests.package
 
-# Adds new routes, names, flags and settings to the list of the public surface.
+## Add new routes, names, flags and settings to the list of the public surface.
 surface: $(INSTALLED)
 	$(PY) -m tests.surface
 
-# Builds the wheels of Vertex and of the client in dist/.
+## Build the wheels of Vertex and of the client in dist/.
 wheel: $(INSTALLED)
 	$(PY) -m hatchling build --target wheel
 	cd client && ../$(PY) -m hatchling build --target wheel --directory ../dist
 
-# The model search of the commit rule, with sizes too slow for `make check`. WORDS="2-of-3 liar" selects some.
+## Model-check the commit rule, with sizes too slow for `make check`. WORDS="2-of-3 liar" selects some.
 model: $(INSTALLED)
 	$(PY) -m tests.reshare.model $(WORDS)
 
-# Vertices and a relay until Ctrl-C. .cluster/cluster.json describes them, and their logs stay in .cluster/.
+## Run a throwaway cluster of PARTIES vertices, described in .cluster/cluster.json.
 cluster: $(INSTALLED)
 	@exec $(PY) -m cluster --parties $(PARTIES)
 
-# The pictures in docs/pictures/, from real vertices. It needs Chromium.
+## Retake the pictures in docs/pictures/. Needs Chromium.
 screenshots: $(INSTALLED)
 	@exec $(PY) -m tests.browser.screenshots
 
-# The figures of docs/reference/performance.md, as JSON lines.
+## Measure the figures in docs/reference/performance.md, as JSON lines.
 bench: $(INSTALLED)
 	@$(PY) -m cluster.bench
 	@$(PY) -m tests.bench.nonces
@@ -105,34 +125,35 @@ bench: $(INSTALLED)
 	@$(PY) -m tests.bench.against_release
 	@exec $(PY) -m tests.bench.attacked
 
-# Coverage of mpc/ by its own tests. Fails below the limit in pyproject.toml.
+## Measure the test coverage of mpc/. Fails below the limit in pyproject.toml.
 coverage: $(INSTALLED)
-	$(PY) -m coverage run -m pytest -q tests/mpc
+	$(PY) -m coverage run -m pytest -q --suite all tests/mpc
 	$(PY) -m coverage report
 
-# Mutation tests of the checks in mpc/, which take up to an hour. MODULES="mpc.sign mpc.mul" selects some.
+## Run mutation tests on mpc/, for up to an hour. MODULES="mpc.sign mpc.mul" selects some.
 mutants: $(INSTALLED)
 	@exec $(PY) -m tests.mutants $(MODULES)
 
-# Random faults in a running cluster. Example of options: FAULTS="--minutes 10 --only relay --seed 1".
+## Inject random faults into a cluster. For example: FAULTS="--minutes 10 --only relay --seed 1".
 faults: $(INSTALLED)
 	@exec $(PY) -m tests.faults $(FAULTS)
 
-# Random operations under random faults.
+## Run random operations under random faults for MINUTES.
 soak: $(INSTALLED)
 	@exec $(PY) -m tests.faults.soak --minutes $(MINUTES)
 
-# Random API requests (schemathesis). SEED=n generates other ones.
+## Send random API requests (schemathesis). SEED=n generates other ones.
 fuzz: $(INSTALLED)
-	VERTEX_FUZZ_EXAMPLES=$(EXAMPLES) VERTEX_FUZZ_SEED=$(SEED) $(PY) -m pytest -q --timeout=3600 tests/fuzz
+	VERTEX_FUZZ_EXAMPLES=$(EXAMPLES) VERTEX_FUZZ_SEED=$(SEED) $(PY) -m pytest -q --timeout=3600 --suite fuzz
 
-# Fuzzes each of READERS for MINUTES, guided by coverage. Atheris is not in the lock, because few platforms have its wheels.
+## Fuzz each of the parsers in READERS for MINUTES.
+# Atheris is not in the lock, because few platforms have its wheels.
 fuzz-readers: $(INSTALLED)
 	test -d $(VENV)/atheris || $(PY) -m pip install --quiet --only-binary :all: --target $(VENV)/atheris atheris==3.0.0
 	for reader in $(READERS); do PYTHONPATH=$(VENV)/atheris $(PY) -m tests.transactions.fuzz $(VENV)/corpus \
 		--reader $$reader --minutes $(MINUTES) --seed $(SEED) || exit; done
 
-# Measures progress while a thousand calls wait.
+## Measure progress while a thousand calls wait.
 load: $(INSTALLED)
 	@exec $(PY) -m tests.faults.load
 
@@ -140,19 +161,21 @@ load: $(INSTALLED)
 ENGINE = $(firstword $(foreach each,docker podman,$(shell $(each) info >/dev/null 2>&1 && echo $(each))))
 VERSION = $(shell sed -n 's/^VERSION = "\(.*\)"/\1/p' vertex/version.py)
 
+## Build the container image.
 image:
 	@test -n "$(ENGINE)" || { echo "neither Docker nor Podman is running: install or start one" >&2; exit 1; }
 	$(ENGINE) build --network host --tag vertex:$(VERSION) --tag vertex --build-arg VERSION=$(VERSION) \
 		--build-arg REVISION="$$(git describe --always --dirty)" .
 
-# Four vertices and a relay from the image, behind TLS.
-image-test: $(INSTALLED)
-	@exec $(PY) -m tests.stages image
+## Test four vertices and a relay from the image, behind TLS.
+image-test:
+	@$(MAKE) --no-print-directory check-long SUITES=image
 
-# Three of them with restarts, restored backups and rotated keys. Without containers: failovers and a silent Redis.
-drill: $(INSTALLED)
-	@exec $(PY) -m tests.stages drill
+## Test restarts, failovers, restored backups and rotated keys.
+drill:
+	@$(MAKE) --no-print-directory check-long SUITES="drill drill-restore"
 
+## Check formatting, types, import layers and migrations.
 lint: $(INSTALLED)
 	$(PY) -m ruff check .
 	$(PY) -m ruff format --check .
@@ -162,17 +185,17 @@ lint: $(INSTALLED)
 	$(PY) -m tests.house.sql
 	$(WITHOUT_SERVERS) $(PY) -W ignore::RuntimeWarning manage.py makemigrations --check --dry-run
 
-# Writes docs/openapi.json. A test fails if it differs from the document that a vertex serves.
+## Write docs/openapi.json. A test fails if it differs from the document that a vertex serves.
 schema: $(INSTALLED)
 	$(WITHOUT_SERVERS) $(PY) -W ignore::RuntimeWarning manage.py spectacular \
 		--validate --fail-on-warn --format openapi-json --file docs/openapi.json
 
-# Writes the manual's tables of settings, errors, metrics and alerts. A test fails if they differ from the code.
+## Write the manual's tables of settings, errors, metrics and alerts. A test fails if they differ from the code.
 .PHONY: reference
 reference: $(INSTALLED)
 	$(PY) -m tests.house.reference
 
-# The manual as a site with search, in build/docs/html. A dead link or anchor fails it. It needs npm.
+## Build the manual in build/docs/html, and fail on dead links. Needs npm.
 DOCS_VENV ?= build/docs-venv
 .PHONY: docs
 docs: $(DOCS_VENV)/.installed
@@ -190,23 +213,24 @@ $(DOCS_VENV)/.installed: requirements/docs.lock requirements/mermaid/package-loc
 	cd $(DOCS_VENV) && npm ci --ignore-scripts --loglevel=error
 	@touch $@
 
-# Asks pypi.org for security advisories about the packages of the image. It fails if it can't get an answer.
+## Check the image's packages for known vulnerabilities. Fails if the advisory database is unreachable.
 AUDIT_VENV ?= build/audit-venv
 .PHONY: advisories
 advisories: $(INSTALLED) $(AUDIT_VENV)/.installed
-	@exec $(PY) -m tests.stages.advisories $(AUDIT_VENV)/bin/pip-audit
+	@exec $(PY) -m tests.house.advisories $(AUDIT_VENV)/bin/pip-audit
 
 $(AUDIT_VENV)/.installed: requirements/advisories.lock $(call if_broken,$(AUDIT_VENV))
 	@$(NEW_VENV)
 	$(AUDIT_VENV)/bin/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r $<
 	@touch $@
 
+## Format the code.
 format: $(INSTALLED)
 	$(PY) -m ruff check --fix .
 	$(PY) -m ruff format .
 
-# Upgrades all locked packages to the newest versions that the .txt files allow. It needs uv and npm.
-# ARGS="--upgrade-package NAME" upgrades only that package. The tests get the same versions as the image.
+## Upgrade all locked packages, or only ARGS="--upgrade-package NAME". Needs uv and npm.
+# The tests get the same versions as the image.
 COMPILE = uv pip compile $(or $(ARGS),--upgrade) --quiet --universal --python-version 3.11 --generate-hashes --no-header --no-annotate
 lock:
 	$(COMPILE) requirements.txt --output-file requirements.lock
@@ -217,21 +241,22 @@ lock:
 	$(subst 3.11,3.9,$(COMPILE)) requirements/bootstrap.txt --output-file requirements/bootstrap.lock
 	cd requirements/mermaid && npm $(if $(ARGS),install,update) --package-lock-only
 
-# Updates the locks of PostgreSQL, Valkey, Python, Vault, Helm and Kubernetes for this platform.
+## Update the locks of PostgreSQL, Valkey, Python, Vault, Helm and Kubernetes for this platform.
 lock-servers: $(INSTALLED)
 	$(PY) -m cluster.conda lock servers
 	$(PY) -m cluster.conda lock python
 	$(PY) -m cluster.conda lock vault
 	$(PY) -m tests.deploy.charts.programs lock
 
-# Updates the locks of the programs that tests/ethereum/ runs. It needs uv.
+## Update the locks of the programs that tests/ethereum/ runs. It needs uv.
 lock-ethereum: $(INSTALLED)
 	$(PY) -m tests.ethereum.programs lock
 
-# Updates the lock of the programs that tests/chains/ runs. It needs uv.
+## Update the lock of the programs that tests/chains/ runs. It needs uv.
 lock-chains: $(INSTALLED)
 	$(PY) -m tests.chains.programs lock
 
+## Delete .venv, builds and caches. Keeps .env and the data of `make dev`.
 clean:
 	rm -rf $(VENV) build dist .cluster staticfiles .mypy_cache .ruff_cache .pytest_cache .import_linter_cache .hypothesis .coverage
 	find . -name __pycache__ -type d -prune -exec rm -rf {} +

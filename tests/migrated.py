@@ -1,4 +1,4 @@
-"""The migrations of an empty database, once for all stages of a run. Later databases are loaded from its dump."""
+"""The migrations of an empty database, once for all processes of a run. Later databases are loaded from its dump."""
 
 import fcntl
 import os
@@ -17,7 +17,7 @@ from cluster import cluster as launcher
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.server_programs import server_programs
 from tests.servers import EMBEDDED_FLAG
-from tests.stages.running import SHARED_FOLDER
+from tests.suites.scheduling import SHARED_FOLDER
 
 _ROLE = "<the application's role>"
 

@@ -1,7 +1,7 @@
 """The Debian packages that some tests need in addition to Python packages.
 
-`make check` installs them if it runs as root. Otherwise it skips the tests that need a missing one.
-`make test` needs none.
+`python -m tests.packages SUITE…` installs those of some suites if it runs as root, and otherwise prints the command.
+Tests that need a missing package are skipped. `make test` needs none.
 """
 
 import ctypes
@@ -14,7 +14,7 @@ from dataclasses import dataclass
 
 import pytest
 
-from tests.stages.targets import not_in_make_test
+from tests.suites.selection import not_in_make_test
 
 INSTALL = ("apt-get", "install", "--yes", "--no-install-recommends")
 
@@ -24,13 +24,14 @@ class Package:
     """A Debian package. `file` is a program or shared library in it. `tests` describes the tests that need it.
 
     `service` is the service that Debian starts with the package, and that the tests don't use.
+    `only_suite` keeps a large package out of the other suites.
     """
 
     name: str
     file: str
-    stages: frozenset[str]
     tests: str
     service: str = ""
+    only_suite: str = ""
 
     @property
     def installed(self) -> bool:
@@ -43,19 +44,16 @@ class Package:
         return True
 
 
-BROWSER = frozenset({"browser", "image"})
 PACKAGES = (
-    Package("softhsm2", "softhsm2-util", frozenset({"console", "keys", "reshare"}), "the PKCS#11 keystore"),
-    Package("pgbouncer", "/usr/sbin/pgbouncer", frozenset({"console"}), "the pooler PgBouncer", service="pgbouncer"),
-    Package("chromium", "chromium", BROWSER, "the pages in a browser"),
-    Package("libatomic1", "libatomic.so.1", BROWSER, "the pages in a browser"),  # Playwright's driver needs this
-    Package("prometheus", "promtool", frozenset({"monitoring"}), "the alerts", service="prometheus"),
-    Package(
-        "curl", "curl", frozenset({"vertices", "image", "chains", "ethereum"}), "the documents' commands with curl"
-    ),
-    Package("electrum", "electrum", frozenset({"chains"}), "the Bitcoin wallet Electrum"),
-    Package("libreoffice-calc-nogui", "soffice", frozenset({"spreadsheet"}), "the CSV files in a spreadsheet"),
-    Package("jq", "jq", frozenset({"vertices", "chains", "ethereum"}), "the commands of the guides"),
+    Package("softhsm2", "softhsm2-util", "the PKCS#11 keystore"),
+    Package("pgbouncer", "/usr/sbin/pgbouncer", "the pooler PgBouncer", service="pgbouncer"),
+    Package("chromium", "chromium", "the pages in a browser"),
+    Package("libatomic1", "libatomic.so.1", "the pages in a browser"),  # Playwright's driver needs this
+    Package("prometheus", "promtool", "the alerts", service="prometheus"),
+    Package("curl", "curl", "the commands of the guides"),
+    Package("jq", "jq", "the commands of the guides"),
+    Package("electrum", "electrum", "the Bitcoin wallet Electrum"),
+    Package("libreoffice-calc-nogui", "soffice", "the CSV files in a spreadsheet", only_suite="browser"),
 )
 
 
@@ -67,14 +65,14 @@ def need(*names: str) -> None:
             pytest.skip(f"{package.name} is not installed")
 
 
-def missing(stages: Collection[str]) -> list[Package]:
-    """Return the packages that tests of these stages need and that are not installed."""
-    return [package for package in PACKAGES if package.stages & set(stages) and not package.installed]
+def missing(suites: Collection[str]) -> list[Package]:
+    """Return the packages that tests of these suites need and that are not installed."""
+    return [package for package in PACKAGES if package.only_suite in ("", *suites) and not package.installed]
 
 
-def install(stages: Collection[str]) -> None:
-    """Install the packages that these stages need, if this process is root on Debian. Print an error if it fails."""
-    packages = missing(stages)
+def install(suites: Collection[str]) -> None:
+    """Install the packages that these suites need, if this process is root on Debian. Print an error if it fails."""
+    packages = missing(suites)
     names = [package.name for package in packages]
     if not names or os.geteuid() != 0 or shutil.which("apt-get") is None:
         return
@@ -89,10 +87,16 @@ def install(stages: Collection[str]) -> None:
             print(done.stderr, file=sys.stderr)
 
 
-def left_out(stages: Collection[str]) -> str:
+def left_out(suites: Collection[str]) -> str:
     """Return a line with the skipped tests and the command that installs their packages, or "" if none is missing."""
-    found = missing(stages)
+    found = missing(suites)
     if not found:
         return ""
     tests = "; ".join(dict.fromkeys(package.tests for package in found))
     return f"Left out: {tests}. To run these tests too: sudo {' '.join((*INSTALL, *(each.name for each in found)))}"
+
+
+if __name__ == "__main__":
+    install(sys.argv[1:])
+    if notice := left_out(sys.argv[1:]):
+        print(notice)

@@ -1,8 +1,8 @@
 """A pytest plugin that provides PostgreSQL and Redis for the tests. pyproject.toml loads it before all other plugins.
 
-If DATABASE_URL and REDIS_URL are not set, the plugin starts embedded servers once for each test run. It stores their
-addresses in the environment before Django reads its settings. All workers of pytest-xdist use the same servers, each
-with a Redis database of its own.
+If DATABASE_URL and REDIS_URL are not set, the plugin starts embedded servers for each pytest process. It stores their
+addresses in the environment before Django reads its settings. On the user's own servers, each pytest-xdist worker
+gets its own Redis database.
 """
 
 import os
@@ -34,9 +34,12 @@ def without_embedded_servers() -> dict[str, str]:
     return {name: value for name, value in os.environ.items() if name not in hidden}
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster_servers() -> Iterator[Servers]:
-    """PostgreSQL and Redis for real vertices only, because other tests delete all data in Redis."""
+    """PostgreSQL and Redis for real vertices only, because other tests delete all data in Redis.
+
+    Import this fixture in a folder's conftest.py. Otherwise the folder's cluster finds the data of an earlier one.
+    """
     with closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers:
         yield servers
 
@@ -49,14 +52,15 @@ def _worker_redis() -> None:
 @pytest.hookimpl(wrapper=True)
 def pytest_load_initial_conftests(early_config: pytest.Config) -> Generator[None, None, None]:
     # This hook is a wrapper, so that it runs before the hook of pytest-django, which reads the settings.
+    os.environ["VERTEX_DOTENV"] = ""  # even a child process that lacks a required setting must not read .env
     for name, value in DEFAULTS.items():
         os.environ.setdefault(name, value)
     for name in ("VERTEX_SECRET_KEY", "VERTEX_MASTER_KEY", "VERTEX_ADMIN_TOKEN"):
         os.environ.setdefault(name, secrets.token_hex(32))
-    if "PYTEST_XDIST_WORKER" in os.environ:
+    if "PYTEST_XDIST_WORKER" in os.environ and EMBEDDED_FLAG not in os.environ:
         _worker_redis()
     else:
-        servers = open_servers(os.environ, tmpfs=True)
+        servers = open_servers(without_embedded_servers(), tmpfs=True)
         if isinstance(servers, EmbeddedServers):
             early_config.stash[SERVERS] = servers
             os.environ |= {

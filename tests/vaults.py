@@ -11,7 +11,7 @@ from cluster.process import StartError
 from cluster.programs import VAULT
 from cluster.rundir import RunDir
 from cluster.vault import Vault
-from tests.stages.targets import not_in_make_test
+from tests.suites.selection import not_in_make_test
 
 
 def need_vault():

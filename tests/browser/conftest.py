@@ -14,24 +14,26 @@ from tests.browser.chromium import HOST, launch
 from tests.keys.authority import Authority
 from tests.keys.messages.mail_server import MailServer
 from tests.openid import openid_provider
+from tests.servers import cluster_servers
 from tests.vertices.outside import Party, new_party
 
+__all__ = ["cluster_servers"]
 expect.set_options(timeout=60_000)  # only a hang should fail an expectation
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def authority(tmp_path_factory: pytest.TempPathFactory) -> Authority:
     return Authority(tmp_path_factory.mktemp("authority"))
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def smtp(authority: Authority) -> Iterator[MailServer]:
     """The vertices' mail server, with STARTTLS."""
     with closing(MailServer(authority.server_context())) as server:
         yield server
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster(
     cluster_servers: Servers, smtp: MailServer, authority: Authority, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Cluster]:
@@ -57,7 +59,7 @@ def parties(cluster: Cluster) -> list[Party]:
     return [new_party(vertex.url, vertex.admin_token) for vertex in cluster.vertices]
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
     """Debian's Chromium, headless."""
     packages.need("chromium", "libatomic1")

@@ -24,7 +24,7 @@ from tests.browser.chromium import HOST
 from tests.browser.widths import misfits
 from tests.console.routes import page_routes
 from tests.servers import without_embedded_servers
-from tests.stages.table import CHECKOUT
+from tests.suites.table import CHECKOUT
 
 TEMPLATES = CHECKOUT / "console/templates"
 # If a page is left out, add a test that shows it.

@@ -5,7 +5,7 @@ import re
 
 from audit.services.decisions import DECISION_KINDS
 from console.toolkit.forms import terms
-from tests.stages.table import CHECKOUT
+from tests.suites.table import CHECKOUT
 
 JARGON = re.compile(
     r"(?<![\w/`-])(?:(?:the|its|these|new|old) digits|grant(?:s|ed)?|reshares?|(?:a|the|this) move|callers?|waiver"

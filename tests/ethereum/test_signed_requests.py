@@ -11,7 +11,7 @@ from vertex_client.cli.request_keys import request_signers
 from keys.models import KeyShare
 from keys.policies.builtin import KINDS
 from keys.policies.request import GuardedCall
-from tests.stages.table import CHECKOUT
+from tests.suites.table import CHECKOUT
 
 PAGES = "".join((CHECKOUT / page).read_text() for page in ("docs/use/signed-requests.md", "docs/reference/rules.md"))
 BLOCKS = re.findall(r"```\w+\n(.*?)```", PAGES, re.DOTALL)

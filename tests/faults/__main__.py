@@ -59,7 +59,7 @@ def main() -> int:
         "--seed", type=int, default=int(time.time()), help="selects the vertices and the times of the faults"
     )
     parser.add_argument("--lanes", type=int, default=3, help="number of keys with faults in parallel")
-    parser.add_argument("--fixed", action="store_true", help="run the scenarios of the stage `faults` instead")
+    parser.add_argument("--fixed", action="store_true", help="run the scenarios of test_faults.py instead")
     parser.add_argument("--strict", action="store_true", help="fail for late recoveries too (needs two idle cores)")
     parser.add_argument(
         "--run-dir", type=Path, help="directory of the cluster, kept with its logs (default: a temporary one)"

@@ -8,7 +8,7 @@ from cluster.embedded import Servers, open_servers
 from tests.faults.disks import DiskServers
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def fault_servers() -> Iterator[Servers]:
     """New servers, because the tests crash them. DATABASE_URL and REDIS_URL are ignored."""
     servers = open_servers({}, tmpfs=True, embedded=DiskServers)

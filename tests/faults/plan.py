@@ -1,4 +1,4 @@
-"""The list of fault scenarios: every kill point with every role, all other faults, and those of the stage `faults`."""
+"""The list of fault scenarios: every kill point with every role, all other faults, and those of test_faults.py."""
 
 import random
 from collections import Counter
@@ -266,7 +266,7 @@ _FIXED_OPERATIONS = frozenset(
 
 
 def fixed() -> list[Scenario]:
-    """Return the scenarios of the stage `faults`: twenty kill points and five other faults."""
+    """Return the scenarios of test_faults.py: twenty kill points and five other faults."""
     chosen = [killed(point_named(name), role, shape) for name, role, shape in _FIXED]
     chosen += [
         each

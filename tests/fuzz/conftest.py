@@ -9,8 +9,10 @@ import pytest
 
 from cluster.cluster import Cluster
 from cluster.embedded import Servers
+from tests.servers import cluster_servers
 from tests.vertices.outside import Caller, in_parallel
 
+__all__ = ["cluster_servers"]
 PATIENCE = 60.0  # time limit in seconds for an operation
 
 
@@ -42,7 +44,7 @@ def result_of(caller: Caller, route: str, body: Any = None) -> Any:
     raise AssertionError(f"{route}: not done in {PATIENCE} s")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def target(cluster_servers: Servers, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Target]:
     """A vertex with one user, who has an active key, a key whose reshare waits for votes, and two keys that are not
     generated yet.

@@ -25,6 +25,7 @@ from schemathesis.specs.openapi.checks import (
 from tests.fuzz.conftest import Target
 from tests.vertices.outside import Caller
 
+pytest_plugins = ["schemathesis.pytest.plugin"]
 EXAMPLES = int(os.environ.get("VERTEX_FUZZ_EXAMPLES", "2"))
 SEED = int(os.environ.get("VERTEX_FUZZ_SEED", "1"))
 CHECKS = [

@@ -12,7 +12,6 @@ import pytest
 from tests.browser.conftest import browser
 from tests.image.engine import CHECKOUT, as_docker, engine, ensure_proxy_image, free_ports, keep_bridges, run
 from tests.image.installation import Installation
-from tests.stages.targets import target_of
 
 __all__ = ["browser"]
 COMPANIES = ("alpha", "beta", "gamma")  # those of the guide
@@ -27,7 +26,7 @@ def documented() -> list[str]:
     return blocks
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def image() -> None:
     """Build the image from this checkout."""
     if engine() is None:
@@ -36,13 +35,13 @@ def image() -> None:
     ensure_proxy_image()
 
 
-@pytest.fixture(scope="session")
-def names(request: pytest.FixtureRequest) -> tuple[str, ...]:
-    """The names of all companies that are installed. Only the long tests need more than one."""
-    return (*COMPANIES, JOINER) if any(target_of(item) == "long" for item in request.session.items) else COMPANIES[:1]
+@pytest.fixture(scope="package")
+def names() -> tuple[str, ...]:
+    """The names of all companies that are installed."""
+    return (*COMPANIES, JOINER)
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def directory(image: None, names: tuple[str, ...], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """The directory that contains the installations of the relay and of the companies, all of which are running."""
     directory: Path = tmp_path_factory.mktemp("companies")
@@ -74,12 +73,12 @@ def directory(image: None, names: tuple[str, ...], tmp_path_factory: pytest.Temp
                 each.remove()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def relay(directory: Path) -> Installation:
     return Installation(directory / "relay")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def companies(directory: Path, names: tuple[str, ...]) -> list[Installation]:
     """The installed companies of the guide."""
     return [Installation(directory / name) for name in COMPANIES if name in names]

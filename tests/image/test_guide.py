@@ -10,8 +10,6 @@ from tests.image.conftest import documented
 from tests.image.engine import EngineError, as_docker, compose, run
 from tests.image.installation import Installation
 
-pytestmark = pytest.mark.long
-
 SIGNATURE = r"30[0-9a-f]{130,}|[0-9a-f]{64}"
 LET_ALPHA_ASK = r"""
 URL=$(sed -n "s/^VERTEX_PUBLIC_URL='\(.*\)'/\1/p" beta/vertex.env)

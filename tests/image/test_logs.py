@@ -8,7 +8,6 @@ from tests.image.engine import call, engine
 from tests.image.installation import Installation
 from tests.logs.collector import Collector
 
-pytestmark = pytest.mark.long
 IMAGE = "docker.io/library/redis:8"  # the installations need it too
 
 

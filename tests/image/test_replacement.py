@@ -18,8 +18,6 @@ from tests.browser.companies import Access, Mail, Program, company, run
 from tests.image.conftest import COMPANIES, JOINER
 from tests.image.installation import Installation, until_holds
 
-pytestmark = pytest.mark.long
-
 NAMES = (*COMPANIES, JOINER)
 
 

@@ -61,6 +61,16 @@ def pytest_runtest_makereport(item: pytest.Item) -> Generator[None, pytest.TestR
     return report
 
 
+@pytest.hookimpl(optionalhook=True)
+def pytest_testnodedown(node, error: object) -> None:
+    """Keep the logs of an xdist worker that crashed, because it could not keep them itself."""
+    if error:
+        root = node.config._tmp_path_factory.getbasetemp() / f"popen-{node.gateway.id}"
+        LOGS.add_folder(root)
+        if folder := LOGS.keep(root):
+            print(f"\nThe logs are kept in {folder}")
+
+
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
     """Print the folders again at the end. They come from the reports, because each worker of xdist has its own."""
     reports = terminalreporter.getreports("failed") + terminalreporter.getreports("error")

@@ -12,9 +12,7 @@ import pytest
 
 from cluster.process import run
 from tests.logs.collector import Collector, keeping_logs
-from tests.stages import __main__ as stages
-from tests.stages import running
-from tests.stages.table import CHECKOUT
+from tests.suites.table import CHECKOUT
 
 pytestmark = pytest.mark.check
 
@@ -99,8 +97,8 @@ def inner(tmp_path):
     return tmp_path / "test_inner.py"
 
 
-def run_pytest(inner, chosen):
-    command = (sys.executable, "-m", "pytest", *PLUGIN, "-k", chosen)
+def run_pytest(inner, chosen, *options):
+    command = (sys.executable, "-m", "pytest", *PLUGIN, "-k", chosen, *options)
     environment = os.environ | ALONE | {"TMPDIR": str(inner.parent)}
     return subprocess.run(command, cwd=inner.parent, env=environment, capture_output=True, text=True).stdout
 
@@ -130,18 +128,11 @@ def test_nothing_is_kept_for_tests_that_pass_or_have_no_processes(inner):
 
 
 @pytest.mark.parametrize(("test", "log"), [("call", "test_call0/own/server.log"), ("crash", "test_crash0/web.log")])
-def test_failed_stage_leaves_only_output_and_logs_and_names_their_folder(inner, monkeypatch, capsys, test, log):
-    for name, value in ALONE.items():
-        monkeypatch.setenv(name, value)
-    monkeypatch.setattr(tempfile, "tempdir", str(inner.parent))
-    monkeypatch.setattr(running, "files_of", lambda _: [f"{inner}::test_{test}"])
-    monkeypatch.setattr(stages.packages, "install", lambda _: None)
-    (inner.parent / "conftest.py").write_text("def pytest_addoption(parser): parser.addoption('--target')")
-    assert stages.main(["cluster", "--", *PLUGIN, "-p", "pytest_timeout"]) == 1
-    [folder] = re.findall(r"^FAILED: cluster \(see (.*)\)$", capsys.readouterr().out.splitlines()[-1])
+def test_failed_xdist_worker_leaves_only_logs_and_names_their_folder(inner, test, log):
+    printed = run_pytest(inner, f"test_{test}", "-p", "xdist.plugin", "-n", "1")
+    [folder] = set(re.findall(r"^The logs are kept in (.*)", printed, re.MULTILINE))
     kept = contents(folder)
-    assert kept.pop("output") is not None
-    assert f"logs/{log}" in kept
+    assert log in kept
     assert [name for name, text in kept.items() if "has started" not in text] == []
 
 

@@ -26,7 +26,7 @@ class PatientCluster(Cluster):
         return {} if name == "c" else {"VERTEX_PEER_TIMEOUT": "10"}
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster(listener: Listener, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Cluster]:  # noqa: F811
     """Three peers with a SIEM, a chain and a certificate, so that they report those metrics too."""
     packages.need("prometheus")
@@ -50,7 +50,7 @@ def cluster(listener: Listener, tmp_path_factory: pytest.TempPathFactory) -> Ite
         servers.close()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def backups(cluster: Cluster) -> Iterator[None]:
     """The role and the slot of deploy/backup.sh, before its first copy."""
     with psycopg.connect(cluster.owner_url("a"), autocommit=True) as connection:
@@ -59,7 +59,7 @@ def backups(cluster: Cluster) -> Iterator[None]:
         yield
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def twin(cluster: Cluster) -> Iterator[Vertex]:
     """The second `web` and the second worker of `a`."""
     second = replace(cluster.vertex("a"), port=0, children={})
@@ -72,7 +72,7 @@ def twin(cluster: Cluster) -> Iterator[Vertex]:
         second.stop()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def prometheus(cluster: Cluster, twin: Vertex, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Prometheus]:
     started = Prometheus(tmp_path_factory.mktemp("prometheus"), [*cluster.vertices, twin], cluster.relay)
     try:
@@ -83,7 +83,7 @@ def prometheus(cluster: Cluster, twin: Vertex, tmp_path_factory: pytest.TempPath
         started.close()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def shares(cluster: Cluster) -> list[peers.VertexShare]:
     """The shares of a 2-of-3 key with which each vertex may ask the others to sign anything."""
     made = peers.make_key(cluster.vertices, "ed25519")

@@ -6,6 +6,7 @@ VERTEX_FAULT_SEED chooses the samples. VERTEX_FAULT runs all faults whose names 
 import logging
 import os
 import random
+import zlib
 
 import pytest
 
@@ -13,6 +14,7 @@ from tests.outside_calls.calls import Move, Payment, Refresh, Signature, Signatu
 from tests.outside_calls.seams import FAILS, LOST, Fault
 
 SEED, NAMED = os.environ.get("VERTEX_FAULT_SEED", "1"), os.environ.get("VERTEX_FAULT", "")
+PARTS = 12  # the steps of a reshare are split into this many tests, which can run in parallel and be resumed
 CALLS = {
     "signature": (Signature, "ed25519"),
     "ecdsa_signature": (Signature, "ecdsa"),
@@ -39,6 +41,11 @@ def step_of(fault):
     """Return the same for faults that differ only in vertex and occurrence, or in whether a mere query was executed."""
     only_reads = fault.call.text.startswith("SQL SELECT") and "COMMIT" not in fault.call.text
     return fault.call.function, fault.call.text, only_reads or fault.kind
+
+
+def part_of(fault):
+    """Return the part that tries a fault's step. Every process computes the same number."""
+    return zlib.crc32(repr(step_of(fault)).encode()) % PARTS
 
 
 def one_of_each_step(faults):

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from tests.stages.targets import not_in_make_test
+from tests.suites.selection import not_in_make_test
 
 VARIABLE = "VERTEX_VECTORS"
 NOT_SET = f"{VARIABLE} is not set"

@@ -11,9 +11,11 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from cluster.cluster import Cluster
 from cluster.embedded import Servers
+from tests.servers import cluster_servers
 from tests.vertices.listener import Listener
 from tests.vertices.outside import Party, in_parallel, keygen, new_party
 
+__all__ = ["cluster_servers"]
 Key = list[Party]
 BACKUP_KEY = X25519PrivateKey.generate()
 
@@ -27,7 +29,7 @@ def pytest_runtest_makereport(item: pytest.Function) -> Generator[None, pytest.T
     return report
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def listener() -> Iterator[Listener]:
     """An HTTP server that the vertices may call, and that records their requests."""
     with Listener() as started:
@@ -47,7 +49,7 @@ class MixedCluster(Cluster):
         return settings | ({"VERTEX_BACKUP": "plaintext"} if name in "de" else {})
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def cluster(
     cluster_servers: Servers, listener: Listener, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Cluster]:
@@ -64,7 +66,7 @@ def cluster(
         yield started
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def new_parties(cluster: Cluster) -> Callable[..., list[Party]]:
     """A function that creates parties. `new_parties(3, "ecdsa")` creates a user with a key at each of 3 vertices."""
 
@@ -75,7 +77,7 @@ def new_parties(cluster: Cluster) -> Callable[..., list[Party]]:
     return made
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def key_of(new_parties: Callable[..., list[Party]]) -> Callable[[str], Key]:
     """A function that returns a 2-of-3 key of the given scheme. All tests of a run share this key, so a test that
     changes a key must generate its own.
@@ -90,12 +92,12 @@ def key_of(new_parties: Callable[..., list[Party]]) -> Callable[[str], Key]:
     return made
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def key(key_of: Callable[[str], Key]) -> Key:
     return key_of("ecdsa")
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def unused(new_parties: Callable[..., list[Party]]) -> list[Party]:
     """Three parties whose keys stay in the state `created`, because no test completes a key generation with them."""
     return new_parties(3)

@@ -4,8 +4,6 @@ old shares.
 
 import time
 
-import pytest
-
 from cluster.cluster import Cluster
 from tests.vertices.outside import (
     Party,
@@ -19,8 +17,6 @@ from tests.vertices.outside import (
     until,
 )
 from tests.vertices.test_outcomes import key_state, states, vote
-
-pytestmark = pytest.mark.long
 
 
 def operation(party: Party, path: str) -> str:

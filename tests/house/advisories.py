@@ -1,4 +1,4 @@
-"""`python -m tests.stages.advisories PIP_AUDIT`: asks PyPI for security advisories about the packages of the image.
+"""`python -m tests.house.advisories PIP_AUDIT`: asks PyPI for security advisories about the packages of the image.
 
 Exit status: 0 if there is none, 1 if there is one or a package can't be checked, 2 if the index serves no advisories.
 """
@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from itertools import zip_longest
 from pathlib import Path
 
-from tests.stages.table import CHECKOUT
+from tests.suites.table import CHECKOUT
 
 # pip-audit takes a mirror that omits the advisories for good news. So it must first find those of this version.
 KNOWN_VULNERABLE = "django==5.2"
@@ -38,7 +38,7 @@ def audit(program: str, pins: Iterable[str], *options: str) -> subprocess.Comple
 
 
 def main(arguments: list[str]) -> int:
-    parser = argparse.ArgumentParser(prog="python -m tests.stages.advisories", description=__doc__)
+    parser = argparse.ArgumentParser(prog="python -m tests.house.advisories", description=__doc__)
     parser.add_argument("program", metavar="PIP_AUDIT", help="the path of pip-audit")
     parser.add_argument("--lock", type=Path, default=CHECKOUT / "requirements.lock")
     given = parser.parse_args(arguments)

@@ -5,7 +5,7 @@ from subprocess import CompletedProcess
 
 import pytest
 
-from tests.stages import advisories
+from tests.house import advisories
 
 LOCK = """\
 idna==3.22 \\

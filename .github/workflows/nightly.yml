@@ -1,0 +1,71 @@
+name: Nightly
+
+on:
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  list:
+    runs-on: ubuntu-24.04
+    outputs:
+      suites: ${{ steps.list.outputs.suites }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - id: list
+        shell: bash
+        run: |
+          suites=$(python3 -m tests.suites | jq --raw-input --null-input --compact-output '[inputs]')
+          echo "suites=$suites" >> "$GITHUB_OUTPUT"
+
+  suite:
+    needs: list
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: ${{ fromJSON(needs.list.outputs.suites) }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # the upgrade tests check out earlier releases
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          suite: ${{ matrix.suite }}
+      - run: make check-long
+        env:
+          SUITES: ${{ matrix.suite }}
+      - if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: logs-${{ matrix.suite }}
+          path: /tmp/vertex-logs-*
+
+  make:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { target: advisories, python: "3.12" }
+          - { target: docs, python: "3.12" }
+          - { target: package-test, python: "3.12" }
+          - { target: test, python: "3.11" }
+          - { target: test, python: "3.13" }
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-python@v6
+        with:
+          python-version: ${{ matrix.python }}
+      - run: make ${{ matrix.target }}
