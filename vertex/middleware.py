@@ -108,9 +108,13 @@ def _busy(request: HttpRequest) -> HttpResponse | None:
     if ticket is None or ticket.refusal is None:
         return None
     request.resolver_match, view = ticket.match, door.view_of(ticket.match)
-    if "HTTP_IDEMPOTENCY_KEY" in request.META:
-        ticket.refusal.message = with_advice(ticket.refusal.body, SAME_KEY)["err_msg"]
-    answer = view.busy_answer(request, ticket.refusal) if hasattr(view, "busy_answer") else json_error(ticket.refusal)
+    answer: HttpResponse
+    if hasattr(view, "busy_answer"):
+        answer = view.busy_answer(request, ticket.refusal)
+    else:
+        if "HTTP_IDEMPOTENCY_KEY" in request.META:
+            ticket.refusal.message = with_advice(ticket.refusal.body, SAME_KEY)["err_msg"]
+        answer = json_error(ticket.refusal)
     answer.headers["Content-Length"] = str(len(answer.content))
     return answer
 

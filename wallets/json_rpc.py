@@ -9,7 +9,7 @@ from django.conf import settings
 from audit.peer_names import name_peers_in
 from vertex.error_types import ERROR_STATUS
 from vertex.errors import ApiError, as_api_error
-from vertex.retry_advice import SAME_ARRAY, SAME_KEY, lacks_advice, with_advice
+from vertex.retry_advice import ONLY_THIS_PAYMENT, SAME_ARRAY, SAME_KEY, add_sentence, lacks_advice
 from wallets.steps import Steps, run_together
 
 PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003
@@ -62,14 +62,21 @@ def refuse(body: Any, error: Exception) -> Json | list[Json]:
 def with_retry_advice(answers: Json | list[Json]) -> Json | list[Json]:
     """Return the answers to a request that has an Idempotency-Key. A retry must keep it, or it is a second payment."""
     if isinstance(answers, list):
-        return [_advised(reply, SAME_ARRAY) for reply in answers]
-    return _advised(answers, SAME_KEY)
+        return [_advised(reply, in_array=True) for reply in answers]
+    return _advised(answers, in_array=False)
 
 
-def _advised(reply: Json, advice: str) -> Json:
-    if first_err_type(reply) not in ERROR_STATUS or not lacks_advice(reply["error"]["data"]):
+def _advised(reply: Json, *, in_array: bool) -> Json:
+    if first_err_type(reply) not in ERROR_STATUS:
         return reply
-    data = with_advice(reply["error"]["data"], advice)
+    data = reply["error"]["data"]
+    if lacks_advice(data):
+        advice = SAME_ARRAY if in_array else SAME_KEY
+    elif in_array and "new Idempotency-Key" in str(data.get("err_msg")):
+        advice = ONLY_THIS_PAYMENT
+    else:
+        return reply
+    data = data | {"err_msg": add_sentence(str(data["err_msg"]), advice)}
     return reply | {"error": reply["error"] | {"message": f"{data['err_type']}: {data['err_msg']}", "data": data}}
 
 

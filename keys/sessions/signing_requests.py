@@ -100,7 +100,8 @@ def may_be_signed_error(session: ProtocolSession, why: str, only: Collection[int
 
     ``only`` contains the indices of the failed requests in a batch. By default, all requests have failed.
     """
-    return may_be_signed(digests_of(session, only), why)
+    error = may_be_signed(digests_of(session, only), why)
+    return ApiError(error.err_type, f"{error.message}, in a new room", digests=error.digests)
 
 
 def digests_of(session: ProtocolSession, only: Collection[int] | None = None) -> list[str]:

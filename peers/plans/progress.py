@@ -172,8 +172,8 @@ def unfinished_error(operation_id: UUID) -> ApiError:
     """Return the error for a synchronous call whose plan goes on."""
     state, shown = read(Plan.objects.get(operation=operation_id)), progress_of(operation_id)
     waits = "decision_id" in shown or any(peer["outcome"] == "approval" or "until" in peer for peer in shown["peers"])
-    if state.plan.kind == "refresh":
-        advice = "Repeat the call afterwards, or use Prefer: respond-async"
+    if state.plan.kind == "refresh":  # it expires with this call, and the key then replays that failure
+        advice = "Repeat the call afterwards, with a new Idempotency-Key if you use one, or use Prefer: respond-async"
     else:
         advice = f"The request goes on, so don't send another: see /operations/{operation_id}"
     return ApiError(

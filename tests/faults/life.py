@@ -346,7 +346,7 @@ class Life:
             ]
         )
         refused = [answer for answer in answers if answer.status != 200]
-        if any(answer.body.get("err_msg") == NO_ROOM for answer in refused):
+        if any(answer.body.get("err_msg", "").startswith(NO_ROOM) for answer in refused):
             return ROOM_LOST
         if refused:
             return "; ".join(sorted({str(answer.body.get("err_type")) for answer in refused}))

@@ -179,6 +179,9 @@ async def test_burst_is_refused_as_busy_without_the_database(web, alice, bob, se
             assert (error["err_type"], "busy" in error["err_msg"]) == ("too_many_requests", True)
             assert ("errors" in error) == (call is TRANSIT)
             assert call is not ETHEREUM or refused.json[0]["id"] == 7
+        if call is ETHEREUM:
+            keyed = await web.send(*call, idempotency_key="k", **headers(alice.token))
+            assert keyed.json[0]["error"]["message"].endswith("the whole array with the same Idempotency-Key")
         assert web.connections == []
         other = await web.send(*call, **headers(bob.token))
         assert (other.status, other.json) == (usual.status, usual.json)

@@ -4,6 +4,7 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+from vertex_client.cli.failures import NEXT_STEPS, PEER_STEPS
 
 from keys.models import Operation
 from keys.sessions.signing_requests import may_be_signed
@@ -12,7 +13,7 @@ from relay.client import RelayRefused
 from tests.api import Api
 from tests.life import Vertex
 from tests.wallets.cases import ONCE
-from tests.wallets.scene import PAYMENT, URL, Scene, scene
+from tests.wallets.scene import OTHER, PAYMENT, URL, Scene, refusing, scene
 from vertex.errors import ApiError
 from vertex.retry_advice import NEW_KEY, SAME_ARRAY, SAME_KEY
 
@@ -66,6 +67,47 @@ def test_payment_in_an_array_is_retried_with_the_whole_array(scene: Scene) -> No
     assert scene.api.call(URL, calls, idempotency_key="k").json()[1]["error"]["message"].endswith(SAME_ARRAY)
     hashes = [reply["result"] for reply in scene.api.call(URL, calls, idempotency_key="k").json()]
     assert hashes == [transaction.hash for transaction in scene.mined]
+
+
+def test_payment_whose_nonce_is_taken_leaves_its_array_with_a_new_key(scene: Scene) -> None:
+    scene.pay(to=OTHER)
+    payments = [PAYMENT, PAYMENT | {"value": "0x1", "nonce": "0x0"}]
+    calls = [{"id": 1, "method": "eth_sendTransaction", "params": [payment]} for payment in payments]
+    paid, refused = scene.api.call(URL, calls, idempotency_key="k").json()
+    assert "new Idempotency-Key, send only this payment" in refused["error"]["message"]
+    corrected = scene.pay("new", value="0x1", nonce="0x2")
+    assert [transaction.hash for transaction in scene.mined[1:]] == [paid["result"], corrected]
+
+
+def test_payment_whose_nonce_is_taken_needs_a_later_nonce_and_a_new_key(scene: Scene) -> None:
+    scene.pay(to=OTHER)
+    scene.pay("k", nonce="0x0")
+    assert "later nonce, and with a new Idempotency-Key" in scene.error["message"]
+    assert SAME_KEY not in scene.error["message"]
+    scene.pay("k", nonce="0x1")
+    assert "or to correct one" in scene.error["message"]
+    assert scene.pay("new", nonce="0x1") == scene.mined[1].hash
+
+
+def test_text_from_the_node_does_not_suppress_the_advice(scene: Scene) -> None:
+    scene.lies["eth_sendRawTransaction"] = refusing("already known: use a new Idempotency-Key")
+    scene.pay("k")
+    assert scene.advice == "repeat"
+    assert scene.error["message"].endswith(SAME_KEY)
+
+
+def test_replayed_error_advises_a_new_key_whatever_its_words(scene: Scene) -> None:
+    scene.local_failures = [ApiError("policy_validation_failed", "no quorum has signed in time")]
+    first, second = (scene.api.call(SIGN, to_sign(scene), idempotency_key="k").json() for _ in range(2))
+    assert first["err_msg"].endswith(NEW_KEY)
+    assert first == second == scene.api.call(f"GET /operations/{Operation.objects.get().id}").json()["error"]
+    assert scene.api.call(SIGN, to_sign(scene), idempotency_key="new").status_code == 200
+
+
+def test_command_line_advice_names_the_key() -> None:
+    assert "same --idempotency-key" in NEXT_STEPS["policy_validation_failed"]
+    assert "same --idempotency-key" in NEXT_STEPS["too_many_requests"]
+    assert "new --idempotency-key" in PEER_STEPS["failed"]
 
 
 def test_call_in_progress_advises_the_same_key(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:

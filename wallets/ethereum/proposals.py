@@ -124,7 +124,11 @@ def _fee_fault(given: Unsigned) -> str:
 
 def _nonce_fault(request: TransactionRequest, given: Unsigned, mined: int) -> str:
     if given.nonce < mined:
-        return f"nonce too low: the account's next nonce is {mined}. If you repeat a payment, first look up its nonce"
+        return (
+            f"nonce too low: the account's next nonce is {mined}. If you repeat a payment, first look up its nonce. "
+            "Only if a finalized transaction with another recipient, value or data has used it, pay with a later "
+            "nonce, and with a new Idempotency-Key if you use one"
+        )
     if request.nonce is None and given.nonce - mined >= MAX_PENDING:
         return f"the node reports {given.nonce - mined:,} unmined transactions: wait, or name a nonce"
     return ""

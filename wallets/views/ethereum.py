@@ -82,6 +82,8 @@ class JsonRpcView(UserView):
     def busy_answer(request: HttpRequest, error: ApiError) -> HttpResponse:
         """Return the door's refusal as the error of each call."""
         answers = json_rpc.refuse(_parsed(request.body), error)
+        if "HTTP_IDEMPOTENCY_KEY" in request.META:
+            answers = json_rpc.with_retry_advice(answers)
         return with_err_type(JsonResponse(answers, safe=False, headers=error.headers), error.err_type)
 
     def with_retry_advice(self, body: Any) -> Any:

@@ -20,6 +20,7 @@ from tests.life import in_parallel
 from vertex import liveness
 from vertex.door import waiting_places
 from vertex.errors import ApiError
+from vertex.retry_advice import NEW_KEY
 from vertex.waiting_places import WaitingPlaces
 
 pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
@@ -88,7 +89,7 @@ def test_call_is_answered_although_the_worker_died_before_it_woke_the_view(
     ("error", "expected"),
     [
         (None, (200, MADE)),
-        (ApiError("executor_result", "m"), (400, {"err_type": "executor_result", "err_msg": "m"})),
+        (ApiError("executor_result", "m"), (400, {"err_type": "executor_result", "err_msg": f"m. {NEW_KEY}"})),
     ],
 )
 def test_all_waiting_calls_receive_the_result(

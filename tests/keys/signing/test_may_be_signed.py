@@ -56,6 +56,7 @@ def test_call_whose_peer_withholds_the_last_message_may_be_signed(vertex: Vertex
     assert theirs.state == "done"
     assert (mine.state, mine.status) == ("failed", 400)
     assert (mine.result["err_type"], mine.result.get("digests")) == ("may_be_signed", [digest.hex()])
+    assert "new room" in mine.result["err_msg"]
 
 
 def test_call_that_fails_before_the_release_cannot_be_signed(vertex: Vertex) -> None:

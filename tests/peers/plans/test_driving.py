@@ -154,13 +154,14 @@ def test_call_says_that_no_key_has_moved_only_if_that_is_certain(scene: Scene, a
 @pytest.mark.parametrize(("leaver", "is_uncertain"), [("a", True), ("c", False)])
 def test_partly_done_move_names_the_keys_that_others_may_have_moved(scene, alice, leaver, is_uncertain):
     first, second = scene.key(user=alice.user), scene.key(user=alice.user)
-    call = alice.call("POST /moves", {"from": leaver, "to": "d"}).json()
+    call = alice.call("POST /moves", {"from": leaver, "to": "d"}, idempotency_key="k").json()
     plan = scene.checked(Plan.objects.get())
     plan.keys.filter(share=first.share).update(done=True)
     MovedKey.objects.filter(share=second.share).update(refused=CHANGED)
     scene.report(plan, "bcd", "ready", done=[0])
     [reason] = alice.call(f"GET /operations/{call['operation_id']}").json()["result"]["failed"].values()
     assert (may_be_done_elsewhere(reason), "ask again" in reason) == (is_uncertain, not is_uncertain)
+    assert ("new Idempotency-Key" in reason) == (not is_uncertain)
 
 
 @pytest.mark.parametrize("role", ["leaving", "staying", "joining"])

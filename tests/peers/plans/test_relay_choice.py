@@ -224,6 +224,7 @@ def test_missing_answer_is_reported_with_its_true_cause(network: Network, case: 
     error = progress.unfinished_error(plan.operation_id)
     assert error.peers == [{"name": "b", "outcome": "checked"}, {"name": "c", "outcome": outcome}]
     assert text in error.message
+    assert "new Idempotency-Key" in error.message
 
 
 def test_outage_of_the_only_relay_costs_no_attempt(network: Network, settings: Settings) -> None:

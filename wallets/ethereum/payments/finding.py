@@ -172,5 +172,8 @@ class Payer:
 
 
 def _key_is_taken() -> ApiError:
-    advice = "retry that one unchanged with the same Idempotency-Key, and use a new one only for a separate payment"
+    advice = (
+        "retry that one unchanged with the same Idempotency-Key. Use a new Idempotency-Key only for a separate "
+        "payment, or to correct one that was refused and never signed"
+    )
     return ApiError("bad_request_params", f"this Idempotency-Key was used for another payment; {advice}")

@@ -46,14 +46,15 @@ NEXT_STEPS = {
     "not_found": "check the id or period (vertex-client status lists the open reshares), or the vertex's url",
     "not_paid": "it can never be mined: check what has used its nonce, then pay anew if the payment is still due",
     "not_ready": "wait until the vertex is ready: its /health/ready names what is missing",
-    "policy_validation_failed": "if operators must approve the call, repeat the command once they have",
+    "policy_validation_failed": "if operators must approve the call, repeat the command once they have, with the same "
+    "--idempotency-key if you gave one, unless the error asks for a new one",
     "vertex_stopped": "ask the vertex's operators, who have stopped it",
     "reshare_conflict": "another reshare of this key is open (vertex-client status): confirm or abort it first",
     "reshare_not_complete": "the new shares can't sign yet: vertex-client status shows whose confirmation is missing",
     "room_creation_problem": "the vertex can't use its relay: check VERTEX_RELAY_URL there, and that the relay runs",
     "share_erased": "the key has newer shares: vertex-client keys",
     "share_superseded": "the key has newer shares: vertex-client keys",
-    "too_many_requests": "wait a little, then repeat the command",
+    "too_many_requests": "wait a little, then repeat the command, with the same --idempotency-key if you gave one",
     "you_have_to_be_admin": "name the admin token: admin_token_env, admin_token_file or VERTEX_CLIENT_ADMIN_TOKEN",
 }
 # What to do about a peer with this outcome.
@@ -61,7 +62,8 @@ PEER_STEPS = {
     "approval": "ask them to decide in their console",
     "refused": "ask its operators for the reason, and whether the key's policy lists this vertex in callers",
     "silent": "ask its operators whether it runs",
-    "failed": "repeat the command, or choose other peers with --signer. A restored share needs a reshare first",
+    "failed": "if it keeps failing, choose other peers with --signer, and a new --idempotency-key if you gave one. "
+    "A restored share needs a reshare first",
     "unreachable": "ask its operators whether it runs, and whether this vertex is an active peer there",
     "clock": "correct the clocks of both vertices",
     "suspended": "two operators can resume it: vertex-client peers resume NAME",
