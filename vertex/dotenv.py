@@ -47,6 +47,8 @@ def load(command: str) -> None:
         variables = read_env(read_text(file), str(file), os.environ)
     except InputError as error:
         sys.exit(f"the settings can't be used: {error}")
+    if FILE_VARIABLE not in os.environ and _needs(command, "DATABASE_URL") and _is_set("DATABASE_URL"):
+        sys.stderr.write(f"Warning: DATABASE_URL comes from the environment, but other settings come from {file}\n")
     os.environ.update({name: value for name, value in variables.items() if _needs(command, name) and not _is_set(name)})
     os.environ[FILE_VARIABLE] = str(file)  # otherwise the child process of `runserver` would report the file as ignored
 

@@ -8,6 +8,9 @@ on:
 permissions:
   contents: read
 
+env:
+  VERTEX_CI: "1" # makes skipped tests fail
+
 jobs:
   list:
     runs-on: ubuntu-24.04
@@ -20,7 +23,7 @@ jobs:
       - id: list
         shell: bash
         run: |
-          suites=$(python3 -m tests.suites | jq --raw-input --null-input --compact-output '[inputs]')
+          suites=$(python3 -m tests.suites | jq --raw-input --null-input --compact-output '["check", inputs] - ["whole-api"]')
           echo "suites=$suites" >> "$GITHUB_OUTPUT"
 
   suite:
@@ -42,11 +45,31 @@ jobs:
       - run: make check-long
         env:
           SUITES: ${{ matrix.suite }}
+      - uses: actions/upload-artifact@v6
+        with:
+          name: responses-${{ matrix.suite }}
+          path: .pytest_cache/d/responses
+          include-hidden-files: true
+          if-no-files-found: ignore
       - if: failure()
         uses: actions/upload-artifact@v6
         with:
           name: logs-${{ matrix.suite }}
           path: /tmp/vertex-logs-*
+
+  whole-api:
+    needs: suite
+    runs-on: ubuntu-24.04
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: responses-*
+          path: .pytest_cache/d/responses
+          merge-multiple: true
+      - run: make check-long SUITES=whole-api
 
   make:
     runs-on: ubuntu-24.04

@@ -72,6 +72,13 @@ def test_prompt_creates_nobody_without_a_good_password(type_in, passwords, error
     assert not Operator.objects.exists()
 
 
+def test_prompt_enables_a_disabled_operator_only_after_confirmation(type_in):
+    Operator.objects.create(username="ann", is_active=False)
+    with pytest.raises(CommandError, match="cancelled"):
+        type_in("ann", "", "", "")
+    assert type_in("ann", "y", "", "").is_active
+
+
 def test_json_is_still_accepted_in_a_terminal(type_in):
     assert type_in(*json.dumps([BEN], indent=2).splitlines()).username == "ben"
 

@@ -52,10 +52,11 @@ SLOW_SUITES = {
     "steps-refresh": ["outside_calls/test_refresh_steps.py"],
     "upgrade": ["upgrade"],
     "wallets": ["ethereum", "chains"],
+    "whole-api": ["vertices/test_whole_contract.py"],  # checks the responses that the other suites have saved
 }
 SUITES = (FAST, CHECK, *SLOW_SUITES)
-# These suites load all cores by themselves, or need all their tests in one process.
-SERIAL_SUITES = {"api", "bench", "drill", "drill-restore", "image", "wallets"}
+# These suites load all cores by themselves.
+SERIAL_SUITES = {"bench", "drill", "drill-restore", "image", "wallets"}
 
 # Tests that start real vertices. They get a longer timeout, and start first, in this order, because they are slowest.
 REAL_VERTICES = (

@@ -14,8 +14,9 @@ from cluster.embedded import Servers
 from tests.servers import cluster_servers
 from tests.vertices.listener import Listener
 from tests.vertices.outside import Party, in_parallel, keygen, new_party
+from tests.vertices.responses import forget_responses_of_other_folders, responses_are_documented
 
-__all__ = ["cluster_servers"]
+__all__ = ["cluster_servers", "forget_responses_of_other_folders", "responses_are_documented"]
 Key = list[Party]
 BACKUP_KEY = X25519PrivateKey.generate()
 

@@ -46,7 +46,7 @@ class Seen(NamedTuple):
     err_type: str
 
 
-# All answers that clients in this process have received.
+# The responses that clients in this process have received. responses.py checks and clears them after each test.
 SEEN: set[Seen] = set()
 
 

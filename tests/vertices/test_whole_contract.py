@@ -1,7 +1,6 @@
-"""Tests of all answers that clients received while the tests of this folder ran. Every route and every error type must
-have occurred, and only as documented.
-"""
+"""Tests that this folder's other tests, taken together, have exercised every route and every error type."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -9,8 +8,6 @@ import pytest
 from tests.vertices.contract import (
     ERROR_TYPES,
     INTERNAL,
-    OTHER_ERRORS,
-    SEEN,
     SUCCESSES,
     Route,
     Seen,
@@ -18,6 +15,7 @@ from tests.vertices.contract import (
     documented_errors,
     routes,
 )
+from tests.vertices.responses import is_documented, saved_responses
 
 BAD_REQUEST = 400
 pytestmark = pytest.mark.last
@@ -25,13 +23,24 @@ FOLDER = Path(__file__).parent
 
 
 @pytest.fixture
-def whole_stage(request: pytest.FixtureRequest) -> None:
-    pass
+def responses(pytestconfig):
+    tests = [
+        f"{file.relative_to(pytestconfig.rootpath)}::{name}"
+        for file in FOLDER.rglob("test_*.py")
+        if file != Path(__file__)
+        for name in re.findall(r"^def (test_\w+)", file.read_text(), re.MULTILINE)
+    ]
+    saved = saved_responses(pytestconfig)
+    if missing := [test for test in tests if test not in saved]:
+        pytest.skip(
+            f"first run `pytest tests/vertices --suite all`; {len(missing)} tests are left, such as {missing[0]}"
+        )
+    return {seen for test in tests for seen in saved[test]}
 
 
 @pytest.mark.long
-def test_every_route_has_succeeded_once(whole_stage: None) -> None:
-    answered = [seen for seen in SEEN if seen.status in SUCCESSES]
+def test_every_route_has_succeeded_once(responses) -> None:
+    answered = [seen for seen in responses if seen.status in SUCCESSES]
     # A payment needs a chain's node, so tests/ethereum/test_versions.py calls its routes.
     expected = [*(each for each in routes() if not each.path.startswith("/wallets/payments")), Route("GET", "/docs")]
     assert len(expected) > 60
@@ -39,32 +48,27 @@ def test_every_route_has_succeeded_once(whole_stage: None) -> None:
 
 
 @pytest.mark.long
-def test_every_error_type_occurred(whole_stage: None) -> None:
+def test_every_error_type_occurred(responses) -> None:
     promised = {answer for route in routes() for answer in documented(route)}
     types = {err_type for status, err_type in promised if status == BAD_REQUEST}
     assert len(types) > 20
-    assert sorted(types - {seen.err_type for seen in SEEN if seen.status == BAD_REQUEST}) == []
+    assert sorted(types - {seen.err_type for seen in responses if seen.status == BAD_REQUEST}) == []
     # The OpenAPI document describes only known routes and methods. Unknown ones get the answers 404 and 405.
     statuses = {status for status, _ in promised} - {INTERNAL} | {404, 405}
-    assert sorted(statuses - {seen.status for seen in SEEN}) == []
+    assert sorted(statuses - {seen.status for seen in responses}) == []
 
 
-def test_no_undocumented_error_occurred() -> None:
-    """Check the answers of all tests: the only 5xx error is `not_ready`, and each error type occurs only with its own
-    status.
-    """
-    known = OTHER_ERRORS | {(400, err_type) for err_type in ERROR_TYPES} | {(status, "") for status in SUCCESSES}
-    assert [seen for seen in sorted(SEEN) if (seen.status, seen.err_type) not in known] == []
-
-
-def test_every_answer_is_documented_for_its_route() -> None:
-    expected = {route: documented(route) for route in routes()}
-
-    def described(seen: Seen) -> bool:
-        found = [answers for route, answers in expected.items() if route.matches(seen)]
-        return not found or bool(found[0] & {(seen.status, seen.err_type), (seen.status, "*")})
-
-    assert [seen for seen in sorted(SEEN) if not described(seen)] == []
+@pytest.mark.parametrize(
+    ("status", "err_type", "expected"),
+    [
+        (503, "not_ready", True),
+        (400, "not_ready", False),
+        (500, "internal_problem", False),
+        (400, "rule_in_use", False),
+    ],
+)
+def test_response_must_be_documented_for_its_route(status, err_type, expected):
+    assert is_documented(Seen("GET", "/health/ready", status, err_type)) == expected
 
 
 def test_documents_contain_all_error_types() -> None:

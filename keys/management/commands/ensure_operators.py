@@ -55,6 +55,9 @@ def _ask() -> object:
     if username.startswith("["):  # JSON that was pasted, or piped through `ssh -t`
         return parse_json(f"{username}\n{sys.stdin.read()}", name_of(STANDARD_INPUT))
     operator = Operator.objects.filter(username=Operator.normalize_username(username)).first()
+    is_disabled = operator is not None and not operator.is_active
+    if is_disabled and input("This operator is disabled. Enable it again? [y/N] ").strip().lower() not in ("y", "yes"):
+        raise CommandError("cancelled")
     default = ", ".join(sorted(operator.groups.values_list("name", flat=True))) if operator else "operator, approver"
     groups = input(f"Groups ({', '.join(GROUPS)}) [{default}]: ").strip() or default
     password = getpass("New password (leave empty to keep it): " if operator else "Password: ")

@@ -67,6 +67,11 @@ def test_terminal_is_told_that_the_file_is_ignored(added, capsys):
     assert "VERTEX_DOTENV" in capsys.readouterr().err
 
 
+def test_mixing_the_file_with_another_database_gives_a_warning(added, capsys):
+    added("A=1", DATABASE_URL="real")
+    assert "DATABASE_URL" in capsys.readouterr().err
+
+
 def test_installed_package_reads_no_file(added, checkout):
     (checkout / "hatch_build.py").unlink()
     assert added("A=1") == {}
