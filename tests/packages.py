@@ -49,10 +49,10 @@ PACKAGES = (
     Package("pgbouncer", "/usr/sbin/pgbouncer", "the pooler PgBouncer", service="pgbouncer"),
     Package("chromium", "chromium", "the pages in a browser"),
     Package("libatomic1", "libatomic.so.1", "the pages in a browser"),  # Playwright's driver needs this
-    Package("prometheus", "promtool", "the alerts", service="prometheus"),
+    Package("prometheus", "promtool", "the alerts", service="prometheus", only_suite="monitoring"),
     Package("curl", "curl", "the commands of the guides"),
     Package("jq", "jq", "the commands of the guides"),
-    Package("electrum", "electrum", "the Bitcoin wallet Electrum"),
+    Package("electrum", "electrum", "the Bitcoin wallet Electrum", only_suite="chains"),
     Package("libreoffice-calc-nogui", "soffice", "the CSV files in a spreadsheet", only_suite="browser"),
 )
 

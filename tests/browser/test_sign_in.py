@@ -38,7 +38,6 @@ def enter(page: Page, vertex: Vertex) -> None:
     page.click("#login-form button[type=submit]")
 
 
-@pytest.mark.check
 def test_passkey_signs_in_and_confirms_only_what_the_page_shows(page: Page, vertex: Vertex, shots: Path) -> None:
     enter(page, vertex)
     page.goto("/console/account/")

@@ -22,8 +22,6 @@ from tests.keys.kits.spends import PATH, STEPS, spend_bitcoin, spend_ethereum, s
 from tests.servers import without_embedded_servers
 from transactions import solana
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def doomed(programs, tmp_path):

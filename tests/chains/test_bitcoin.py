@@ -19,8 +19,6 @@ from tests.programs import Project
 from tests.transactions.bitcoin.samples import BOB_SCRIPT, Output, script_of
 from tests.vertices.listener import Listener
 
-pytestmark = pytest.mark.long
-
 [RECIPIENT] = guides.rule("bitcoin")["recipients"]
 MAX_FEE = int(guides.rule("bitcoin")["assets"][0]["max_fee"])
 PAYMENT = {"to": RECIPIENT, "satoshi": 2_500_000, "fee": 1_000}  # it needs three coins, and leaves change
@@ -56,7 +54,6 @@ def with_wrong_signature(transaction: str, index: int) -> str:
     return transaction.replace(signature.hex(), (signature[:-2] + bytes([signature[-2] ^ 1]) + signature[-1:]).hex())
 
 
-@pytest.mark.check
 @pytest.mark.parametrize("scheme", ["ecdsa", "bip340"])
 def test_bdk_spends_before_and_after_a_reshare(scheme: str, cluster: Cluster, project: Project) -> None:
     key = new_key(cluster, project, scheme)
@@ -173,7 +170,6 @@ REFUSED = {
 }
 
 
-@pytest.mark.check
 def test_dangerous_payments_are_refused_by_name(key: Key, wallet: Bdk, project: Project) -> None:
     for case, (make, err_type, reason) in REFUSED.items():
         answer = ask(key, make(wallet)).json()

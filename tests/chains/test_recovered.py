@@ -19,7 +19,7 @@ def test_bdk_spends_with_recovered_descriptors(project, tmp_path, scheme):
     spend_bitcoin(project, recovered(tmp_path, key.kit, "--network=regtest") / key.name, address)
 
 
-@pytest.mark.parametrize("network", ["main", pytest.param("regtest", marks=pytest.mark.long)])
+@pytest.mark.parametrize("network", ["main", "regtest"])
 def test_electrum_shows_the_address_of_a_recovered_key(project, tmp_path, network):
     packages.need("electrum")
     key = frozen("ecdsa")

@@ -19,8 +19,6 @@ from tests.programs import Project
 from tests.transactions.solana import samples
 from tests.transactions.solana.samples import SIGNATURE_FEE, TOKEN_RENT
 
-pytestmark = pytest.mark.long
-
 RULE = guides.rule("solana")
 [RECIPIENT], MINT, MAX_FEE = RULE["recipients"], RULE["assets"][1]["contract"], int(RULE["assets"][0]["max_fee"])
 HVAC, KEYCHAIN = guides.blocks("solana")["python"]
@@ -81,7 +79,6 @@ def payer(cluster: Cluster, project: Project) -> Iterator[Payer]:
         yield Payer(key, address, runtime, project, variables)
 
 
-@pytest.mark.check
 def test_keychain_pays_sol_and_a_token_in_each_format(payer: Payer) -> None:
     account = samples.create_token_account(RECIPIENT, payer.address, MINT)
     tokens = samples.token_transfer(RECIPIENT, 5 * 10**6, payer.address, MINT)
@@ -114,7 +111,6 @@ def test_rule_of_the_guide_lets_the_key_sign_a_text(payer: Payer) -> None:
     assert Signature(b64decode(signature.removeprefix("vault:v1:"))).verify(samples.key(payer.address), b"Hello")
 
 
-@pytest.mark.check
 def test_dangerous_payments_are_refused_by_name(payer: Payer) -> None:
     pay, nonce = payer.transfer(), samples.advance_nonce(authority=payer.address)
     too_much = MAX_FEE - SIGNATURE_FEE + 1

@@ -121,6 +121,7 @@ def running_demo(run_dir: Path, option: str) -> Iterator[subprocess.Popen[str]]:
             process.terminate()
 
 
+@pytest.mark.check
 @pytest.mark.timeout(1_200)
 def test_demo_changes_a_quorum_and_keeps_the_consoles_open(tmp_path: Path) -> None:
     with running_demo(tmp_path, "--keep") as process:

@@ -24,7 +24,7 @@ from cluster.embedded import EmbeddedServers, ExistingServers, StartError, open_
 from cluster.ports import reserve_port
 from cluster.rundir import PREFIX, RunDir, clean_stale, server_user
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 OWNER = """
 import sys

@@ -24,6 +24,8 @@ from tests.keys.accounts import test_passkeys as console
 from tests.keys.accounts.authenticator import Authenticator
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.long
+
 START = (stopping.StartDecision.name, stopping.SUBJECT)
 OLGA, PAUL, PIA = "operator:olga", "operator:paul", "operator:pia"
 

@@ -27,7 +27,7 @@ from tests.peers.plans.scene import scene
 from tests.reshare.attempts import Attempt, old_quorum
 
 __all__ = ["operator", "scene"]
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 LIST, QUORUM = "/console/changes/", "with the quorum 2 of a (this vertex), b, c."
 
 
@@ -172,7 +172,6 @@ def copies(row, number, **columns):
     return type(row).objects.bulk_create(made)
 
 
-@pytest.mark.long
 def test_growth_of_all_four_tables_leaves_few_rows_to_read(operator, scene):
     many, key = 3_000, scene.key(name="Busy")
     reshare(scene.key(name="Reserve"))

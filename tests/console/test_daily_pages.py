@@ -13,6 +13,8 @@ from tests.console.pages import in_sight, visible
 from tests.console.test_plain_words import JARGON
 from tests.peers.plans.scene import scene
 
+pytestmark = pytest.mark.check
+
 __all__ = ["operator", "scene"]
 WHY, RULE = f"Why, in the words of b (not checked) {REASON}", "Rule Ten ETH a day"
 ABC, TOTAL = "2 of a (this vertex), b, c", "15 ETH 15 ETH, but 20 ETH on the day of the change"

@@ -35,7 +35,7 @@ from tests.audit.console import PASSWORD, client_of
 from tests.keys.policies.test_ethereum import dynamic
 from vertex.errors import ApiError
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 SEALED = b"sealed share, not to be shown"
 
 

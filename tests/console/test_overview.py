@@ -20,6 +20,8 @@ from tests.decided import decide
 from tests.life import Vertex
 from tests.reshare.attempts import Attempt, old_quorum
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture(autouse=True)
 def attempt(vertex: Vertex, operators: None, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Attempt:

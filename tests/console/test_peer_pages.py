@@ -22,7 +22,7 @@ from tests.keys.policed import rule
 from tests.peers.made import new_keys, new_own_card, new_peer
 from tests.reshare.attempts import new_share
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 LIST = "/console/peers/peer/"
 

@@ -18,7 +18,7 @@ from tests.console.pages import buttons, visible
 from tests.keys.callers import TWO_OF_THREE
 from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene, scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
 RULE, NO_RULES = "Rule ask", "No rule limits what is signed"

@@ -21,7 +21,7 @@ from tests.keys.policed import UUID, policy_of, rule
 from tests.keys.policies.called import attach, policy_for
 from tests.node.test_growth import MOST, Rows
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 LIMIT = {"chain_ids": [1], "max_value_per_day": str(66 * 10**16)}
 SENTENCE = "Each key may send at most 0.66 ETH a day"
 

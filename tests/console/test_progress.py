@@ -25,7 +25,7 @@ from tests.console.at_a import decision_page, operator, progress_text
 from tests.console.pages import visible
 from tests.peers.plans.scene import Scene, scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
 TAKE_OVER, CANCEL, PAUSE = "Continue from this vertex", "Cancel this request", "Pause the quorum change"

@@ -22,7 +22,7 @@ from tests.console.test_typed_input import event_about, found, list_of
 from wallets.key_search import shares_for
 from wallets.models import PaymentRecord, PaymentTerm
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 
 
 def hits(client: Client, text: str) -> set[str]:

@@ -25,7 +25,7 @@ from tests.console import cases
 from tests.console.cases import IDS, MAKERS, PARTIES
 from tests.console.pages import visible
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 ELSEWHERE = {"kit", "custodian", "new_key"}  # the kinds whose sentences other files test
 USER, OPERATOR, KEY = "The API user treasury asks to", "The operator operator asks to", "the key “Hot wallet”"

@@ -22,7 +22,7 @@ from tests.console.test_transfer_sentences import OTHER, PAYOUTS, PAYROLL, SAFE,
 from tests.keys.policed import rule, validated_parameters
 
 __all__ = ["book"]
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators", "book")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators", "book")]
 Fields = dict[str, Any]
 KEY = f"1_{USDC}_6"
 ONCE, DAILY, ABOVE = (f"{name}_{KEY}" for name in ("max_amount", "max_per_day", "approve_above"))

@@ -24,7 +24,7 @@ from tests.console.pages import visible
 from tests.console.test_deletion_page import form
 from tests.console.test_key_pages import new_delivery, share, url
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 
 
 def list_of(model: Any) -> str:

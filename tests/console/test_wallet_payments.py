@@ -16,7 +16,7 @@ from tests.wallets.scene import FRIEND, OTHER, scene
 from wallets.ethereum.payments.states import STUCK_AFTER
 from wallets.models import Account, Payment
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 __all__ = ["scene"]
 
 LIST, NOW = "/console/payments/", timezone.now()

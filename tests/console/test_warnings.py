@@ -19,7 +19,7 @@ from tests.keys.address_book.messages import GENERATOR
 from tests.keys.policed import policy_of, rule
 from tests.peers.plans.scene import UNUSABLE, scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 __all__ = ["operator", "scene"]
 
 

@@ -18,6 +18,8 @@ from tests.keys.policies.test_transfers_counts import coins
 from tests.peers.plans.scene import scene
 from tests.peers.test_generations import Changing
 
+pytestmark = pytest.mark.check
+
 __all__ = ["operator", "scene"]
 ETHER, KEYS = 10**18, "/console/keys/keyshare/"
 

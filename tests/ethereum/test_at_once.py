@@ -1,13 +1,9 @@
 """Test of the nonces of concurrent payments."""
 
-import pytest
-
 from tests.ethereum.accounts import ether
 from tests.ethereum.at_once import pay_at_once
 from tests.ethereum.chain import ETHER, Chain
 from tests.ethereum.conftest import NewAccount
-
-pytestmark = pytest.mark.long
 
 PAYMENTS = 12  # enough to compete for nonces, without an overload. tests/bench/nonces.py makes 100
 

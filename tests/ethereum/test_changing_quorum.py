@@ -142,7 +142,6 @@ def change_beside_large_payment(cluster, programs, old, new, threshold, absent):
     assert payment.approvals == Counter(signers)
 
 
-@pytest.mark.long  # in CI, tests/peers/test_generations.py has the calls during a change
 @pytest.mark.timeout(1800)
 def test_no_call_fails_and_none_is_paid_or_approved_twice_while_the_quorum_changes(cluster, chain):
     programs, old, changes = Programs(cluster, chain), "abc", ROUND * 2
@@ -162,7 +161,6 @@ def test_no_call_fails_and_none_is_paid_or_approved_twice_while_the_quorum_chang
     assert programs.account.ask(f"GET /keys/{programs.key.public_key}")["generation"] == 1 + len(changes)
 
 
-@pytest.mark.long
 def test_reshare_that_hangs_after_an_erasure_gives_not_ready_and_no_signature(cluster, chain):
     programs = Programs(cluster, chain)
     account, old = programs.account, programs.key

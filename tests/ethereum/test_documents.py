@@ -12,8 +12,6 @@ from tests.ethereum.chain import ETHER, Chain
 from tests.ethereum.conftest import NewAccount
 from tests.ethereum.programs import Project
 
-pytestmark = pytest.mark.long
-
 README, GUIDE = CHECKOUT / "README.md", CHECKOUT / "docs" / "use/ethereum.md"
 RECIPIENT = "0x" + "35" * 20
 # The interpreter of each section's first block, and the name of its file.
@@ -30,7 +28,6 @@ def blocks(page: Path, heading: str) -> list[str]:
     return re.findall(r"^```\w+\n(.*?)^```$", section, re.DOTALL | re.MULTILINE)
 
 
-@pytest.mark.check
 def test_readme_pays_with_the_example_key_up_to_its_limit(cluster: Cluster, chain: Chain, project: Project) -> None:
     example, before = make_example(cluster), chain.balance(RECIPIENT)
     program, commands = blocks(README, "Pay with a key that nobody has")
@@ -42,7 +39,6 @@ def test_readme_pays_with_the_example_key_up_to_its_limit(cluster: Cluster, chai
     assert "the limit of 10 test ETH a day" in done.stderr
 
 
-@pytest.mark.check
 def test_each_program_of_the_guide_is_tested() -> None:
     assert re.findall(r"^### (.*)", GUIDE.read_text(), re.MULTILINE) == list(PROGRAMS)
 

@@ -5,8 +5,6 @@ import re
 import shlex
 import sys
 
-import pytest
-
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.peers import listed
 from tests import packages
@@ -14,8 +12,6 @@ from tests.ethereum.accounts import Account, ether
 from tests.ethereum.chain import ETHER, Chain
 from tests.ethereum.conftest import NewAccount
 from tests.ethereum.programs import Project
-
-pytestmark = pytest.mark.long
 
 RECIPIENT = "0x" + "35" * 20
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.DOTALL | re.MULTILINE)

@@ -10,7 +10,6 @@ from tests.vertices.outside import PATIENCE, until
 REFUSED = "policy_validation_failed"
 
 
-@pytest.mark.long
 def test_two_equal_payments_in_a_row_are_both_made(payer: Payer) -> None:
     assert payer.pay() != payer.pay()
     assert payer.verdict() == (2, 2)
@@ -25,7 +24,6 @@ def test_two_equal_payments_at_once_are_both_made(payer: Payer) -> None:
     assert payer.verdict() == (2, 2)
 
 
-@pytest.mark.long
 def test_equal_payments_in_one_array_are_all_made(payer: Payer) -> None:
     calls = [
         {"jsonrpc": "2.0", "id": n, "method": "eth_sendTransaction", "params": [payer.request()]} for n in range(3)
@@ -35,7 +33,6 @@ def test_equal_payments_in_one_array_are_all_made(payer: Payer) -> None:
     assert payer.verdict() == (3, 3)
 
 
-@pytest.mark.long
 def test_idempotency_key_names_one_payment_also_after_its_answer(payer: Payer) -> None:
     [first] = set(payer.threads.map(payer.pay, ["invoice 1"] * 3))
     assert payer.pay("invoice 1") == first
@@ -45,7 +42,6 @@ def test_idempotency_key_names_one_payment_also_after_its_answer(payer: Payer) -
     assert payer.verdict() == (2, 2)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("approvers", ["a", "bc"], ids=["at the initiator", "at the peers only"])
 def test_late_approval_blocks_no_other_payment_and_passes_once(payer: Payer, approvers: str) -> None:
     payer.limit(approvers, approve_above=AMOUNT // 2)
@@ -66,7 +62,6 @@ def test_late_approval_blocks_no_other_payment_and_passes_once(payer: Payer, app
     assert payer.verdict() == (1, 4)
 
 
-@pytest.mark.long
 def test_payment_that_peers_refuse_holds_up_no_later_one(payer: Payer) -> None:
     payer.limit("bc", max_amount=AMOUNT // 2)
     later = payer.other()
@@ -81,7 +76,6 @@ def test_payment_that_peers_refuse_holds_up_no_later_one(payer: Payer) -> None:
     assert (payer.verdict(), later.verdict()) == ((0, nonce + 1), (1, nonce + 1))
 
 
-@pytest.mark.long
 def test_stopped_vertex_sends_nothing_until_it_is_started(payer: Payer) -> None:
     def wait_for_checks(number: int) -> None:
         before = len(payer.node.calls("eth_getTransactionCount", payer.sender))

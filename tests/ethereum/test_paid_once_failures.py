@@ -13,8 +13,6 @@ from tests.ethereum.payer import AMOUNT, LAST_ROUND, STEPS, Payer, pay_across_a_
 from tests.vertices.outside import until
 from transactions.ethereum import Unsigned
 
-pytestmark = pytest.mark.long
-
 
 def withhold(payer: Payer) -> dict[str, Any]:
     """Let a release its signature share and get none of a peer. Return the error of that call."""

@@ -9,8 +9,6 @@ from tests.ethereum.payer import SEND, Payer
 from tests.ethereum.proxies import Fault, change, honest, lose_answer, lose_request, refuse, unavailable
 from tests.vertices.outside import until
 
-pytestmark = pytest.mark.long
-
 NOT_TAKEN = {
     "nonce too low": refuse("nonce too low"),
     "already known": refuse("already known"),

@@ -14,8 +14,6 @@ from tests.ethereum.programs import Project
 from tests.ethereum.proxies import Call, RpcProxy, in_turn, lose_answer, rpc_proxy, unavailable
 from tests.vertices.outside import until
 
-pytestmark = pytest.mark.long
-
 PAY = "eth_sendTransaction"
 VIEM = Path(__file__).parent / "clients" / "viem_impatient.mjs"
 

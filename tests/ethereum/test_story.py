@@ -128,7 +128,6 @@ class TestTwoOfThree:
         assert scene.chain.read(scene.token, "allowance(address,address)", scene.sender, scene.recipient) == AMOUNT
 
 
-@pytest.mark.long
 class TestThreeOfFive:
     @pytest.fixture
     def scene(self, reshared: Scene) -> Scene:

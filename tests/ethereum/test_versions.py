@@ -57,13 +57,11 @@ def test_cancellation_of_a_refused_payment_frees_the_account(payer: Payer) -> No
     assert (listed["outcome"], listed["is_final"]) == ("cancelled", True)
 
 
-@pytest.mark.long
 def test_node_takes_a_tip_of_0(payer: Payer) -> None:
     sent = payer.pay(maxPriorityFeePerGas=0)
     assert payer.chain.call("eth_getTransactionByHash", sent)["maxPriorityFeePerGas"] == "0x0"
 
 
-@pytest.mark.long
 def test_transactions_that_the_chain_never_takes_are_not_signed(payer: Payer) -> None:
     requests = {
         "max initcode size": payer.request(gas=2_000_000) | {"to": None, "data": "0x" + "00" * 50_000},
@@ -76,7 +74,6 @@ def test_transactions_that_the_chain_never_takes_are_not_signed(payer: Payer) ->
     assert payer.verdict() == (1, 1)
 
 
-@pytest.mark.long
 def test_original_that_is_mined_in_place_of_its_undone_cancellation_is_reported(payer: Payer) -> None:
     before = payer.chain.call("evm_snapshot")
     with payer.unmined():
@@ -89,7 +86,6 @@ def test_original_that_is_mined_in_place_of_its_undone_cancellation_is_reported(
     assert (payer.pay("A"), payer.verdict()) == (first, (1, 1))
 
 
-@pytest.mark.long
 def test_speed_up_outlasts_a_kill_and_a_higher_base_fee(payer: Payer) -> None:
     with payer.unmined():
         first = payer.pay("A")

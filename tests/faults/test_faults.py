@@ -10,8 +10,8 @@ from tests.faults.harness import Harness
 from tests.faults.table import summary, table
 
 SEED = 20251125
-# CI kills a worker at each step of a quorum change that can't be undone, and lets the relay and the database fail.
-IN_CI = {
+# These kill a worker at each step of a quorum change that can't be undone, and let the relay and the database fail.
+MAIN = {
     "kill before receipt: STORED",
     "kill after journal: confirm",
     "kill after erased: erase",
@@ -22,10 +22,11 @@ IN_CI = {
 }
 
 
-@pytest.mark.parametrize("in_ci", [True, pytest.param(False, marks=pytest.mark.long)], ids=["CI", "the others"])
-def test_no_invariant_is_violated_under_the_fixed_faults(fault_servers: Servers, tmp_path: Path, in_ci: bool) -> None:
-    assert {scenario.name for scenario in plan.fixed()} >= IN_CI
-    scenarios = [scenario for scenario in plan.fixed() if (scenario.name in IN_CI) == in_ci]
+@pytest.mark.long
+@pytest.mark.parametrize("is_main", [True, False], ids=["main", "the others"])
+def test_no_invariant_is_violated_under_the_fixed_faults(fault_servers: Servers, tmp_path: Path, is_main: bool) -> None:
+    assert {scenario.name for scenario in plan.fixed()} >= MAIN
+    scenarios = [scenario for scenario in plan.fixed() if (scenario.name in MAIN) == is_main]
     with Harness(tmp_path, seed=SEED, say=print, servers=fault_servers) as harness:
         harness.play([scenario for scenario in scenarios if not scenario.alone], lanes=3)
         harness.play([scenario for scenario in scenarios if scenario.alone], lanes=1)

@@ -20,7 +20,7 @@ from tests.faults.restarts import OUTAGES, Network
 from tests.vertices.outside import in_parallel, until
 from tests.vertices.test_client_peers import verify
 
-pytestmark = pytest.mark.long  # in CI, tests/outside_calls lets calls to the servers fail
+pytestmark = pytest.mark.long
 SHORT = ("web", "worker", "redis_lost", "postgres", "relay")
 MOST_LINES = 5  # of one warning or error, for one request or session in one process
 EARLY = ("waiting", "moving")  # a key's stages before its new shares are stored

@@ -35,7 +35,6 @@ def test_stop_fires_one_alert_for_two_webs(cluster: Cluster, prometheus: Prometh
     until(lambda: prometheus.firing("VertexStopped"), [])
 
 
-@pytest.mark.long
 def test_frozen_peer_is_named_by_an_alert(cluster: Cluster, shares: list[VertexShare], prometheus: Prometheus) -> None:
     assert prometheus.firing("VertexPeerMissing", vertex="c", peer="b") == []
     with frozen(cluster.vertex("b")):
@@ -61,7 +60,6 @@ def test_backups_without_a_copy_fire_an_alert(prometheus: Prometheus) -> None:
     until(lambda: prometheus.firing("VertexBackupOld"), ["a", "b", "c"])
 
 
-@pytest.mark.long
 @pytest.mark.usefixtures("shares")
 def test_failing_keystore_fires_both_alerts(cluster: Cluster, prometheus: Prometheus) -> None:
     """This destroys the keystore of `c`, so it comes after all tests that need that."""

@@ -1,15 +1,11 @@
 """Tests that each `web` of a vertex reports the exact totals of all its processes."""
 
-import pytest
-
 from cluster.cluster import Cluster
 from cluster.peers import VertexShare
 from cluster.vertex import WEB, WORKER, Vertex
 from tests.monitoring.calls import sign_with
 from tests.monitoring.prometheus import Prometheus
 from tests.vertices.outside import Caller, until
-
-pytestmark = pytest.mark.long
 
 # One round of `call_both` adds this much to each total.
 TOTALS = {

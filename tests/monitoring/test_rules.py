@@ -59,7 +59,6 @@ def test_promtool_accepts_the_example_configuration(tmp_path: Path) -> None:
     promtool("check", "config", tmp_path / "prometheus.yaml")
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("alert", shipped.ALERTS)
 def test_alert_fires_only_when_it_must(alert: str, tmp_path: Path) -> None:
     cases = [case for case in CASES if case.alert == alert]

@@ -52,6 +52,8 @@ from tests.mpc.simulator import (
 from tests.mpc.test_frost import is_valid
 from tests.mpc.test_sign import assert_valid
 
+pytestmark = pytest.mark.check
+
 SCHEMES = ("ecdsa", "ed25519", "bip340")
 PARTIES = identities("ABC")
 CULPRIT, VICTIM, BYSTANDER = (one.public for one in PARTIES)

@@ -26,6 +26,8 @@ from mpc.shares import Share
 from mpc.sharing import Polynomial
 from tests.mpc.transcripts import SCENARIOS, failures, transcript
 
+pytestmark = pytest.mark.check
+
 GROUPS = Group.__subclasses__()
 # For each protocol, the test must find more secret scalars than this number. Otherwise it has probably missed some.
 MINIMUM = {"export": 5, "import": 6, "keygen": 12}

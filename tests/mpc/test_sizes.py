@@ -13,6 +13,8 @@ from mpc import channel
 from mpc.wire import encode
 from tests.mpc.transcripts import SCENARIOS, transcript
 
+pytestmark = pytest.mark.check
+
 PAGE = Path(__file__).parents[2] / "docs" / "internals/cryptography.md"
 ROW = re.compile(
     r"^\| [A-Z]\d(?:, [KRS]\d)* \| `(\w+)` \| (?:all|each) \| ([\d,]+|–) \| ([\d,]+|–) \| ([\d,]+|–) \|$", re.MULTILINE

@@ -28,7 +28,7 @@ from tests.scraped import Scraped
 from vertex import liveness
 from vertex.celery import app
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 HOUR, DAY = 3_600, 86_400
 

@@ -23,7 +23,7 @@ from tests.audit.console import client_of
 from tests.life import Party, Vertex, in_parallel
 from vertex.postgres import rows as written
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 SIZE = Size(4_000, 4_000, 12_000)
 MOST = 2_500  # more than a page of 100 rows, the 1,000 rows that a list counts, and the names of what the page shows

@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("heartbeats")]
 SAMPLES = {"signature": 40, "ecdsa_signature": 10, "signature_in_room": 10, "payment": 15, "refresh": 3, "move": 1}
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("name", SAMPLES)
 def test_call_ends_rightly_after_sampled_faults(try_faults, name):
     try_faults(name, lambda faults: one_of_each_step(faults)[: SAMPLES[name]])

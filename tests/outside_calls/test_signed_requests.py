@@ -15,7 +15,7 @@ from tests.keys.callers import ALICE, CAROL, STRANGER, TWO_OF_THREE, signed
 from tests.keys.policed import rule
 from tests.outside_calls.calls import Call, Payment, admin, ok, wait_until
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("heartbeats")]
+pytestmark = [pytest.mark.long, pytest.mark.django_db, pytest.mark.usefixtures("heartbeats")]
 
 
 def ecdsa_share():

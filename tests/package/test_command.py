@@ -16,6 +16,8 @@ from tests.keys.kits.offline import CUSTODIANS, frozen
 from tests.package.wheel import CHECKOUT, Installed, files_below
 from vertex.version import VERSION
 
+pytestmark = pytest.mark.long
+
 
 @pytest.fixture
 def empty_database() -> Iterator[dict[str, str]]:
@@ -109,14 +111,12 @@ def test_init_copies_the_rules_the_dashboard_and_the_charts(installed: Installed
         assert (copy / name).read_text().rstrip() == (source / name).read_text().rstrip(), name
 
 
-@pytest.mark.long  # in CI, the image does this with the same wheel
 def test_migrate_creates_the_tables(installed: Installed, empty_database: dict[str, str]) -> None:
     assert "Applying reshare.0001_initial... OK" in installed.ok("vertex migrate", empty_database)
     with psycopg.connect(empty_database["DATABASE_URL"]) as connection:
         assert connection.execute("SELECT count(*) FROM keys_keyshare").fetchone() == (0,)
 
 
-@pytest.mark.long  # likewise
 def test_static_files_are_collected_in_the_current_folder(installed: Installed, empty_database: dict[str, str]) -> None:
     installed.ok("vertex collectstatic --no-input", empty_database)
     assert "console/console.css" in files_below(installed.folder / "staticfiles")

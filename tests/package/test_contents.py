@@ -21,13 +21,15 @@ from vertex.version import VERSION
 
 METADATA = f"vertex_mpc-{VERSION}.dist-info"
 NOT_PRODUCT = (
-    ".release/",
+    ".devcontainer/",
+    ".github/",
     "tests/",
     "docs/",
     "client/",
     ".ci/",
     "requirements/",
     "cluster/bench/",
+    "cluster/dev/",
     "relay/bench.py",
     "cluster/bootstrap.py",
 )

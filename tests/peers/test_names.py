@@ -44,7 +44,7 @@ from tests.audit.console import client_of
 from tests.peers.made import new_peer
 from vertex.errors import ApiError
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 OWN_PARTY, BETA_PARTY, OTHER_PARTY, JOINING_PARTY = (bytes([number] * 32) for number in (7, 8, 9, 10))
 OWN, BETA, OTHER, JOINING = map(encode_keygen_id, (OWN_PARTY, BETA_PARTY, OTHER_PARTY, JOINING_PARTY))
 NAMES = {OWN: "alpha", BETA: "beta"}

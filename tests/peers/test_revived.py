@@ -27,6 +27,8 @@ from tests.peers.plans.scene import scene
 from tests.peers.waiting import new_key, waiting_call
 from vertex.celery import app
 
+pytestmark = pytest.mark.check
+
 __all__ = ["scene"]
 
 

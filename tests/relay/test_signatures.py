@@ -18,6 +18,8 @@ from tests.relay.conftest import LimitedServer, Party, identity, room_of
 from tests.relay.test_exchange import LONG, SOON, bodies, message_from
 from tests.relay.test_rooms import refused
 
+pytestmark = pytest.mark.check
+
 LIMITS = {"RELAY_MAX_BYTES": "10000", "RELAY_MAX_MEMORY": "15000"}
 
 

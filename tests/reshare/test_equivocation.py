@@ -32,6 +32,8 @@ from tests.reshare.attempts import (
 )
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture(autouse=True)
 def key(vertex: Vertex) -> None:

@@ -26,7 +26,7 @@ from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 from vertex.postgres.rows import execute
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def test_key_that_has_changed_before_the_approval_is_left_out(vertex: Vertex) -> None:

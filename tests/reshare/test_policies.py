@@ -27,7 +27,7 @@ from tests.life import Party, Vertex, start_blocked
 from tests.reshare.requests import new_quorum, refresh, request_fields, reshare
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def bind(party: Party, kind: str, **parameters: Any) -> None:

@@ -18,7 +18,7 @@ from tests.reshare.requests import new_parties, reshare
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def move_key(vertex: Vertex, *, rules: bool, prepared: list[str] | None = None) -> list[Party]:

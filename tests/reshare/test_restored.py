@@ -20,6 +20,8 @@ from tests.reshare.attempts import old_quorum, old_share, public
 from tests.reshare.console import propose_on_page, submit_decision, text_of
 from vertex.celery import app
 
+pytestmark = pytest.mark.check
+
 MADE_AT = datetime(2026, 1, 2, 3, 4, 5, tzinfo=UTC)
 
 

@@ -8,7 +8,7 @@ import pytest
 from cluster.rundir import RunDir
 from tests.servers import EMBEDDED_FLAG
 from tests.suites.selection import selected_suites
-from tests.suites.table import FAST, REAL_VERTICES, SERIAL_SUITES, SHARED_CLUSTERS, SPLIT_FILES, closest
+from tests.suites.table import FAST, REAL_VERTICES, SERIAL_SUITES, SHARED_CLUSTERS, SPLIT_PATHS, closest
 
 SHARED_FOLDER = "TESTS_SHARED_FOLDER"  # the variable that names a folder for all processes of one run
 
@@ -49,7 +49,7 @@ def pytest_collection_modifyitems(config, items):
     yield
     for item in items:
         position, group = _place(item.path)
-        if not closest(item.path, SPLIT_FILES):
+        if not closest(item.path, SPLIT_PATHS):
             item.add_marker(pytest.mark.xdist_group(group))
         if (
             position < len(REAL_VERTICES)

@@ -15,14 +15,14 @@ FAST, CHECK, LONG = LEVELS = ("fast", "check", "long")
 FOLDER_MARKERS = {
     "bench": LONG,
     "browser": CHECK,
-    "chains": CHECK,
+    "chains": LONG,
     "deploy/charts": CHECK,
     "drill": LONG,
-    "ethereum": CHECK,
+    "ethereum": LONG,
     "faults": CHECK,
     "fuzz": LONG,
     "image": LONG,
-    "monitoring": CHECK,
+    "monitoring": LONG,
     "outside_calls": CHECK,
     "package": CHECK,
     "reshare/model": CHECK,
@@ -37,13 +37,17 @@ SLOW_SUITES = {
     "apps": [""],
     "bench": ["bench"],
     "browser": ["browser", "spreadsheet"],
-    "cluster": ["cluster", "monitoring"],
+    "chains": ["chains"],
+    "cluster": ["cluster"],
+    "console": ["console", "audit", "node", "vertex", "keystore"],
     "drill": ["drill"],
     "drill-restore": ["drill/test_backup.py", "drill/test_first_release.py", "drill/test_restore.py"],
+    "ethereum": ["ethereum"],
     "faults": ["faults"],
     "fuzz": ["fuzz"],
     "image": ["image", "package", "deploy"],
     "ledger": ["reshare/ledger"],
+    "monitoring": ["monitoring"],
     "outside-calls": ["outside_calls"],
     "peers": ["vertices/peers"],
     "recovery": ["vertices/recovery"],
@@ -51,12 +55,12 @@ SLOW_SUITES = {
     "steps-move": ["outside_calls/test_move_steps.py"],
     "steps-refresh": ["outside_calls/test_refresh_steps.py"],
     "upgrade": ["upgrade"],
-    "wallets": ["ethereum", "chains"],
+    "upgrade-older": ["upgrade/test_older_releases.py"],
     "whole-api": ["vertices/test_whole_contract.py"],  # checks the responses that the other suites have saved
 }
 SUITES = (FAST, CHECK, *SLOW_SUITES)
 # These suites load all cores by themselves.
-SERIAL_SUITES = {"bench", "drill", "drill-restore", "image", "wallets"}
+SERIAL_SUITES = {"bench", "drill", "drill-restore", "ethereum", "image"}
 
 # Tests that start real vertices. They get a longer timeout, and start first, in this order, because they are slowest.
 REAL_VERTICES = (
@@ -77,8 +81,8 @@ REAL_VERTICES = (
 )
 # xdist keeps each file in one process. It keeps these folders together too, because their files share a cluster.
 SHARED_CLUSTERS = set(REAL_VERTICES) - {"upgrade", "faults", "cluster"}
-# The tests in these files take minutes each, so xdist distributes them one by one.
-SPLIT_FILES = {"outside_calls/test_move_steps.py", "outside_calls/test_refresh_steps.py", "upgrade/test_releases.py"}
+# The tests in these paths take minutes each, so xdist distributes them one by one.
+SPLIT_PATHS = {"outside_calls/test_move_steps.py", "outside_calls/test_refresh_steps.py", "upgrade"}
 
 _SLOW_SUITE_BY_PATH = {path: suite for suite, paths in SLOW_SUITES.items() for path in paths}
 

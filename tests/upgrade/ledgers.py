@@ -75,14 +75,20 @@ class Ledgers(ExitStack):
         with self.check("all upgraded ledgers list the new shares that wait"):
             for name in "abc":
                 self._assert_waiting_shares_count(name)
-        with self.check("both old statements about backups count, so the move completes without that of b"):
+        with self.check("the statements of a and c about backups count, so the move completes without that of b"):
             self._confirm_at_c(f"about/move/{self._move_id('c')}/", approver=True)
             self.quorum.vertices["b"].approve_move(self._move_id("b"))
+            asks_later = self.installation.vertex("c").release.asks_about_backups_later
+            if asks_later:
+                [asked] = next(step for step in self._move() if "c" in step.backups_decisions).backups_decisions["c"]
+                for approver in (False, True):
+                    self._confirm_at_c(f"{asked.decision_id}/change/", approver=approver)
             *_, last = self._move()
             same(last.stages, {"moved": 1})
             until(lambda: [len(self._copies(name, self.key.public_key)) for name in "abc"], [1, 1, 1])
             same(list(self._copies("a", self.key.public_key)), ["b"])
-            same([self._call(name, "GET /decisions?kind=backups_destroyed")["results"] for name in "ac"], [[], []])
+            decisions = [self._call(name, "GET /decisions?kind=backups_destroyed")["results"] for name in "ac"]
+            same(list(map(len, decisions)), [0, 1] if asks_later else [0, 0])
         with self.check("the release's proofs verify, with the same findings"):
             for file, status in (("old-key.jsonl", 0), ("old-all.jsonl", 1)):
                 verdict = self._verify(file, self.installation.old.command)

@@ -20,6 +20,7 @@ class Release:
     * `has_ledger`: whether it has the ledger of old shares, and files of receipts.
     * `has_corrections`: whether it signs ECDSA with the corrected multiplication.
     * `limits_joiners`: whether it signs only for a key's old callers after it has joined the key.
+    * `asks_about_backups_later`: whether its console leaves the statement about backups to a decision of its own.
     * `unlocked`: packages that it needs although its requirements.lock lacks them, as lines of that file.
     """
 
@@ -34,10 +35,12 @@ class Release:
     has_ledger: bool = True
     has_corrections: bool = True
     limits_joiners: bool = True
+    asks_about_backups_later: bool = True
     unlocked: str = ""
 
 
-_BEFORE_0_3 = {"has_ledger": False, "has_corrections": False, "limits_joiners": False}
+_BEFORE_0_4 = {"asks_about_backups_later": False}
+_BEFORE_0_3 = _BEFORE_0_4 | {"has_ledger": False, "has_corrections": False, "limits_joiners": False}
 RELEASES = (
     Release(
         "24741f1",
@@ -57,7 +60,7 @@ RELEASES = (
     ),
     Release("15820cbd", dialect="Decisions", protocol=2, has_peers=False, **_BEFORE_0_3),
     Release("c41db5d5", dialect="Decisions", protocol=2, **_BEFORE_0_3),
-    Release("5fced2a8", dialect="Decisions", protocol=2),
+    Release("5fced2a8", dialect="Decisions", protocol=2, **_BEFORE_0_4),
     Release("828711d7", dialect="Decisions", protocol=2),
 )
 

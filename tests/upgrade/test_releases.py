@@ -1,4 +1,4 @@
-"""The upgrade from each release. CI takes the newest one, and leaves out the way back."""
+"""The upgrade from the two newest releases. CI takes the newest one, and leaves out the way back."""
 
 import re
 import subprocess
@@ -12,7 +12,7 @@ from tests.upgrade.run import upgrade_from
 
 CASES = [
     pytest.param(RELEASES[-1], False, id=RELEASES[-1].commit),
-    *(pytest.param(each, True, id=f"{each.commit} and back", marks=pytest.mark.long) for each in RELEASES),
+    *(pytest.param(each, True, id=f"{each.commit} and back", marks=pytest.mark.long) for each in RELEASES[-2:]),
 ]
 
 
@@ -22,6 +22,10 @@ def django_of(old):
 
 @pytest.mark.parametrize(("release", "way_back"), CASES)
 def test_programs_and_data_of_a_release_work_after_the_upgrade(release, way_back, tmp_path):
+    assert_upgrade_works(release, way_back, tmp_path)
+
+
+def assert_upgrade_works(release, way_back, tmp_path):
     check = Checks(tmp_path)
     old = export(resolve(release.commit), tmp_path / "source", release.unlocked)
     assert django_of(old) == re.search(r"^django==(\S+)", (old.source / "requirements.lock").read_text(), re.M)[1]

@@ -23,7 +23,7 @@ from vertex import back_ends, liveness, redis_commands
 from vertex.celery import Broker
 from vertex.outages import is_backend_down
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["own_redis"]
 

@@ -14,7 +14,7 @@ import pytest
 
 from cluster.process import Child, base_env, python, spawn
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 CHECKOUT = Path(__file__).resolve().parent.parent.parent
 LIMIT = 100_000  # largest body in bytes

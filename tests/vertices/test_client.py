@@ -64,7 +64,6 @@ def test_commands_of_the_guide_to_rooms_work(folder: Path) -> None:
     assert {token.stat().st_mode & 0o777 for token in tokens} == {0o600}
 
 
-@pytest.mark.check
 def test_programs_of_the_readme_work(folder: Path) -> None:
     one, several, _ = blocks("python")  # the third example needs the package eth-account
     *_, states, refused = run(folder, sys.executable, "-", stdin=one).splitlines()

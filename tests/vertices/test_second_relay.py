@@ -25,7 +25,7 @@ from tests.vertices.peers.plans import Users
 from tests.vertices.peers.test_kits import Owner
 from tests.vertices.peers.test_refreshes import confirm_deletions
 
-pytestmark = pytest.mark.long  # in CI, tests/peers/plans/test_relay_choice.py shows the choice
+pytestmark = pytest.mark.long
 FAULTS = ("drops everything", "is off", "drops rooms", "hangs")
 Answer = tuple[int, str, bytes]
 

@@ -104,7 +104,7 @@ def test_one_payment_is_one_row(key, at_once):
             PaymentRecord.objects.all().delete()
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_each_signer_in_a_room_lists_the_payment_with_its_hash(vertex):
     parties, asked = vertex.keygen("ab", 2), fields()
     operation, _ = vertex.sign(parties, asked["msg"], hash_algo="keccak256")
@@ -138,7 +138,7 @@ def test_fee_bumps_share_a_row_only_while_all_spend_one_coin(key):
         assert len(outcomes()) == rows, coins
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_filters_and_searches_find_only_the_users_matching_payments(key, alice, bob, admin):
     step(key, "done")
     step(key, "refused", peer="bank", chain=10, to=bytes.fromhex(FRIEND[2:]))
@@ -175,7 +175,7 @@ def test_pages_keep_the_filters_and_skip_no_payment_with_an_equal_time(key, alic
         assert (first["results"] + second["results"], second["next"]) == (listed(alice, outcome="signed"), None)
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_console_shows_a_refused_call_once_and_exports_all_digits(key, operators, client):
     KeyShare.objects.update(name="=<b>x")
     bind(key, rule("hash_algorithms", algorithms=["sha256d"]))
@@ -254,7 +254,7 @@ OLD_VERSIONS = {
 }
 
 
-@pytest.mark.check
+@pytest.mark.long
 @pytest.mark.parametrize(("case", "is_listed"), [*((case, False) for case in OLD_VERSIONS), ("speed-up", True)])
 def test_peer_lists_old_versions_once_if_their_digests_prove_one_nonce(key, alice, case, is_listed):
     versions, expected = OLD_VERSIONS[case]
@@ -270,7 +270,7 @@ def test_peer_lists_old_versions_once_if_their_digests_prove_one_nonce(key, alic
     assert {len(listed(alice, q=text)) for text in (*old_ids, *(item["digest"] for item in items))} == {1}
 
 
-@pytest.mark.check
+@pytest.mark.long
 @pytest.mark.parametrize("is_upgraded", [False, True])
 @pytest.mark.parametrize(("verb", "expected"), [("speed-up", ["paid"]), ("cancel", ["cancelled", "paid"])])
 def test_wallets_payment_gets_its_outcome_from_the_chain(scene, monkeypatch, verb, expected, is_upgraded):
@@ -337,7 +337,7 @@ def test_search_finds_what_a_row_shows(key, alice, admin):
     assert [len(listed(alice, q=text)) for text in ("landlord", TO)] == [0, 1]
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_list_file_and_api_name_a_lost_period(key, alice, operators):
     def warnings(query=""):
         rows = csv.DictReader(client.get(f"{PAGE}csv/?{query}").getvalue().decode("utf-8-sig").splitlines())
@@ -354,7 +354,7 @@ def test_list_file_and_api_name_a_lost_period(key, alice, operators):
     assert warnings(f"since={long_ago + timedelta(days=4):%Y-%m-%d}") == [False] * 3
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_page_warns_of_a_note_that_has_failed(key, operators):
     client = client_of("viewer")
     assert b"payment_not_listed" not in client.get(PAGE).content

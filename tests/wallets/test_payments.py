@@ -25,6 +25,8 @@ from tests.wallets.scene import FRIEND, ORDER, OTHER, PAYMENT, SILENCE, URL, Sce
 from transactions.ethereum import keccak256
 from wallets.models import Payment
 
+pytestmark = pytest.mark.check
+
 __all__ = ["scene"]
 
 

@@ -31,6 +31,8 @@ from vertex.errors import ApiError
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
 
+pytestmark = pytest.mark.check
+
 __all__ = ["scene"]
 
 

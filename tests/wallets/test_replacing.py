@@ -8,7 +8,7 @@ from tests.wallets.pool import ETHER, GWEI, SENDER
 from tests.wallets.scene import BUSY, FRIEND, OTHER, refusing, scene
 from wallets.ethereum.payments.states import STUCK_AFTER
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 __all__ = ["scene"]
 TIP = "maxPriorityFeePerGas"
 

@@ -13,7 +13,7 @@ from tests.wallets.scene import BUSY, FRIEND, OTHER, scene
 from wallets.ethereum.payments.states import STUCK_AFTER
 from wallets.models import Payment
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 __all__ = ["scene"]
 
 

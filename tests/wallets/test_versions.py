@@ -15,7 +15,7 @@ from tests.wallets.scene import BUSY, FRIEND, OTHER, refusing, scene, signed_els
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 __all__ = ["scene"]
 FASTER = {"nonce": 0, "maxFeePerGas": 50 * GWEI}
 NOTHING = {"nonce": 0, "to": SENDER, "value": 0}

@@ -9,6 +9,8 @@ import yaml
 from tests.deploy.charts.helm import CHARTS, CHECKOUT, SETS, chart_and_values, helm, render
 from vertex.version import VERSION
 
+pytestmark = pytest.mark.long
+
 OLDEST, NEWEST = "1.27", "1.37"
 OF_OPERATOR = ("ServiceMonitor", "PrometheusRule")  # Kubernetes has no schemas of these
 each_set = pytest.mark.parametrize("name", SETS)

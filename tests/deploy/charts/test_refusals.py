@@ -4,6 +4,8 @@ import pytest
 
 from tests.deploy.charts.helm import CHARTS, chart_and_values, helm, template
 
+pytestmark = pytest.mark.long
+
 SEVERAL = "several workers would not share the keystore's directory"
 # Each case has a set of values, the change, and a part of the refusal.
 REFUSED = {

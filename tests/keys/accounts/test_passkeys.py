@@ -19,7 +19,7 @@ from keys.safeguards import stopping
 from tests.api import PASSWORD
 from tests.keys.accounts.authenticator import Authenticator
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 PAGE = f"/console/audit/decision/about/{stopping.StartDecision.name}/{stopping.SUBJECT}/"
 

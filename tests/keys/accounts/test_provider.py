@@ -17,7 +17,7 @@ from keys.models import Operator
 from tests.api import PASSWORD
 from tests.openid import openid_provider
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 PEOPLE = {"1001": ("rita", ["viewer", "crypto"]), "1002": ("", ["viewer"]), "1003": ("olga", ["approver"])}
 

@@ -15,6 +15,8 @@ from mpc.schemes import group_of
 from tests.life import Killed, Vertex
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 SEED = hashlib.sha256(b"a key from elsewhere").digest()
 CHAIN_CODE = hashlib.sha256(b"its chain code").digest()
 

@@ -27,7 +27,7 @@ from tests.life import Killed, Party, Vertex
 from tests.mpc.simulator import flipped
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

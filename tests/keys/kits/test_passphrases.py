@@ -11,7 +11,7 @@ from keys.kits.files import SECRET_KEY, block, blocks_at
 from tests.keys.kits.offline import CORPUS, CUSTODIANS, PASSWORD, attempt, frozen, refusal, run
 from tests.mpc.pairs import flip
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 ENCRYPTED = CORPUS / "custodian-1-encrypted.txt"
 COMMAND = [sys.executable, "-c", "import sys; from keys.kits.command import main; sys.exit(main())"]
 

@@ -36,7 +36,7 @@ from vertex import metrics
 from wallets.models import Payment
 
 __all__ = ["held", "scene", "vertex"]
-pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 STOPPED = "Alarm: this vertex is stopped, and signs nothing."
 
 
@@ -149,10 +149,8 @@ def test_short_fault_raises_no_alarm_and_a_restart_repeats_none(monkeypatch):
     ("threshold", "vote", "outcomes"),
     [
         (3, confirm, ["is complete."]),
-        pytest.param(
-            3, abort, ["was aborted, because “alpha” rejected it, or ran out of time."], marks=pytest.mark.long
-        ),
-        pytest.param(2, confirm, [], marks=pytest.mark.long),
+        pytest.param(3, abort, ["was aborted, because “alpha” rejected it, or ran out of time."]),
+        pytest.param(2, confirm, []),
     ],
     ids=["complete", "aborted", "a refresh is no quorum change"],
 )

@@ -21,7 +21,7 @@ from tests.keys.messages.outbox import CONSOLE, deliver, faults, person, queued
 from tests.keys.policed import bind, passes, rule
 from tests.keys.webhooks.test_sending import announce_event, new_endpoint
 
-pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 
 
 def attempt(timeout=60):

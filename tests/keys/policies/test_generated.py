@@ -18,7 +18,7 @@ from keys.policies.content import decode_rules, encode_rules
 from tests.api import Api
 from tests.keys.policies.written import CHECKSUMMED, accepted, new_rule, post
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 VALID: dict[str, dict[str, Any]] = {
     "allowed_actions": {"actions": ["sign", "refresh"]},

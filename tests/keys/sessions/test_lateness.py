@@ -31,7 +31,7 @@ from reshare.services.start_reshare import refresh_request
 from tests.reshare.requests import request_fields
 from vertex import metrics, redis_commands
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 SCHEME = "ed25519"
 OLD_RELAY = RelayRefused("not_found", "this path does not exist")

@@ -26,7 +26,7 @@ from tests.life import Party, Vertex, in_parallel
 from tests.mpc.simulator import Lie, edit
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 Fields = dict[str, Any]
 Answers = list[dict[str, Any]]

@@ -26,6 +26,8 @@ from tests.keys.signing.test_batch_signing import request_batch
 from tests.life import Party, Vertex, in_parallel
 from tests.mpc.simulator import Lie, flipped
 
+pytestmark = pytest.mark.check
+
 MESSAGE = bytes(range(32))
 LAST_ROUND = {"ecdsa": 3, "ed25519": 2, "bip340": 2}
 

@@ -30,7 +30,7 @@ from tests.keys.views.test_keys import NO_KEY, PUBLIC, new_active_key
 from vertex.auth import IsAdmin
 from vertex.postgres import rows
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 X = PUBLIC[2:]
 STORED = {"ecdsa": PUBLIC, "bip340": PUBLIC, "ed25519": "58" + "66" * 31}

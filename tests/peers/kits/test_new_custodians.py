@@ -16,6 +16,8 @@ from peers.plans.content import parse
 from peers.plans.state import read
 from tests.peers.kits.made import Run, brought, enrol, enrolment, public, with_new_custodians
 
+pytestmark = pytest.mark.check
+
 NAMES = ("ann", "bob", "eve")
 ANN, BOB, EVE = (
     {"name": name, "owner": owner, "fingerprint": fingerprint(public(number))}
@@ -145,7 +147,6 @@ def test_removal_by_fingerprint_needs_no_enrolment(scene, admin):
     assert admin.call("DELETE /custodians/abcd").status_code == 404
 
 
-@pytest.mark.check
 def test_migration_finds_the_custodians_that_were_removed_before(scene):
     for _ in range(2):
         enrol(scene)

@@ -22,7 +22,7 @@ from tests.mpc.kits import request_for
 from tests.peers.kits.made import Run, approved, driven, start
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 PAST = timezone.now() - timedelta(days=1)
 CHANGES = {
     "is stopped": lambda run: stopping.stop(actor="admin", reason=""),

@@ -15,6 +15,8 @@ from tests.peers.plans.scene import JUDGING
 from tests.peers.plans.test_succession import callers, complete, granting
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 def joining(scene, by="b", absent="", opening=None, **content):
     """Return the statement of the decision by which this vertex replaces d in a key of b, c and d."""

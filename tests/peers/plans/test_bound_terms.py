@@ -23,6 +23,8 @@ from tests.peers.plans.scene import JUDGING
 from tests.peers.plans.test_succession import granting
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 @pytest.mark.parametrize("kind", ["key", "move"])
 @pytest.mark.parametrize("owner_exists", [False, True])

@@ -19,6 +19,8 @@ from reshare.orders.moves import CHANGED
 from tests.api import Api, error_of
 from tests.peers.plans.scene import Scene
 
+pytestmark = pytest.mark.check
+
 
 def test_only_an_old_party_takes_a_move_over_and_only_leavers_become_absent(
     scene: Scene, subtests: pytest.Subtests

@@ -11,6 +11,8 @@ from peers.plans.grants import access_of
 from tests.peers.plans.scene import JUDGING
 from tests.peers.plans.test_succession import approved, complete, granting
 
+pytestmark = pytest.mark.check
+
 MONTHLY = {"refresh_every_days": 30}
 UNATTENDED = MONTHLY | {"confirms_refresh": True}
 # The statements of b, c and the leaver d, and the joiner's schedule. None stands for a vertex of 0.2.0.

@@ -23,6 +23,8 @@ from tests.keys.policed import policy_of, rule
 from tests.peers.plans.others import new_party
 from tests.peers.plans.scene import JUDGING, Scene
 
+pytestmark = pytest.mark.check
+
 
 def with_text(scene: Scene, plan: PlanContent, old: str, new: str) -> Ask:
     """Return b's question about a plan whose text it has changed and signed."""

@@ -26,7 +26,7 @@ from reshare.models import Reshare
 from tests.life import MemoryRelay
 from tests.peers.plans.scene import Scene
 
-pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 
 URLS = {"1": "http://one.test", "2": "http://two.test", "3": "http://three.test"}
 NUMBERS = {url: number for number, url in URLS.items()}

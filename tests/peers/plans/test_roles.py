@@ -8,6 +8,8 @@ from peers.plans import own_part, progress
 from peers.plans.content import Kind
 from tests.peers.plans.scene import JUDGING, Role, Scene
 
+pytestmark = pytest.mark.check
+
 # The decision's kind, this vertex's role in its statement, and whether operators choose terms.
 DECIDED: dict[tuple[Kind, Role], tuple[str, str, bool]] = {
     ("key", "initiator"): ("new_key", "joins", True),

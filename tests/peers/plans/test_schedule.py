@@ -19,6 +19,8 @@ from peers.plans.requests import reshare_request
 from peers.schedule import queries, starting
 from peers.schedule.status import status_of
 
+pytestmark = pytest.mark.check
+
 
 def every(days):
     return Policy.objects.get_or_create(name=f"every {days}", refresh_every_days=days)[0]

@@ -21,7 +21,7 @@ from tests.peers.made import new_keys
 from tests.peers.plans.others import Other
 from tests.peers.plans.scene import JUDGING, Scene
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("standing")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("standing")]
 
 
 def grant(scene: Scene, plan: Plan, keys_a_day: int) -> None:

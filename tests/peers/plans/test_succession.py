@@ -18,6 +18,8 @@ from tests.keys.callers import TWO_OF_THREE
 from tests.keys.policed import policy_of, rule
 from tests.peers.plans.scene import Role, Scene
 
+pytestmark = pytest.mark.check
+
 
 def granting(*callers: str, name: str = "p", **grants: Any) -> Policy:
     rules = [] if grants.get("callers_sign_anything") else [rule("message_prefix", name, prefixes=["00"]).id]

@@ -20,7 +20,7 @@ from tests.peers.plans.others import Policies
 from tests.peers.plans.scene import JUDGING, UNUSABLE, Scene
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 NewOperator = Callable[..., tuple[Operator, Api]]
 LIMITING: Policies = [

@@ -13,7 +13,7 @@ from peers.plans.decisions import terms_set
 from tests.peers.plans.scene import JUDGING
 from tests.peers.plans.test_succession import granting
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 # The default terms as 0.2.0 has shown them.
 SHOWN = {

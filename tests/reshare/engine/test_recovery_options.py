@@ -26,7 +26,7 @@ from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_st
 from tests.reshare.requests import new_quorum, old_party, request_fields
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(autouse=True)

@@ -31,7 +31,7 @@ from tests.decided import abort, decide
 from tests.peers.made import new_keys
 from tests.reshare.ledger.test_new_shares import scope_of
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 class Reader:
@@ -129,7 +129,7 @@ def test_forged_erasure_of_a_later_share_is_disputed_until_the_share_is_erased(s
     assert (sites.ledgers("abd"), alarms(sites, "a")) == ([], set())
 
 
-@pytest.mark.parametrize("generation", [1, pytest.param(2, marks=pytest.mark.long)])
+@pytest.mark.parametrize("generation", [1, 2])
 def test_receipt_of_an_absent_party_needs_the_signature_of_its_own_vertex(sites, generation):
     sites.generate("abc")
     reader = Reader(sites)
@@ -179,7 +179,7 @@ def test_forged_destruction_of_a_parked_share_is_disputed(sites):
     assert alarms(sites, "b") == {"disputed"}
 
 
-@pytest.mark.parametrize("ahead", [0, *(pytest.param(each, marks=pytest.mark.long) for each in (60_000, 10**12))])
+@pytest.mark.parametrize("ahead", [0, 60_000, 10**12])
 def test_received_numbers_never_reach_the_journal(sites, ahead):
     sites.generate("ab")
     reader = Reader(sites)
@@ -202,7 +202,7 @@ def test_destruction_from_the_future_outranks_no_later_backup(sites):
     assert (sites.ledgers("ab"), alarms(sites, "b")) == (["a backup"], {"disputed"})
 
 
-@pytest.mark.parametrize("stored_by_earlier_release", [False, pytest.param(True, marks=pytest.mark.long)])
+@pytest.mark.parametrize("stored_by_earlier_release", [False, True])
 def test_destruction_that_precedes_a_backup_does_not_hide_it(sites, monkeypatch, stored_by_earlier_release):
     sites.generate("ab")
     reader = Reader(sites)

@@ -32,7 +32,7 @@ from tests.decided import abort, decide
 from tests.reshare.proofs.made import Made, public, verdict_on
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 IMPORTED = ImportedKey(Secret(bytes([7, *bytes(31)])), Secret(bytes(32)))
 
 
@@ -174,7 +174,7 @@ def listed_imports(sites, name):
     return ["".join(sorted(sites.owners[decode_keygen_id(party)] for party in each)) for each in parties]
 
 
-@pytest.mark.parametrize("release", ["0.2.0", pytest.param("0.3.0", marks=pytest.mark.long)])
+@pytest.mark.parametrize("release", ["0.2.0", "0.3.0"])
 def test_earlier_import_is_one_copy_until_each_party_that_may_have_it_has_stated_its_destruction(sites, release):
     sites.generate("abc", imported=IMPORTED)
     importer = sites.at("a").identity.hex()
@@ -196,7 +196,6 @@ def test_earlier_import_is_one_copy_until_each_party_that_may_have_it_has_stated
         assert [listed_imports(sites, each) for each in "bc"] == [left, left]
 
 
-@pytest.mark.long
 def test_import_that_names_its_importer_gets_no_further_holder_at_a_start(sites):
     sites.generate("abc", imported=IMPORTED)
     importer = sites.at("a").identity.hex()

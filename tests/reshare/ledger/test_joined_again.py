@@ -18,7 +18,7 @@ from reshare.proofs.key_report import KeyReport
 from reshare.proofs.reading import read
 from tests.decided import abort
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture
@@ -62,7 +62,6 @@ def add_file_of_a(sites, admin):
     assert admin.call("POST /ledger/receipts", file).status_code == 200
 
 
-@pytest.mark.long
 def test_own_destruction_ends_the_backup_that_a_file_has_listed_while_all_peers_are_down(sites, admin):
     sites.reshare("abd", confirming="ab")
     sites.back_up("d")
@@ -76,7 +75,6 @@ def test_own_destruction_ends_the_backup_that_a_file_has_listed_while_all_peers_
     assert listed_at_d(sites, admin) == []
 
 
-@pytest.mark.long
 def test_comparison_adds_no_second_row_about_a_copy_that_exists(sites, admin):
     """That row would lack the first one's recorded loss or stated destruction."""
     sites.reshare("abd", confirming="ab")
@@ -97,7 +95,6 @@ def test_comparison_adds_no_second_row_about_a_copy_that_exists(sites, admin):
     assert Holding.objects.filter(kind="backup").count() == 1
 
 
-@pytest.mark.long
 def test_key_that_learns_of_the_first_attempt_also_learns_of_its_destructions(sites):
     parked = sites.holding("d", "b", "parked")
     declared = Declaration(party=parked.party, gid=parked.gid, kind="parked", since=1, serial=1, destroyed_at=2)

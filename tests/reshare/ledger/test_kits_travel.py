@@ -29,7 +29,7 @@ from tests.reshare.ledger.kits import certificate, drills, kits_at, new_kit, tod
 from tests.reshare.moves import ask
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def knowing(sites):
@@ -89,7 +89,6 @@ def test_joiner_that_names_the_kit_joins_and_its_proof_cannot_leave_the_kit_out(
         assert text in "".join(capsys.readouterr())
 
 
-@pytest.mark.long
 def test_kit_that_a_move_has_concealed_fails_it_and_is_shown_in_the_next_one(sites, monkeypatch):
     sites.generate("ab")
     kit = new_kit(sites, known_at="ab")
@@ -183,7 +182,6 @@ def test_letters_bring_the_days_of_drills_and_then_rest(sites):
     assert (days("b"), answers()) == ({1: 300, 2: 3}, 0)
 
 
-@pytest.mark.long
 def test_file_brings_a_kit_into_the_journal_even_if_its_task_is_lost(sites):
     sites.generate("abc")
     add_drills(drills(new_kit(sites, known_at="a"), 1, 2), actor="admin")

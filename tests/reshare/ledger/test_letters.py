@@ -18,7 +18,7 @@ from tests.console.cases import holding, new_key
 from tests.console.pages import visible
 from tests.decided import abort
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def pad_receipts(sites):

@@ -21,7 +21,7 @@ from reshare.services.write_proof import proof_of, report_about
 from tests.decided import abort, decide
 from tests.reshare.ledger.test_answers import samples
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def answer(sites, name):

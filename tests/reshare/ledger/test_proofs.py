@@ -19,7 +19,7 @@ from tests.reshare.proofs.cuts import without
 from tests.reshare.proofs.test_verifier import run
 
 __all__ = ["run"]
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def proof_at(sites, name, **filters):
@@ -99,7 +99,6 @@ def test_joiner_and_returner_say_what_they_cannot_know(sites, run):
     assert (status, printed.splitlines()[0].endswith("but a recovery kit stands")) == (4, True), printed
 
 
-@pytest.mark.long
 def test_vertex_that_joined_again_at_once_has_no_gap_in_the_proof_of_its_leaving(sites, run):
     sites.generate("abc")
     sites.reshare("ab", confirming="abc")
@@ -110,7 +109,6 @@ def test_vertex_that_joined_again_at_once_has_no_gap_in_the_proof_of_its_leaving
     assert (reshares_in(proof), status, "Backups of the current shares exist: 1" in printed) == (2, 0, True), printed
 
 
-@pytest.mark.long
 def test_joiner_proves_an_inherited_loss_and_drops_it_once_it_is_erased(sites, run):
     sites.generate("abc")
     sites.down = {"c"}

@@ -1,7 +1,11 @@
 """Tests of a party that goes on at a new vertex, which has another event log."""
 
+import pytest
+
 from audit.models import Event
 from keys.receipts.audit_heads import compare_heads
+
+pytestmark = pytest.mark.check
 
 
 def test_restore_at_a_new_vertex_is_recorded_and_accuses_nobody(sites):

@@ -10,6 +10,8 @@ from reshare.rule.view import EMPTY
 from reshare.services.reconcile import reconcile
 from tests.decided import abort, decide
 
+pytestmark = pytest.mark.check
+
 
 def replace_record(share, record=EMPTY):
     """Change the record of a share's generation, as a restore of the keystore does."""

@@ -6,6 +6,7 @@ from fractions import Fraction
 from itertools import takewhile
 
 import kombu
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 from redis.connection import parse_url
@@ -13,6 +14,8 @@ from redis.connection import parse_url
 from tests.vertex.settings.spellings import NO, SETTINGS, SPELLINGS, kind_of, meaning
 from vertex.back_ends import broker_url
 from vertex.rates import Rate
+
+pytestmark = pytest.mark.check
 
 SECONDS = {"": 1, "s": 1, "sec": 1, "ms": Fraction(1, 1000), "m": 60, "min": 60, "minute": 60, "minutes": 60}
 SECONDS |= {"h": 3_600, "hour": 3_600, "d": 86_400, "day": 86_400, "w": 604_800}
