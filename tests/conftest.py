@@ -24,6 +24,7 @@ from tests.skips import (  # noqa: F401
     pytest_unconfigure,
 )
 
+DATABASE = pytest.StashKey[str]()  # the name of the test database
 APPEND_ONLY = ("audit_event", "audit_audithead")  # these tables refuse DELETE
 WRITTEN_BY_MIGRATE = ("django_content_type", "auth_permission", "auth_group", "auth_group_permissions")
 
@@ -48,15 +49,31 @@ def django_db_modify_db_settings(django_db_modify_db_settings: None) -> None:
 
 
 @pytest.fixture(scope="session")
-def django_db_setup(django_db_setup: None, django_db_blocker) -> Iterator[None]:
+def django_db_setup(django_db_setup: None, django_db_blocker, pytestconfig) -> Iterator[None]:
     """Give the first test the same empty tables as all later ones. In the end, let no thread keep the database."""
-    name = connection.settings_dict["NAME"]
+    name = pytestconfig.stash[DATABASE] = connection.settings_dict["NAME"]
     assert name.startswith("test_"), "no test database was made: give the test the mark django_db"
     with django_db_blocker.unblock():
         empty_tables()
     yield
     connection.close()
     end_connections(os.environ["DATABASE_URL"], name)
+
+
+@pytest.fixture(autouse=True)
+def rows_need_a_database_fixture(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Fail a test whose rows nothing would delete. Our database backend bypasses pytest-django's own guard."""
+    if request.node.get_closest_marker("django_db") or "django_db_setup" in request.fixturenames:
+        yield
+        return
+
+    def reject_inserts(execute, sql, *arguments):
+        if str(sql).startswith("INSERT") and connection.settings_dict["NAME"] == request.config.stash.get(DATABASE, ""):
+            pytest.fail("this test writes to the database: give it the `db` fixture")
+        return execute(sql, *arguments)
+
+    with connection.execute_wrapper(reject_inserts):
+        yield
 
 
 @pytest.fixture(autouse=True)

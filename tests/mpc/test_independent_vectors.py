@@ -18,6 +18,8 @@ from mpc.ot.extension import extend, verify
 from mpc.ot.state import AliceState, BobState
 from tests.mpc.independent.__main__ import FILES, FOLDER, text_of
 
+pytestmark = pytest.mark.check
+
 
 def load(name: str) -> dict[str, Any]:
     return json.loads((FOLDER / f"{name}.json").read_bytes())

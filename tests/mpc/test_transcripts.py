@@ -15,6 +15,8 @@ from mpc.schemes import SCHEMES
 from tests.mpc import transcripts
 from tests.mpc.transcripts import HERE, SCENARIOS, failures, keys_of, recorded, transcript
 
+pytestmark = pytest.mark.check
+
 # The hash tags that no session uses: for the checksum of a keygen_id, and for a custodian's drill.
 OUTSIDE_SESSIONS = {"keygen-id", "kit/drill", "kit/dated-drill"}
 HASHES = {"TH": 0, "XOF": 1, "th_rows": 0, "xof_rows": 1, "hash_to_point": 0, "hash_to_points": 0}

@@ -21,6 +21,8 @@ from tests.wallets.nodes import Asked, ScriptedNode, scripted_node
 from wallets.ethereum import connections
 from wallets.ethereum.node import MAX_DATA, MAX_DEPTH, MAX_MESSAGE, Node, NodeRefused, NodeUnavailable, node_of
 
+pytestmark = pytest.mark.check
+
 LONG = 60  # seconds that never pass
 SHORT = 0.1
 BASIC = b64encode(b"treasury:p@ss/word").decode()

@@ -12,6 +12,8 @@ from keys.kits.files import CHALLENGE, DRILL, KIT, PIECE, SECRET_KEY, SHARE, blo
 from tests.keys.kits.offline import CORPUS, MACHINE, shown
 from vertex_input.errors import InputError
 
+pytestmark = pytest.mark.check
+
 PUBLIC, FINGERPRINT = shown(MACHINE)
 BACKUP = f"my a.backup: ecdsa key {'02' * 33}, generation 1 ({'ab' * 8}), party vtx1{'q' * 58}, threshold 2 of 3"
 SAMPLES = {

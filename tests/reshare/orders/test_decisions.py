@@ -16,6 +16,8 @@ from tests.reshare.attempts import Attempt, old_quorum
 from tests.reshare.console import submit_decision, text_of
 from vertex.errors import ApiError
 
+pytestmark = pytest.mark.check
+
 
 @pytest.fixture(autouse=True)
 def attempt(vertex: Vertex, operators: None, settings: Settings) -> Attempt:
