@@ -3,6 +3,7 @@
 It also reports that it is alive. Only one such process of a vertex is active. The others stand by.
 """
 
+import sys
 import time
 from contextlib import closing
 from itertools import count
@@ -30,13 +31,21 @@ log = structlog.get_logger()
 LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` can hold; the others wait
 RETRY_IN = 1.0  # seconds until the next try, if the lock is taken or a back end does not answer
 CLEAN_EVERY = 15  # number of sweeps after which old rows are deleted
+_terminated = Event()
 
 
-def run() -> NoReturn:
+def terminate(*_: object) -> NoReturn:
+    """Handle SIGTERM. The loops check a flag too, because a cancelled query can replace SystemExit with an error."""
+    _terminated.set()
+    sys.exit(0)
+
+
+def run() -> None:
     """Stand by until the lock is free, and then listen. Begin again if the lock is lost or a back end is down."""
     has_heartbeat = False
     metrics.counts.start("listen")
-    while True:
+    log.info("listen_started")
+    while not _terminated.is_set():
         try:
             with closing(ProcessLock(LISTEN_LOCK)) as lock:
                 stand_by(lock)
@@ -80,6 +89,8 @@ def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
     try:
         call_safely(check_letterboxes)
         for number in count():
+            if _terminated.is_set():
+                return
             call_safely(sweep_once)
             if backlog or number % CLEAN_EVERY == 0:
                 backlog = bool(call_safely(clean_once))

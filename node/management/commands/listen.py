@@ -1,7 +1,6 @@
 """`vertex listen`: receive notifications from the relays, wake sessions, and queue tasks that were lost."""
 
 import signal
-import sys
 from typing import Any
 
 from django.core.management.base import BaseCommand
@@ -14,5 +13,5 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         # Without a handler, the first process of a container ignores SIGTERM.
-        signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+        signal.signal(signal.SIGTERM, listen.terminate)
         listen.run()
