@@ -49,14 +49,17 @@ def load(command: str) -> None:
         sys.exit(f"the settings can't be used: {error}")
     if FILE_VARIABLE not in os.environ and _needs(command, "DATABASE_URL") and _is_set("DATABASE_URL"):
         sys.stderr.write(f"Warning: DATABASE_URL comes from the environment, but other settings come from {file}\n")
-    os.environ.update({name: value for name, value in variables.items() if _needs(command, name) and not _is_set(name)})
+    added = {name: value for name, value in variables.items() if _needs(command, name) and not _is_set(name)}
+    os.environb.update({name.encode(): value.encode() for name, value in added.items()})  # also in an ASCII locale
     os.environ[FILE_VARIABLE] = str(file)  # otherwise the child process of `runserver` would report the file as ignored
 
 
 def advice() -> str:
-    """Return the next step for a developer who has no settings yet, or an empty string."""
+    """Return the next step for a developer whose settings are invalid, or an empty string."""
+    if file := os.environ.get(FILE_VARIABLE):
+        return f"\nThe settings come from {file} and the environment."
     if is_checkout() and not (ROOT / ".env").exists() and not all(map(_is_set, REQUIRED)):
-        return "\nFor development, run `make dev`, or copy .env.example to .env and fill it in. See CONTRIBUTING.md."
+        return "\nCopy .env.example to .env and fill it in, or copy .dev/example.env while `make dev` is running."
     return ""
 
 

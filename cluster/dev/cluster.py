@@ -1,6 +1,7 @@
 """The development cluster's processes."""
 
 import socket
+import time
 from collections.abc import Callable, Mapping
 
 import redis
@@ -13,6 +14,7 @@ from cluster.process import StartError
 from cluster.relay import Relay
 from cluster.vertex import PROCESSES, WEB, Vertex
 
+SHUTDOWN_TIMEOUT = 30.0  # seconds that the processes of a killed run get to release their ports
 SPARE = "mine"  # an empty database for a vertex that a developer starts by hand
 
 
@@ -46,13 +48,16 @@ class DevCluster(Cluster):
         self.wait_ready()
 
     def _check_ports(self) -> None:
+        deadline = time.monotonic() + SHUTDOWN_TIMEOUT
         for listener in LISTENERS:
             port = self.state.port(listener)
-            try:
-                socket.create_server(("127.0.0.1", port)).close()
-            except OSError as error:
-                other = "" if self.state.saved.is_set_up else ', or choose other ports: make dev ARGS="--port 9100"'
-                raise StartError(f"Port {port} ({listener}) is in use. Stop the program that uses it{other}") from error
+            if _is_in_use(port):
+                self._say(f"Waiting for port {port} ({listener}), in case the last run is still shutting down...")
+            while _is_in_use(port):
+                if time.monotonic() > deadline:
+                    other = "" if self.state.saved.is_set_up else ', or run make dev ARGS="--port 9100"'
+                    raise StartError(f"Port {port} is in use. Stop the program that uses it{other}.")
+                time.sleep(0.2)
 
     def _prepare_databases(self) -> None:
         if self.state.saved.is_set_up:
@@ -103,3 +108,11 @@ class DevCluster(Cluster):
         self.relay.stop()
         self.relay.start()
         self.wait_ready()
+
+
+def _is_in_use(port: int) -> bool:
+    try:
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return True
+    return False

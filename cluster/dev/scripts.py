@@ -57,7 +57,7 @@ def _example(cluster: DevCluster) -> str:
         "VERTEX_RELAY_URL": cluster.relay.url,
         "VERTEX_RELAY_API_KEY": cluster.relay.api_key,
     }
-    example = (CHECKOUT / ".env.example").read_text()
+    _instructions, _, example = (CHECKOUT / ".env.example").read_text().partition("\n\n")
     return re.sub(rf"(?m)^({'|'.join(values)})=.*", lambda found: _line(found[1], values[found[1]]), example)
 
 

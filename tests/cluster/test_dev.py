@@ -66,7 +66,8 @@ def test_other_port_or_damaged_state_deletes_nothing(state):
     assert state.postgres_folder.exists()
 
 
-def test_busy_port_is_named(state):
+def test_busy_port_is_named(state, monkeypatch):
+    monkeypatch.setattr("cluster.dev.cluster.SHUTDOWN_TIMEOUT", 0)
     with socket.create_server(("127.0.0.1", state.port("c"))), pytest.raises(StartError, match=str(state.port("c"))):
         DevCluster(state, {}, print).__enter__()
 
@@ -125,6 +126,7 @@ def test_cluster_reshares_reloads_and_keeps_its_keys(checkout):
         view.write_text(source.replace('"status": "live"', '"status": "edited"'))
         wait_for(dev, "Reloaded.")
         assert Caller(f"http://127.0.0.1:{port + 1}", None).ok("GET /health/live") == {"status": "edited"}
+        dev.kill()
 
     with running(checkout, "second", "-m cluster.dev") as dev:
         wait_for(dev, "Ready.")

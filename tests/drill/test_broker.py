@@ -25,7 +25,7 @@ app.conf.CELERY_IMPORTS = []
 @app.task(name="touch")
 def touch(path):
     Path(path).touch()
-app.worker_main(["worker", "--pool=threads", "--concurrency=1", "--prefetch-multiplier=1"])
+app.worker_main(["worker", "--queues=life", "--pool=threads", "--concurrency=1", "--prefetch-multiplier=1"])
 """
 FAILURES: dict[str, Callable[[Wire, int], None]] = {
     "silent connections": lambda wire, port: wire.silence(),

@@ -62,14 +62,12 @@ def test_prompt_creates_an_operator_and_empty_answers_change_nothing(type_in, ty
     assert Event.objects.filter(action="operator.ensured").count() == 1
 
 
-@pytest.mark.parametrize(
-    ("passwords", "error"),
-    [((), "cancelled"), (("",), "needs a password"), ((PASSWORD, "other"), "don't match"), (("a", "a"), "too short")],
-)
-def test_prompt_creates_nobody_without_a_good_password(type_in, passwords, error):
-    with pytest.raises(CommandError, match=error):
-        type_in("ann", "", *passwords)
+@pytest.mark.parametrize("mistake", [("admin", ""), ("", ""), ("", "short"), ("", PASSWORD, "other")], ids=str)
+def test_prompt_asks_again_after_a_mistake(type_in, mistake):
+    with pytest.raises(CommandError, match="cancelled"):
+        type_in("ann", *mistake)
     assert not Operator.objects.exists()
+    assert type_in("ann", *mistake, PASSWORD, PASSWORD).check_password(PASSWORD)
 
 
 def test_prompt_enables_a_disabled_operator_only_after_confirmation(type_in):

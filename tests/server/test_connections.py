@@ -13,8 +13,6 @@ import uvicorn
 from server import connections
 from server.connections import LARGE, Connection, Waits
 
-pytestmark = pytest.mark.check
-
 SHORT = 0.2  # seconds for a request, an answer or an idle connection, in the tests of these limits
 HUNG = 60
 GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"

@@ -181,7 +181,7 @@ def _value(name: str, setting: Setting, written: str, variables: Mapping[str, st
     text = written if is_literal else values.unquoted(written)
     if not is_literal and (flaw := _flaw(name.partition(" ")[0], setting, written, variables)):
         remedy = f". If it has been in use exactly like this, name the setting in {LITERAL} instead"
-        raise InputError(f"{name} {flaw}{remedy if setting.exact or setting.binds else ''}")
+        raise InputError(f"{name} {flaw}{remedy if written and (setting.exact or setting.binds) else ''}")
     if not text and setting.empty is not REFUSED:
         return setting.empty
     try:

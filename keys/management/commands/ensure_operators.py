@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DataError, transaction
@@ -59,13 +60,31 @@ def _ask() -> object:
     if is_disabled and input("This operator is disabled. Enable it again? [y/N] ").strip().lower() not in ("y", "yes"):
         raise CommandError("cancelled")
     default = ", ".join(sorted(operator.groups.values_list("name", flat=True))) if operator else "operator, approver"
-    groups = input(f"Groups ({', '.join(GROUPS)}) [{default}]: ").strip() or default
-    password = getpass("New password (leave empty to keep it): " if operator else "Password: ")
-    if not (password or operator):
-        raise ValueError("a new operator needs a password")
-    if password and password != getpass("Password (again): "):
-        raise ValueError("the two passwords don't match")
-    return [{"username": username, "password": password, "groups": groups.replace(",", " ").split()}]
+    return [{"username": username, "groups": _ask_groups(default), "password": _ask_password(is_new=operator is None)}]
+
+
+def _ask_groups(default: str) -> list[str]:
+    while True:
+        answer = input(f"Groups ({', '.join(GROUPS)}) [{default}]: ").strip() or default
+        groups = answer.lower().replace(",", " ").split()
+        if set(groups) <= GROUPS.keys():
+            return groups
+        sys.stderr.write("Choose from the listed groups.\n")
+
+
+def _ask_password(*, is_new: bool) -> str:
+    while True:
+        password = getpass("Password: " if is_new else "New password (leave empty to keep it): ")
+        if not (password or is_new):
+            return ""
+        try:
+            validate_password(password)
+        except ValidationError as error:
+            sys.stderr.write(f"{' '.join(error.messages)}\n")
+            continue
+        if password == getpass("Password (again): "):
+            return password
+        sys.stderr.write("The passwords don't match.\n")
 
 
 def _entries(data: object) -> list[OperatorEntry]:

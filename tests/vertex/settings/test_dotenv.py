@@ -117,6 +117,11 @@ def test_invalid_line_is_named_but_not_shown(added, line):
     assert "s3cr3t" not in str(stopped.value)
 
 
+def test_empty_value_points_to_the_file():
+    message = refusal(VERTEX_SECRET_KEY="", VERTEX_DOTENV="/checkout/.env")
+    assert ("/checkout/.env" in message, "VERTEX_LITERAL" in message) == (True, False)
+
+
 def test_only_missing_settings_point_to_the_example(checkout):
     assert ".env.example" not in refusal(VERTEX_RATE="fast")
     with patch.dict(REQUIRED, clear=True):
