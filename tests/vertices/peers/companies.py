@@ -43,7 +43,9 @@ class Companies(Cluster):
 
     def sql(self, name: str, statement: str, *parameters: Any) -> list[tuple[Any, ...]]:
         """Run a statement in a vertex's database, and return its rows."""
-        with psycopg.connect(self.owner_url(name), autocommit=True) as owner:
+        with psycopg.connect(self.owner_url(name)) as owner:
+            if statement.lstrip().startswith("UPDATE peers_activity"):
+                owner.execute("LOCK peers_activity IN EXCLUSIVE MODE")  # the sweep locks these rows in another order
             cursor = owner.execute(statement, parameters or None)
             return [] if cursor.description is None else cursor.fetchall()
 
@@ -79,12 +81,10 @@ class Companies(Cluster):
     def forget_failures(self) -> None:
         """Let every vertex choose its peers in the order of their names again. End open decisions and counts."""
         for name in NAMES:
-            self.sql(
-                name,
-                """UPDATE peers_activity SET failed_at = NULL, unfinished = 0; DELETE FROM peers_awaiteddecision;
-                   DELETE FROM keys_rulecount;
-                   UPDATE audit_decision SET state = 'expired' WHERE state IN ('proposed', 'void')""",
-            )
+            self.sql(name, "UPDATE peers_activity SET failed_at = NULL, unfinished = 0")
+            self.sql(name, "DELETE FROM peers_awaiteddecision")
+            self.sql(name, "DELETE FROM keys_rulecount")
+            self.sql(name, "UPDATE audit_decision SET state = 'expired' WHERE state IN ('proposed', 'void')")
 
     def decisions(self, name: str, body: Body) -> dict[str, str]:
         """Return the state of each decision about a request at a vertex, by the decision's id."""
