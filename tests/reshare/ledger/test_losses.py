@@ -284,7 +284,7 @@ def test_decision_holds_no_holding_while_it_waits_for_another(transactional_db, 
     assert rows.filter(lost_at=None, stated_at=None).count() == (2 if kind == "vertex_found" else 0)
 
 
-def test_admitted_peer_makes_the_holdings_due(db, worker):
+def test_admitted_peer_makes_the_holdings_due(transactional_db, worker):
     learn_peers()
     key = new_key()
     old = holding(key, "b", "share")
