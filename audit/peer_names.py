@@ -99,9 +99,13 @@ def as_keygen_id(text: str) -> str:
     return encode_keygen_id(bytes.fromhex(text)) if found and found[1] else text
 
 
-def with_party_names(subject: str, data: Mapping[str, Any]) -> dict[str, Any]:
+def with_party_names(
+    subject: str, data: Mapping[str, Any], known: Mapping[str, str | None] | None = None
+) -> dict[str, Any]:
     """Return an event's data, with `party_names` if the event mentions a party of a peer."""
-    names = _peers_if_readable(parties_in(subject, data))
+    parties = parties_in(subject, data)
+    known = _peers_if_readable(parties) if known is None else known
+    names = {party: name for party, name in known.items() if party in parties and name is not None}
     return {**data, FIELD: names} if names else dict(data)
 
 

@@ -1,9 +1,8 @@
 """Queries of the event log, its signed heads and the deletion table."""
 
 from collections.abc import Collection
-from dataclasses import dataclass
 
-from django.db.models import Count, Q, QuerySet
+from django.db.models import QuerySet
 
 from audit import chain, queries
 from audit.models import AuditHead, Deletion, Event, Segment
@@ -67,24 +66,3 @@ def last_events(*, subjects: Collection[str], limit: int) -> list[Event]:
 def deletions(*, attempt: str) -> QuerySet[Deletion]:
     """Return the deletions of old shares in a reshare attempt (`attempt`: its id in hex), that of this vertex first."""
     return Deletion.objects.filter(attempt=attempt).order_by("-own", "keygen_id")
-
-
-@dataclass(frozen=True, slots=True)
-class DeletionCounts:
-    """Counts of the deletions in one reshare attempt. The reshare is complete once `required` old shares are erased."""
-
-    required: int
-    parties: int
-    confirmed: int
-    erased: int
-    aborted: int
-
-
-def deletion_progress(*, deletion: Deletion) -> DeletionCounts:
-    counts = Deletion.objects.filter(attempt=deletion.attempt).aggregate(
-        parties=Count("pk"),
-        confirmed=Count("pk", filter=Q(confirmed_at__isnull=False)),
-        erased=Count("pk", filter=Q(erased_at__isnull=False)),
-        aborted=Count("pk", filter=Q(state=Deletion.State.ABORTED)),
-    )
-    return DeletionCounts(required=deletion.statement["deletions_required"], **counts)

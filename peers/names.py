@@ -17,6 +17,7 @@ _PREFIX = "peer:"
 _WITH_PARTIES = (
     *(f"{kind}.failed" for kind in ("export", "import", "keygen", "kit", "reshare", "sign")),
     *("audit.head_conflict", "audit.log_replaced", "party.downgraded"),
+    *("holder.rejected", "holder.aborted", "holder.disputed"),
     *("pair.banned", "party.named", "receipts.conflict", "receipts.refused", "share.restored"),
 )
 _FOUND = 10_000  # maximum number of such events that a search finds

@@ -1,6 +1,7 @@
 """Queries about reshares and their progress, for the API and the console."""
 
 import re
+from collections import Counter
 from collections.abc import Collection
 from contextlib import suppress
 from datetime import datetime, timedelta
@@ -17,12 +18,13 @@ from keys.names import verified_names
 from keys.receipts import receipts
 from keys.selectors import fields_of, public_key_hex, seen_by
 from mpc.identity import encode_keygen_id
+from reshare.account.events import quorums_of
+from reshare.account.selectors import Account, Participant, account_of
+from reshare.account.timeline import timeline_of
 from reshare.engine.recovery_options import options_for
-from reshare.engine.snapshot import attempt_of, held_rule_receipts
 from reshare.models import Move, Reshare
 from reshare.orders import decisions
-from reshare.rule.facts import counts_for
-from reshare.rule.types import Kind, Receipt
+from reshare.rule.types import VOTES, Kind
 from vertex.errors import ApiError
 
 State = Reshare.State
@@ -51,13 +53,15 @@ def reshare_of(rows: QuerySet[Reshare], name: str) -> Reshare:
 def names(ids: Collection[str]) -> dict[str, str]:
     """Return names for the ids of reshares and moves, and for the `gid`s of the shares that reshares replace.
 
-    A reshare is named after its key and its new quorum, a `gid` after the key.
+    A reshare is named after its key, and its new threshold and size if these change. A `gid` is named after the key.
     """
     digests = [bytes.fromhex(text) for text in ids if _DIGEST.fullmatch(text)]
     rows = Reshare.objects.filter(Q(id__in=uuids_in(ids)) | Q(rid__in=digests) | Q(gid__in=digests))
     found: dict[str, str] = {}
     for row in rows.select_related("old_share", "new_share"):
-        name = f"the quorum change of {row.key_title} to {row.new_threshold} of {len(row.new_parties)}"
+        name = f"the quorum change of {row.key_title}"
+        if (row.old_threshold, len(row.old_parties)) != (row.new_threshold, len(row.new_parties)):
+            name += f" to {row.new_threshold} of {len(row.new_parties)}"
         if (row.old_parties, row.old_threshold) == (row.new_parties, row.new_threshold):
             name = f"the refresh of {row.key_title}"
         found |= {str(row.id): name, row.attempt: name, bytes(row.gid or b"").hex(): row.key_title}
@@ -67,64 +71,50 @@ def names(ids: Collection[str]) -> dict[str, str]:
     }
 
 
-def receipts_about(row: Reshare) -> list[Receipt]:
-    """Return the receipts that count for an attempt, converted to the commit rule's type."""
-    if row.rid is None:
-        return []
-    attempt = attempt_of(row)
-    return [fact for fact in held_rule_receipts(attempt.rid, row) if counts_for(fact, attempt)]
+def progress(account: Account) -> dict[str, Any]:
+    """Return which receipts each party has signed, and how many are still needed.
 
-
-def progress(row: Reshare) -> dict[str, Any]:
-    """Return which parties have stored a new share, voted, or deleted the old share, and how many are still needed."""
-    counted = receipts_about(row)
-    signed = {(receipt.kind, receipt.party) for receipt in counted}
-    votes = {
-        receipt.party: str(receipt.kind).lower()
-        for receipt in counted
-        if receipt.kind in (Kind.CONFIRMED, Kind.ABORTED)
-    }
-    old = [bytes.fromhex(party) for party in row.old_parties]
-    new = [bytes.fromhex(party) for party in row.new_parties]
-    parties = [
-        {
-            "keygen_id": encode_keygen_id(party),
-            "here": party == bytes(row.identity.public),
-            "role": _role(party, old, new),
-            "stored": (Kind.STORED, party) in signed if party in new else None,
-            "failed": (Kind.FAILED, party) in signed if party in new else None,
-            "vote": votes.get(party) if party in old else None,
-            "deleted": (Kind.DELETED, party) in signed if party in old else None,
-            "completed": (Kind.COMPLETED, party) in signed if party in new else None,
-        }
-        for party in sorted({*old, *new})
-    ]
-    needed = row.deletions_required or 0
-    confirmed = sum(1 for kind, _ in signed if kind == Kind.CONFIRMED)
-    deleted = max((len(signers) for signers in _by_ballot(counted).values()), default=0)
+    These are the counts of the commit rule, so `confirmed` includes the holders that only followed.
+    """
+    parties = list(map(_signed_by, account.participants))
+    signers = Counter(kind for party in account.participants for kind in party.received)
+    erasures = {(receipt.k, receipt.party) for receipt in account.receipts if receipt.kind == Kind.DELETED}
+    deleted = max(Counter(ballot for ballot, _ in erasures).values(), default=0)
+    needed = account.reshare.deletions_required or 0
     return {
         "parties": parties,
-        "stored": sum(1 for kind, _ in signed if kind == Kind.STORED),
-        "confirmed": confirmed,
+        "stored": signers[Kind.STORED],
+        "confirmed": signers[Kind.CONFIRMED],
         "deleted": deleted,
-        "confirmations_needed": max(0, needed - confirmed),
+        "confirmations_needed": max(0, needed - signers[Kind.CONFIRMED]),
         "deletions_needed": max(0, needed - deleted),
-        "old_shares_left": len(old) - len({party for kind, party in signed if kind == Kind.DELETED}),
+        "old_shares_left": len(account.old_holders) - signers[Kind.DELETED],
     }
 
 
-def _by_ballot(counted: list[Receipt]) -> dict[Any, set[bytes]]:
-    deleted: dict[Any, set[bytes]] = {}
-    for receipt in counted:
-        if receipt.kind == Kind.DELETED:
-            deleted.setdefault(receipt.ballot, set()).add(receipt.party)
-    return deleted
+def _signed_by(party: Participant) -> dict[str, Any]:
+    signed, is_new = party.received, party.is_in_new_quorum
+    return {
+        "keygen_id": party.keygen_id,
+        "here": party.here,
+        "role": party.role,
+        "stored": Kind.STORED in signed if is_new else None,
+        "failed": Kind.FAILED in signed if is_new else None,
+        "vote": next((kind.lower() for kind in reversed(signed) if kind in VOTES), None),
+        "deleted": Kind.DELETED in signed if party.old_share is not None else None,
+        "completed": Kind.COMPLETED in signed if is_new else None,
+    }
 
 
-def _role(party: bytes, old: list[bytes], new: list[bytes]) -> str:
-    if party not in old:
-        return "joining"
-    return "remaining" if party in new else "departing"
+def _old_holder(party: Participant) -> dict[str, Any]:
+    return {
+        "keygen_id": party.keygen_id,
+        "position": party.vote,
+        "decided_by": party.conduct.decided_by if party.conduct else None,
+        "old_share": party.old_share,
+        "erasure_cause": party.erasure_cause,
+        "has_copies": party.has_copies,
+    }
 
 
 def reshare_line(row: Reshare) -> dict[str, Any]:
@@ -139,11 +129,12 @@ def reshare_line(row: Reshare) -> dict[str, Any]:
     }
 
 
-def reshare_detail(row: Reshare) -> dict[str, Any]:
+def reshare_detail(row: Reshare, account: Account | None = None) -> dict[str, Any]:
     """Return the data of one reshare for its own page: quorums, progress, decisions, and how long nobody could sign."""
     pause = pause_of(row)
     options = options_for(row)
-    steps = progress(row)
+    account = account or account_of(row)
+    steps = progress(account)
     is_known = all(party["completed"] is not False for party in steps["parties"])
     error = row.session.error if row.session is not None else None
     return {
@@ -151,10 +142,14 @@ def reshare_detail(row: Reshare) -> dict[str, Any]:
         **fields_of(row, "k", "deletions_required", "conflicts"),
         "gid": bytes(row.gid).hex() if row.gid is not None else None,
         "digest": bytes(row.digest).hex() if row.digest is not None else None,
-        "old_quorum": {"threshold": row.old_threshold, "parties": _ids(row.old_parties)},
-        "new_quorum": {"threshold": row.new_threshold, "parties": _ids(row.new_parties)},
+        **quorums_of(row),
         **steps,
-        "party_names": verified_names(_ids(sorted({*row.old_parties, *row.new_parties}))),
+        "old_holders": list(map(_old_holder, account.old_holders)),
+        "timeline": [
+            {"time": time, "step": step, "keygen_id": party.keygen_id if party else None}
+            for time, step, party in timeline_of(account)
+        ],
+        "party_names": verified_names([party.keygen_id for party in account.participants]),
         "complete": row.state in (State.COMPLETE, State.CLEAN),
         "clean": row.state == State.CLEAN,
         "known_by_all": row.state == State.CLEAN and row.ended_at is not None and is_known,
@@ -180,10 +175,6 @@ def pause_of(row: Reshare) -> timedelta | None:
             time = datetime.fromisoformat(str(stated))
             times += [time] if time.tzinfo is not None else []
     return max(timedelta(0), row.completed_at - min(times)) if times else None
-
-
-def _ids(parties: list[str]) -> list[str]:
-    return [encode_keygen_id(bytes.fromhex(party)) for party in parties]
 
 
 def _waiting(session: ProtocolSession | None) -> str | None:

@@ -25,6 +25,7 @@ from keys.validation.fields import (
 )
 from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 from mpc.wire import MAX_RECEIPT_BYTES, MAX_RECEIPTS
+from reshare.account.serializers import OldHolderAnswer, TimelineEntryAnswer
 from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import CHOICES
@@ -111,7 +112,12 @@ class PartyAnswer(serializers.Serializer[Any]):
     role = serializers.ChoiceField(choices=["remaining", "joining", "departing"])
     stored = serializers.BooleanField(allow_null=True)
     failed = serializers.BooleanField(allow_null=True)
-    vote = serializers.ChoiceField(choices=["confirmed", "aborted"], allow_null=True)
+    vote = serializers.ChoiceField(
+        choices=["confirmed", "aborted"],
+        allow_null=True,
+        help_text="The receipt that the party signed. A holder that only followed the others signs `confirmed` too; "
+        "`old_holders` tells them apart.",
+    )
     deleted = serializers.BooleanField(allow_null=True)
     completed = serializers.BooleanField(allow_null=True)
 
@@ -182,9 +188,11 @@ class ReshareAnswer(ReshareLineAnswer):
     new_quorum = QuorumAnswer()
     deletions_required = serializers.IntegerField(allow_null=True)
     parties = PartyAnswer(many=True)
+    old_holders = OldHolderAnswer(many=True, help_text="How each old holder voted, and what happened to its share.")
+    timeline = TimelineEntryAnswer(many=True, help_text="The steps so far, the earliest first.")
     party_names = PartyNames()
     stored = serializers.IntegerField()
-    confirmed = serializers.IntegerField()
+    confirmed = serializers.IntegerField(help_text="The number of `parties` whose `vote` is `confirmed`.")
     deleted = serializers.IntegerField()
     confirmations_needed = serializers.IntegerField()
     deletions_needed = serializers.IntegerField()

@@ -84,3 +84,10 @@ class Deletion(models.Model):
 
     def __str__(self) -> str:
         return str(self.id)
+
+    @property
+    def decision(self) -> str | None:
+        """The last decision about the share: confirmed or rejected. Other holders' votes change only `state`."""
+        if self.decided_at is None:
+            return None
+        return "rejected" if self.aborted_at == self.decided_at else "confirmed"

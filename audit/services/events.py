@@ -2,7 +2,7 @@
 
 import hashlib
 import re
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Any
@@ -37,8 +37,18 @@ def record(*, action: str, actor: str, subject: str, data: dict[str, Any]) -> No
     record_each(action=action, actor=actor, subject=subject, data=[data])
 
 
-def record_each(*, action: str, actor: str, subject: str, data: Sequence[dict[str, Any]]) -> None:
-    """Append one event for each item of `data`. Call this at the end of the transaction, like `record`."""
+def record_each(
+    *,
+    action: str,
+    actor: str,
+    subject: str,
+    data: Sequence[dict[str, Any]],
+    names: Mapping[str, str | None] | None = None,
+) -> None:
+    """Append one event for each item of `data`. Call this at the end of the transaction, like `record`.
+
+    Pass the result of `holders_of` as `names` to save the queries for `party_names`.
+    """
     if not data:
         return
     if not connection.in_atomic_block:
@@ -47,7 +57,7 @@ def record_each(*, action: str, actor: str, subject: str, data: Sequence[dict[st
         raise ValueError(f"invalid action or actor (see _ACTION and _ACTOR): {action}, {actor}")
     if caused := request_id():
         data = [{"request_id": caused} | details for details in data]
-    _append_or_hold((action, actor, subject, [_fitted(with_party_names(subject, details)) for details in data]))
+    _append_or_hold((action, actor, subject, [_fitted(with_party_names(subject, details, names)) for details in data]))
 
 
 def _fitted(data: dict[str, Any]) -> str:

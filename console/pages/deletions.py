@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from typing import Any
 
 from django.conf import settings
@@ -18,7 +19,6 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
-from audit import selectors
 from audit.models import Deletion
 from audit.names import names_of
 from audit.services import DeleteShare
@@ -32,48 +32,29 @@ from console.toolkit.lists.admins import names_on
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
 from console.toolkit.lists.deletion_filters import REMAINING, CompanyFilter, RemainingFilter, held_by, reasons_of
 from console.toolkit.lists.period import CreationFilter
-from console.toolkit.status.progress import PartyProgress, missing_parties
+from console.toolkit.wording.accounts import OLD_SHARES, AccountTexts
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import badge
+from console.toolkit.wording.labels import as_sentence, badge
 from console.toolkit.wording.parties import UNVERIFIED, is_verified, vertex_label
 from console.toolkit.wording.summaries import Case, readings_of
 from mpc.identity import decode_keygen_id
 from peers.models import Plan
 from peers.plans.facts import reason_of
 from peers.plans.state import read
+from reshare.account.holders import OldShare
+from reshare.account.selectors import account_of
 from reshare.models import Reshare
-from reshare.selectors import progress
 
 _ENDED = (Reshare.State.ABORTED, *Reshare.OVER)
-_EXPORTED = ("state", "created_at", "confirmed_at", "erased_at", "decided_by", "keygen_id", "id")
+_EXPORTED = ("state", "created_at", "confirmed_at", "erased_at", "decided_by", "keygen_id", "id", "decision")
 _HEADINGS = {
-    Deletion.State.PENDING: "The old share of {key} at {holder} waits for approval",
-    Deletion.State.CONFIRMED: "The old share of {key} at {holder} will be erased",
-    Deletion.State.ERASED: "The old share of {key} at {holder} is erased",
-    Deletion.State.ABORTED: "The old share of {key} at {holder} stays",
+    OldShare.PENDING: "waits for the holders' votes",
+    OldShare.DUE: "will be erased",
+    OldShare.ERASED: "is erased",
+    OldShare.KEPT: "was not erased by this change",
+    OldShare.LOST: "is recorded as lost",
+    OldShare.DISPUTED: "may still exist",
 }
-
-
-def party_rows(deletion: Deletion, reshare: Reshare | None) -> list[PartyProgress]:
-    """Return a row for each party: first the old quorum, then the parties that join the new one."""
-    statement = DeletionStatement.parse(deletion.statement)
-    states = {row.keygen_id: row.state for row in selectors.deletions(attempt=deletion.attempt)}
-    # The statement lists the stored shares only once all are stored. Until then the receipts are newer.
-    receipts = progress(reshare)["parties"] if reshare is not None else []
-    new_shares = {party["keygen_id"]: "failed" for party in receipts if party["failed"]}
-    new_shares |= dict.fromkeys(
-        [*statement.stored, *(receipt["keygen_id"] for receipt in receipts if receipt["stored"])], "stored"
-    )
-    old, new = statement.old.parties, statement.new.parties
-    return [
-        PartyProgress(
-            keygen_id=party,
-            here=deletion.own and party == deletion.keygen_id,
-            new_share=new_shares.get(party, "waiting") if party in new else "",
-            old_share=states.get(party, "pending") if party in old else "",
-        )
-        for party in dict.fromkeys([*old, *new])
-    ]
 
 
 @admin.register(Deletion)
@@ -81,7 +62,7 @@ class DeletionAdmin(ExportingAdmin):
     """The console's list of old shares to delete. Operators decide only about this vertex's shares."""
 
     empty_text = "When a quorum change or a refresh replaces shares, the old ones appear here until they are erased."
-    list_display = ["key", "generation", "state_badge", "whose", "decided", "created_at", "erased_at"]
+    list_display = ["key", "generation", "state_badge", "whose", "decided", "listed_since", "erased_at"]
     list_filter = [CompanyFilter, "state", RemainingFilter, "own", CreationFilter]
     search_fields = ["id", "attempt", "key_id"]
     search_help_text = "Key, company or id"
@@ -144,9 +125,14 @@ class DeletionAdmin(ExportingAdmin):
     def whose(self, deletion: Any) -> SafeString | str:
         return badge("this vertex", "busy") if deletion.own else vertex_label(deletion.holder, unknown=UNVERIFIED)
 
-    @display(description="decided by")
+    @display(description="decision")
     def decided(self, deletion: Deletion) -> SafeString | str:
-        return actor_name(deletion.decided_by, names_on(deletion))
+        who = actor_name(deletion.decided_by, names_on(deletion))
+        return format_html("{}: {}", who, deletion.decision) if deletion.decision else who
+
+    @display(description="deletion requested", ordering="created_at")
+    def listed_since(self, deletion: Deletion) -> datetime:
+        return deletion.created_at
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
@@ -188,7 +174,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     names = with_signed(reading.case.names, reading.case.loaded["signed"])
     reshares = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)).select_related("identity")
     reshare = min(reshares, key=lambda row: row.old_share_id != deletion.key_id, default=None)
-    parties = party_rows(deletion, reshare)
+    texts = AccountTexts(account_of(reshare), names) if reshare is not None else None
     plans = Plan.objects.filter(keys__share=deletion.key_id, keys__room__in=reshares.values("session__room"))
     plan = plans.exclude(reason="").first() if deletion.own else None
     has_ended = (
@@ -196,24 +182,36 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     )
     key = key_text(reading.case, reading.case.loaded["key_id"])
     holder = "this vertex" if deletion.own else vertex_label(names.get(deletion.keygen_id))
-    change = deletion_change(statement, names)
-    stated = format_html(
-        _HEADINGS[Deletion.State(deletion.state)] + ": {change}.", key=key, holder=holder, change=change
-    )
+    holders = texts.account.old_holders if texts else []
+    party = next((party for party in holders if party.keygen_id == deletion.keygen_id), None)
+    share = party.old_share if party and party.old_share else OldShare.PENDING
+    cause = format_html(" {}", texts.share_note(party)) if texts and party and party.erasure_cause else ""
+    change = as_sentence(deletion_change(statement, names))
+    stated = format_html("{} The old share of {} at {} {}{}.", change, key, holder, _HEADINGS[share], cause)
     return {
         "heading": reading.heading if asks else stated,
-        "stakes": reading.stakes,
+        "state": badge(*OLD_SHARES[share]),
+        "stakes": reading.stakes if asks else "",
         "warnings": reading.page_warnings(),
         "is_ready": asks and deletion.ready_at and not has_ended,
         "stays": deletion.keygen_id in statement.new.parties,
         **(reason_of(read(plan)) if plan is not None else {}),
-        "waits_for": "" if has_ended else missing_parties(parties, statement.deletions_required, names),
         **reading.sections()._asdict(),
         "names": names,
         "deletion": deletion,
         "reshare": reshare,
         "statement": statement,
-        "parties": parties,
-        "progress": selectors.deletion_progress(deletion=deletion),
+        "texts": texts,
+        "refreshes": not is_open and not has_ended,
+        "reject_warning": _reject_warning(statement) if asks else "",
         "past": deletion if deletion.decided_by else None,
     }
+
+
+def _reject_warning(statement: DeletionStatement) -> str:
+    """Return what an operator must know before rejecting."""
+    required = statement.deletions_required
+    if required >= len(statement.old.parties):
+        return "This change needs every old holder, so rejecting it aborts it."
+    others = "one other holder confirms" if required == 1 else f"{required} other holders confirm"
+    return f"Rejecting is a vote, not a veto. If {others}, this vertex is outvoted and its old share is erased too."

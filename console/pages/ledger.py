@@ -83,7 +83,8 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
         )
     if (waiting := quorums.get("waiting")) is not None:
         sentences.append(
-            f"New shares wait for the old holders to confirm. Any {waiting.threshold} of them give the key."
+            "New shares wait for the old holders to confirm. The vertices refuse to sign with them, "
+            f"but a thief with any {waiting.threshold} of them could."
         )
     if sentences:
         return " ".join(sentences), "warn"

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any
 
-from django.db.models import Count, Min, Q, QuerySet
+from django.db.models import Count, F, Min, Q, QuerySet
 from django.db.models.functions import TruncHour
 from django.http import HttpRequest
 from django.urls import reverse
@@ -28,6 +28,7 @@ from console.toolkit.forms.decision import actor_of
 from console.toolkit.status import skipped
 from console.toolkit.status.first_steps import first_steps
 from console.toolkit.status.trouble import Health, Trouble, siem_health
+from console.toolkit.wording.accounts import AccountTexts
 from console.toolkit.wording.decision_notes import missing, next_step
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text
@@ -38,9 +39,9 @@ from keys.selectors import public_key_hex
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
 from peers.models import Plan
+from reshare.account.selectors import account_of
 from reshare.models import Reshare
 from reshare.orders.kept_backups import asked_reshares
-from reshare.selectors import progress
 from wallets.ethereum.payments.states import unmined
 
 _SHOWN = 20  # maximum number of entries in a list
@@ -97,6 +98,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "late": [*_ledger_alarms(), *_late()],
         "requests": lines_of(Plan.objects.filter(ended_at=None).order_by("created_at")[:_SHOWN]),
         "reshares": _running(),
+        "outvoted": _outvoted(),
         "stopped": stop,
         "lost_periods": (periods := lost_periods.recent()),
         "held": revived.held().count() if periods else 0,
@@ -226,11 +228,28 @@ def _late() -> list[Item]:
 
 
 def _running() -> list[dict[str, Any]]:
-    """Return the reshares that have no result yet, with their progress."""
+    """Return the reshares that have no result yet."""
     rows = Reshare.objects.filter(state__in=[*Reshare.OPEN, Reshare.State.WAITING, Reshare.State.COMPLETE])
-    rows = rows.filter(lost_at=None).select_related("identity").order_by("-created_at")[:_SHOWN]
-    names = names_of(str(row.pk) for row in rows)
-    return [{"row": row, "name": names[str(row.pk)], **progress(row)} for row in rows]
+    return _with_accounts(rows.filter(lost_at=None))
+
+
+def _outvoted() -> list[dict[str, Any]]:
+    """Return the recent reshares that erased this vertex's share although its operators had rejected them."""
+    erased = Deletion.objects.filter(own=True, state=Deletion.State.ERASED, created_at__gt=timezone.now() - SHOWN_FOR)
+    rejected = erased.filter(aborted_at=F("decided_at")).order_by("-created_at").values_list("attempt", flat=True)
+    rids = list(map(bytes.fromhex, rejected[:_SHOWN]))
+    return _with_accounts(Reshare.objects.filter(rid__in=rids).exclude(completed_at=None))
+
+
+def _with_accounts(reshares: QuerySet[Reshare]) -> list[dict[str, Any]]:
+    rows = reshares.select_related("identity", "old_share").defer("hellos", "old_share__sealed_share")
+    accounts = list(map(account_of, rows.order_by("-created_at")[:_SHOWN]))
+    parties = [party.keygen_id for account in accounts for party in account.participants]
+    names = names_of([*parties, *(str(account.reshare.pk) for account in accounts)])
+    return [
+        {"row": account.reshare, "name": names[str(account.reshare.pk)], "texts": AccountTexts(account, names)}
+        for account in accounts
+    ]
 
 
 def _signed() -> dict[str, Any]:

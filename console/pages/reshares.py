@@ -27,12 +27,13 @@ from console.summaries.reshares import signed_names, with_signed
 from console.toolkit.drawings import Ring, ring
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, names_on
-from console.toolkit.status.progress import PartyProgress, missing_parties
+from console.toolkit.wording.accounts import OLD_SHARES, AccountTexts
 from console.toolkit.wording.labels import Fact, Text, badge, facts, plain_name, quoted
 from console.toolkit.wording.parties import change_of, keygen_ids, party_ids, quorum_text
 from console.toolkit.wording.plans import LOST, phase_badge
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from reshare import selectors
+from reshare.account.selectors import account_of
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES, suspended
 from reshare.services.receive_receipts import bundle_of, receive
@@ -52,12 +53,7 @@ _TONES = {
 }
 
 _PARTS = {"existing": "stays", "joining": "joins", "departing": "leaves"}
-_TITLES = {
-    ("deleted", True): "old share erased",
-    ("deleted", False): "old share exists",
-    ("stored", True): "new share stored",
-    ("stored", False): "new share not stored yet",
-}
+_NEW_SHARES = {"stored": ("stored", "good"), "waiting": ("not stored yet", "warn"), "failed": ("failed", "bad")}
 
 
 class ReceiptsForm(forms.Form):
@@ -175,16 +171,15 @@ class ReshareAdmin(GrowingAdmin):
     def _live(self, row: Reshare) -> dict[str, Any]:
         """Return the template's variables for the part of the page that the browser refreshes regularly."""
         deletion = Deletion.objects.filter(attempt=row.attempt, own=True).first() if row.attempt else None
-        detail = selectors.reshare_detail(row)
+        account = account_of(row)
+        detail = selectors.reshare_detail(row, account)
         signed = signed_names(Reshare.objects.filter(id=row.id)).get(row.attempt, {}) if row.moved_id else {}
         names = with_signed(names_of(party["keygen_id"] for party in detail["parties"]), signed)
-        is_lost = row.lost_at is not None and row.state == Reshare.State.COMPLETE
-        parties = [_party_row(party, deletion, is_lost=is_lost) for party in detail["parties"]]
-        runs = row.state in (*Reshare.OPEN, Reshare.State.COMPLETE) and row.lost_at is None
+        texts = AccountTexts(account, names)
         return {
             **_headings(row, detail, names),
-            "parties": parties,
-            "waits_for": missing_parties(parties, row.deletions_required or 0, names) if runs else "",
+            **_rings(texts),
+            "texts": texts,
             "row": row,
             "remains": row.state not in Reshare.OPEN and remain_of([row.identity_id]),
             "over": row.state in Reshare.OVER or row.lost_at is not None,
@@ -192,8 +187,6 @@ class ReshareAdmin(GrowingAdmin):
             "state": _state_badge(row),
             "detail": detail,
             "names": names,
-            "old_ring": _ring(detail, names, "old", is_lost=is_lost),
-            "new_ring": _ring(detail, names, "new"),
             "part": _PARTS[row.role],
             "deletion": deletion,
             "deletion_url": reverse("admin:audit_deletion_change", args=[deletion.pk]) if deletion else "",
@@ -240,15 +233,6 @@ def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> di
     return {"heading": format_html("{}: {}.", title, change), "quorums": format_html("{} → {}", *texts)}
 
 
-def _party_row(party: dict[str, Any], own: Deletion | None, *, is_lost: bool) -> PartyProgress:
-    """Return the row for a party of `selectors.progress`. This vertex's ledger has its vote before a receipt has."""
-    new = "" if party["stored"] is None else "failed" if party["failed"] else "stored" if party["stored"] else "waiting"
-    undecided = own.state if own is not None and own.keygen_id == party["keygen_id"] else "pending"
-    unerased = "lost" if is_lost else party["vote"] or undecided
-    old = "" if party["deleted"] is None else "erased" if party["deleted"] else unerased
-    return PartyProgress(party["keygen_id"], party["here"], new, old)
-
-
 def _ids(detail: dict[str, Any], names: dict[str, str]) -> list[Fact]:
     labels = {
         "rid": "id of the change (rid)",
@@ -262,14 +246,16 @@ def _ids(detail: dict[str, Any], names: dict[str, str]) -> list[Fact]:
     return [*ids, *party_ids((party["keygen_id"] for party in detail["parties"]), names)]
 
 
-def _ring(detail: dict[str, Any], names: dict[str, str], which: str, *, is_lost: bool = False) -> Ring:
-    """Draw the old or the new quorum. A party is green if its old share is erased, or its new share stored."""
-    done = "deleted" if which == "old" else "stored"
-    parties = []
-    for party in detail["parties"]:
-        if party[done] is not None:
-            tone = "good" if party[done] else "bad" if which == "new" and party["failed"] else "gone"
-            name = plain_name(party["keygen_id"], names)
-            title = "old share lost" if is_lost and not party[done] else _TITLES[done, party[done]]
-            parties.append((names.get(party["keygen_id"]), tone, f"{name}: {title}"))
-    return ring(detail[f"{which}_quorum"]["threshold"], parties)
+def _rings(texts: AccountTexts) -> dict[str, Ring]:
+    """Draw both quorums, with each holder in the colour of its share's state."""
+    reshare, old, new = texts.account.reshare, [], []
+    is_unused = reshare.state in (Reshare.State.ABORTED, Reshare.State.SUPERSEDED)
+    for party in (row.party for row in texts.rows()):
+        name, title = texts.names.get(party.keygen_id), plain_name(party.keygen_id, texts.names)
+        if party.old_share is not None:
+            state, tone = OLD_SHARES[party.old_share]
+            old.append((name, tone, f"{title}: old share {state}"))
+        if party.new_share is not None:
+            state, tone = ("not in use", "gone") if is_unused else _NEW_SHARES[party.new_share]
+            new.append((name, tone, f"{title}: new share {state}"))
+    return {"old_ring": ring(reshare.old_threshold, old), "new_ring": ring(reshare.new_threshold, new)}

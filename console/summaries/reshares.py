@@ -13,7 +13,7 @@ from audit.risks import caution, danger
 from audit.statement import DeletionStatement
 from console.summaries.words import key_text
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import Fact, Text, facts, joined, whole
+from console.toolkit.wording.labels import Fact, Text, as_sentence, facts, joined, whole
 from console.toolkit.wording.parties import (
     change_of,
     is_verified,
@@ -114,16 +114,17 @@ def deletion_summary(case: Case) -> Summary:
         format_html("delete this vertex's old share of {}: {}", key, change),
         "An erased share can't be brought back.",
         warnings,
-        _deletion_facts(statement, names),
+        _deletion_facts(statement, loaded.get("asked_by"), names),
         _deletion_ids(statement, names),
         replaces=list(case.statement),
-        asked_by=loaded.get("asked_by", ""),
         until=loaded.get("until"),
         changes=[quorum_change(old.parties, new.parties, (old.threshold, new.threshold), names)],
+        heading=format_html("{} Delete this vertex's old share of {}?", as_sentence(change), key),
     )
 
 
-def _deletion_facts(statement: DeletionStatement, names: Mapping[str, str]) -> Iterator[Fact]:
+def _deletion_facts(statement: DeletionStatement, asked_by: str | None, names: Mapping[str, str]) -> Iterator[Fact]:
+    yield "asked by", actor_name(asked_by, names)
     yield "public key", whole(statement.key.public_key)
     yield "new shares stored by", parties_text(statement.stored, names) or "none"
     yield "deletions needed", str(statement.deletions_required)

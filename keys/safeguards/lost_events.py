@@ -74,7 +74,8 @@ HARMLESS = _by_kind(
             kit.recorded kit.drilled""",
         "It shows the progress of a reshare, which follows from the journal and the receipts.": """
             reshare.began reshare.running reshare.voting reshare.committed reshare.complete reshare.clean
-            reshare.superseded reshare.alarms reshare.lost reshare.found""",
+            reshare.superseded reshare.alarms reshare.lost reshare.found
+            holder.pending holder.confirmed holder.rejected holder.aborted holder.disputed holder.erased""",
         "The keystore holds each promise, vote, new share and erasure. The commit rule is safe under restores.": """
             reshare.stored reshare.failed reshare.confirmed reshare.aborted reshare.promised reshare.deleted
             reshare.completed reshare.adopt reshare.reissue reshare.erase reshare.attest reshare.retire reshare.resume

@@ -15,9 +15,9 @@ from django.conf import settings
 from django.db import DatabaseError, InterfaceError, transaction
 
 from audit.names import TypedName
-from audit.peer_names import holders_of
+from audit.peer_names import holders_of, keygen_ids_in
 from keys.models import PartyName
-from mpc.identity import encode_keygen_id
+from mpc.identity import decode_keygen_id, encode_keygen_id
 from vertex import metrics, redis_commands
 
 log = structlog.get_logger()
@@ -106,33 +106,44 @@ def recent() -> list[Late]:
     A vertex has one entry for each way in which its parties were late, however many keys it holds.
     """
     minute = int(time.time() // 60)
-    counted: dict[str, Late] = {}
+    entries = []
     for flat in redis_commands.send(*(("HGETALL", _hash(minute - ago)) for ago in reversed(range(MINUTES)))):
         fields = {name.decode(): value for name, value in zip(flat[::2], flat[1::2], strict=True)}
         for entry in fields:
             if not entry.startswith("at:"):
                 how: How = "slow" if entry.startswith("slow:") else "missing"
                 _, origin, name = entry.split(":", 2)
-                count = int(fields[entry]) + (counted[entry].count if entry in counted else 0)
                 last = datetime.fromtimestamp(float(fields[f"at:{entry}"]), UTC)
-                counted[entry] = Late(TypedName(name) if origin == "typed" else name, how, count, last)
+                entries.append(Late(TypedName(name) if origin == "typed" else name, how, int(fields[entry]), last))
+    # A party without a name is stored by its keygen id, because a joining party's vertex often becomes known later.
+    unnamed = keygen_ids_in([late.name for late in entries if not _origin(late.name)])
+    names = {named.keygen_id: named.name for named in name_parties(list(map(decode_keygen_id, unnamed))).values()}
+    counted: dict[tuple[str, str, str], Late] = {}
+    for late in sorted(entries, key=lambda late: late.last):
+        name = late.name if _origin(late.name) else names.get(late.name, late.name)
+        key = late.how, _origin(name), name
+        counted[key] = Late(name, late.how, late.count + (counted[key].count if key in counted else 0), late.last)
     return sorted(counted.values(), key=lambda late: late.last, reverse=True)[:MAX_PARTIES]
 
 
 def _record(party: bytes, how: How) -> Named:
     named = name_parties([party])[party]
-    _count(named.name, how, is_peer=named.is_peer)
+    _count(named.keygen_id if named.name == _short(named.keygen_id) else named.name, how, is_peer=named.is_peer)
     return named
 
 
 def _count(name: str, how: How, *, is_peer: bool) -> None:
     counter = metrics.peer_slow if how == "slow" else metrics.peer_missing
     counter.labels(name if is_peer else metrics.OTHER).inc()
-    entry, now = f"{how}:{'typed' if isinstance(name, TypedName) else ''}:{name}", time.time()
+    entry, now = f"{how}:{_origin(name)}:{name}", time.time()
     try:
         redis_commands.send(("EVAL", _COUNT, 1, _hash(int(now // 60)), entry, now, 2 * MAX_PARTIES, 60 * MINUTES))
     except redis.RedisError:
         log.warning("late_party_not_stored", party=name)
+
+
+def _origin(name: str) -> str:
+    return "typed" if isinstance(name, TypedName) else ""
 
 
 def _hash(minute: int) -> str:

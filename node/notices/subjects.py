@@ -14,6 +14,7 @@ from peers.plans.content import parse
 from peers.plans.members import Members
 from peers.plans.progress import is_uncertain, refusal_of, report_of
 from peers.plans.state import read
+from reshare.account.selectors import account_of
 from reshare.models import MovedKey, Reshare
 from reshare.selectors import progress
 from vertex.errors import ApiError
@@ -40,7 +41,7 @@ def companies(parties: Iterable[str]) -> str:
 
 def holders_concerned(reshare: Reshare, trouble: str) -> str:
     """Return the companies that have caused a reshare's alarm, have `failed`, or have `aborted`. May be empty."""
-    parties = progress(reshare)["parties"]
+    parties = progress(account_of(reshare))["parties"]
     unerased = [party for party in parties if party["deleted"] is False]
     unstored = [party["keygen_id"] for party in parties if party["stored"] is False]
     by_trouble = {

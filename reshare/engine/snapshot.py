@@ -20,7 +20,7 @@ from reshare.evidence import acceptor_record, other_attempts, preimages
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.rule import guards
-from reshare.rule.facts import SIGNED_BY_NEW
+from reshare.rule.facts import SIGNED_BY_NEW, counts_for
 from reshare.rule.types import (
     Attempt,
     Ballot,
@@ -185,6 +185,14 @@ def rule_receipts(row: Reshare, signed: Iterable[receipts.Receipt]) -> Iterable[
     for receipt in signed:
         if receipt.gid == bytes(row.gid or b"") and (found := rule_receipt(receipt, row, statement)) is not None:
             yield found
+
+
+def counted_receipts(row: Reshare, signed: Iterable[receipts.Receipt]) -> list[receipts.Receipt]:
+    """Return the receipts that the commit rule counts for an attempt, with their bodies."""
+    about = [receipt for receipt in signed if (receipt.subject, receipt.gid) == (row.rid, row.gid)]
+    attempt, statement = attempt_of(row), preimages.statement_of(row) if about else None
+    facts = ((receipt, rule_receipt(receipt, row, statement)) for receipt in about)
+    return [receipt for receipt, fact in facts if fact is not None and counts_for(fact, attempt)]
 
 
 def _attempts_without_row(

@@ -8,6 +8,7 @@ from django.db import transaction
 from audit import services as audit
 from mpc.identity import encode_keygen_id
 from reshare import webhook_events
+from reshare.account.events import record_steps, unlogged_steps
 from reshare.engine import deletions, queries
 from reshare.engine.alarms import alarms_of
 from reshare.engine.holdings import awaits_failures, update_holdings
@@ -145,12 +146,15 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         alarms = alarms_of(row, attempt, state, snapshot.view, now, is_lost=losses.is_final)
         if alarms != row.alarms:
             changes["alarms"] = alarms
+        if steps := unlogged_steps(row, snapshot):
+            changes["logged_steps"] = [*row.logged_steps, *(step.marker for step in steps)]
         with transaction.atomic(savepoint=False), audit.recorded_last():
             if attempt.digest is not None:
                 deletions.update_from_receipts(row, attempt, snapshot.view)
             if changes:
                 queries.update_attempt_later(row, changes)
             update_holdings(row, state, alarms, snapshot)
+            record_steps(row, steps)
             if "state" in changes:
                 webhook_events.state_changed(row, state)
                 data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}

@@ -22,6 +22,7 @@ from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
 from reshare import webhook_events
+from reshare.account.holders import AUTOMATIC
 from reshare.engine import deletions, queries
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates
@@ -266,6 +267,11 @@ class StepRunner:
                 if not self._body:
                     self._prove(Prove(receipt.rid))
                 return self._body
+            case Kind.CONFIRMED if self._move.transition.name == "confirm gone":
+                return {AUTOMATIC: True}
+            # A vote that is signed again after the erasure could be of either kind, so it has no such field.
+            case Kind.CONFIRMED if self._move.transition.name == "confirm" or self._snapshot.view.old_key:
+                return {AUTOMATIC: False}
             case Kind.ABORTED if row is not None and row.digest is None and row.hellos is not None:
                 return {"hellos": bytes(row.hellos)} if len(row.hellos) <= MAX_HELLOS else {}
             case Kind.DELETED if row is not None:

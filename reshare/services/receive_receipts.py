@@ -15,6 +15,7 @@ from keys.receipts import receipts
 from keys.receipts.receipts import Bundle
 from mpc.errors import ProtocolError
 from mpc.reshare import HelloComplete, ReshareStatement, verify_hellos
+from reshare.account.events import quorums_of
 from reshare.engine.snapshot import OLD_STATES
 from reshare.evidence import other_attempts, preimages
 from reshare.models import Reshare
@@ -165,6 +166,6 @@ def ensure_row(
             },
         )
         if created:
-            data = {"rid": row.attempt, "k": attempt.k}
+            data = {"rid": row.attempt, "k": attempt.k, **quorums_of(row)}
             audit.record(action="reshare.told", actor="system", subject=str(row.id), data=data)
     return row

@@ -394,15 +394,14 @@ def test_malformed_statement_is_refused(broken: dict[str, Any]) -> None:
     assert not Deletion.objects.exists()
 
 
-def test_progress_counts_deletions_of_one_attempt() -> None:
-    own = ready_deletion()
+def test_deletions_of_one_attempt_are_listed_with_the_own_one_first() -> None:
+    ready_deletion()
     for party in PARTIES[1:3]:
         open_deletion(own=False, party=party)
     deletion_mark(attempt=RID, party=PARTIES[1], state="confirmed")
     deletion_mark(attempt=RID, party=PARTIES[1], state="erased")
     deletion_mark(attempt=RID, party=PARTIES[2], state="aborted")
     Deletion.objects.create(attempt="bb" * 32, party=PARTIES[0], own=True, key_id=uuid4(), gid=b"", statement={})
-    assert selectors.deletion_progress(deletion=own) == selectors.DeletionCounts(2, 3, confirmed=1, erased=1, aborted=1)
     assert [row.party for row in selectors.deletions(attempt=RID)] == list(PARTIES[:3])
 
 

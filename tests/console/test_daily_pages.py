@@ -37,8 +37,14 @@ TEXTS = {
     "payment": (["pay 2 ETH to", "can't be taken back", "Compare it with your own records"], ["Key id"]),
     "kit": (["can take all funds", "Approve only if", "safe3, owned by c"], ["Fingerprint of b"]),
     "healthy_key": (
-        ["nothing wrong", "a (this vertex) b c Any 2", "10 ETH 0.5 ETH 9.5 ETH", "No request about this key waits"],
-        ["Public key", "vtx1", RULE],
+        [
+            "nothing wrong",
+            "a (this vertex) b c Any 2",
+            "10 ETH 0.5 ETH 9.5 ETH",
+            "No request about this key",
+            "Public key",
+        ],
+        ["vtx1", RULE],
     ),
     "key_with_a_lost_holder": (["Danger: Recorded as lost: c.", "lost for ever. Replace", "c lost"], []),
     "overview": (["c leaves and d joins", "without you", "Decide"], []),

@@ -13,11 +13,12 @@ from django.urls import reverse
 from pytest_django import Settings
 
 from audit.models import Deletion, Event, Segment
-from audit.services import deletion_mark, record, statement_hash
+from audit.services import record, statement_hash
 from console.toolkit.wording.labels import badge, short
 from tests.audit.conftest import no_signal_receivers  # noqa: F401
 from tests.audit.console import PASSWORD, client_of
-from tests.audit.shown import KEY_ID, PARTIES, RID, keygen_id_of, open_deletion, ready_deletion
+from tests.audit.shown import KEY_ID, PARTIES, open_deletion, ready_deletion
+from tests.console.pages import visible
 from vertex.rates import Rate
 
 pytestmark = pytest.mark.usefixtures("operators")
@@ -50,31 +51,16 @@ def page_text(client: Client, deletion: Deletion) -> str:
 
 def test_page_shows_the_old_and_the_new_quorum() -> None:
     deletion = ready_deletion()
-    for party in PARTIES[1:3]:
-        open_deletion(own=False, party=party)
-    deletion_mark(attempt=RID, party=PARTIES[1], state="confirmed")
     page = page_text(client_of("approver"), deletion)
     for expected in (
         f'data-copy="{KEY_ID}"',
         'data-copy="' + "cc" * 32,
         'data-copy="02' + "ab" * 32,
-        'Needed to sign</th><td>2 of <span class="vx-stranger">3 vertices that are no peers',
-        '</td><td>3 of <span class="vx-stranger">5 vertices that are no peers',
-        "Deletions needed</dt><dd>2 <small>of 3</small>",
-        "Confirmed</dt><dd>1<",
-        "Erased</dt><dd>0<",
         "None, or all are stated as destroyed",
     ):
         assert expected in page
-    rows = re.findall(r"<tr(?: class=\"vx-here\")?> <td>.*?</tr>", page)
-    assert [re.findall(r'data-copy="(\w+)"', row)[0] for row in rows] == [keygen_id_of(party) for party in PARTIES]
-    states = [re.sub(r"<[^>]+>", " ", row).split()[-3:] for row in rows]
-    assert states == [
-        ["stays", "stored", "pending"],
-        ["stays", "stored", "confirmed"],
-        ["leaves", "none", "pending"],
-        *[["joins", "stored", "none"]] * 3,
-    ]
+    quorums = "Needed to sign 2 of 3 vertices that are no peers 3 of 5 vertices that are no peers"
+    assert quorums in visible(client_of("approver").get(url(deletion)))
 
 
 @pytest.mark.parametrize(("decision", "becomes"), [("confirm", "confirmed"), ("reject", "aborted")])

@@ -9,6 +9,7 @@ from django.db import OperationalError
 from audit.models import Event
 from audit.services import events as appending
 from console.toolkit.wording.events import SENTENCES, names_for, sentence
+from reshare.account.events import HOLDER_STEPS
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind
@@ -41,6 +42,7 @@ def test_every_event_has_a_sentence() -> None:
     composed |= {f"reshare.{step.name.replace(' ', '_')}" for step in TABLE}
     composed |= {f"reshare.{kind.lower()}" for kind in Kind}
     composed |= {f"reshare.{state}" for state in Reshare.State if state != Reshare.State.WAITING}
+    composed |= {f"holder.{step}" for step in HOLDER_STEPS}
     recorded = {*CALLS, *WORKER_EVENTS, *TESTED_ELSEWHERE, *composed}
     assert recorded - SENTENCES.keys() == set()
     assert SENTENCES.keys() - recorded == set()

@@ -3,18 +3,15 @@
 import re
 from collections.abc import Callable
 from datetime import timedelta
-from html import unescape
 from typing import Any
 
 import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
-from django.utils.html import strip_tags
 from pytest_django import Settings
 
 from audit.models import Decision, Deletion
 from audit.services.decisions import DECISION_KINDS
-from console.toolkit.status.progress import PartyProgress, missing_parties
 from console.toolkit.wording.summaries import Case, readings_of, summarised_kinds
 from keys.models import KeyShare, PartyName
 from node import health
@@ -288,30 +285,6 @@ def test_more_decisions_need_no_more_queries(key: KeyShare) -> None:
             assert all(each.summary is not None and each.heading and each.stakes for each in readings)
         numbers.append(len(queries))
     assert numbers[0] == numbers[1]
-
-
-# The states of the new and the old share of a, b, c (which leaves) and d (which joins), and the sentence.
-STORED = ("stored", "stored", "", "stored")
-MISSING = {
-    "shares": (("stored", "waiting", "", "failed"), "ppp", "Missing: the new shares of b and d."),
-    "any two approvals": (STORED, "ppp", "Missing: 2 approvals, from a, b or c."),
-    "one of two approvals": (STORED, "cpp", "Missing: 1 approval, from b or c."),
-    "the last possible approval": (STORED, "cap", "Missing: the approval of c."),
-    "too many aborted": (STORED, "caa", "Missing: 1 approval, but b and c voted to abort."),
-    "deletions": (STORED, "ecp", "Missing: the deletion of the old share at b and c. No approval has come from c."),
-    "the last deletion": (STORED, "eec", "Missing: the deletion of the old share at c."),
-    "nothing": (STORED, "eee", ""),
-}
-
-
-@pytest.mark.parametrize(("new", "old", "sentence"), MISSING.values(), ids=MISSING)
-def test_one_line_names_who_is_missing(new: tuple[str, ...], old: str, sentence: str) -> None:
-    states = {"p": "pending", "c": "confirmed", "e": "erased", "a": "aborted", " ": ""}
-    rows = [
-        PartyProgress(name, False, share, states[each])
-        for name, share, each in zip("abcd", new, f"{old} ", strict=True)
-    ]
-    assert unescape(strip_tags(missing_parties(rows, 2, {name: name for name in "abcd"}))) == sentence
 
 
 def test_pages_of_a_deletion_and_its_reshare_name_the_vertices(key: KeyShare) -> None:

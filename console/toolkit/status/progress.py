@@ -1,8 +1,7 @@
-"""The progress of a reshare for each party, and of a move for each key: whose share or answer is missing."""
+"""The progress of a reshare, or of each key of a move, in one line: whose share or deletion is missing."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from django.urls import reverse
@@ -10,10 +9,10 @@ from django.utils.html import format_html, format_html_join
 
 from audit.models import Deletion
 from audit.names import names_of
-from console.toolkit.wording.labels import Text, badge, counted, joined
+from console.toolkit.wording.labels import Text, badge, joined
 from console.toolkit.wording.parties import is_verified, parties_text, vertex_labels
 from console.toolkit.wording.vertices import Vertices
-from reshare import selectors
+from reshare.account.selectors import account_of
 from reshare.models import Move, Reshare
 from reshare.services.move_keys import UNSIGNED
 
@@ -24,11 +23,7 @@ _LOOKED_INTO = 10  # open reshares whose receipts a page reads
 
 
 def _unstored(row: Reshare) -> list[str]:
-    """Return the parties that have not proved their new share. One that confirms has seen that all are stored."""
-    parties = selectors.reshare_detail(row)["parties"] if row.state in (Reshare.State.RUNNING, "voting") else []
-    if any(party["vote"] == "confirmed" for party in parties):
-        return []
-    return [party["keygen_id"] for party in parties if party["stored"] is False]
+    return account_of(row).unstored if row.state in (Reshare.State.RUNNING, Reshare.State.VOTING) else []
 
 
 def missing_in_reshare(row: Reshare) -> Text:
@@ -115,48 +110,3 @@ class MovedKeys:
         # A name that a vertex gives itself equals a peer's name with the same letters, so compare the types too.
         names = {(type(name), name) for name in map(self.name, parties)}
         return joined(vertex_labels(name for _, name in names))
-
-
-@dataclass(frozen=True, slots=True)
-class PartyProgress:
-    """A row of the table of parties. The state of a share that the party doesn't have is empty.
-
-    `new_share` is waiting, stored or failed. `old_share` is a state of `Deletion`, or lost.
-    """
-
-    keygen_id: str
-    here: bool
-    new_share: str
-    old_share: str
-
-    @property
-    def role(self) -> str:
-        """The word for the party's part in the reshare."""
-        return "joins" if not self.old_share else "stays" if self.new_share else "leaves"
-
-
-def missing_parties(rows: Sequence[PartyProgress], required: int, names: Mapping[str, str]) -> Text:
-    """Return a sentence about what a reshare that has not aborted waits for. Empty if all old shares are erased.
-
-    `required` old parties must approve the deletion before any of them erases its share.
-    """
-
-    def having(states: Collection[str], word: str = "and") -> Text:
-        return parties_text((row.keygen_id for row in rows if row.old_share in states), names, word)
-
-    states = [row.old_share for row in rows]
-    needed = required - states.count("confirmed") - states.count("erased")
-    # A party confirms only after it has seen that all new shares are stored.
-    unstored = [row.keygen_id for row in rows if row.new_share not in ("", "stored")]
-    if unstored and needed > 0:
-        noun = "shares" if len(unstored) > 1 else "share"
-        return format_html("Missing: the new {} of {}.", noun, parties_text(unstored, names))
-    if needed > 0 and "erased" not in states:
-        if needed > states.count("pending"):
-            return format_html("Missing: {}, but {} voted to abort.", counted(needed, "approval"), having(["aborted"]))
-        if needed == states.count("pending"):
-            return format_html("Missing: the approval of {}.", having(["pending"]))
-        return format_html("Missing: {}, from {}.", counted(needed, "approval"), having(["pending"], "or"))
-    undecided = format_html(" No approval has come from {}.", having(["pending"], "or")) if "pending" in states else ""
-    left = having(["pending", "confirmed", "aborted"])
-    return format_html("Missing: the deletion of the old share at {}.{}", left, undecided) if left else ""

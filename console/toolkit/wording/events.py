@@ -19,6 +19,7 @@ from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
 from audit.services.decisions import DECISION_KINDS
 from console.toolkit.wording.effects import html
 from console.toolkit.wording.labels import all_quoted, begins_with_own_word, named, short, whole
+from console.toolkit.wording.parties import change_of, quorum_text
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_in
@@ -183,6 +184,12 @@ SENTENCES: dict[str, str] = {
     "refresh.skipped": "This vertex skipped the scheduled refresh of {subject}: {reason}",
     "kit.recorded": "This vertex has recorded a recovery kit of {subject}, for {threshold} of {custodians} custodians",
     "kit.drilled": "{actor} added the drill of custodian {number} for a recovery kit of {subject}",
+    "holder.pending": "The deletion of the old share at {holder} is pending, in {subject}",
+    "holder.confirmed": "{holder} confirmed the deletion of its old share, in {subject}",
+    "holder.rejected": "{holder} rejected {subject}",
+    "holder.aborted": "{holder} voted to abort {subject}",
+    "holder.disputed": "A receipt in the name of {holder} conflicts with another or may be forged, in {subject}",
+    "holder.erased": "{holder} signed that its old share is erased, in {subject}",
     "holding.declared": "This vertex has recorded a copy of {subject} at {party} ({what})",
     "holding.disputed": "The vertex of {party} disputes a statement about its share or copy of {subject} ({what})",
     "holding.destroyed": "{party} signed that its copy or unused share of {subject} is destroyed ({what})",
@@ -219,6 +226,11 @@ SENTENCES: dict[str, str] = {
 }
 _DENIED_BY_NO_RULE = "This vertex refused {actor} a call ({action}) with {subject}: {reason}"
 _KITS_ENDED = "This vertex ended {subject}: {done} with a kit, {left_out} left out"
+_ERASURE_CAUSES = {
+    "outvoted": ". It had voted against, and was outvoted",
+    "ordered": ". It had voted against, but its operators then ordered the erasure",
+    "followed": ". It followed the other holders without confirming",
+}
 _TAG = re.compile("<[^>]*>")
 _WAITS = "The rule “{rule}” asked for an approval of a call ({action}) of {actor} with {subject}"
 _WAITS_BY_NO_RULE = "This vertex asked for an approval of a call ({action}) of {actor} with {subject}"
@@ -265,6 +277,10 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     shown = {field: _shown(field, values.get(field), names) for field in fields}
     others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
     shown["whole_subject"] = whole(event.subject)
+    if event.action == "holder.erased":
+        text += _ERASURE_CAUSES.get(event.data["cause"], "")
+    if "old_quorum" in event.data and event.action.startswith("reshare."):
+        text, shown["quorums"], others = f"{text}: {{quorums}}", _quorums(event.data, {**names, **peers}), ""
     if event.action == "sign.released" and "signed_by" in event.data:
         text, shown["signed_by"] = f"{text}, on a request signed by {{signed_by}}", all_quoted(event.data["signed_by"])
     if effects := effects_in(event.data):
@@ -274,6 +290,13 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     whole_text = format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
     capital = " vx-capital" if begins_with_own_word(_TAG.sub("", whole_text)) else ""
     return format_html('<span class="vx-sentence{}">{}</span>', capital, whole_text)
+
+
+def _quorums(data: Mapping[str, Any], names: Mapping[str, str]) -> SafeString:
+    old, new = data["old_quorum"], data["new_quorum"]
+    change = change_of(old["parties"], new["parties"], (old["threshold"], new["threshold"]), names)
+    quorums = (quorum_text(quorum["threshold"], list(map(names.get, quorum["parties"]))) for quorum in (old, new))
+    return format_html("{} (from {} to {})", change, *quorums)
 
 
 def _sender(event: Event) -> str:

@@ -198,6 +198,11 @@ def begins_with_own_word(message: str) -> bool:
     return _OWN_WORD.match(message) is not None
 
 
+def as_sentence(text: Text) -> SafeString:
+    """Return a clause as a sentence in HTML."""
+    return format_html("{}.", SafeString(with_capital(format_html("{}", text))))
+
+
 def with_capital(message: str) -> str:
     """Return a message with a capital first letter, unless it may begin with a value."""
     return message[0].upper() + message[1:] if begins_with_own_word(message) else message

@@ -76,6 +76,18 @@ def quorum_text(threshold: int, names: Sequence[str | None]) -> SafeString:
     return format_html("{} of {}", threshold, format_html_join(", ", "{}", zip(vertex_labels(names))))
 
 
+def compared_quorums(old: Sequence[str | None], new: Sequence[str | None], thresholds: tuple[int, int]) -> Change:
+    """Return both quorums with their differences marked, given each party's name."""
+    before, after = [thresholds[0], *vertex_labels(old)], [thresholds[1], *vertex_labels(new)]
+
+    def marked(parts: list[object], others: list[object], mark: str) -> SafeString:
+        threshold, *labels = (part if part in others else format_html(mark, part) for part in parts)
+        return format_html("{} of {}", threshold, format_html_join(", ", "{}", zip(labels)))
+
+    removed, added = '<span class="vx-removed">{}</span>', '<span class="vx-added">{}</span>'
+    return Change(QUORUM, marked(before, after, removed), marked(after, before, added))
+
+
 def change_text(
     leaving: Sequence[str | None], joining: Sequence[str | None], thresholds: Iterable[tuple[int, int]]
 ) -> SafeString:
@@ -103,8 +115,7 @@ def quorum_change(
     old: Sequence[str], new: Sequence[str], thresholds: tuple[int, int], names: Mapping[str, str]
 ) -> Change:
     """Return both quorums, given their keygen ids. Vertices without names can differ although their words are equal."""
-    before = quorum_text(thresholds[0], list(map(names.get, old)))
-    after = quorum_text(thresholds[1], list(map(names.get, new)))
+    _, before, after = compared_quorums(list(map(names.get, old)), list(map(names.get, new)), thresholds)
     is_hidden = before == after and set(old) != set(new)
     return Change(QUORUM, before, format_html("{}, with other holders", after) if is_hidden else after)
 

@@ -86,6 +86,7 @@ class Summary:
     advice: Iterable[Risk] = ()
     changes: Iterable[Change] = ()
     unchanged: Iterable[Fact] = ()
+    heading: Text = ""  # replaces the sentence about who asks for the `wish`
 
 
 class Sections(NamedTuple):
@@ -135,6 +136,8 @@ class DecisionTexts:
         if self.summary is None:
             title = DECISION_KINDS[case.kind].title if case.kind in DECISION_KINDS else case.kind
             return f"{title}: {case.names[case.subject]}" if case.subject in case.names else title
+        if self.summary.heading:
+            return self.summary.heading
         if not (actor := self.summary.asked_by or case.asked_by):
             return format_html("Do you want to {}?", self.summary.wish)
         verb = "asks" if case.is_open else "asked"

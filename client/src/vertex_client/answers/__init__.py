@@ -76,6 +76,7 @@ from vertex_client.answers.reshares import (
     Move,
     MovedKey,
     MoveLine,
+    OldHolder,
     PartyList,
     PartyView,
     Plan,
@@ -85,6 +86,7 @@ from vertex_client.answers.reshares import (
     Report,
     Reshare,
     ReshareLine,
+    TimelineEntry,
 )
 from vertex_client.answers.webhooks import Delivery, DeliveryId, NewWebhook, Webhook
 
@@ -134,6 +136,7 @@ __all__ = [
     "NewApiKey",
     "NewKey",
     "NewWebhook",
+    "OldHolder",
     "Operation",
     "Page",
     "PartyList",
@@ -176,6 +179,7 @@ __all__ = [
     "StandingApprovals",
     "StopState",
     "Survival",
+    "TimelineEntry",
     "User",
     "UserKeys",
     "Verdict",

@@ -24,6 +24,27 @@ class PartyView:
 
 
 @dataclass(frozen=True)
+class OldHolder:
+    """An old holder's vote (`position`), and what happened to its share. The OpenAPI document lists the values."""
+
+    keygen_id: str
+    position: str
+    decided_by: str | None
+    old_share: str
+    erasure_cause: str | None
+    has_copies: bool
+
+
+@dataclass(frozen=True)
+class TimelineEntry:
+    """A step of a reshare. `keygen_id` is None if the step concerns the whole reshare."""
+
+    time: datetime
+    step: str
+    keygen_id: str | None
+
+
+@dataclass(frozen=True)
 class QuorumView:
     """A quorum's threshold, and the keygen ids of its parties."""
 
@@ -92,6 +113,8 @@ class Reshare(ReshareLine):
     waiting: str | None
     error: Any
     party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
+    old_holders: tuple[OldHolder, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.5.0
+    timeline: tuple[TimelineEntry, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True)

@@ -64,7 +64,9 @@ def progress_data(progress: Progress) -> dict[str, Any]:
         "confirmed": progress.confirmed,
         "deleted": progress.deleted,
         "waits": progress.waiting_for,
-        "parties": [asdict(party) | {"name": party.name} for party in progress.parties],
+        "parties": [
+            asdict(party) | {"name": party.name, "position": progress.position_of(party)} for party in progress.parties
+        ],
         "failures": {name: error.err_type for name, error in progress.failures.items()},
     }
 
@@ -73,7 +75,7 @@ def progress_table(progress: Progress, *, refresh: bool = False) -> Group:
     """Return a table with each party's steps, and a line that names the missing step."""
     table = Table("", "", "stored", "voted", "erased", "knows", box=None, header_style="dim")
     for party in progress.parties:
-        voted = _voted(party)
+        voted = _voted(party, progress.position_of(party))
         cells = [_mark(party.stored), voted, _mark(party.deleted), _mark(party.knows)]
         table.add_row(Text(party.name, style="bold"), Text(party.role, style="dim"), *cells)
     return Group(_headline(progress), table, *_more(progress, refresh))
@@ -83,7 +85,8 @@ def _headline(progress: Progress) -> Text:
     needed = progress.deletions_required
     line = Text.assemble("reshare ", (progress.rid, "dim"), "  ")
     line.append(progress.state, style=STYLES.get(progress.state, "bold yellow"))
-    line.append(f"  confirmed {_count(progress.confirmed, needed)}, erased {_count(progress.deleted, needed)}")
+    confirmed = [party for party in progress.parties if progress.position_of(party) == "confirmed"]
+    line.append(f"  confirmed {_count(len(confirmed), needed)}, erased {_count(progress.deleted, needed)}")
     return line
 
 
@@ -108,9 +111,9 @@ def _mark(done: bool | None) -> Text:
     return NO_SUCH_STEP if done is None else Text("✓", style="green") if done else Text("–", style="yellow")
 
 
-def _voted(party: PartyProgress) -> Text:
-    if party.vote is not None:
-        return Text(party.vote, style="green" if party.vote == "confirmed" else "red")
+def _voted(party: PartyProgress, position: str | None) -> Text:
+    if position is not None:
+        return Text(position, style={"confirmed": "green", "followed": "dim"}.get(position, "red"))
     return NO_SUCH_STEP if party.deleted is None else Text("–", style="yellow")
 
 

@@ -14,6 +14,7 @@ from vertex_client.errors import VertexError
 # States of a reshare in their order. If vertices report different states, the latest in this order counts.
 ORDER = ("running", "failed", "voting", "aborted", "superseded", "committed", "complete", "clean")
 ENDED = frozenset({"failed", "aborted", "superseded"})
+_POSITIONS = ("disputed", "rejected", "aborted", "confirmed", "followed")  # if vertices differ, the first one counts
 
 
 @dataclass(frozen=True)
@@ -81,8 +82,14 @@ class Progress:
 
     @property
     def confirmed(self) -> int:
-        """The number of parties that have confirmed the deletion of their old share."""
+        """The number of parties that have signed a confirmation, including those that only followed the others."""
         return sum(party.vote == "confirmed" for party in self.parties)
+
+    def position_of(self, party: PartyProgress) -> str | None:
+        """Return how a party voted. Unlike `party.vote`, this can be `followed`, `rejected` or `disputed`."""
+        holders = (holder for view in self.views.values() for holder in view.old_holders)
+        known = {holder.position for holder in holders if holder.keygen_id == party.keygen_id}
+        return next((position for position in _POSITIONS if position in known), party.vote)
 
     @property
     def deleted(self) -> int:

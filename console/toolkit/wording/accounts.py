@@ -1,0 +1,187 @@
+"""The account of a reshare in words, for the deletion page and the reshare page."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from datetime import datetime
+from typing import NamedTuple
+
+from django.utils.html import format_html
+
+from console.toolkit.wording.labels import Text, badge, counted, joined
+from console.toolkit.wording.parties import change_of, is_verified, keygen_ids, parties_text, vertex_label
+from reshare.account.holders import ErasureCause, OldShare, Vote
+from reshare.account.selectors import Account, Participant
+from reshare.account.timeline import Step, timeline_of
+from reshare.models import Reshare
+
+_ROLES = {"remaining": "stays", "joining": "joins", "departing": "leaves"}
+# The text and the colour of each badge.
+_VOTES = {
+    Vote.NONE: ("no vote received", "gone"),
+    Vote.CONFIRMED: ("confirmed", "busy"),
+    Vote.REJECTED: ("rejected", "bad"),
+    Vote.ABORTED: ("voted to abort", "bad"),
+    Vote.FOLLOWED: ("followed", "gone"),
+    Vote.DISPUTED: ("disputed", "bad"),
+}
+OLD_SHARES = {
+    OldShare.PENDING: ("pending", "warn"),
+    OldShare.DUE: ("to be erased", "busy"),
+    OldShare.ERASED: ("erased", "gone"),
+    OldShare.KEPT: ("kept", "good"),
+    OldShare.LOST: ("lost", "bad"),
+    OldShare.DISPUTED: ("disputed", "bad"),
+}
+_VOTE_NOTES = {
+    Vote.ABORTED: "no decision on record, as after a timeout or a failure",
+    Vote.FOLLOWED: "no confirmation on record",
+    Vote.DISPUTED: "its receipts conflict or may be forged",
+}
+_SHARE_NOTES = {
+    OldShare.KEPT: "this change did not erase it",
+    OldShare.LOST: "it may still exist",
+    OldShare.DISPUTED: "the receipt of its erasure may be forged",
+}
+_STEPS = {
+    Step.STARTED: "Started: {change}",
+    Step.FAILED: "{holder} could not store its new share",
+    Step.PENDING: "All new shares are stored. The deletions need {confirmations}",
+    Step.CONFIRMED: "{holder} confirmed the deletion of its old share",
+    Step.REJECTED: "{holder} rejected the change",
+    Step.ABORTED: "{holder} voted to abort",
+    Step.DISPUTED: "A receipt in the name of {holder} is disputed",
+    Step.ERASED: "{holder} erased its old share",
+    Step.COMPLETED: "Complete: the new shares can sign",
+    Step.CANCELLED: "Aborted: too many holders voted against, so the old shares stay in use",
+    Step.LOST: "The remaining shares were recorded as lost",
+}
+
+
+class HolderRow(NamedTuple):
+    """A row in the table of holders. The vote and the old share are badges, which are empty for a vertex that joins."""
+
+    party: Participant
+    role: str
+    vote: Text
+    vote_note: Text
+    old_share: Text
+    share_note: Text
+
+
+class TimelineRow(NamedTuple):
+    time: datetime
+    text: Text
+    note: Text
+
+
+@dataclass(frozen=True)
+class AccountTexts:
+    """The texts about a reshare. `names` are the vertices' names by keygen id."""
+
+    account: Account
+    names: Mapping[str, str]
+
+    @property
+    def required(self) -> int:
+        return self.account.reshare.deletions_required or 0
+
+    def summary(self) -> str:
+        """Return the counts in one line."""
+        stored, erased = counted(len(self.account.stored), "new share"), counted(len(self.account.erased), "old share")
+        return f"{stored} stored, {len(self.account.confirmed)} confirmed, {erased} erased."
+
+    def rows(self) -> Iterator[HolderRow]:
+        """Yield the old holders by name, and then the vertices that join."""
+
+        def order(party: Participant) -> tuple[bool, bool, str]:
+            name = self.names.get(party.keygen_id)
+            return party.old_share is None, not is_verified(name), name or ""
+
+        for party in sorted(self.account.participants, key=order):
+            vote = badge(*_VOTES[party.vote]) if party.vote else ""
+            share = badge(*OLD_SHARES[party.old_share]) if party.old_share else ""
+            yield HolderRow(party, _ROLES[party.role], vote, _vote_note(party), share, self.share_note(party))
+
+    def share_note(self, party: Participant) -> Text:
+        """Return why an old share is in its state, such as "because a and b confirmed"."""
+        if party.erasure_cause is None:
+            return _SHARE_NOTES.get(party.old_share, "") if party.old_share else ""
+        confirmed = self.account.confirmed
+        who = parties_text(confirmed, self.names) if len(confirmed) >= self.required else "enough holders"
+        cause = {
+            ErasureCause.OUTVOTED: "because {} confirmed and outvoted it",
+            ErasureCause.ORDERED: "on its operators' later order, because {} confirmed",
+        }.get(party.erasure_cause, "because {} confirmed")
+        return format_html(cause + (", but a copy may still exist" if party.has_copies else ""), who)
+
+    def count_note(self) -> Text:
+        """Return an explanation if shares were erased although the page shows too few confirmations."""
+        if not self.account.erased or len(self.account.confirmed) >= self.required:
+            return ""
+        return (
+            "This page shows fewer, because some votes have not reached this vertex, or because a holder whose share "
+            "was already gone counts automatically."
+        )
+
+    def missing(self) -> Text:
+        """Return a sentence about what the reshare is waiting for, or empty text."""
+        account, row = self.account, self.account.reshare
+        if row.state not in (*Reshare.OPEN, Reshare.State.COMPLETE) or row.lost_at is not None:
+            return ""
+        if unstored := account.unstored:
+            noun = "shares" if len(unstored) > 1 else "share"
+            return format_html("Missing: the new {} of {}.", noun, parties_text(unstored, self.names))
+        needed = self.required - len(account.voted(Vote.CONFIRMED, Vote.FOLLOWED))
+        if needed > 0 and all(party.old_share != OldShare.DUE for party in account.old_holders):
+            return self._missing_votes(needed) if row.completed_at is None else ""
+        left = [party.keygen_id for party in account.old_holders if party.old_share != OldShare.ERASED]
+        text = "Missing: the deletion of the old share at {}."
+        return format_html(text, parties_text(left, self.names)) if left else ""
+
+    def _missing_votes(self, needed: int) -> Text:
+        undecided, number = self.account.voted(Vote.NONE, Vote.DISPUTED), counted(needed, "approval")
+        if needed > len(undecided):
+            against = parties_text(self.account.against, self.names)
+            return format_html("Missing: {}, but {} voted to abort.", number, against)
+        if needed == len(undecided):
+            return format_html("Missing: the approval of {}.", parties_text(undecided, self.names))
+        return format_html("Missing: {}, from {}.", number, parties_text(undecided, self.names, "or"))
+
+    def objection(self) -> Text:
+        """Return a sentence about the holders that have rejected the reshare, or empty text."""
+        if not (rejected := self.account.voted(Vote.REJECTED)):
+            return ""
+        row, text = self.account.reshare, "{} rejected this change"
+        if row.state in (Reshare.State.COMMITTED, Reshare.State.COMPLETE, Reshare.State.CLEAN):
+            text += ", but was outvoted" if len(rejected) == 1 else ", but were outvoted"
+        return format_html(text + ".", parties_text(rejected, self.names))
+
+    def timeline(self) -> Iterator[TimelineRow]:
+        """Yield the steps of the reshare, the earliest first."""
+        row = self.account.reshare
+        thresholds = row.old_threshold or 0, row.new_threshold
+        change = change_of(keygen_ids(row.old_parties), keygen_ids(row.new_parties), thresholds, self.names)
+        for time, step, party in timeline_of(self.account):
+            text, note = _STEPS[step], self._step_note(step, party) if party else ""
+            if step == Step.ERASED and party is not None and party.old_share == OldShare.LOST:
+                text, note = "{holder} erased a restored copy of its old share", "the original is recorded as lost"
+            holder = vertex_label(self.names.get(party.keygen_id)) if party else ""
+            needed = counted(self.required, "confirmation")
+            yield TimelineRow(time, format_html(text, holder=holder, change=change, confirmations=needed), note)
+
+    def _step_note(self, step: Step, party: Participant) -> Text:
+        if step == Step.ERASED and (party.erasure_cause != ErasureCause.CONFIRMED or party.has_copies):
+            return self.share_note(party)
+        return _vote_note(party) if step in (Step.CONFIRMED, Step.REJECTED, Step.ABORTED) else ""
+
+
+def _vote_note(party: Participant) -> Text:
+    """Return who decided on a holder's vote. Only this vertex's operators are known by name."""
+    if party.conduct is None:
+        return ""
+    if (decision := party.conduct.decision) is None:
+        return _VOTE_NOTES.get(party.conduct.vote, "")
+    record = party.conduct.decisions[decision]
+    if record is None or not record.decided_by.startswith("operator:"):
+        return f"by {decision.by}"
+    return format_html("by {}", joined(actor.removeprefix("operator:") for actor in record.actors))

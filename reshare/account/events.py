@@ -1,0 +1,77 @@
+"""The audit events that name a reshare's quorums and each old holder's steps."""
+
+from collections.abc import Iterable, Iterator
+from typing import Any, NamedTuple
+
+from audit import peer_names
+from audit import services as audit
+from mpc.identity import encode_keygen_id
+from reshare.account.holders import Vote, conduct_of
+from reshare.account.selectors import is_suspect
+from reshare.account.timeline import VOTE_STEPS, Step
+from reshare.engine.snapshot import Snapshot, counted_receipts
+from reshare.models import Reshare
+
+HOLDER_STEPS = (Step.PENDING, *VOTE_STEPS.values(), Step.ERASED)  # each has an event, such as `holder.pending`
+
+
+class HolderEvent(NamedTuple):
+    """A holder's step. `position` is the holder's index in the old quorum."""
+
+    step: Step
+    position: int
+    details: dict[str, Any]
+
+    @property
+    def marker(self) -> str:
+        """The entry of `Reshare.logged_steps` that prevents a second event about this step."""
+        return f"{self.step} {self.position}"
+
+
+def quorums_of(row: Reshare) -> dict[str, Any]:
+    """Return the event data that describe both quorums."""
+    old, new = _keygen_ids(row.old_parties), _keygen_ids(row.new_parties)
+    return {
+        "old_quorum": {"threshold": row.old_threshold, "parties": old},
+        "new_quorum": {"threshold": row.new_threshold, "parties": new},
+    }
+
+
+def unlogged_steps(row: Reshare, snapshot: Snapshot) -> list[HolderEvent]:
+    """Return the holders' steps that have no event yet."""
+    if row.ended_at is not None and not row.logged_steps:
+        return []  # an earlier release has finished it, and new events would carry today's date
+    return [event for event in _steps(row, snapshot) if event.marker not in row.logged_steps]
+
+
+def record_steps(row: Reshare, events: list[HolderEvent]) -> None:
+    """Append the events to the log. Store their markers in the same transaction."""
+    holders = _keygen_ids(row.old_parties)
+    names = peer_names.holders_of({holders[event.position] for event in events})
+    for step in HOLDER_STEPS:
+        data = [
+            {"rid": row.attempt, "holder": holders[event.position], **event.details}
+            for event in events
+            if event.step == step
+        ]
+        audit.record_each(action=f"holder.{step}", actor="system", subject=str(row.id), data=data, names=names)
+
+
+def _steps(row: Reshare, snapshot: Snapshot) -> Iterator[HolderEvent]:
+    receipts = counted_receipts(row, snapshot.signed)
+    for position, party in enumerate(map(bytes.fromhex, row.old_parties)):
+        suspect = is_suspect(row, party, [receipt.kind for receipt in receipts if receipt.party == party])
+        conduct = conduct_of(party, receipts, is_suspect=suspect)
+        has_steps = any(marker.endswith(f" {position}") for marker in row.logged_steps)
+        if row.rid in snapshot.view.facts.stored and not has_steps:
+            yield HolderEvent(Step.PENDING, position, {})
+        if conduct.vote in VOTE_STEPS:
+            yield HolderEvent(VOTE_STEPS[conduct.vote], position, {"decided_by": conduct.decided_by})
+        if conduct.has_signed_erasure and not suspect:
+            yield HolderEvent(Step.ERASED, position, {"cause": str(conduct.erasure_cause)})
+        elif conduct.has_signed_erasure and conduct.vote != Vote.DISPUTED:
+            yield HolderEvent(Step.DISPUTED, position, {})
+
+
+def _keygen_ids(parties: Iterable[str]) -> list[str]:
+    return [encode_keygen_id(bytes.fromhex(party)) for party in parties]

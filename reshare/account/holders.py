@@ -1,0 +1,126 @@
+"""An old holder's vote and the state of its share, derived from its receipts.
+
+The offline verifier uses this module too, so it must not import Django.
+"""
+
+from collections.abc import Iterable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from enum import StrEnum
+
+from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, Receipt
+from reshare.proofs import outcomes
+from reshare.proofs.outcomes import DecisionRecord, PublicDecision
+
+# A field in the body of CONFIRMED. A vertex whose share is already gone signs CONFIRMED without asking anybody, so the
+# receipt alone doesn't mean consent. Releases up to 0.4.0 omit the field, and their signed decisions are used instead.
+AUTOMATIC = "automatic"
+
+
+class Vote(StrEnum):
+    """A holder's position on a reshare."""
+
+    NONE = "none"  # no vote has been received
+    CONFIRMED = "confirmed"  # by its operators or its policy
+    REJECTED = "rejected"  # by an operator
+    ABORTED = "aborted"  # without a decision on record, as happens after a timeout or a failure
+    FOLLOWED = "followed"  # it gave up its share without confirming
+    DISPUTED = "disputed"  # its votes contradict each other, or may be forged
+
+
+class OldShare(StrEnum):
+    """The state of a holder's old share."""
+
+    PENDING = "pending"  # in use until the vote has a result
+    DUE = "due"  # enough holders have confirmed, so it must be erased
+    ERASED = "erased"
+    KEPT = "kept"  # the reshare was aborted or superseded, and didn't erase it
+    LOST = "lost"
+    DISPUTED = "disputed"  # a receipt says that it is erased, but may be forged
+
+
+class ErasureCause(StrEnum):
+    """The reason why a holder erased its share."""
+
+    CONFIRMED = "confirmed"
+    OUTVOTED = "outvoted"
+    ORDERED = "ordered"  # its operators ordered the erasure after it had voted against
+    FOLLOWED = "followed"
+    UNKNOWN = "unknown"
+
+
+AGAINST = (Vote.REJECTED, Vote.ABORTED)
+_KINDS = (ABORTED, CONFIRMED, DELETED)  # a vote comes first, because DELETED can carry a later decision
+
+
+@dataclass(frozen=True)
+class Conduct:
+    """A holder's vote and decisions. `decisions` are in order of time, with the operators' names if they are known."""
+
+    vote: Vote
+    decisions: dict[PublicDecision, DecisionRecord | None]
+    has_signed_erasure: bool
+
+    @property
+    def decision(self) -> PublicDecision | None:
+        """The decision that led to the vote, if one is known."""
+        approved = {Vote.CONFIRMED: True, Vote.REJECTED: False}.get(self.vote)
+        return next((each for each in reversed(self.decisions) if each.approved is approved), None)
+
+    @property
+    def decided_by(self) -> str | None:
+        return self.decision.by if self.decision else None
+
+    @property
+    def erasure_cause(self) -> ErasureCause:
+        """The reason for the erasure, provided that the share is erased."""
+        if self.vote in AGAINST:
+            last = next((each for each in reversed(self.decisions) if each.about == "deletion"), None)
+            return ErasureCause.ORDERED if last is not None and last.approved else ErasureCause.OUTVOTED
+        causes = {Vote.CONFIRMED: ErasureCause.CONFIRMED, Vote.FOLLOWED: ErasureCause.FOLLOWED}
+        return causes.get(self.vote, ErasureCause.UNKNOWN)
+
+
+def conduct_of(
+    party: bytes, receipts: Iterable[Receipt], *, records: Iterable[DecisionRecord] = (), is_suspect: bool = False
+) -> Conduct:
+    """Return what an old holder did, given the verified receipts that count for one attempt.
+
+    `records` are the holder's own decisions, which only its vertex has. Set `is_suspect` if a receipt in its name may
+    be forged.
+    """
+    signed = [receipt for receipt in receipts if receipt.party == party and receipt.kind in _KINDS]
+    signed.sort(key=lambda receipt: _KINDS.index(receipt.kind))
+    stated = []
+    for receipt in signed:
+        with suppress(outcomes.BadOutcome):  # it proves nothing, and the auditor's report flags it
+            stated += filter(None, [outcomes.carried_by(receipt)])
+    found: dict[PublicDecision, DecisionRecord | None]
+    found = {decision: None for outcome in stated for decision in outcome.decisions}
+    found |= {record.public(party): record for record in records}
+    decisions = dict(sorted(found.items(), key=lambda item: item[0].time))
+    vote = _vote(signed, list(decisions), states_decisions=bool(stated))
+    if is_suspect and signed and vote != Vote.NONE:
+        vote = Vote.DISPUTED
+    return Conduct(vote, decisions, any(receipt.kind == DELETED for receipt in signed))
+
+
+def _vote(signed: Sequence[Receipt], decisions: Sequence[PublicDecision], *, states_decisions: bool) -> Vote:
+    """Return a holder's vote. `states_decisions` is false for releases up to 0.2.0, whose receipts list none."""
+    kinds = {receipt.kind for receipt in signed}
+    approvals = [decision.approved for decision in decisions if decision.about == "deletion"]
+    if kinds >= {CONFIRMED, ABORTED}:
+        return Vote.DISPUTED
+    if False in approvals:
+        return Vote.REJECTED
+    if ABORTED in kinds:
+        return Vote.REJECTED if decisions and not decisions[-1].approved else Vote.ABORTED
+    if CONFIRMED not in kinds:
+        # The operators' decision is known here before a worker has signed the vote.
+        return Vote.CONFIRMED if approvals and not signed else Vote.NONE
+    flags = [receipt.body[AUTOMATIC] for receipt in signed if receipt.kind == CONFIRMED and AUTOMATIC in receipt.body]
+    if flags:
+        has_consented = bool(approvals) or not all(flags)
+    else:
+        has_consented = decisions[-1].approved if decisions else not states_decisions
+    return Vote.CONFIRMED if has_consented else Vote.FOLLOWED

@@ -1,0 +1,148 @@
+"""The account of a reshare as this vertex knows it.
+
+It is built from receipts, which are kept forever. So it also covers reshares of earlier releases, and those whose
+events were archived.
+"""
+
+from collections import defaultdict
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from datetime import datetime
+
+from audit.holdings import standing
+from audit.models import Holding
+from keys.models import Receipt as StoredReceipt
+from keys.receipts.signed import DELETED, FAILED, STORED, Receipt, parse_unverified
+from mpc.identity import encode_keygen_id
+from reshare.account.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
+from reshare.engine.queries import decisions_about_each
+from reshare.engine.snapshot import counted_receipts
+from reshare.models import Reshare
+
+State = Reshare.State
+# The state of an old share whose holder has signed no erasure.
+_UNERASED: dict[str, OldShare] = {
+    State.COMMITTED: OldShare.DUE,
+    State.COMPLETE: OldShare.DUE,
+    State.CLEAN: OldShare.DUE,
+    State.ABORTED: OldShare.KEPT,
+    State.SUPERSEDED: OldShare.KEPT,
+}
+
+
+@dataclass(frozen=True)
+class Participant:
+    """A party of the old or the new quorum. `conduct` and `old_share` are None for one that joins."""
+
+    keygen_id: str
+    here: bool
+    is_in_new_quorum: bool
+    received: dict[str, datetime]  # the time at which each kind of its receipts first arrived here
+    conduct: Conduct | None = None
+    old_share: OldShare | None = None
+    has_copies: bool = False  # whether the ledger lists a backup or another copy of its old share
+
+    @property
+    def role(self) -> str:
+        if self.old_share is None:
+            return "joining"
+        return "remaining" if self.is_in_new_quorum else "departing"
+
+    @property
+    def vote(self) -> Vote | None:
+        return self.conduct.vote if self.conduct else None
+
+    @property
+    def erasure_cause(self) -> ErasureCause | None:
+        return self.conduct.erasure_cause if self.conduct and self.old_share == OldShare.ERASED else None
+
+    @property
+    def new_share(self) -> str | None:
+        """The state of its new share: waiting, stored or failed. None for a party that leaves."""
+        if not self.is_in_new_quorum:
+            return None
+        return "failed" if FAILED in self.received else "stored" if STORED in self.received else "waiting"
+
+
+@dataclass(frozen=True)
+class Account:
+    """A reshare, its parties, and the receipts that count for it. Each list of strings has keygen ids."""
+
+    reshare: Reshare
+    participants: list[Participant]
+    receipts: Sequence[Receipt] = ()
+
+    @property
+    def old_holders(self) -> list[Participant]:
+        return [party for party in self.participants if party.old_share is not None]
+
+    @property
+    def confirmed(self) -> list[str]:
+        """The holders that have confirmed. One that only followed the others is not among them."""
+        return self.voted(Vote.CONFIRMED)
+
+    @property
+    def against(self) -> list[str]:
+        return self.voted(*AGAINST)
+
+    @property
+    def erased(self) -> list[str]:
+        return [party.keygen_id for party in self.participants if party.old_share == OldShare.ERASED]
+
+    @property
+    def stored(self) -> list[str]:
+        return [party.keygen_id for party in self.participants if party.new_share == "stored"]
+
+    @property
+    def unstored(self) -> list[str]:
+        """The parties whose new shares are missing. A holder confirms only after it has seen that all are stored."""
+        if self.confirmed or self.reshare.state not in (State.RUNNING, State.VOTING):
+            return []
+        return [party.keygen_id for party in self.participants if party.new_share not in (None, "stored")]
+
+    def voted(self, *votes: Vote) -> list[str]:
+        """Return the holders with one of these votes."""
+        return [party.keygen_id for party in self.participants if party.vote in votes]
+
+
+def account_of(row: Reshare) -> Account:
+    """Return the account of a reshare, with a fixed number of queries."""
+    stored = StoredReceipt.objects.filter(subject=row.rid).order_by("id") if row.rid else StoredReceipt.objects.none()
+    arrivals = [(parse_unverified(bytes(receipt.encoded)), receipt.received_at) for receipt in stored]
+    receipts = counted_receipts(row, [receipt for receipt, _ in arrivals])
+    received: defaultdict[bytes, dict[str, datetime]] = defaultdict(dict)
+    for receipt, time in arrivals:
+        if receipt in receipts:
+            received[receipt.party].setdefault(receipt.kind, time)
+    [records] = decisions_about_each([row.id])
+    holdings = list(standing().filter(key_id=row.identity_id, gid=row.gid))
+
+    participants = []
+    for party in map(bytes.fromhex, sorted({*row.old_parties, *row.new_parties})):
+        here = party == bytes(row.identity.public)
+        common = encode_keygen_id(party), here, party.hex() in row.new_parties, received[party]
+        if party.hex() not in row.old_parties:
+            participants.append(Participant(*common))
+            continue
+        suspect = is_suspect(row, party, received[party])
+        conduct = conduct_of(party, receipts, records=records if here else (), is_suspect=suspect)
+        held = [holding for holding in holdings if bytes(holding.party) == party]
+        has_copies = any(holding.kind != Holding.Kind.SHARE for holding in held)
+        participants.append(Participant(*common, conduct, _old_share(row, conduct, held, suspect), has_copies))
+    return Account(row, participants, receipts)
+
+
+def is_suspect(row: Reshare, party: bytes, kinds: Collection[str]) -> bool:
+    """Return whether a receipt in this party's name may be forged. `kinds` are the kinds of its receipts."""
+    exists_here = party == bytes(row.identity.public) and row.old_share is not None and not row.old_share.erased_at
+    return encode_keygen_id(party) in row.unsigned or (exists_here and DELETED in kinds)
+
+
+def _old_share(row: Reshare, conduct: Conduct, held: Sequence[Holding], suspect: bool) -> OldShare:
+    """Return the state of an old share. `held` are the ledger's open entries about it, which overrule a receipt."""
+    shares = [holding for holding in held if holding.kind not in Holding.COPIES]
+    if any(holding.lost_at for holding in shares):
+        return OldShare.LOST
+    if not conduct.has_signed_erasure:
+        return _UNERASED.get(row.state, OldShare.PENDING)
+    return OldShare.DISPUTED if suspect or any(holding.dispute for holding in shares) else OldShare.ERASED

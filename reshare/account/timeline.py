@@ -1,0 +1,93 @@
+"""The steps of a reshare, in the order in which this vertex learned of them."""
+
+from collections.abc import Iterator
+from datetime import datetime, timedelta
+from enum import StrEnum
+from typing import NamedTuple
+
+from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
+from reshare.account.holders import Conduct, OldShare, Vote
+from reshare.account.selectors import Account, Participant
+from reshare.models import Reshare
+
+_SIMULTANEOUS = timedelta(milliseconds=100)
+
+
+class Step(StrEnum):
+    """The kinds of steps. Those with equal times are listed in this order."""
+
+    STARTED = "started"
+    FAILED = "failed"  # a party could not store its new share
+    PENDING = "pending"  # all new shares are stored, so the old holders can confirm
+    CONFIRMED = "confirmed"
+    REJECTED = "rejected"
+    ABORTED = "aborted"
+    DISPUTED = "disputed"
+    ERASED = "erased"
+    COMPLETED = "completed"
+    CANCELLED = "cancelled"  # too many holders voted against
+    LOST = "lost"
+
+
+# A holder that only followed has no step for its vote, because its erasure says it all.
+VOTE_STEPS = {
+    Vote.CONFIRMED: Step.CONFIRMED,
+    Vote.REJECTED: Step.REJECTED,
+    Vote.ABORTED: Step.ABORTED,
+    Vote.DISPUTED: Step.DISPUTED,
+}
+
+
+class Entry(NamedTuple):
+    """A step of one party, or of the whole reshare."""
+
+    time: datetime
+    step: Step
+    party: Participant | None = None
+
+
+def timeline_of(account: Account) -> list[Entry]:
+    """Return the steps that this vertex has evidence of, the earliest first."""
+    row = account.reshare
+    stored = [party.received[STORED] for party in account.participants if STORED in party.received]
+    against = sorted(party.received[ABORTED] for party in account.participants if ABORTED in party.received)
+    decisive = against[len(row.old_parties) - (row.deletions_required or 0) :]
+    times = {
+        Step.PENDING: max(stored) if stored and len(stored) == len(row.new_parties) else None,
+        Step.COMPLETED: row.completed_at,
+        Step.CANCELLED: decisive[0] if decisive and row.state == Reshare.State.ABORTED else None,
+        Step.LOST: row.lost_at,
+    }
+    entries = [Entry(time, step) for step, time in times.items() if time is not None]
+    entries += [entry for party in account.participants for entry in _steps_of(party)]
+    if row.began_at is not None:  # an absent holder can receive the first receipts before it stores the reshare
+        entries.append(Entry(min([row.began_at, *(entry.time for entry in entries)]), Step.STARTED))
+    return _in_order(entries)
+
+
+def _in_order(entries: list[Entry]) -> list[Entry]:
+    """Sort entries by time. Receipts that arrive together are stored in any order, so give them the same time."""
+    merged: list[Entry] = []
+    for entry in sorted(entries, key=lambda entry: entry.time):
+        is_simultaneous = merged and entry.time - merged[-1].time < _SIMULTANEOUS
+        merged.append(entry._replace(time=merged[-1].time) if is_simultaneous else entry)
+    return sorted(merged, key=lambda entry: (entry.time, list(Step).index(entry.step)))
+
+
+def _steps_of(party: Participant) -> Iterator[Entry]:
+    if FAILED in party.received:
+        yield Entry(party.received[FAILED], Step.FAILED, party)
+    if party.conduct is None:
+        return
+    if party.conduct.vote in VOTE_STEPS:
+        yield Entry(_vote_time(party, party.conduct), VOTE_STEPS[party.conduct.vote], party)
+    if DELETED in party.received and party.old_share != OldShare.DISPUTED:
+        yield Entry(party.received[DELETED], Step.ERASED, party)
+    elif DELETED in party.received and party.vote != Vote.DISPUTED:
+        yield Entry(party.received[DELETED], Step.DISPUTED, party)
+
+
+def _vote_time(party: Participant, conduct: Conduct) -> datetime:
+    """Return when the vote arrived, or when the operators decided if no worker has signed the vote yet."""
+    signed = [time for kind, time in party.received.items() if kind in (CONFIRMED, ABORTED, DELETED)]
+    return min(signed) if signed else max(record.time for record in conduct.decisions.values() if record is not None)
