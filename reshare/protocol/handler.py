@@ -29,6 +29,7 @@ from mpc.protocol import Checkpoint, Protocol, Rng
 from mpc.quorums import Role as QuorumRole
 from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
 from reshare import webhook_events
+from reshare.account.events import quorums_of
 from reshare.engine.executor import advance
 from reshare.engine.holdings import store_new_shares
 from reshare.engine.snapshot import attempt_of
@@ -150,6 +151,7 @@ class ReshareHandler(ReplayedHandler):
                 row.rid = hello.rid
                 webhook_events.state_changed(row, State.RUNNING)
                 data = {"rid": hello.rid.hex(), "k": hello.k, "gid": hello.gid.hex(), "d": hello.d}
+                data |= quorums_of(Reshare(**preimages.attempt_columns(hello)))
                 audit.record(action="reshare.began", actor="system", subject=str(row.id), data=data)
 
     def _keep_promises(self, session: ProtocolSession, promises: Promises) -> None:
