@@ -97,7 +97,12 @@ def conduct_of(
             stated += filter(None, [outcomes.carried_by(receipt)])
     found: dict[PublicDecision, DecisionRecord | None]
     found = {decision: None for outcome in stated for decision in outcome.decisions}
-    found |= {record.public(party): record for record in records}
+    # A record can differ from its signed form, because old proposals are deleted. The signed form then counts.
+    known = {(decision.about, decision.approved, decision.time) for decision in found}
+    for record in records:
+        decision = record.public(party)
+        if decision in found or (decision.about, decision.approved, decision.time) not in known:
+            found[decision] = record
     decisions = dict(sorted(found.items(), key=lambda item: item[0].time))
     vote = _vote(signed, list(decisions), states_decisions=bool(stated))
     if is_suspect and signed and vote != Vote.NONE:

@@ -63,6 +63,11 @@ def test_own_decision_shows_before_a_worker_has_signed_it(record, vote):
     assert conduct_of(PARTY, [], records=[record]).vote == vote
 
 
+def test_signed_decision_outlasts_the_deletion_of_its_proposal():
+    left = outcomes.DecisionRecord("1", "deletion", True, None, "operator:ann", NOW, None)
+    assert conduct_of(PARTY, [receipt("CONFIRMED", [YES])], records=[left]).decided_by == "two operators"
+
+
 # Who has stored a new share, the states of a, b and c, and the sentence. c leaves and d joins.
 MISSING = {
     "shares": ("a", "ppp", "Missing: the new shares of b and d."),
