@@ -14,7 +14,7 @@ from audit.names import uuids_in
 from audit.risks import Risk, caution, danger
 from console.summaries.quorum_risks import NO_RULES, UNUSUAL, move_warnings
 from console.summaries.words import may_fold, policies_text
-from console.toolkit.wording.day_totals import totals_of_move
+from console.toolkit.wording.day_totals import lists_every_limit, totals_of_move
 from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
 from console.toolkit.wording.parties import QUORUM, ClaimedName, change_text, is_verified, quorum_text, vertex_label
 from console.toolkit.wording.summaries import Case, Summary
@@ -114,7 +114,9 @@ def _rows(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterato
         yield Change(f"{QUORUM}, for {counted(change.keys, 'key')}", old, new)
         day = (Counter(change.old) | Counter(change.new)).total(), min(change.old_threshold, change.new_threshold)
         before, afterwards = (len(change.old), change.old_threshold), (len(change.new), change.new_threshold)
-        yield from totals_of_move(case.statement["policies"], before=before, that_day=day, afterwards=afterwards)
+        yield from totals_of_move(
+            case.statement["policies"], keys=change.keys, before=before, that_day=day, afterwards=afterwards
+        )
 
 
 def _facts(case: Case, vertices: Vertices) -> Iterator[Fact]:
@@ -135,7 +137,7 @@ def _policies(statement: Mapping[str, Any], *, folded: bool) -> Iterator[Fact]:
     """Yield the policies in their part of the page. A joiner's come from its API user, so they stay in sight."""
     policies = statement["policies"]
     is_holder = all(settings.VERTEX_NAME in change.old for change in _changes(statement))
-    if folded == (is_holder and may_fold(policies)):
+    if folded == (is_holder and may_fold(policies) and lists_every_limit(policies)):
         yield "policies", policies_text(policies)
 
 

@@ -20,7 +20,7 @@ from console.summaries.quorum_risks import (
     terms_warnings,
 )
 from console.summaries.words import may_fold, merged_policies_text, policies_text
-from console.toolkit.wording.day_totals import totals_of_move
+from console.toolkit.wording.day_totals import Policies, lists_every_limit, totals_of_move
 from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
 from console.toolkit.wording.parties import QUORUM, vertex_label
 from console.toolkit.wording.plans import (
@@ -124,7 +124,7 @@ def _final(plan: Statement) -> str:
 
 
 def _changes(statement: Statement) -> Iterator[Change]:
-    plan, terms = statement["plan"], statement.get("terms", {})
+    plan = statement["plan"]
     yield Change(QUORUM, old_quorum(plan), new_quorum(plan))
     if plan["role"] == "stays":
         which = ", with some or all of these keys" if len(plan["keys"]) > 1 else ""
@@ -132,13 +132,20 @@ def _changes(statement: Statement) -> Iterator[Change]:
             if names := plan["callers"][side]:
                 yield Change(format_html("May {} ask you to sign{}?", listed(names), which), before, after)
     if day := plan.get("outlook", {}).get("day"):
-        applying = statement["policies"] if terms.get("take_rules", True) else []
         yield from totals_of_move(
-            [*applying, terms.get("policy"), terms.get("default_policy")],
+            _applying(statement),
+            keys=len(plan["keys"]),
             before=(len(plan["staying"]) + len(plan["leaving"]), plan["old_threshold"]),
             that_day=(day["holders"], day["threshold"]),
             afterwards=(len(plan["staying"]) + len(plan["joining"]), plan["new_threshold"]),
         )
+
+
+def _applying(statement: Statement) -> Policies:
+    """Return the policies that the keys have at this vertex, or will have if it joins."""
+    terms = statement.get("terms", {})
+    taken = statement["policies"] if terms.get("take_rules", True) else []
+    return [*taken, terms.get("policy"), terms.get("default_policy")]
 
 
 def _facts(case: Case) -> Iterator[Fact]:
@@ -181,6 +188,8 @@ def _unchanged(statement: Statement) -> Iterator[Fact]:
 
 
 def _folds_rules(statement: Statement) -> bool:
+    if not lists_every_limit(_applying(statement)):
+        return False
     if "terms" not in statement:
         return may_fold(statement["policies"])
     shows_limits = statement["terms"]["take_rules"] and "day" in statement["plan"].get("outlook", {})

@@ -92,8 +92,8 @@ def test_limit_is_in_smallest_units_until_two_agree(decimals: int | None, confir
     parameters = {"assets": [{"chain": 1, "contract": USDC, "decimals": 12, "max_per_day": str(10**15)}]}
     sentence = rule_sentences("transfers", parameters)[0]
     assert (f"at most {words} a day" in sentence, "not confirmed" in sentence) == (True, not confirmed)
-    policy = {"rules": [{"kind": "transfers", "parameters": parameters}]}
-    [totals] = totals_of_move([policy], before=(3, 2), that_day=(4, 2), afterwards=(3, 2))
+    policy = {"rules": [{"name": "r", "kind": "transfers", "parameters": parameters}]}
+    [totals] = totals_of_move([policy], keys=1, before=(3, 2), that_day=(4, 2), afterwards=(3, 2))
     assert f"if each signs up to {words} of the token {USDC}" in totals.label
 
 

@@ -1,19 +1,35 @@
 """The most that all holders of a key sign in one day, if each of them counts up to the same limit."""
 
+from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
 from console.toolkit.wording.assets import NamedAsset
-from console.toolkit.wording.labels import Change
+from console.toolkit.wording.labels import Change, counted
+from console.toolkit.wording.rule_kinds import joined
 from console.toolkit.wording.rules import book_for
 from keys.address_book.book import Book
 from keys.policies.builtin import KINDS
 from keys.policies.received_rules import why_unusable
-from transactions.chains import amount
+from transactions.chains import amount, chain_name
+from vertex_input.repeated_rules import RepeatedRules
 
 _DIGITS = 5
-_LISTED = 5  # limits that a decision converts
+_LISTED = 10  # limits that a decision converts
+Policies = Iterable[Mapping[str, Any] | None]
+
+
+@dataclass(frozen=True)
+class _DailyLimit:
+    """A limit of `units`, which a rule counts `times` over: once for each chain on which it has this limit."""
+
+    words: str
+    units: int
+    text: Callable[[int], str] = field(compare=False)
+    times: int = 1
+    is_shared: bool = False  # by all keys with the rule
 
 
 def day_total(limit: int, holders: int, threshold: int) -> int:
@@ -24,33 +40,61 @@ def day_total(limit: int, holders: int, threshold: int) -> int:
 
 
 def totals_of_move(
-    policies: Iterable[Mapping[str, Any] | None],
-    *,
-    before: tuple[int, int],
-    that_day: tuple[int, int],
-    afterwards: tuple[int, int],
+    policies: Policies, *, keys: int, before: tuple[int, int], that_day: tuple[int, int], afterwards: tuple[int, int]
 ) -> Iterator[Change]:
-    """Yield the totals of a move, if a statement's policies have daily limits. Each pair has holders and threshold."""
-    rules = [rule for policy in policies if policy for rule in policy["rules"] if "parameters" in rule]
-    book, rows = book_for(rules), dict[Change, None]()
-    for limit, text in (found for rule in rules for found in _daily_limits(rule, book)):
-        old, first_day, new = (text(day_total(limit, *quorum)) for quorum in (before, that_day, afterwards))
-        label = f"most that all holders together can pay in a day, if each signs up to {text(limit)}"
-        rows[Change(label, old, new if first_day == new else f"{new}, but {first_day} on the day of the change")] = None
-    yield from list(rows)[:_LISTED]
-    if len(rows) > _LISTED:
-        yield Change(f"{len(rows) - _LISTED} more daily limits", "as in the rules", "changed in the same proportion")
+    """Yield the total of each daily limit in a statement's policies. Each pair has holders and threshold.
+
+    A statement doesn't say which key has which policy, so each row assumes that all `keys` have its limit.
+    """
+    limits = _limits(policies)
+    for limit, rules in list(limits.items())[:_LISTED]:
+        counters = min(keys, rules) if limit.is_shared else keys
+        units = limit.units * limit.times * counters
+        old, first_day, new = (limit.text(day_total(units, *quorum)) for quorum in (before, that_day, afterwards))
+        label = f"most that all holders together can pay in a day, if each signs up to {limit.words}"
+        if counters > 1:
+            label += f" for each of {counters} {'shared limits' if limit.is_shared else 'keys'}"
+        elif limit.is_shared:
+            label += " for all keys that share this limit"
+        yield Change(label, old, new if first_day == new else f"{new}, but {first_day} on the day of the change")
+    if len(limits) > _LISTED:
+        label = f"{counted(len(limits) - _LISTED, 'more daily limit')}, which may be higher"
+        yield Change(label, "see the rules below", "changed in the same proportion")
 
 
-def _daily_limits(rule: Mapping[str, Any], book: Book) -> Iterator[tuple[int, Callable[[int], str]]]:
+def lists_every_limit(policies: Policies) -> bool:
+    """Return whether `totals_of_move` has a row for each daily limit. If not, the page must not fold the rules."""
+    return len(_limits(policies)) <= _LISTED
+
+
+def _limits(policies: Policies) -> dict[_DailyLimit, int]:
+    """Return each daily limit with the number of different rules that have it."""
+    given = [policy for policy in policies if policy]
+    repeated, book = RepeatedRules(given), book_for(given)
+    rules = {}
+    for rule in (rule for policy in given for rule in policy["rules"] if repeated.knows(rule)):
+        [written] = repeated.whole({"rules": [rule]})["rules"]
+        rules[written["name"], written["kind"], id(written["parameters"])] = written  # equal parameters are one object
+    return Counter(limit for rule in rules.values() for limit in _daily_limits(rule, book))
+
+
+def _daily_limits(rule: Mapping[str, Any], book: Book) -> Iterator[_DailyLimit]:
     if rule["kind"] not in ("ethereum", "transfers") or why_unusable(rule):
         return
     given = KINDS[rule["kind"]].validated(rule["parameters"])
     if "max_value_per_day" in given:
-        yield int(given["max_value_per_day"]), lambda wei: amount(wei, given["chain_ids"])
+        wei, chains = int(given["max_value_per_day"]), given["chain_ids"]
+        where = f"{'across' if len(chains) > 1 else 'on'} {joined([chain_name(chain) for chain in chains])}"
+        yield _DailyLimit(f"{amount(wei, chains)} {where}", wei, partial(amount, chains=chains))
+    alike = defaultdict[tuple[int, str], list[NamedAsset]](list)
     for stored in given.get("assets", ()):
         if "max_per_day" in stored:
-            yield int(stored["max_per_day"]), partial(_amount, NamedAsset.of(stored, book))
+            asset, units = NamedAsset.of(stored, book), int(stored["max_per_day"])
+            alike[units, _amount(asset, units)].append(asset)
+    for (units, words), assets in alike.items():
+        where = f"{'on each of' if len(assets) > 1 else 'on'} {joined([chain_name(asset.chain) for asset in assets])}"
+        is_shared = given["daily_limit_of"] == "policy"
+        yield _DailyLimit(f"{words} {where}", units, partial(_amount, assets[0]), len(assets), is_shared)
 
 
 def _amount(asset: NamedAsset, units: int) -> str:
