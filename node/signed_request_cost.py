@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
-from keys.models import KeyShare
+from keys.models import KeyShare, Rule
 from keys.policies import signed_by
 from keys.policies.request import GuardedCall
 from vertex_input.signed_requests import bound_claims
@@ -30,10 +30,11 @@ def _seconds(keys: Sequence[Ed25519PrivateKey | ec.EllipticCurvePrivateKey], alg
     signatures = [jwt.encode(claims, key, algorithm) for key in keys[::2]]
     share = KeyShare(scheme="ecdsa", public_key=bytes.fromhex(body["key_id"]))
     call = GuardedCall.from_fields(share, "sign", body | {"request_signatures": signatures})
+    rules = [Rule(parameters=parameters)]
     begun, now = time.process_time(), datetime.now(UTC)
     for _ in range(loops):
         signed_by._verified.cache_clear()
-        signed_by.with_signers(call, [parameters], now)
+        signed_by.with_signers(call, rules, now)
         if reason := signed_by.SignedBy().refusal(call, parameters, now):
             raise RuntimeError(reason)
     return (time.process_time() - begun) / loops

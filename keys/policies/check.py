@@ -295,11 +295,11 @@ def _check_peers(calls: Iterable[GuardedCall], bindings: Sequence[Binding]) -> N
 
 
 def _with_signers(call: GuardedCall, bindings: Sequence[Binding]) -> GuardedCall:
-    """Return the call with its signers. The oldest rule names a key, so that one operator's new rule renames none."""
-    rules = sorted((rule for _, rule, _ in bindings if rule.kind == SignedBy.name), key=lambda rule: rule.created_at)
-    if not (rules and call.request_signatures):
+    """Return the call with its signers."""
+    if not call.request_signatures:
         return call
-    return with_signers(call, [rule.parameters for rule in rules], bindings[0].now)
+    rules = [rule for _, rule, _ in _each_rule_once(bindings, external=False) if rule.kind == SignedBy.name]
+    return with_signers(call, rules, bindings[0].now) if rules else call
 
 
 def _check_rules(call: GuardedCall, bindings: Iterable[Binding]) -> None:

@@ -1,6 +1,6 @@
 """The rule `signed_by`: listed keys must have signed each request for a signature, each with a JWS (RFC 7515)."""
 
-from collections.abc import Collection, Iterable
+from collections.abc import Collection, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
@@ -21,7 +21,7 @@ from nacl.exceptions import CryptoError
 from nacl.signing import VerifyKey
 from rest_framework import serializers
 
-from keys.models import KeyShare, Policy
+from keys.models import KeyShare, Policy, Rule
 from keys.policies.request import GuardedCall
 from keys.policies.rule_kind import BuiltIn, RuleParameters, SharedReason
 from keys.selectors import public_key_hex
@@ -135,19 +135,34 @@ def sentence_of(cause: str, scheme: str) -> str:
     return CAUSES.get(cause, "").format(scheme=scheme)
 
 
-def with_signers(call: GuardedCall, rules: Iterable[dict[str, Any]], now: datetime) -> GuardedCall:
+def with_signers(call: GuardedCall, rules: Sequence[Rule], now: datetime) -> GuardedCall:
     """Return the call with the names of the keys that have signed it. It stays open only while enough of them count.
 
-    `rules` are the parameters of its rules of this kind. The first that lists a key names it.
+    `rules` are all its rules of this kind.
     """
-    names: dict[str, str] = {}
-    not_after = call.not_after
-    for parameters in rules:
-        expiries, _ = _judge(call, parameters, now)
-        names = {key["public_key"]: key["name"] for key in parameters["keys"] if key["public_key"] in expiries} | names
+    signers, not_after = set[str](), call.not_after
+    for rule in rules:
+        expiries, _ = _judge(call, rule.parameters, now)
+        signers.update(expiries)
         if not_after is not None:
-            not_after = min([not_after, *nlargest(parameters["required"], expiries.values())])
-    return replace(call, signed_by=sorted(names.values()), not_after=not_after)
+            not_after = min([not_after, *nlargest(rule.parameters["required"], expiries.values())])
+    return replace(call, signed_by=sorted(_signer_name(pem, rules) for pem in signers), not_after=not_after)
+
+
+def _signer_name(pem: str, rules: Sequence[Rule]) -> str:
+    """Return a key's name if all rules agree on it, and otherwise its place in each rule that lists it.
+
+    One person can add a rule of any age to a policy, so no single rule may decide who has signed.
+    """
+    names, places = [], []
+    taken = {key["name"].casefold() for rule in rules for key in rule.parameters["keys"] if key["public_key"] != pem}
+    for rule in rules:
+        for number, key in enumerate(rule.parameters["keys"], 1):
+            if key["public_key"] == pem:
+                names.append(name := str(key["name"]))
+                remark = "" if name.casefold() in taken else f" (named {name} there)"
+                places.append(f"key {number} of the rule {rule.name}{remark}")
+    return names[0] if names.count(names[0]) == len(rules) else ", also ".join(sorted(places))
 
 
 def shares_with_rule(share_ids: Collection[UUID]) -> set[UUID]:

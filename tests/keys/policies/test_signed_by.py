@@ -12,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 from vertex_client import RequestKey
 
 from keys.calls.call import call_digest
-from keys.models import KeyShare
+from keys.models import KeyShare, Rule
 from keys.policies.builtin import KINDS
 from keys.policies.check import policy_check
 from keys.policies.request import GuardedCall
@@ -176,10 +176,37 @@ def test_call_that_is_signed_again_is_the_same_call():
         assert list(map(digests.index, digests)) == [0, 0, 0, 3]
 
 
-def test_key_that_two_rules_list_is_named_once_as_the_older_rule_names_it(key):
-    renamed = [LISTED[0] | {"name": "CFO"}]
-    bind(key, rule("signed_by", "older", keys=LISTED, required=1), rule("signed_by", "newer", keys=renamed, required=1))
-    assert policy_check(share=key, action="sign", fields=signed("ecdsa", BODY, [ALICE])).call.signed_by == ["Alice"]
+ADDED_KEY = ed25519.Ed25519PrivateKey.generate()
+
+
+def stranger_as(name):
+    return {"name": name, "public_key": pem_of(ADDED_KEY.public_key())}
+
+
+# The keys of a rule that one person adds beside the rule `staff`, and what approvers then read.
+ADDED = {
+    "the same name": ([LISTED[0]], ["Alice"]),
+    "a listed name for another key": ([LISTED[0], stranger_as("Bob")], ["Alice", "key 2 of the rule added"]),
+    "that name in capitals": ([LISTED[0], stranger_as("BOB")], ["Alice", "key 2 of the rule added"]),
+    "a similar name": ([LISTED[0], stranger_as("B0b")], ["Alice", "key 2 of the rule added (named B0b there)"]),
+    "a colleague's name": (
+        [LISTED[0] | {"name": "Bob"}],
+        ["key 1 of the rule added, also key 1 of the rule staff (named Alice there)"],
+    ),
+    "no common key": (
+        [stranger_as("Dan")],
+        ["key 1 of the rule added (named Dan there)", "key 1 of the rule staff (named Alice there)"],
+    ),
+}
+
+
+@pytest.mark.parametrize("order", [("staff", "added"), ("added", "staff")], ids=["newer", "older"])
+@pytest.mark.parametrize(("added", "shown"), ADDED.values(), ids=ADDED)
+def test_signer_has_a_plain_name_only_if_all_rules_agree_on_it(key, order, added, shown):
+    keys = {"staff": LISTED, "added": added}
+    bind(key, *(rule("signed_by", name, keys=keys[name], required=1) for name in order))
+    fields = signed("ecdsa", BODY, [ALICE, RequestKey("EdDSA", ADDED_KEY.sign)])
+    assert policy_check(share=key, action="sign", fields=fields).call.signed_by == shown
 
 
 @pytest.mark.parametrize(("asked", "shown"), [(None, None), (NOW + 5, NOW + 5), (NOW + 99, NOW + 20)])
@@ -187,4 +214,4 @@ def test_call_stays_open_for_approvers_only_while_enough_signatures_last(asked, 
     body = BODY | {"request_signatures": [jws(ALICE, exp=NOW + 10), jws(BOB, exp=NOW + 20), jws(CAROL, exp=NOW + 30)]}
     share = KeyShare(scheme="ecdsa", public_key=bytes.fromhex(PUBLIC))
     call = GuardedCall.from_fields(share, "sign", body, not_after=asked)
-    assert with_signers(call, [TWO_OF_THREE], datetime.fromtimestamp(NOW, UTC)).not_after == shown
+    assert with_signers(call, [Rule(parameters=TWO_OF_THREE)], datetime.fromtimestamp(NOW, UTC)).not_after == shown
