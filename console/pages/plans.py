@@ -262,13 +262,13 @@ def _live_kits(state: PlanState) -> dict[str, Any]:
     retried = {} if plan.ended_at else {"failed": ("will be tried again", "busy")}
     lines = [
         {
-            "name": facts.title_of(about),
+            "name": title,
             "url": page_url(KeyShare(id=key.share_id)) if key.row.share_id else "",
-            "public_key": about.public_key,
+            "public_key": about.public_key if key.row.share_id else "",  # an unknown one can be any digits
             "stage": _stage(key, _STAGES | retried),
             "reason": key.refusal.text if key.refusal else waiting.get(key.index, key.row.error),
         }
-        for key, about in zip(state.keys, state.content.keys, strict=True)
+        for key, about, title in zip(state.keys, state.content.keys, facts.titles_of(state.content), strict=True)
     ]
     shown = {
         "label": "Recovery kit",

@@ -15,6 +15,7 @@ from mpc.hashing import TH
 from mpc.kit.header import MAX_NAMED_BYTES, Header
 from mpc.wire import encode
 from peers.kits.custodians import conflict_of
+from peers.kits.fingerprints import quoting_text
 from peers.plans.causes import PlanRefusal
 from peers.plans.state import KeyState, PlanState
 from peers.plans.storing import conflicts_of, open_moves_of
@@ -29,6 +30,9 @@ def custodian_refusal(state: PlanState) -> PlanRefusal | None:
     for custodian in state.content.custodians:
         if code := conflict_of(custodian, may_enrol=state.plan.approved_at is None):
             return state.own_refusal(code, about=custodian.key)
+    if place := quoting_text(state):
+        text = f"{place} contains part of a new custodian's fingerprint, which operators must get from that custodian"
+        return state.own_refusal("invalid", f"{text}: ask again without it, or with a new custodian key")
     return None
 
 

@@ -55,7 +55,9 @@ class MakeKit(PlanDecision):
         shares = (
             KeyShare.objects.select_related("user__owner").defer("sealed_share").in_bulk([key.share_id for key in idle])
         )
-        earlier = _kits_by_key([bytes(share.public_key or b"") for share in shares.values()])
+        custodians = [_stated(custodian, state.members) for custodian in plan.custodians]
+        new_names = {fingerprint_of(stated): stated["name"] for stated in custodians if stated.get("new")}
+        earlier = _kits_by_key([bytes(share.public_key or b"") for share in shares.values()], new_names)
         keys = []
         for key in idle:
             share = shares[key.share_id]
@@ -70,7 +72,7 @@ class MakeKit(PlanDecision):
         statement = {
             "cost": COST,
             "threshold": plan.kit_threshold,
-            "custodians": [_stated(custodian, state.members) for custodian in plan.custodians],
+            "custodians": custodians,
             "fewest_owners": plan.fewest_owners,
             "few_owners": plan.few_owners,
             "keys": keys,
@@ -142,9 +144,11 @@ def check_confirmed(confirmed: ConfirmedCustodian, custodians: list[dict[str, An
         raise ApiError("bad_request_params", f"{text}. If that is wrong, reject the kit")
 
 
-def _kits_by_key(public_keys: list[bytes]) -> defaultdict[bytes, list[dict[str, Any]]]:
+def _kits_by_key(public_keys: list[bytes], new_names: Mapping[str, str]) -> defaultdict[bytes, list[dict[str, Any]]]:
+    """Return the earlier kits. The fingerprints that operators must type are replaced by their `new_names`."""
     found = defaultdict[bytes, list[dict[str, Any]]](list)
     for kit in read_kits(Q(public_key__in=public_keys), user=None):
-        custodians = [fingerprint(custodian.key) for custodian in kit.header.custodians]
+        fingerprints = [fingerprint(custodian.key) for custodian in kit.header.custodians]
+        custodians = [new_names.get(digits, digits) for digits in fingerprints]
         found[bytes(kit.public_key)].append({"id": kit.id, "threshold": kit.header.threshold, "custodians": custodians})
     return found

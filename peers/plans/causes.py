@@ -7,6 +7,7 @@ from msgspec import Struct
 from keys.kits.custodians import fingerprint
 from peers.letters.opening import MAX_SKEW
 from peers.letters.plan_kinds import Cause
+from peers.models import Custodian
 from peers.plans.content import KitCustodian
 from peers.plans.members import Members
 
@@ -97,7 +98,12 @@ def worded(cause: Cause, members: Members, custodians: Iterable[KitCustodian]) -
     """Return a cause with this vertex's sentence for it. An unknown code comes from a later release."""
     sentence = _CODES.get(cause.code, _CODES["ended"])[1]
     names = {"vertex": members.name(cause.vertex), "about": members.name(cause.about or "")}
-    # Operators must get a brought custodian's fingerprint from that custodian, so no sentence shows it.
-    brought = next((custodian.name for custodian in custodians if custodian.key == cause.about), "")
-    names["custodian"] = brought or fingerprint(bytes.fromhex(cause.about or ""))
+    if "{custodian}" in sentence:
+        brought = next((custodian.name for custodian in custodians if custodian.key == cause.about), "")
+        names["custodian"] = brought or _shown_fingerprint(bytes.fromhex(cause.about or ""))
     return PlanRefusal(cause, sentence.format(**names))
+
+
+def _shown_fingerprint(key: bytes) -> str:
+    """Return only the first two groups unless the custodian is enrolled, because operators must type the whole."""
+    return fingerprint(key) if Custodian.objects.filter(key=key).exists() else f"{fingerprint(key)[:9]}-…"

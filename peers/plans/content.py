@@ -87,6 +87,11 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
         return fewest_owners(self.kit_threshold, [custodian.owner or "" for custodian in self.custodians])
 
     @property
+    def brings_custodians(self) -> bool:
+        """True if operators may have to type fingerprints. They must not find them in the initiator's free text."""
+        return self.kind == "kit" and any(custodian.name for custodian in self.custodians)
+
+    @property
     def members(self) -> list[str]:
         """All vertices that hold a share before or afterwards."""
         return sorted({*self.old, *self.new})

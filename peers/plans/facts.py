@@ -10,6 +10,7 @@ import msgspec
 from audit.peer_names import holders_of
 from audit.services.decisions import REQUEST_REASON
 from keys.models import KeyShare, Scheme
+from keys.models.shares import key_title
 from keys.names import store_reported_name
 from keys.party_lists import digits_of
 from keys.policies.check import refusal_now
@@ -38,6 +39,17 @@ def title_of(key: KeyInPlan) -> str:
     return key.name or f"{Scheme(key.scheme).label} key {key.public_key[:8]}".strip()
 
 
+def titles_of(plan: PlanContent) -> list[str]:
+    """Return the titles of a stored plan's keys. If it brings custodians, use this vertex's own names for them."""
+    if not plan.brings_custodians:
+        return list(map(title_of, plan.keys))
+    shares = KeyShare.objects.filter(planned__plan=plan.id).values_list(
+        "planned__index", "name", "scheme", "created_at"
+    )
+    titles = {index: name or key_title(scheme, created_at) for index, name, scheme, created_at in shares}
+    return [titles.get(index, "unknown key") for index in range(len(plan.keys))]
+
+
 def quorums_of(state: PlanState) -> dict[str, Any]:
     """Return who asks, stays, leaves and joins, the thresholds, and the deadline."""
     plan, names = state.content, state.members.names
@@ -59,7 +71,12 @@ def quorums_of(state: PlanState) -> dict[str, Any]:
 
 
 def reason_of(state: PlanState) -> dict[str, dict[str, str]]:
-    """Return a statement's entry for the initiator's reason. A request without a reason has no entry."""
+    """Return a statement's entry for the initiator's reason. A request without a reason has no entry.
+
+    If the request brings custodians, the reason is withheld until operators have typed their fingerprints and approved.
+    """
+    if state.content.brings_custodians and state.plan.approved_at is None:
+        return {}
     given_by = state.members.name(state.content.initiator)
     return {REQUEST_REASON: {"given_by": given_by, "text": state.plan.reason}} if state.plan.reason else {}
 

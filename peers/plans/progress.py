@@ -151,8 +151,8 @@ def plan_names(ids: Collection[str]) -> dict[str, str]:
     starts = {"refresh": "the refresh of", "kit": "the request for a recovery kit of"}
     titles = {}
     for plan_id, kind, text in rows:
-        first, *more = parse(text).keys
-        title = f"{starts.get(kind, 'the request for')} {facts.title_of(first)}"
+        first, *more = facts.titles_of(parse(text))
+        title = f"{starts.get(kind, 'the request for')} {first}"
         titles[str(plan_id)] = f"{title} and {len(more)} more" if more else title
     return titles
 

@@ -100,7 +100,7 @@ def plan_store(
         facts.store_key_facts(state)
         Move.objects.filter(id=move.id).update(vertices=facts.digits_by_name(state))
     data = {"kind": content.kind, "keys": len(content.keys), "digest": state.digest.hex(), **facts.quorums_of(state)}
-    data |= {"reason": content.reason} if content.reason else {}
+    data |= {"reason": content.reason} if facts.reason_of(state) else {}
     audit.record(action="plan.asked", actor=plan.asked_by, subject=str(plan.id), data=data)
     log.info("plan_asked", plan=str(plan.id), kind=content.kind, keys=len(content.keys), asked_by=plan.asked_by)
     return state

@@ -137,7 +137,7 @@ def kit_text(titles: Sequence[str], threshold: int, custodians: int) -> SafeStri
 def heading_of(state: PlanState) -> SafeString:
     """Return the sentence about what a plan changes."""
     about, keys = with_reported_names(facts.quorums_of(state), state.content), state.content.keys
-    titles = list(map(facts.title_of, keys))
+    titles = facts.titles_of(state.content)
     if state.plan.kind == "move":
         return format_html("Quorum change of {}.", move_text(about, titles))
     if state.plan.kind == "kit":
