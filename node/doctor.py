@@ -16,6 +16,7 @@ from django.core.management import CommandError, call_command
 from django.db import DatabaseError, OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 from django.http.request import validate_host
+from django.template.defaultfilters import pluralize
 
 from audit import siem
 from keys.models import Operator, Recipient, Stop
@@ -203,7 +204,8 @@ def _people() -> Iterator[Fault]:
     approvers = Operator.objects.filter(is_active=True, groups__name="approver").count()
     if settings.VERTEX_TWO_PERSON and approvers < 2:
         yield Fault(
-            f"only {approvers} approvers can sign in, so decisions wait whenever one is absent or owns the API user",
+            f"only {approvers} approver{pluralize(approvers)} can sign in, "
+            "so decisions wait whenever one is absent or owns the API user",
             "add approvers: `vertex ensure_operators`",
         )
 

@@ -14,6 +14,7 @@ from typing import NamedTuple, NoReturn
 import django
 from django.conf import settings
 from django.core.management import BaseCommand, ManagementUtility, get_commands, load_command_class
+from django.db import DatabaseError, OperationalError
 
 from server.core_dumps import forbid_core_dumps
 from vertex import dotenv, supported
@@ -45,6 +46,7 @@ STANDALONE = {
 # These commands of Django bypass the roles of operators and the event log.
 DISABLED = ("createsuperuser", "changepassword")
 HELP = ("-h", "--help")
+UNMIGRATED = ("42P01", "42703")  # PostgreSQL's error codes for an undefined table and an undefined column
 # Settings with which commands can be listed and described. No command runs with them.
 PLACEHOLDERS = {
     "DATABASE_URL": "postgresql://help@%2Fnonexistent/help",
@@ -141,6 +143,20 @@ def _use_placeholders() -> None:
 
 class Commands(ManagementUtility):
     """Django's dispatcher of commands. Its help and its suggestions also know the standalone commands."""
+
+    def execute(self) -> None:
+        """Run the command. Report an unreachable or unmigrated database in one line, unless `--traceback` is given."""
+        try:
+            super().execute()
+        except DatabaseError as error:
+            if "--traceback" in self.argv:
+                raise
+            code, cause = getattr(error.__cause__, "sqlstate", None), " ".join(str(error).partition("\n")[0].split())
+            if isinstance(error, OperationalError) and code is None:  # a failed statement has a code
+                sys.exit(f"Can't use the database ({cause}). Check that PostgreSQL is running, and check DATABASE_URL.")
+            if code in UNMIGRATED and self.argv[1] != "migrate":
+                sys.exit(f"The database's tables are missing or outdated ({cause}). Run `{self.prog_name} migrate`.")
+            raise
 
     def check_name(self, subcommand: str) -> None:
         """Exit with a suggestion if there is no such command."""

@@ -1,6 +1,7 @@
 """All settings of a vertex. `vertex.variables` has the kind and the default of each environment variable."""
 
 import os
+import warnings
 from pathlib import Path
 from urllib.parse import quote, urlsplit
 
@@ -339,6 +340,8 @@ STATIC_URL = "/static/"
 _WRITABLE = BASE_DIR if dotenv.is_checkout() else Path()  # never site-packages
 STATIC_ROOT = env("VERTEX_STATIC_ROOT") or str(_WRITABLE / "staticfiles")
 WHITENOISE_USE_FINDERS = True
+if not env("VERTEX_STATIC_ROOT"):  # the finders serve every file, so `collectstatic` is optional
+    warnings.filterwarnings("ignore", "No directory at: ", UserWarning)
 WHITENOISE_AUTOREFRESH = False
 _ICON = f"{STATIC_URL}console/icon.svg"
 UNFOLD = {

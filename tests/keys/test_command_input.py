@@ -28,8 +28,8 @@ def ensure(monkeypatch, capsys):
 
 
 def test_saved_file_of_operators_means_the_same(ensure, tmp_path):
-    assert ensure([ZOE]) == "1 operators, changed: zoë\n"
-    unchanged = "1 operators, changed: none\n"
+    assert ensure([ZOE]) == "1 operator, changed: zoë\n"
+    unchanged = "1 operator, changed: none\n"
     for form, data in saved_forms(json.dumps([ZOE], indent=2, ensure_ascii=False)).items():
         assert ensure(data) == unchanged, form
     untidy = {"username": " zoe\u0308 ", "groups": ["Approver "], "account": " https://id.example  1\r"}

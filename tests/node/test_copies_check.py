@@ -45,3 +45,14 @@ def test_doctor_calls_nothing_ok_that_it_has_not_checked(settings, monkeypatch, 
     lines = [line.partition(".")[0] for line in capsys.readouterr().out.splitlines()]
     assert lines == [*(f"{name}: not checked" for name in doctor.UNCHECKED), "peers: ok", "nothing is wrong"]
     assert "backup: not checked" in lines
+
+
+@pytest.mark.django_db
+def test_doctor_prints_the_keystores_details_below_its_line(settings, monkeypatch, capsys, tmp_path):
+    settings.VERTEX_KEYSTORE, settings.VERTEX_MASTER_KEY = str(tmp_path / "keystore"), "11" * 32
+    settings.VERTEX_KEYSTORE_UNCOPIED = False
+    monkeypatch.setattr(doctor, "CHECKS", {name: doctor.CHECKS[name] for name in ("keystore", "peers")})
+    call_command("doctor")
+    first, advice, contents, *rest = capsys.readouterr().out.splitlines()
+    assert (first, rest) == ("keystore: ok", ["peers: ok", "nothing is wrong"])
+    assert (advice.startswith("    make sure"), contents.startswith("    keystore ")) == (True, True)

@@ -1,15 +1,19 @@
 """Tests that the commands a Django developer types out of habit work, or name the command that does."""
 
+import os
 import re
 import subprocess
 import sys
+import warnings
 
 import pytest
 from django.core import checks
+from django.db import ProgrammingError, connection
+from whitenoise import WhiteNoise
 
-from tests.vertex.settings.loading import CHECKOUT, load
+from tests.vertex.settings.loading import CHECKOUT, REQUIRED, load
 from vertex.celery import app
-from vertex.command import main
+from vertex.command import Commands, main
 
 
 def test_worker_without_options_serves_every_queue():
@@ -37,3 +41,39 @@ def test_make_help_describes_every_public_target():
     printed = subprocess.check_output(["make", "--no-print-directory", "help"], cwd=CHECKOUT, text=True)
     targets = set(re.findall(r"(?m)^([a-z-]+):", (CHECKOUT / "Makefile").read_text()))
     assert targets - {line.split()[0] for line in printed.splitlines()} == {"default", "servers", "test-and-check"}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("command", ["migrate", "ensure_operators"])
+def test_unreachable_database_is_reported_in_one_line(command):
+    env = REQUIRED | {name: value for name, value in os.environ.items() if name.startswith("PYTHON")}
+    env["VERTEX_DOTENV"] = ""
+    ended = subprocess.run(
+        [sys.executable, "manage.py", command], cwd=CHECKOUT, env=env, capture_output=True, text=True
+    )
+    line, *more = ended.stderr.splitlines()
+    assert not more, ended.stderr
+    assert (ended.returncode, "DATABASE_URL" in line, "/nonexistent" in line) == (1, True, True)
+
+
+@pytest.mark.django_db
+@pytest.mark.parametrize(
+    ("options", "error", "text"),
+    [([], SystemExit, r"\A.*Run `manage.py migrate`.*\Z"), (["--traceback"], ProgrammingError, "does not exist")],
+)
+def test_database_without_tables_advises_migrate(monkeypatch, options, error, text):
+    monkeypatch.setattr("django.setup", lambda: None)
+    monkeypatch.setattr("django.db.connections.close_all", lambda: None)
+    with connection.cursor() as cursor:
+        cursor.execute("SET LOCAL search_path = ''")
+    with pytest.raises(error, match=text):
+        Commands(["manage.py", "ensure_operators", "--skip-checks", *options]).execute()
+
+
+@pytest.mark.parametrize("is_configured", [False, True])
+def test_missing_static_root_warns_only_if_it_was_configured(tmp_path, is_configured):
+    root = str(tmp_path / "staticfiles")
+    with warnings.catch_warnings(record=True, action="always") as caught:
+        load(**({"VERTEX_STATIC_ROOT": root} if is_configured else {}))
+        WhiteNoise(None, root=root)
+    assert bool(caught) == is_configured

@@ -13,6 +13,7 @@ from django.contrib.auth.password_validation import validate_password
 from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DataError, transaction
+from django.template.defaultfilters import pluralize
 
 from audit import services as audit
 from keys.accounts.operators import GROUPS, OperatorEntry, groups_ensure, operator_ensure
@@ -41,7 +42,7 @@ class Command(BaseCommand):
             raise CommandError("cancelled") from None
         except ValueError as error:
             raise CommandError(f"stopped without a change; correct the input and repeat: {error}") from error
-        self.stdout.write(f"{len(entries)} operators, changed: {', '.join(changed) or 'none'}")
+        self.stdout.write(f"{len(entries)} operator{pluralize(entries)}, changed: {', '.join(changed) or 'none'}")
 
 
 def _read(file: Path) -> object:

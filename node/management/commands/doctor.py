@@ -1,10 +1,15 @@
 """`vertex doctor`: check a running vertex. In a worker it checks the keystore as well."""
 
+from collections.abc import Iterator
+from contextlib import redirect_stdout
+from io import StringIO
+from textwrap import indent
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
+from django.template.defaultfilters import pluralize
 
-from node.doctor import ADVICE, UNCHECKED, WARNING, faults, notes
+from node.doctor import ADVICE, UNCHECKED, WARNING, Fault, faults, notes
 
 
 class Command(BaseCommand):
@@ -13,7 +18,7 @@ class Command(BaseCommand):
 
     def handle(self, *args: Any, **options: Any) -> None:
         wrong, has_warned = 0, False
-        for name, fault in faults():
+        for name, fault in self._results():
             if fault is not None:
                 wrong += 1
                 self.stdout.write(f"{name}: WRONG. {fault.what}\n    To mend it: {fault.mend}")
@@ -30,5 +35,18 @@ class Command(BaseCommand):
         for note in notes():
             self.stdout.write(f"note: {note}")
         if wrong:
-            raise CommandError(f"{wrong} faults found: mend them as shown above")
+            raise CommandError(
+                f"{wrong} fault{pluralize(wrong)} found: mend {pluralize(wrong, 'it,them')} as shown above"
+            )
         self.stdout.write("nothing is wrong here, but read the warning" if has_warned else "nothing is wrong")
+
+    def _results(self) -> Iterator[tuple[str, Fault | None]]:
+        """Yield each check's result. Then write what the check has printed, indented below the result's line."""
+        results = faults()
+        while True:
+            with redirect_stdout(StringIO()) as printed:
+                result = next(results, None)
+            if result is None:
+                return
+            yield result
+            self.stdout.write(indent(printed.getvalue(), "    "), ending="")

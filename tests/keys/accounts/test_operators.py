@@ -29,11 +29,11 @@ def ensure(monkeypatch: pytest.MonkeyPatch, entries: Any, *options: str) -> str:
 
 
 def test_operator_is_created_once_and_then_left_unchanged(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert ensure(monkeypatch, [ENTRY]) == "1 operators, changed: anna\n"
+    assert ensure(monkeypatch, [ENTRY]) == "1 operator, changed: anna\n"
     anna = Operator.objects.get()
     assert (anna.is_staff, anna.is_superuser, anna.is_active) == (True, False, True)
     assert anna.check_password(ENTRY["password"])
-    assert ensure(monkeypatch, [ENTRY]) == "1 operators, changed: none\n"
+    assert ensure(monkeypatch, [ENTRY]) == "1 operator, changed: none\n"
     assert Operator.objects.get().password == anna.password
     assert [(event.action, event.subject) for event in Event.objects.all()] == [("operator.ensured", "operator:anna")]
     assert ENTRY["password"] not in str(Event.objects.get().data)
@@ -76,7 +76,7 @@ def test_password_may_be_given_as_a_hash(monkeypatch: pytest.MonkeyPatch) -> Non
     entry = ENTRY | {"password": make_password(ENTRY["password"])}
     ensure(monkeypatch, [entry])
     assert Operator.objects.get().check_password(ENTRY["password"])
-    assert ensure(monkeypatch, [entry]) == "1 operators, changed: none\n"
+    assert ensure(monkeypatch, [entry]) == "1 operator, changed: none\n"
 
 
 def test_first_option_changes_nothing_once_an_operator_exists(monkeypatch: pytest.MonkeyPatch) -> None:
