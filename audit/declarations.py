@@ -40,6 +40,8 @@ class Declaration(msgspec.Struct, frozen=True, kw_only=True):
     has serial 0, so each declaration of the party itself replaces that of a witness.
 
     With `disputes`, the party's vertex has seen a destruction in that party's name which it has never signed.
+    `original` is a vertex's identity key and its signature that the share's earlier keystores no longer have it either
+    (`reshare.proofs.erasures`). Only the destruction of a `restored` share can have it.
     """
 
     party: _Id
@@ -51,6 +53,7 @@ class Declaration(msgspec.Struct, frozen=True, kw_only=True):
     serial: Annotated[int, Meta(ge=0, lt=1 << 62)]
     witness: _Id | None = None
     disputes: bool = False
+    original: tuple[bytes, bytes] | None = None
 
     @property
     def signer(self) -> bytes:

@@ -37,6 +37,13 @@ def disputed() -> QuerySet[Holding]:
     return standing().filter(dispute__gt="", lost_at=None)
 
 
+def originals() -> QuerySet[Holding]:
+    """Return the old shares that still count although the copy that was restored from their backup is erased."""
+    same = Holding.objects.filter(key_id=OuterRef("key_id"), gid=OuterRef("gid"), party=OuterRef("party"))
+    erased = same.filter(kind=Holding.Kind.RESTORED).exclude(ended_at=None)
+    return standing().filter(Exists(erased), kind=Holding.Kind.SHARE, is_old=True)
+
+
 def exposures(
     key_ids: Collection[UUID], later_keys: Mapping[UUID, UUID] = MappingProxyType({})
 ) -> dict[UUID, Exposure[Holding]]:

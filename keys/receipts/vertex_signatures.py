@@ -7,21 +7,13 @@ those of a backup's reader. It never decides whether a receipt counts, because a
 from functools import lru_cache
 from typing import Any
 
-import msgspec
-from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric import ec
-from cryptography.hazmat.primitives.hashes import SHA256
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
 
 from keys import vertex_identity
-from keys.cards.signed import digits_of
 from keys.receipts import signed
 from keys.receipts.signed import Receipt
-from mpc.hashing import TH
+from keys.receipts.signers import FIELD, signature_of
 from mpc.identity import Identity
-
-FIELD = "vertex"  # of a receipt's body: the vertex's identity key (P-256, 33 bytes) and its signature
-_PREFIX = b"vertex-receipt:"
 
 
 def own_key() -> ec.EllipticCurvePrivateKey | None:
@@ -43,33 +35,8 @@ def issue(
 ) -> bytes:
     """Return a new receipt, signed by the party's vertex and then by the party."""
     if vertex is not None:
-        message = _message(Receipt(1, kind, subject, gid, k, digest, identity.public, body))
-        public = vertex.public_key().public_bytes(Encoding.X962, PublicFormat.CompressedPoint)
-        body = body | {FIELD: [public, vertex.sign(message, ec.ECDSA(SHA256()))]}
+        body = body | {FIELD: signature_of(Receipt(1, kind, subject, gid, k, digest, identity.public, body), vertex)}
     return signed.issue(identity, kind=kind, subject=subject, gid=gid, k=k, digest=digest, body=body)
-
-
-def signer_of(receipt: Receipt) -> str | None:
-    """Return the digits of the vertex that has signed a receipt. Return None if it has no valid signature of one."""
-    try:
-        public, signature = msgspec.convert(receipt.body.get(FIELD), tuple[bytes, bytes])
-        return _verified_digits(public, signature, _message(receipt))
-    except (msgspec.MsgspecError, TypeError, ValueError, OverflowError, RecursionError, InvalidSignature):
-        return None
-
-
-def _message(receipt: Receipt) -> bytes:
-    body = {name: value for name, value in receipt.body.items() if name != FIELD}
-    unsigned = msgspec.structs.replace(receipt, body=body)
-    return _PREFIX + TH("receipt of a vertex", msgspec.msgpack.encode(unsigned, order="sorted"))
-
-
-@lru_cache(maxsize=4096)
-def _verified_digits(public: bytes, signature: bytes, message: bytes) -> str:
-    """Cached, because every snapshot of an attempt has the same receipts."""
-    key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), public)
-    key.verify(signature, message, ec.ECDSA(SHA256()))
-    return digits_of(key.public_bytes(Encoding.PEM, PublicFormat.SubjectPublicKeyInfo).decode())
 
 
 @lru_cache(maxsize=1)

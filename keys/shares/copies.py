@@ -5,6 +5,7 @@ forget it. Its numbers come from the journal and the clock, never from a receive
 these functions.
 """
 
+from collections.abc import Callable
 from datetime import datetime
 
 import msgspec
@@ -88,6 +89,19 @@ def declare_erased(share: KeyShare) -> None:
     for holding in _restored(share):
         if holding.dispute or share.backed_up_at is not None:
             declare_destroyed(share.identity, holding, at=clock.now())
+
+
+@transaction.atomic
+def declare_original_gone(share: KeyShare, *, at: datetime, countersign: Callable[[Declaration], Declaration]) -> None:
+    """Declare that no keystore has an erased share any more, unless a restored or disputed copy of it still counts."""
+    me, generation = bytes(share.identity.public), generation_of(share)._replace(is_old=True)
+    serial = _serial_after(_last_locked(share.identity, generation.gid, "restored"))
+    if not _restored(share).exists():
+        since, ended = int(share.created_at.timestamp()), int(at.timestamp())
+        gone = Declaration(
+            party=me, gid=generation.gid, kind="restored", since=since, destroyed_at=ended, serial=serial
+        )
+        _declare(share.identity, generation, countersign(gone))
 
 
 def _restored(share: KeyShare) -> QuerySet[Holding]:

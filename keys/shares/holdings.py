@@ -56,9 +56,9 @@ def store_shares(
 ) -> None:
     """Record the old or new shares of the attempt `rid`. `ends` has each party, with the time of its erasure or None.
 
-    A share that this vertex has not erased stays listed, whatever `ends` or an earlier statement says. The new parties
-    in `stored` have signed STORED, which outranks their FAILED. New shares are listed under `rid` until their `gid` is
-    known, so this replaces such rows.
+    A share that this vertex has not erased stays listed, whatever `ends` or an earlier statement says. The shares of
+    parties in `stored` count again if only a receipt has ended them: a STORED outranks a FAILED, and a DELETED may not
+    prove an erasure. New shares are listed under `rid` until their `gid` is known, so this replaces such rows.
     """
     kind = Holding.Kind.SHARE if generation.gid == generation.origin else Holding.Kind.PARKED
     provisional = None if generation.gid == rid else rid

@@ -156,7 +156,7 @@ def upsert_held_shares_later(
                ) AS checked (ended_at)
          ORDER BY party
         ON CONFLICT (key_id, gid, party, kind) DO UPDATE
-           SET ended_at = excluded.ended_at, is_old = excluded.is_old, changed_at = now(),
+           SET ended_at = excluded.ended_at, is_old = excluded.is_old, changed_at = now(), stated_at = NULL,
                due_at = coalesce(excluded.due_at, CASE WHEN known.compared THEN now() END),
                dispute = CASE WHEN known.ended_at IS NOT NULL AND known.declaration IS NOT NULL THEN 'due'
                               ELSE known.dispute END

@@ -1,20 +1,27 @@
 """The holdings that an attempt leaves in the ledger: its new shares until it is complete, and then the old ones."""
 
-from collections.abc import Collection, Iterable
-from datetime import datetime
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from datetime import UTC, datetime
+from functools import partial
 from uuid import UUID
 
 from audit import declarations
 from audit.holdings import standing
 from audit.models import Holding
 from audit.queries import mark_replaced_later
-from keys.receipts import receipts
-from keys.shares.copies import declare_destroyed, declare_unerased
+from keys.models import KeyShare
+from keys.receipts import receipts, vertex_signatures
+from keys.receipts.signers import first_signers
+from keys.shares.copies import declare_destroyed, declare_original_gone, declare_unerased
 from keys.shares.erasure import session_keys_left
 from keys.shares.holdings import Generation, Source, store_declaration, store_shares, store_undeclared
+from keys.shares.storage import ShareUnusable
 from reshare.engine.alarms import Alarm
 from reshare.engine.snapshot import Snapshot
+from reshare.engine.unsigned_receipts import expected_in, holds_now
 from reshare.models import Reshare
+from reshare.proofs.erasures import erases_original, original_ended_by, vertices_in, with_original
 from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new_shares
 from reshare.rule.types import Kind
 
@@ -29,7 +36,10 @@ def update_holdings(row: Reshare, state: Reshare.State, alarms: Collection[str],
     if row.rid in view.facts.completed:
         if row.completed_at is None:
             mark_replaced_later(row.identity_id, gid=view.gid, new_gid=bytes(row.new_gid or b""))
-        store_old_shares(row.identity_id, row, snapshot.signed, now=snapshot.now)
+        expected = expected_in(row, snapshot)
+        if view.me in store_old_shares(row.identity_id, row, snapshot.signed, expected, now=snapshot.now):
+            state_original_gone(row.identity_id, view.gid)
+            store_old_shares(row.identity_id, row, snapshot.signed, expected, now=snapshot.now)
         return
     # Once an attempt is committed, the key needs its new shares. So they raise no alarm, even if it hangs.
     is_waiting = state == State.COMMITTED or (state in Reshare.OPEN and Alarm.HUNG not in alarms)
@@ -56,23 +66,69 @@ def awaits_failures(row: Reshare, snapshot: Snapshot) -> bool:
     return bool(parties_with_new_shares(bytes(row.rid or b""), map(bytes, listed), snapshot.signed))
 
 
-def store_old_shares(key_id: UUID, row: Reshare, signed: Iterable[receipts.Receipt], *, now: datetime) -> None:
+def store_old_shares(
+    key_id: UUID, row: Reshare, signed: Collection[receipts.Receipt], expected: Mapping[bytes, str], *, now: datetime
+) -> set[bytes]:
     """Record the old shares of a complete attempt, and the copies that their DELETED receipts name.
 
-    `row` may be unsaved.
+    `row` may be unsaved, and `expected` are its `expected_signers`. Return the parties whose share still counts
+    although a DELETED exists in their name.
     """
     gid, parties = bytes(row.gid or b""), list(map(bytes.fromhex, row.old_parties))
     generation = Generation(key_id, gid, gid, row.old_threshold or 0, is_old=True)
     deleted = deletions_of(gid, parties, signed)
-    ends = {receipt.party: min(erased_at(receipt) or now, now) for receipt in deleted}
+    proving = [receipt for receipt in deleted if erases_original(receipt, expected.get(receipt.party))]
+    ends = {receipt.party: min(erased_at(receipt) or now, now) for receipt in proving}
     since = row.completed_at or (now if row.run else max(ends.values(), default=now))
-    store_shares(generation, rid=bytes(row.rid or b""), since=since, ends=dict.fromkeys(parties) | ends)
+    doubted = {receipt.party for receipt in deleted} - ends.keys()
+    for declared in _lock_restored(generation, doubted):
+        party, vertex = declared.party, original_ended_by(declared)
+        if vertex is None:
+            continue
+        own = [receipt for receipt in signed if (receipt.party, receipt.subject) == (party, row.rid)]
+        if _is_vertex_of(party, vertex, own, expected.get(party)):
+            ends[party] = min(datetime.fromtimestamp(declared.destroyed_at or 0, UTC), now)
+        if party in ends or vertex in vertices_in(own):  # an accepted statement outlasts the removal of its card
+            doubted.remove(party)
+    store_shares(generation, rid=bytes(row.rid or b""), since=since, ends=dict.fromkeys(parties) | ends, stored=doubted)
     for receipt in deleted:
         for encoded, declared in declarations.carried_by(receipt.body).items():
             if declared.gid == gid and declared.kind != "parked" and {declared.party, declared.signer} <= {*parties}:
                 store_declaration(generation, encoded, declared, source=Source.RECEIVED)
         if count := declarations.undeclared_copies(receipt.body):
             store_undeclared(generation, party=receipt.party, count=count, since=since)
+    return doubted
+
+
+def _lock_restored(generation: Generation, parties: Collection[bytes]) -> list[declarations.Declaration]:
+    """Return the last declarations about these parties' restored shares. The lock keeps them the last ones."""
+    if not parties:
+        return []
+    rows = Holding.objects.filter(key_id=generation.key_id, gid=generation.gid, party__in=parties, kind="restored")
+    locked = rows.order_by("party").select_for_update()
+    return [declarations.parse(bytes(row.declaration)) for row in locked if row.declaration]
+
+
+def _is_vertex_of(party: bytes, vertex: str, own: Collection[receipts.Receipt], expected: str | None) -> bool:
+    """Return whether a vertex has stored the party's old or new share, or has its card. `own` are its receipts."""
+    successor = first_signers(receipt for receipt in own if receipt.kind == receipts.STORED).get(party)
+    if vertex in (expected, successor) or holds_now(party, vertex):
+        return True
+    return expected is None and vertex in vertices_in(own)
+
+
+def state_original_gone(key_id: UUID, gid: bytes, *, stated_at: datetime | None = None) -> None:
+    """Sign that the original of this party's erased share is gone. Only workers can call this.
+
+    A vertex knows that only if it had the original itself. For a restored share, operators must have stated it.
+    """
+    share = KeyShare.objects.filter(identity=key_id, gid=gid).exclude(erased_at=None).select_related("identity").first()
+    if share is None or session_keys_left(share):
+        return
+    at = share.erased_at if share.backed_up_at is None else stated_at
+    if at is not None and (vertex := vertex_signatures.own_key()) is not None:
+        with suppress(ShareUnusable):  # the party's identity key is destroyed
+            declare_original_gone(share, at=at, countersign=partial(with_original, vertex=vertex))
 
 
 def new_generation(key_id: UUID, row: Reshare, *, is_waiting: bool) -> Generation:
@@ -98,6 +154,8 @@ def _declare_discarded(row: Reshare, snapshot: Snapshot) -> None:
     view, rid, share = snapshot.view, bytes(row.rid or b""), row.new_share
     if rid in view.new_keys or not view.acceptor.has_issued(Kind.STORED, rid):
         return
+    if share is None and snapshot.old_share is not None and snapshot.old_share.backed_up_at is not None:
+        return  # the party's earlier vertex has stored it, in another keystore
     holding = standing().filter(key_id=row.identity_id, gid=row.new_gid, party=view.me, kind="parked").first()
     if holding is not None and not (share is not None and session_keys_left(share)):
         declare_destroyed(row.identity, holding, at=share.erased_at if share and share.erased_at else snapshot.now)

@@ -39,7 +39,8 @@ def losses_of(row: Reshare, state: Reshare.State, unerased: Set[bytes], snapshot
         }
         return Losses(lost_among(new), bool(parked) and parked <= lost_among(new))
     is_final = state == Reshare.State.COMPLETE and bool(unerased) and unerased <= lost_among(old)
-    return Losses(lost_among(old) | lost_among(new), is_final and not snapshot.view.old_key)
+    # A party that has erased a restored copy is back, although its original stays lost.
+    return Losses((lost_among(old) & unerased) | lost_among(new), is_final and not snapshot.view.old_key)
 
 
 def report_change(row: Reshare, state: Reshare.State, *, is_lost: bool) -> None:

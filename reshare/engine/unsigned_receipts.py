@@ -4,7 +4,7 @@ A vertex is known to make it if it has signed its party's STORED for the old gen
 receipt about the attempt decides. Both precede all its other receipts, so an upgrade raises no alarm.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Container
 from functools import lru_cache
 from uuid import UUID
 
@@ -13,8 +13,8 @@ from keys import vertex_identity
 from keys.cards.signed import digits_of
 from keys.receipts import receipts
 from keys.receipts.signed import Receipt, parse_unverified
+from keys.receipts.signers import first_signers, signer_of
 from keys.receipts.storage_proofs import is_keygen_receipt
-from keys.receipts.vertex_signatures import signer_of
 from mpc.identity import encode_keygen_id
 from reshare.engine import queries
 from reshare.engine.snapshot import Snapshot
@@ -25,38 +25,51 @@ from reshare.orders import sharing_orders
 def unsigned_parties(row: Reshare, snapshot: Snapshot) -> list[str]:
     """Return the keygen ids of the parties with such receipts, except those about which operators have decided."""
     about = [receipt for receipt in snapshot.signed if receipt.subject == row.rid]
-    known = _first_signers(filter(_opens_attempt, about))
-    known |= _first_signers(
-        receipt for receipt in snapshot.signed if is_keygen_receipt(receipt) and receipt.subject not in snapshot.rows
-    )
-    if snapshot.old_share is not None:
-        known |= _signers_of_reshared(snapshot.old_share.id)
+    known = expected_in(row, snapshot)
     signers = {(receipt.party, signer_of(receipt)) for receipt in about if receipt.party in known}
-    strange = {party for party, signer in signers if signer != known[party] and not _holds_now(party, signer)}
+    strange = {party for party, signer in signers if signer != known[party] and not holds_now(party, signer)}
     if not strange:
         return []
     return sorted(set(map(encode_keygen_id, strange)) - sharing_orders.agreed_unsigned(row))
+
+
+def expected_in(row: Reshare, snapshot: Snapshot) -> dict[bytes, str]:
+    """Return the `expected_signers` of an attempt in which this vertex takes part."""
+    share_id = snapshot.old_share.id if snapshot.old_share is not None else None
+    return expected_signers(row, snapshot.signed, rids=snapshot.rows, old_share_id=share_id)
+
+
+def expected_signers(
+    row: Reshare, signed: Collection[Receipt], *, rids: Container[bytes], old_share_id: UUID | None
+) -> dict[bytes, str]:
+    """Return the digits of the vertex that must sign each party's receipts about an attempt, where that is known.
+
+    `signed` are the receipts about the old generation, and `rids` all attempts to replace it.
+    """
+    known = first_signers(receipt for receipt in signed if receipt.subject == row.rid and _opens_attempt(receipt))
+    known |= first_signers(receipt for receipt in signed if is_keygen_receipt(receipt) and receipt.subject not in rids)
+    if old_share_id is not None:
+        known |= _signers_of_reshared(old_share_id)
+    opened = {receipt.party for receipt in signed if _opens_attempt(receipt)}
+    if {receipt.party for receipt in signed if receipt.kind == receipts.DELETED} - opened - known.keys():
+        # A vertex that has left and joined again has no old share, but may have seen an absent party store its own.
+        for rid in Reshare.objects.filter(new_gid=row.gid).values_list("rid", flat=True)[:1]:
+            making = receipts.find(bytes(rid or b""))
+            known = first_signers(receipt for _, receipt in making if receipt.kind == receipts.STORED) | known
+    return known
 
 
 def _opens_attempt(receipt: Receipt) -> bool:
     return receipt.kind == receipts.STORED or receipt.body.get("mode") == "dealing"
 
 
-def _first_signers(signed: Iterable[Receipt]) -> dict[bytes, str]:
-    """Return the digits of the vertex that has signed each party's first receipt, if one has."""
-    first: dict[bytes, Receipt] = {}
-    for receipt in signed:
-        first.setdefault(receipt.party, receipt)
-    return {party: signer for party, receipt in first.items() if (signer := signer_of(receipt)) is not None}
-
-
 @lru_cache(maxsize=1024)
 def _signers_of_reshared(share_id: UUID) -> dict[bytes, str]:
     """Cached, because these receipts have arrived before the share became active."""
-    return _first_signers(map(parse_unverified, queries.stored_receipts_of(share_id)))
+    return first_signers(map(parse_unverified, queries.stored_receipts_of(share_id)))
 
 
-def _holds_now(party: bytes, signer: str | None) -> bool:
+def holds_now(party: bytes, signer: str | None) -> bool:
     """Return whether `signer` is the party's vertex by its present card. A restored party has a new vertex."""
     holders = peer_names.holders_of([party.hex()]) if signer is not None else {}
     if party.hex() not in holders:

@@ -12,17 +12,19 @@ from uuid import UUID
 
 from celery import shared_task
 from django.db import transaction
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from audit import services as audit
 from audit.declarations import WHOLE_KEY
-from audit.holdings import standing
+from audit.holdings import originals, standing
+from audit.losses import SHARES
 from audit.models import Decision, Holding
 from audit.services import DecisionKind, Question
 from keys.models import KeyShare, PartyIdentity
 from keys.shares.copies import declare_destroyed, declare_disputed
 from keys.shares.holdings import to_declare
 from keys.shares.storage import ShareUnusable
+from reshare.ledger.intake import end_original
 from reshare.models import MovedKey
 from reshare.orders import moves
 from reshare.orders.destruction import state_destroyed
@@ -64,7 +66,11 @@ class HoldingDecision(DecisionKind):
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         if not (rows := self.locked(subject)):
             raise ApiError("bad_request_params", self.refusal)
-        return Question(_statement(rows), condition=self.condition)
+        return Question(_statement(rows), condition=self.condition_for(rows))
+
+    def condition_for(self, rows: list[Holding]) -> str:
+        """Return the sentence that each operator must confirm."""
+        return self.condition
 
     def carry_out(self, decision: Decision) -> None:
         rows = self.locked(decision.subject)
@@ -120,7 +126,7 @@ class CopiesDestroyed(HoldingDecision):
     title = "State the destruction"
     meaning = (
         "This vertex signs that the copies no longer exist, and the key's other holders rely on that. Think of tapes, "
-        "snapshots and mailboxes. For a restored share, think also of the keystore from which its backup was made."
+        "snapshots and mailboxes. A keystore that was stolen or is missing is not destroyed: record it as lost."
     )
     done = "Stated. This vertex signs the statement, and sends it to its peers."
     condition = "state that every one of these copies is destroyed"
@@ -128,7 +134,21 @@ class CopiesDestroyed(HoldingDecision):
 
     def candidates(self) -> QuerySet[Holding]:
         signs = PartyIdentity.objects.filter(id=OuterRef("key_id"), public=OuterRef("party")).exclude(data_key=None)
-        return standing().filter(Exists(signs), kind__in=Holding.COPIES, stated_at=None)
+        # After a restore, the party's earlier keystore has the original, and perhaps unused new shares.
+        shares = KeyShare.objects.filter(identity=OuterRef("key_id"))
+        restored = shares.filter(gid=OuterRef("origin")).exclude(backed_up_at=None)
+        is_original = Q(Exists(restored.exclude(erased_at=None)), id__in=originals().values("id"))
+        is_unused = Q(Exists(restored), ~Exists(shares.filter(gid=OuterRef("gid"))), kind="parked", is_old=True)
+        return standing().filter(Exists(signs), Q(kind__in=Holding.COPIES) | is_original | is_unused, stated_at=None)
+
+    def of_holders(self) -> QuerySet[Holding]:
+        """Leave out the shares in an earlier keystore, because a statement about backups doesn't cover them."""
+        return super().of_holders().exclude(kind__in=SHARES)
+
+    def condition_for(self, rows: list[Holding]) -> str:
+        if rows[0].kind in SHARES:
+            return "state that every keystore that had this share before the restore is destroyed, and was never copied"
+        return self.condition
 
     def apply(self, rows: list[Holding]) -> None:
         state_destroyed(rows)
@@ -147,7 +167,9 @@ def declare_task() -> None:
     for row in rows:
         with suppress(ShareUnusable):
             identity = PartyIdentity.objects.get(id=row.key_id)
-            if row.stated_at is not None:
+            if row.kind == Holding.Kind.SHARE:
+                end_original(row)
+            elif row.stated_at is not None:
                 declare_destroyed(identity, row, at=row.stated_at)
             else:
                 declare_disputed(identity, row)

@@ -29,6 +29,7 @@ from mpc.statements import ReshareStatement
 from reshare.engine import holdings
 from reshare.engine.executor import advance
 from reshare.engine.losses import wake_lost
+from reshare.engine.unsigned_receipts import expected_signers
 from reshare.evidence import preimages
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.kits import CheckedDrill, checked_drills, take_drills, take_kits
@@ -188,6 +189,7 @@ def _end_holdings(account: GenerationEvidence, destructions: Mapping[bytes, Decl
             encoded: declared
             for encoded, declared in destructions.items()
             if (declared.gid, declared.party, declared.kind) in places
+            or (declared.original and (declared.gid, declared.party, "share") in places)
         }
         return _store_declarations(account, about)
 
@@ -200,11 +202,14 @@ def _apply(account: GenerationEvidence, received: Mapping[bytes, Declaration]) -
 
 
 def _store_declarations(account: GenerationEvidence, received: Mapping[bytes, Declaration]) -> int:
-    return sum(
+    new = sum(
         store_declaration(generation, encoded, declared, source=Source.RECEIVED)
         for encoded, declared in received.items()
         if (generation := _generation_of(declared, account)) is not None
     )
+    if new and any(declared.kind == "restored" for declared in received.values()):
+        store_outcomes(account)  # such a declaration also decides whether the original counts
+    return new
 
 
 def store_outcomes(account: GenerationEvidence) -> None:
@@ -216,7 +221,20 @@ def store_outcomes(account: GenerationEvidence) -> None:
             continue
         if not rows.filter(kind=Holding.Kind.SHARE, is_old=True).exists():
             mark_replaced_later(account.key_id, gid=account.gid, new_gid=bytes(row.new_gid or b""))
-        holdings.store_old_shares(account.key_id, row, account.signed, now=now)
+        shares = KeyShare.objects.filter(gid=account.gid, backed_up_at=None).exclude(activated_at=None)
+        share_id, rids = (
+            shares.values_list("id", flat=True).first(),
+            {bytes(other.rid or b"") for other in account.attempts},
+        )
+        expected = expected_signers(row, account.signed, rids=rids, old_share_id=share_id)
+        holdings.store_old_shares(account.key_id, row, account.signed, expected, now=now)
+
+
+def end_original(holding: Holding) -> None:
+    """End this party's old share if this vertex has erased the original, or operators have stated its destruction."""
+    with transaction.atomic(), audit.recorded_last():
+        holdings.state_original_gone(holding.key_id, bytes(holding.gid), stated_at=holding.stated_at)
+        store_outcomes(GenerationEvidence(holding.key_id, bytes(holding.gid)))
 
 
 def _generation_of(declared: Declaration, account: GenerationEvidence) -> Generation | None:

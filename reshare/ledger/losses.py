@@ -1,7 +1,8 @@
 """Decisions of operators that another vertex is lost for good, and that it is not lost after all.
 
 A subject is the id of one holding, or `holder:` with a peer's name or a party's keygen id. A share is lost only with
-its vertex, so its id stands for all shares of its party.
+its vertex, so its id stands for all shares of its party. The original of a restored share stands only for itself,
+because its party has another vertex now.
 """
 
 from collections.abc import Mapping
@@ -15,7 +16,7 @@ from django.db.models import Exists, OuterRef, Q, QuerySet
 from django.db.models.functions import Now
 
 from audit.declarations import WHOLE_KEY
-from audit.holdings import standing
+from audit.holdings import originals, standing
 from audit.losses import SHARES
 from audit.models import Holding
 from audit.services import Question
@@ -58,7 +59,7 @@ class VertexLost(HoldingDecision):
 
     def locked(self, subject: str) -> list[Holding]:
         if not subject.startswith(HOLDER):
-            share = self.candidates().filter(id=UUID(subject), kind__in=SHARES).first()
+            share = _share_of_vertex(self.candidates(), subject)
             if share is None:
                 return super().locked(subject)
             parties, rows = {bytes(share.party): share.holder}, self.candidates().filter(kind__in=SHARES)
@@ -97,7 +98,7 @@ class VertexFound(HoldingDecision):
     def locked(self, subject: str) -> list[Holding]:
         if subject.startswith(HOLDER):
             rows = self.candidates().filter(party__in=list(_parties_of(subject.removeprefix(HOLDER))))
-        elif (share := self.candidates().filter(id=UUID(subject), kind__in=SHARES).first()) is not None:
+        elif (share := _share_of_vertex(self.candidates(), subject)) is not None:
             rows = self.candidates().filter(party=share.party, kind__in=SHARES)
         else:
             return super().locked(subject)
@@ -111,6 +112,11 @@ class VertexFound(HoldingDecision):
 
 
 LOST, FOUND = VertexLost(), VertexFound()
+
+
+def _share_of_vertex(rows: QuerySet[Holding], subject: str) -> Holding | None:
+    """Return the holding with this id if it stands for all shares of its party."""
+    return rows.filter(id=UUID(subject), kind__in=SHARES).exclude(id__in=originals().values("id")).first()
 
 
 def _parties_of(holder: str) -> dict[bytes, str]:

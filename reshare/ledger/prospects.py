@@ -121,16 +121,19 @@ def of_calls(statements: Statements) -> dict[str, list[Risk]]:
 
 
 def _warnings(changes: list[_Change], *, silent: str) -> dict[str, list[Risk]]:
-    backups, whole = defaultdict[str, set[str]](set), set[str]()
-    for row in standing().filter(origin__in=[bytes.fromhex(change.gid) for change in changes], kind__in=Holding.COPIES):
+    copies, whole = defaultdict[str, dict[str, str]](dict), set[str]()
+    rows = standing().filter(origin__in=[bytes.fromhex(change.gid) for change in changes])
+    for row in rows.filter(kind__in=(*Holding.COPIES, Holding.Kind.RESTORED)):
         if row.is_whole_key:
             whole.add(bytes(row.gid).hex())
-        else:
-            backups[bytes(row.gid).hex()].add(row.keygen_id)
-    names = verified_names(set[str]().union(*backups.values(), *(change.absent for change in changes)))
+        elif row.kind == Holding.Kind.BACKUP:
+            copies[bytes(row.gid).hex()].setdefault(row.keygen_id, "has a backup")
+        elif not row.dispute:
+            copies[bytes(row.gid).hex()][row.keygen_id] = "was restored from a backup, and its old keystore may exist"
+    names = verified_names(set[str]().union(*copies.values(), *(change.absent for change in changes)))
     found = defaultdict[str, Counter[Risk]](Counter)
     for change in changes:
-        found[change.subject].update(_remaining(change, backups[change.gid], names, silent))
+        found[change.subject].update(_remaining(change, copies[change.gid], names, silent))
         for risk, number in Counter(change.about_kits).items():
             such = f" There are {number} such kits." if number > 1 else ""
             found[change.subject][risk._replace(text=risk.text + such)] += 1
@@ -146,11 +149,11 @@ def _warnings(changes: list[_Change], *, silent: str) -> dict[str, list[Risk]]:
     }
 
 
-def _remaining(change: _Change, backups: set[str], names: Mapping[str, str], silent: str) -> Iterator[Risk]:
+def _remaining(change: _Change, copies: Mapping[str, str], names: Mapping[str, str], silent: str) -> Iterator[Risk]:
     """Yield the warning about old shares that could remain. `silent` are the words for a party that takes no part."""
-    if not (left := change.absent | backups):
+    if not (left := change.absent.union(copies)):
         return
-    causes = sorted(f"{names.get(party, _UNNAMED)} {'has a backup' if party in backups else silent}" for party in left)
+    causes = sorted(f"{names.get(party, _UNNAMED)} {copies.get(party, silent)}" for party in left)
     if not change.gid:
         causes.append("backups would add to that, and this vertex learns of them only when it has joined")
     noun = "shares" if len(left) > 1 else "share"

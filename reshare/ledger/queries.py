@@ -21,6 +21,7 @@ def unaccounted_generations() -> list[tuple[UUID, bytes]]:
     """Return the keys and generations whose attempts the ledger doesn't reflect.
 
     An earlier release has ended these attempts. A clean one has left nothing if each DELETED has `exports` = 0.
+    Releases up to 0.4.0 have also ended shares by the DELETED of a restored copy, or by one that no vertex had signed.
     """
     query = """
         SELECT DISTINCT identity_id, gid FROM reshare_reshare AS attempt
@@ -33,6 +34,9 @@ def unaccounted_generations() -> list[tuple[UUID, bytes]]:
          UNION SELECT key_id, held.gid FROM audit_holding AS held JOIN reshare_reshare AS attempt
                    ON (identity_id, attempt.gid, state) = (key_id, held.gid, 'clean')
                 WHERE held.ended_at IS NULL AND kind = 'share'
+         UNION SELECT key_id, gid FROM audit_holding WHERE kind = 'restored'
+         UNION SELECT identity_id, gid FROM reshare_reshare WHERE completed_at IS NOT NULL AND unsigned <> '[]'
+         UNION SELECT identity_id, gid FROM reshare_sharingorder WHERE about -> 'unsigned' <> '[]'
     """
     return fetch(query, [b"\xa7exports\x00"])
 

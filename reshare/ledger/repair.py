@@ -9,7 +9,7 @@ from django.db.models import Exists, OuterRef, Q, QuerySet, Subquery
 
 from audit import declarations
 from audit import services as audit
-from audit.holdings import standing
+from audit.holdings import originals, standing
 from audit.models import Deletion, Event, Holding
 from keys.models import KeyShare, PartyIdentity, ProtocolSession, ShareExport, Stop
 from keys.shares import copies
@@ -19,7 +19,7 @@ from keystore import keystore
 from reshare.engine.executor import advance
 from reshare.ledger import queries
 from reshare.ledger.entries import GenerationEvidence
-from reshare.ledger.intake import store_outcomes
+from reshare.ledger.intake import end_original, store_outcomes
 from reshare.models import Reshare
 from reshare.orders.destruction import record_earlier_statements
 
@@ -160,5 +160,7 @@ def restore_outcomes() -> None:
     for party, origin in set(standing().filter(Exists(own), kind="parked").values_list("party", "origin")):
         with suppress(ShareUnusable):
             advance(bytes(party), bytes(origin))  # this declares a parked share that is destroyed
+    for holding in originals().filter(Exists(own)):
+        end_original(holding)
     replaced = Reshare.objects.filter(identity=OuterRef("key_id"), gid=OuterRef("gid")).exclude(completed_at=None)
     standing().filter(Exists(replaced), is_old=False).update(is_old=True)

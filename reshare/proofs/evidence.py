@@ -26,6 +26,7 @@ class PartyStatements:
     vertices: set[str] = field(default_factory=set)  # digits
     decisions: dict[PublicDecision, DecisionRecord | None] = field(default_factory=dict)
     has_bad_outcome: bool = False
+    has_alarm: bool = False  # the writer claims that a receipt lacks the signature of this party's vertex
 
     def signed(self, kind: str) -> list[Receipt]:
         """Return the party's receipts of this kind."""
@@ -167,6 +168,8 @@ class Evidence:
             if receipt.kind == receipts.DELETED:
                 carried = declarations.carried_by(receipt.body).values()
                 key.declarations.update(declaration for declaration in carried if declaration.signer == receipt.party)
+        for flagged in attempt.parties.keys() & map(bytes.fromhex, line.unsigned):
+            attempt.parties[flagged].has_alarm = True
         for party, records in line.decisions.items():
             _disclose(attempt, bytes.fromhex(party), records)
 

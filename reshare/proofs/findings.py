@@ -6,16 +6,19 @@ Only its holder's signature ends a share or a copy. The writer's ledger can add 
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from audit import declarations
 from audit.declarations import SHARE_COPIES, Declaration
 from audit.exposure import Exposure
 from keys.receipts import signed as receipts
+from reshare.proofs.erasures import erases_original, is_about_copy, original_ended_by
 from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
+from reshare.proofs.forgeries import Signers
 from reshare.proofs.lines import Kind
 from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new_shares
 
+Doubt = Literal["restored", "unsigned"]  # why a DELETED receipt has not ended a share
 Place = tuple[bytes, bytes, str]  # party, gid and kind
 _NO_THRESHOLD = 1 << 16  # of a generation that only the ledger of an earlier release names
 
@@ -35,6 +38,7 @@ class Remnant:
     is_current: bool = False  # a backup of the present shares
     is_claimed: bool = False
     threshold: int = _NO_THRESHOLD
+    doubt: Doubt | None = None
 
     @property
     def is_old(self) -> bool:
@@ -107,8 +111,25 @@ def _old_shares(key: KeyEvidence) -> Iterator[Remnant]:
     """Yield the replaced shares, and then the erased ones again. A party may have erased for another attempt."""
     for attempt in key.completed:
         yield from (Remnant(party, attempt.statement.old.gid, "share") for party in attempt.statement.old.identities)
-    for deletion in _deletions(key):
-        yield Remnant(deletion.party, deletion.gid, "share", exists=False, ended_at=erased_at(deletion))
+    yield from sorted(_deleted_shares(key), key=lambda share: (not share.exists, share.doubt is None))
+
+
+def _deleted_shares(key: KeyEvidence) -> Iterator[Remnant]:
+    """Yield what each DELETED receipt proves about the original share, together with a later statement about it."""
+    signers, replaced = Signers(key), {attempt.statement.old.gid for attempt in key.completed}
+    last = {(declared.party, declared.gid, declared.kind): declared for declared in sorted(key.declarations, key=_rank)}
+    for attempt in key.attempts.values():
+        old = attempt.statement.old
+        for deletion in deletions_of(old.gid, old.identities, _receipts(attempt)):
+            party, is_unsigned = deletion.party, signers.is_unsigned(attempt, deletion)
+            expected, stated = signers.expected(attempt, party), last.get((party, old.gid, "restored"))
+            doubt: Doubt = "restored" if is_about_copy(deletion) and not is_unsigned else "unsigned"
+            if erases_original(deletion, expected) and not is_unsigned:
+                yield Remnant(party, old.gid, "share", exists=False, ended_at=erased_at(deletion))
+            elif stated and original_ended_by(stated) in {expected, *signers.vertices[party]} - {None}:
+                yield Remnant(party, old.gid, "share", exists=False, ended_at=_declared(stated).ended_at, doubt=doubt)
+            elif old.gid in replaced:
+                yield Remnant(party, old.gid, "share", doubt=doubt)
 
 
 def _parked_shares(key: KeyEvidence) -> Iterator[Remnant]:

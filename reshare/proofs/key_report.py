@@ -10,6 +10,7 @@ from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
 from reshare.proofs import outcomes
 from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
 from reshare.proofs.findings import Remnant, open_quorums, remnants_of
+from reshare.proofs.forgeries import Signers
 from reshare.proofs.gaps import advice_about, gaps_in
 from reshare.proofs.words import Block, Cards, ReportNames, Section, claimed, decision_text, short, when
 
@@ -21,6 +22,10 @@ _KINDS = {
     "export": "exported whole key",
     "import": "imported whole key",
 }
+_DOUBTS = {
+    "restored": "only a copy that was restored from a backup is erased, and not the original",
+    "unsigned": "the vertex that stored it has not signed the erasure",
+}
 
 
 class KeyReport:
@@ -29,7 +34,7 @@ class KeyReport:
     def __init__(self, key: KeyEvidence, cards: Cards) -> None:
         self.key, self.names = key, ReportNames(key, cards)
         self.title = f"{claimed(key.name)} {key.public_key[:12]}"
-        self._remnants = remnants_of(key)
+        self._remnants, self._signers = remnants_of(key), Signers(key)
         self._in_order = sorted(
             self._remnants.values(), key=lambda remnant: (self.names.of(remnant.party), remnant.place)
         )
@@ -76,8 +81,23 @@ class KeyReport:
         for kind in dict.fromkeys(remnant.kind for remnant in self._lost):
             holders = self.names.listed({remnant.party for remnant in self._lost if remnant.kind == kind})
             yield f"Recorded as lost, and NOT erased: {_KINDS[kind]} at {holders}."
+        for share in self.standing:
+            if share.doubt is not None:
+                yield f"Old share {short(share.gid)} at {self.names.of(share.party)}: {_DOUBTS[share.doubt]}."
+        for attempt in self.key.attempts.values():
+            for party in self.names.in_order(attempt.parties):
+                if cause := self._unsigned(attempt, party):
+                    who = f"In reshare {short(attempt.statement.rid)}, a receipt in the name of {self.names.of(party)}"
+                    yield f"{who} MAY BE FORGED by the reader of a backup: {cause}."
         if gaps := [gap for gap in self._gaps if gap.is_out_of_scope]:
             yield f"The verdict covers only a part of its history. {advice_about(gaps, self.names)}"
+
+    def _unsigned(self, attempt: VerifiedAttempt, party: bytes) -> str:
+        """Return why one of a party's receipts may be forged, or empty text."""
+        stated = attempt.parties[party]
+        if any(self._signers.is_unsigned(attempt, receipt) for receipt in stated.receipts):
+            return "its vertex has signed earlier statements, but not this one"
+        return claimed("the writer has raised the alarm unsigned_receipt") if stated.has_alarm else ""
 
     def _faults(self, attempt: VerifiedAttempt) -> Iterator[str]:
         for party, stated in attempt.parties.items():
@@ -155,7 +175,12 @@ class KeyReport:
             change += " This change has not taken effect."
         generations = f"Generation {short(about.old.gid)} to {short(about.gid_new)}, {claimed(when(attempt.time))}."
         rows = [
-            (self.names.of(party), _part(attempt, party), _decisions(attempt, party), self._old_share(attempt, party))
+            (
+                self.names.of(party),
+                _part(attempt, party),
+                _decisions(attempt, party, is_unsigned=bool(self._unsigned(attempt, party))),
+                self._old_share(attempt, party),
+            )
             for party in self.names.in_order(attempt.parties)
         ]
         title = f"{'Refresh' if attempt.is_refresh else 'Reshare'} {short(about.rid)}: {state}"
@@ -165,12 +190,14 @@ class KeyReport:
         old = attempt.statement.old
         if party not in old.identities:
             return "had none"
-        if not attempt.is_complete and not attempt.parties[party].signed(DELETED):
+        share = self._remnants.get((party, old.gid, "share"))
+        if share is None or not (attempt.is_complete or attempt.parties[party].signed(DELETED)):
             return "not replaced by this attempt"
-        if (share := self._remnants[party, old.gid, "share"]).exists:
+        if share.exists:
             return "MAY STILL EXIST" + (f" {claimed('recorded as lost')}" if share.lost_at else "")
         copied = any((remnant.party, remnant.gid) == (party, old.gid) for remnant in self.standing)
-        return f"erased {when(share.ended_at)}" + (", but A COPY MAY EXIST" if copied else "")
+        ended = "restored copy erased, original stated as destroyed" if share.doubt == "restored" else "erased"
+        return f"{ended} {when(share.ended_at)}" + (", but A COPY MAY EXIST" if copied else "")
 
 
 def _part(attempt: VerifiedAttempt, party: bytes) -> str:
@@ -183,7 +210,7 @@ def _part(attempt: VerifiedAttempt, party: bytes) -> str:
     return ", ".join(words)
 
 
-def _decisions(attempt: VerifiedAttempt, party: bytes) -> str:
+def _decisions(attempt: VerifiedAttempt, party: bytes, *, is_unsigned: bool) -> str:
     stated, joins = attempt.parties[party], party not in attempt.statement.old.identities
     if stated.decisions:
         return "; ".join(
@@ -193,6 +220,8 @@ def _decisions(attempt: VerifiedAttempt, party: bytes) -> str:
         return "signed that it made no decision about a move or deletion"
     if stated.has_bad_outcome:
         return "FORGED OUTCOME"
+    if is_unsigned:
+        return "NOT SIGNED BY ITS VERTEX"
     if any(outcomes.belongs_in(receipt.kind, joins=joins) for receipt in stated.receipts):
         return "signed no outcome, like all releases up to 0.2.0"
     return "no outcome has arrived"
@@ -209,4 +238,5 @@ def _since(remnant: Remnant) -> str:
 
 def _basis(remnant: Remnant) -> str:
     basis = claimed("the writer's ledger") if remnant.is_claimed else "its holder has signed no destruction"
+    basis = _DOUBTS[remnant.doubt] if remnant.doubt else basis
     return f"{basis} {claimed(f'recorded as lost {when(remnant.lost_at)}')}" if remnant.lost_at else basis

@@ -96,7 +96,8 @@ class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
 class ReshareLine(_Line, frozen=True, tag="reshare"):
     """An attempt. It has no `preimage` and no receipts if the writer has not seen the end of its dealing.
 
-    `decisions` has, by party, the records whose hashes are in that party's outcomes.
+    `decisions` has, by party, the records whose hashes are in that party's outcomes. `unsigned` are the parties
+    about whose receipts the writer has raised the alarm `unsigned_receipt`, even if its operators have ended it.
     """
 
     public_key: Hex
@@ -107,6 +108,7 @@ class ReshareLine(_Line, frozen=True, tag="reshare"):
     receipts: list[Hex]
     decisions: dict[Id, list[DecisionRecord]] = {}
     unsigned_decisions: list[DecisionRecord] = []
+    unsigned: list[Id] = []
 
     @property
     def is_given_up(self) -> bool:

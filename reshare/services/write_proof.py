@@ -21,11 +21,11 @@ from keys.receipts.signed import parse_unverified
 from keys.selectors import public_key_hex
 from keys.shares.generations import later_keys
 from keys.shares.kits import certificates_of
-from mpc.identity import encode_keygen_id
+from mpc.identity import decode_keygen_id, encode_keygen_id
 from reshare.engine.queries import decisions_about_each
 from reshare.evidence.preimages import verified_statement
 from reshare.ledger.entries import GenerationEvidence
-from reshare.models import Move, MovedKey, Reshare
+from reshare.models import Move, MovedKey, Reshare, SharingOrder
 from reshare.orders.kits import header_in
 from reshare.proofs import lines
 from reshare.proofs.evidence import PartyStatements
@@ -178,11 +178,17 @@ def _reshares(rows: Sequence[Reshare]) -> Iterator[ReshareLine]:
     receipts = Receipt.objects.filter(subject__in=[row.rid for row in rows]).order_by("id")
     for rid, encoded in receipts.values_list("subject", "encoded"):
         stored[bytes(rid).hex()].append(bytes(encoded))
+    accepted = defaultdict[bytes, set[str]](set)
+    for order in SharingOrder.objects.filter(gid__in=[row.gid for row in rows], kind=SharingOrder.Kind.AGREE):
+        accepted[bytes(order.gid)].update(order.about.get("unsigned", ()))
     for row, records in zip(rows, decisions_about_each([row.id for row in rows]) if rows else (), strict=True):
-        yield _reshare(row, preimages.get(bytes(row.digest or b"")), stored[row.attempt], records)
+        unsigned = accepted[_gid(row)].union(row.unsigned if row.identity_id else ())
+        yield _reshare(row, preimages.get(bytes(row.digest or b"")), stored[row.attempt], records, unsigned)
 
 
-def _reshare(row: Reshare, preimage: bytes | None, stored: list[bytes], records: list[DecisionRecord]) -> ReshareLine:
+def _reshare(
+    row: Reshare, preimage: bytes | None, stored: list[bytes], records: list[DecisionRecord], unsigned: Collection[str]
+) -> ReshareLine:
     party = bytes(row.identity.public) if row.identity_id else b""  # this vertex had none in an inherited attempt
     own, kept = PartyStatements(), []
     for encoded in stored:
@@ -200,6 +206,7 @@ def _reshare(row: Reshare, preimage: bytes | None, stored: list[bytes], records:
         receipts=kept,
         decisions={party.hex(): signed} if signed else {},
         unsigned_decisions=[record for record in records if record not in signed and record.about == "deletion"],
+        unsigned=sorted(decode_keygen_id(flagged).hex() for flagged in unsigned),
     )
 
 

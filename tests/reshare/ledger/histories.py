@@ -4,38 +4,75 @@ import random
 from contextlib import suppress
 from dataclasses import dataclass, field
 
+from audit.losses import SHARES
+from audit.services import OperatorAnswer
 from keys.exports.backup import parse_content
 from keys.kits.backup_container import Container
 from keys.models import KeyShare
+from keys.receipts import signed
 from keys.shares.storage import share_open
 from keystore import keystore
+from mpc.ed25519 import ED25519
+from mpc.identity import Identity
+from mpc.sharing import lagrange
+from reshare.engine.executor import advance
+from reshare.evidence.preimages import stored_preimage
 from reshare.ledger.decisions import DESTROYED, HOLDER
+from reshare.ledger.entries import LedgerEntry
+from reshare.ledger.intake import take
 from reshare.ledger.losses import LOST
 from reshare.models import Reshare
+from reshare.orders import attempt_orders
 from reshare.services.receive_receipts import bundle_of, receive
-from tests.decided import abort, confirm, decide
+from tests.decided import confirm, decide
 from tests.reshare.ledger.sites import NAMES
 from vertex.errors import ApiError
 
 WEIGHTS = {"back_up": 4, "destroy_backups": 1, "copy_database": 2, "restore_database": 3, "restore_share": 3}
 WEIGHTS |= {"move": 4, "refresh": 1, "abort": 2, "delete_and_leave": 2, "leave_open": 4, "vote": 8}
 WEIGHTS |= {"lose_vertex": 2, "record_lost": 3, "replace_card": 2, "come_back": 1, "write_letters": 1}
+WEIGHTS |= {"outvote": 3, "forge_erasure": 8, "destroy_originals": 2}
+CONFIRMED, REJECTED = "confirmed", "rejected"
 
 
 def share_in(backup):
     return parse_content(Container.parse(backup).body)[1]
 
 
+def gives_the_key(shares):
+    """Return whether interpolating these shares of one generation gives the private key."""
+    values = {share.x: ED25519.decode_scalar(share.secret.reveal()) for share in shares}
+    secret = sum(lagrange(ED25519, x, values) * value for x, value in values.items()) % ED25519.order
+    return ED25519.base_mul(secret).to_bytes() == shares[0].public_key
+
+
 @dataclass
 class Attempt:
-    """A reshare whose new shares are stored. `votes` has each voter's function."""
+    """A reshare whose new shares are stored, and what the old holders' operators have really done about it.
+
+    `votes` has CONFIRMED or REJECTED by vertex, and lacks those whose operators did nothing. `reasons` has the reason
+    for each rejection. `old` has each old holder's party. `outcome` is "open", "complete" or "aborted".
+    """
 
     new: str
     threshold: int
     rid: bytes = field(repr=False)
     gid: bytes = field(repr=False)
     in_room: set
+    old: dict = field(repr=False)
+    old_gid: bytes = field(repr=False)
     votes: dict = field(default_factory=dict)
+    reasons: dict = field(default_factory=dict, repr=False)
+    outcome: str = "open"
+
+
+@dataclass
+class Forgery:
+    """A DELETED that a backup's reader has signed for `victim`. `witnesses` have seen the victim's vertex sign."""
+
+    attempt: Attempt
+    victim: str
+    witnesses: set
 
 
 class History:
@@ -45,8 +82,10 @@ class History:
         self.sites, self.random = sites, random.Random(seed)
         self.backups, self.copies = {}, {}  # the text of each backup by (party, gid), and the copies of databases
         self.disks = []  # the shares in the keystores of replaced vertices, which could be found
-        self.open = None
+        self.open, self.attempts, self.forgeries = None, [], []
+        self.read = {}  # by party, the identity keys that somebody has read in backups
         sites.generate("abc", 2)
+        self.storers = {sites.at("a").share.gid: set("abc")}  # the vertices that have each generation's STORED receipts
 
     @property
     def present(self):
@@ -73,19 +112,59 @@ class History:
         self.sites.become(name)
         return name in self.open.in_room or Reshare.objects.filter(new_gid=self.open.gid).exists()
 
+    def hidden_from(self, name):
+        """Return the generation and party of each forged erasure that a vertex can't tell from one of 0.2.0."""
+        return {(x.attempt.old_gid, x.attempt.old[x.victim]) for x in self.forgeries if name not in x.witnesses}
+
+    def _forget(self, name):
+        for names in (*self.storers.values(), *(forgery.witnesses for forgery in self.forgeries)):
+            names.discard(name)
+
     def back_up(self, name=None):
         if self.open:
             return False
         share = share_in(text := self.sites.back_up(name or self.holder()))
         self.backups[share.identity, share.gid] = text
+        self.read[share.identity] = Identity(parse_content(Container.parse(text).body)[0].identity)
         return True
 
     def destroy_backups(self, names=None):
         for name in names or self.holder():
             self.sites.become(name)
-            for row in DESTROYED.candidates():
+            for row in DESTROYED.candidates().exclude(kind__in=SHARES):
                 self.backups.pop((row.party, row.gid), None)
                 self.sites.state_destroyed(name, row)
+
+    def destroy_originals(self):
+        """Let the operators of restored vertices find the shares in their earlier keystores, and destroy them."""
+        before = len(self.disks)
+        for name in sorted(set(NAMES) - self.sites.down):
+            self.sites.become(name)
+            for row in DESTROYED.candidates().filter(kind__in=SHARES):
+                self.disks = [share for share in self.disks if (share.identity, share.gid) != (row.party, row.gid)]
+                self.sites.state_destroyed(name, row)
+        return len(self.disks) < before
+
+    def forge_erasure(self):
+        """Let a backup's reader tell the holders that a leaver, which is down, has erased its share."""
+        for attempt in (attempt for attempt in self.attempts if attempt.outcome == "complete"):
+            witnesses = self.storers[attempt.old_gid] & attempt.in_room & set(self.present)
+            forged = {forgery.victim for forgery in self.forgeries if forgery.attempt is attempt}
+            for victim in sorted(self.sites.down & attempt.old.keys() - forged):
+                has_share = any(share.gid == attempt.old_gid for share in self.shares_at(victim))
+                if witnesses and has_share and attempt.old[victim] in self.read:
+                    return self._send(Forgery(attempt, victim, witnesses))
+        return False
+
+    def _send(self, forgery):
+        self.forgeries.append(forgery)
+        for name in sorted(forgery.witnesses):
+            self.sites.become(name)
+            row = Reshare.objects.filter(rid=forgery.attempt.rid).latest("created_at")
+            about = {"subject": row.rid, "gid": row.gid, "k": row.k, "digest": row.digest}
+            receipt = signed.issue(self.read[forgery.attempt.old[forgery.victim]], kind=signed.DELETED, **about)
+            take([LedgerEntry(row.gid, stored_preimage(row.rid), [receipt])], actor="admin")
+            advance(row.identity.public, row.gid)
 
     def _destroy_backup(self, name):
         """Destroy the backup of a present share, because operators state that when they confirm its deletion."""
@@ -101,17 +180,20 @@ class History:
             return False
         name = self.random.choice(names)
         self.sites.restore_database(name, self.copies[name])
+        self._forget(name)
         if self.open:
             self.open.in_room.discard(name)
         return self.sites.write_letters()
 
-    def restore_share(self):
-        """Replace a holder by a new vertex with another card, which gets the share from its backup."""
-        party = self.sites.at(self.random.choice(self.sites.holders))
+    def restore_share(self, name=None):
+        """Replace a holder by a new vertex with another card, which restores its backup. The old keystore remains."""
+        party = self.sites.at(name or self.random.choice(self.sites.holders))
         if self.open or (backup := self.backups.get((party.identity, party.share.gid))) is None:
             return False
         if Reshare.objects.filter(gid=party.share.gid).exists():
             return False  # its forgotten votes would suspend it in the next reshare (lifecycle.md, step 8)
+        self.disks += self.shares_at(party.name)
+        self._forget(party.name)
         self.sites.down.discard(party.name)
         self.sites.restore_share(party.name, backup)
         self.copies.clear()  # they have the old card
@@ -125,9 +207,9 @@ class History:
             return False  # the new quorum might be unable to go on
         return self.sites.down.add(name)
 
-    def record_lost(self):
+    def record_lost(self, at=None):
         """Let a holder record a vertex that is down as lost, or else any one holding."""
-        self.sites.become(self.holder())
+        self.sites.become(at or self.holder())
         subjects = [f"{HOLDER}{name}" for name in sorted(self.sites.down)]
         for subject in [*subjects, *LOST.candidates().order_by("since").values_list("id", flat=True)[:1]]:
             with suppress(ApiError):  # it has nothing that is not recorded yet
@@ -140,6 +222,7 @@ class History:
             return False
         name = self.random.choice(sorted(set(NAMES) - set(self.sites.holders)))
         self.disks += self.shares_at(name)
+        self._forget(name)
         self.sites.install(name)
         self.sites.down.discard(name)
         return self.copies.clear()
@@ -147,6 +230,11 @@ class History:
     def come_back(self):
         self.sites.down.clear()
         self.sites.write_letters()
+        for forgery in self.forgeries:  # a victim suspends its share, and erases it once its operators agree
+            self.sites.become(forgery.victim)
+            for row in Reshare.objects.filter(rid=forgery.attempt.rid, alarms__contains=["restored"]):
+                assert decide("agree", row.id, "admin")
+                advance(row.identity.public, row.gid)
         if self.open:
             self.sites.run()
 
@@ -167,11 +255,16 @@ class History:
         for joiner in set(new) - set(sites.holders):
             self.copies.pop(joiner, None)  # it lacks the new party's identity key
         threshold = threshold or choose.choice([2, 2, len(new)])
-        rows = sites.deal(new, threshold)
-        sites.become(new[0])
-        row = Reshare.objects.get(id=rows[new[0]])
-        self.open = Attempt(new, threshold, bytes(row.rid), bytes(row.new_gid), set(rows))
+        self.open = self._record(sites.deal(new, threshold), new, threshold)
         return True
+
+    def _record(self, rows, new, threshold):
+        self.sites.become(new[0])
+        row = Reshare.objects.get(id=rows[new[0]])
+        old = {self.sites.owners[party]: party for party in map(bytes.fromhex, row.old_parties)}
+        self.attempts.append(Attempt(new, threshold, row.rid, row.new_gid, set(rows), old, row.gid))
+        self.storers[row.new_gid] = set(rows)
+        return self.attempts[-1]
 
     def vote(self, how=None, name=None):
         """Let one more holder vote. A vote can split, and then the attempt stays open."""
@@ -179,20 +272,26 @@ class History:
         if not attempt or not (voters := [x for x in self.present if x not in attempt.votes]):
             return False
         name = name or self.random.choice(voters)
-        attempt.votes[name] = how = how or self.random.choice([confirm, confirm, abort])
-        if how is confirm:
+        attempt.votes[name] = how = how or self.random.choice([CONFIRMED, CONFIRMED, REJECTED])
+        if how == CONFIRMED:
             self._destroy_backup(name)
         self._carry(attempt)
         sites.become(name)
-        how(Reshare.objects.get(rid=attempt.rid))
+        row = Reshare.objects.get(rid=attempt.rid)
+        if how == CONFIRMED:
+            confirm(row)
+        else:
+            attempt.reasons[name] = f"{name} has no ticket for change {len(self.attempts)}"
+            attempt_orders.abort(row=row, answer=OperatorAnswer("admin", attempt.reasons[name]))
         sites.run()
         self._carry(attempt)
         cast = list(attempt.votes.values())
-        if cast.count(confirm) > len(sites.holders) - sites.threshold:
+        if cast.count(CONFIRMED) > len(sites.holders) - sites.threshold:
+            attempt.outcome = "complete"
             sites.holders, sites.threshold, self.open = attempt.new, attempt.threshold, None
             assert {name: sites.at(name).state for name in self.present} == dict.fromkeys(self.present, "active")
-        elif cast.count(abort) >= sites.threshold:
-            self.open = None
+        elif cast.count(REJECTED) >= sites.threshold:
+            attempt.outcome, self.open = "aborted", None
         return True
 
     def _carry(self, attempt):
@@ -218,14 +317,25 @@ class History:
         return True
 
     def move(self):
-        return self._decide(confirm)
+        return self._decide(CONFIRMED)
+
+    def outvote(self):
+        """Let one holder reject a change that the others then complete."""
+        sites = self.sites
+        if sites.down or not self.leave_open("".join(sorted(self.random.sample(NAMES, 3))), 2):
+            return False
+        self.vote(REJECTED)
+        while self.vote(CONFIRMED):
+            pass
+        assert self.attempts[-1].outcome == "complete"
+        return True
 
     def refresh(self):
         sites = self.sites
-        return sites.down.isdisjoint(sites.holders) and self._decide(confirm, sites.holders, sites.threshold)
+        return sites.down.isdisjoint(sites.holders) and self._decide(CONFIRMED, sites.holders, sites.threshold)
 
     def abort(self):
-        if self._decide(abort) is False:
+        if self._decide(REJECTED) is False:
             return False
         if self.random.random() < 0.5:
             self.sites.down |= set(NAMES) - set(self.sites.holders)
@@ -241,6 +351,8 @@ class History:
         sites.delete_share(leaver)
         sites.holders = "".join(sorted([voter, other]))
         rows = sites.deal(sites.holders)
+        attempt = self._record(rows, sites.holders, 2)
+        attempt.votes[voter], attempt.outcome = CONFIRMED, "complete"
         self._destroy_backup(voter)
         rid = Reshare.objects.get(id=rows[voter]).rid
         for name in (leaver, voter):

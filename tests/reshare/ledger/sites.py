@@ -11,8 +11,10 @@ import psycopg
 import pytest
 from django.apps import apps
 from django.conf import settings
+from django.contrib.auth import get_user_model
 from django.db import connection, transaction
 from django.db.models.functions import Now
+from django.test import Client
 
 from audit.holdings import exposures
 from audit.models import Event, Holding
@@ -264,6 +266,15 @@ class Sites:
         self.become(name)
         operator_ensure(entry=OperatorEntry(username=group, password=PASSWORD, groups=[group]), actor="system")
         return client_of(group)
+
+    def visitor(self, name):
+        """Return a browser that may read all pages. It signs in again each time, because databases get replaced."""
+        self.become(name)
+        if (user := get_user_model().objects.filter(username="auditor").first()) is None:
+            return self.console(name, "auditor")
+        browser = Client()
+        browser.force_login(user)
+        return browser
 
     def back_up(self, name):
         return export(self.vertex, self.at(name))["key_share"]

@@ -16,6 +16,7 @@ from audit.models import Holding
 from keys.exports.backup import parse_content
 from keys.kits.backup_container import Container
 from keys.receipts import receipts, vertex_signatures
+from keys.receipts.signers import signer_of
 from keys.shares import copies
 from keystore import keystore
 from mpc.identity import Identity, encode_keygen_id
@@ -114,13 +115,13 @@ def test_forged_erasure_of_a_later_share_is_disputed_until_the_share_is_erased(s
     assert sites.at("a").share.suspended
     assert (Reshare.objects.get(id=rows["a"]).state, is_settled(sites, "a")) == ("complete", False)
     assert alarms(sites, "a") == {"restored", "unsigned_receipt", "disputed"}
-    assert (sites.ledgers("a"), sites.ledgers("bd")) == (["a restored", "a share"], ["a restored"])
+    assert sites.ledgers("abd") == ["a restored", "a share"]
     assert [alarms(sites, name) for name in "bd"] == [{"unsigned_receipt", "disputed"}] * 2
 
     reader.gid = sites.at("a").share.gid
     reader.declare("ab", kind="restored", destroyed_at=2)
     sites.write_letters()
-    assert sites.ledgers("bd") == ["a restored"], "a disputes that too"
+    assert sites.ledgers("bd") == ["a restored", "a share"], "a disputes that too"
 
     sites.become("a")
     assert decide("agree", rows["a"], "admin")
@@ -150,7 +151,7 @@ def test_signature_of_a_vertex_fits_only_its_own_receipt(sites):
     sites.vote(rows, "a")
     sites.become("b")
     [vote] = [each for _, each in receipts.find(Reshare.objects.get().rid) if each.kind == "CONFIRMED"]
-    assert vertex_signatures.signer_of(vote) is not None
+    assert signer_of(vote) is not None
     reader.sign("b", "DELETED", **vote.body)
     assert alarms(sites, "b") == {"unsigned_receipt"}
 

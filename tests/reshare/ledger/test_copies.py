@@ -49,10 +49,10 @@ def test_backup_of_a_restored_share_and_an_absent_share_are_an_old_quorum(sites)
     [[warning]] = warnings_about([("deletion", str(deletion.id), deletion.statement)]).values()
     assert warning.text == (
         "An old quorum could go on signing. 3 old shares could remain, and signing takes 2: "
-        "a has a backup; b has a backup; c has not answered yet."
+        "a was restored from a backup, and its old keystore may exist; b has a backup; c has not answered yet."
     )
     sites.vote(rows, "abd")
-    assert sites.ledgers("abd") == ["c share"], "the operators of a and b have stated the destruction"
+    assert sites.ledgers("abd") == ["a share", "c share"], "the backups are destroyed, but not the original of a"
 
 
 def test_backups_of_parties_that_did_not_vote_count_after_a_clean_reshare(sites):

@@ -54,6 +54,7 @@ def test_recovery_ends_with_a_lost_share_and_needs_the_old_card(sites, run):
     keep_card(old_peer, replaced_by=parse_card(sites.cards["b"].card("b")))
     sites.down = {"d"}
     sites.reshare("ab", confirming="ab")
+    sites.state_destroyed("b", sites.holding("b", "b", "share"))
     sites.back_up("a")
     sites.write_letters(1)
     assert run(proof_at(sites, "a"), [*cards, old_card])[0] == 1

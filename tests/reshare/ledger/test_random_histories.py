@@ -1,30 +1,21 @@
-"""Random histories of one key. After each step, the ledgers, the verifier and the real bytes of the shares agree."""
+"""Random histories of one key. After each step, ledgers, verifier, pages and the real bytes of the shares agree."""
 
 from collections import defaultdict
 
 import pytest
 
 from audit.holdings import old_quorums
-from mpc.ed25519 import ED25519
 from mpc.identity import encode_keygen_id
-from mpc.sharing import lagrange
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.reading import read
 from reshare.proofs.report import report_of
-from tests.decided import abort, confirm
-from tests.reshare.ledger.histories import WEIGHTS, History, share_in
+from tests.reshare.ledger.histories import CONFIRMED, REJECTED, WEIGHTS, History, gives_the_key, share_in
+from tests.reshare.ledger.pages import CHECKS, Visit
 from tests.reshare.ledger.sites import NAMES
 
 pytestmark = pytest.mark.check
-STEPS = 8
-IN_CI = (2, 5)
-
-
-def gives_the_key(shares):
-    """Return whether interpolating these shares of one generation gives the private key."""
-    values = {share.x: ED25519.decode_scalar(share.secret.reveal()) for share in shares}
-    secret = sum(lagrange(ED25519, x, values) * value for x, value in values.items()) % ED25519.order
-    return ED25519.base_mul(secret).to_bytes() == shares[0].public_key
+# The seed and the number of random steps. CI runs the beginnings `lost_original` and `forged_erasure`.
+RUNS = [(5, 2), (6, 2), *(pytest.param(seed, 8, marks=pytest.mark.long) for seed in range(60))]
 
 
 def places(shares):
@@ -66,11 +57,20 @@ class Auditor:
         joiners = set(history.open.new if history.open else "") - set(self.sites.holders) - self.sites.down
         for name in (*history.present, *sorted(joiners)):
             ledger = self.get(name, "/keys/{}/ledger")
-            knowable = {} if name in joiners else dict(real)  # a joiner learns of them only with the key
+            report = self.get(name, "/report?key_id={}")
+            knowable = {} if name in joiners else self.knowable(name, real)  # a joiner learns of them only with the key
             if waiting and history.knows_attempt(name):
                 knowable |= waiting
             self.check_ledger(name, ledger, knowable)
-            self.check_verifier(name, ledger, knowable)
+            self.check_verifier(name, ledger, report, knowable)
+            visit = Visit(history, name, self.sites.visitor(name), knowable, ledger, report)
+            for check in CHECKS:
+                check(visit)
+
+    def knowable(self, name, real):
+        hidden = self.history.hidden_from(name)
+        found = {gid: [x for x in shares if (gid, x.identity) not in hidden] for gid, shares in real.items()}
+        return {gid: shares for gid, shares in found.items() if shares}
 
     def check_ledger(self, name, ledger, real):
         waiting = real.keys() & {self.history.open.gid} if self.history.open else set()
@@ -88,11 +88,13 @@ class Auditor:
         alarming = (each for each in generations.values() if each["state"] in ("old", "parked"))
         assert ledger["old_quorum"] == any(each["parties"] >= each["threshold"] for each in alarming), name
 
-    def check_verifier(self, name, ledger, real):
-        evidence = read(self.get(name, "/report?key_id={}")["proof"])
+    def check_verifier(self, name, ledger, report, real):
+        evidence = read(report["proof"])
         [key] = evidence.keys.values()
         found = {(each.gid.hex(), encode_keygen_id(each.party)) for each in KeyReport(key, {}).standing}
-        assert found == listed_in(ledger), name
+        # The verifier also finds a forgery by the signatures in a reshare that this vertex has only inherited.
+        forged = {(gid.hex(), encode_keygen_id(party)) for gid, party in self.history.hidden_from(name)}
+        assert found - forged <= listed_in(ledger) <= found, name
         assert not (real and report_of(evidence, {}).is_settled), name
 
 
@@ -105,29 +107,55 @@ def old_backups(history):
 def aborted(history):
     history.leave_open("abd", 2)
     for name in "ab":
-        history.vote(abort, name)
+        history.vote(REJECTED, name)
 
 
 def split_vote(history):
     history.sites.down.add("c")
     history.record_lost()
     history.leave_open("bd", 2)
-    history.vote(confirm, "a")
-    history.vote(abort, "b")
+    history.vote(CONFIRMED, "a")
+    history.vote(REJECTED, "b")
+
+
+def move_without(history, absent, new):
+    history.sites.down.add(absent)
+    history.leave_open(new, 2)
+    while history.vote(CONFIRMED):
+        pass
+
+
+def lost_original(history):
+    history.back_up("b")
+    history.write_letters()
+    for name in "bc":
+        history.sites.down.add(name)
+        history.record_lost("a")
+    history.restore_share("b")
+    move_without(history, "c", "abd")
+
+
+def forged_erasure(history):
+    history.back_up("a")
+    history.destroy_backups("a")
+    history.refresh()
+    move_without(history, "a", "bc")
+    assert history.forge_erasure() is not False
 
 
 # Chance alone rarely leaves a second quorum. Each beginning has the states in which it leaves one.
 BEGINNINGS = [(old_backups, {"old"}), (aborted, {"parked"}), (split_vote, {"waiting"}), *[(lambda _: None, set())] * 2]
+BEGINNINGS += [(lost_original, {"old"}), (forged_erasure, set()), (History.outvote, set())]
 
 
-@pytest.mark.parametrize("seed", [pytest.param(x, marks=() if x in IN_CI else pytest.mark.long) for x in range(60)])
-def test_ledger_and_verifier_list_every_share_that_still_exists(sites, admin, seed):
+@pytest.mark.parametrize(("seed", "length"), RUNS)
+def test_ledger_and_verifier_list_every_share_that_still_exists(sites, admin, seed, length):
     history, steps = History(sites, seed), []
     auditor, (begin, quorums) = Auditor(history, admin), BEGINNINGS[seed % len(BEGINNINGS)]
     begin(history)
     auditor.check()
     assert auditor.quorums == quorums
-    while len(steps) < STEPS:
+    while len(steps) < length:
         [step] = history.random.choices(list(WEIGHTS), list(WEIGHTS.values()))
         if getattr(history, step)() is not False:
             print(step, sites.holders, sites.threshold, sorted(sites.down), history.open)
@@ -138,6 +166,7 @@ def test_ledger_and_verifier_list_every_share_that_still_exists(sites, admin, se
         auditor.check()
     history.refresh()
     history.destroy_backups(NAMES)
+    history.destroy_originals()
     sites.write_letters()
     auditor.check()
     if not {"restore_share", "replace_card"} & set(steps):  # a replaced vertex can't sign the end of what it held

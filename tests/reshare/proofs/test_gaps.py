@@ -1,7 +1,8 @@
 """Tests of proofs from which reshares were removed, with a stored proof of a key's three reshares.
 
 In the first, d has replaced c, which has destroyed its backup. The second is a refresh. Then b was restored at a new
-vertex, and the third has removed the lost d. The present share of a has a backup.
+vertex, and the third has removed the lost d. The original of b is stated as destroyed. The present share of a has a
+backup.
 """
 
 import json

@@ -20,8 +20,8 @@ from tests.saved import saved_forms
 STORED = Path(__file__).parents[1] / "stored"
 PROOF, CARDS = (STORED / "moves-2.jsonl").read_text(), (STORED / "cards-2.txt").read_text()
 LINES, EACH_CARD = PROOF.splitlines(keepends=True), CARDS.split()
-RECOVERED = (STORED / "moves-2-recovered.jsonl").read_text()  # `test_gaps` describes it
-*PRESENT_CARDS, OLD_CARD = (STORED / "cards-2-recovered.txt").read_text().split()
+RECOVERED = (STORED / "moves-2-original-destroyed.jsonl").read_text()  # `test_gaps` describes it
+*PRESENT_CARDS, OLD_CARD = (STORED / "cards-2-original-destroyed.txt").read_text().split()
 PUBLIC_KEY = json.loads(LINES[1])["public_key"]
 
 

@@ -134,7 +134,6 @@ def move(reader, truth):
         check_restored(truth, "New shares wait for the old holders to confirm. Any 2 of them give the key.")
         with reader.part("Destroy the old backups"):
             reader.type(2, meanwhile=lambda: None)
-            truth.disks -= truth.backup  # what remains of b's old keystore
             reader.type()
 
     with reader.part("Move the keys"):
@@ -143,6 +142,16 @@ def move(reader, truth):
         signature = bytes.fromhex(reader.type().split()[-1])
         assert PublicKey(bytes.fromhex(reader.variables["KEY"])).verify(signature, b"hello")
         reader.type()
+
+
+def destroy_old_keystore(reader, truth):
+    truth.check("abd", "An old quorum could still sign", never=[TOO_LITTLE])
+    truth.disks -= truth.backup
+    b = reader.cluster.people("b")
+    [old] = b.call(f"GET /keys/{reader.variables['KEY']}/ledger")["generations"]
+    [original] = [holding for holding in old["holdings"] if holding["here"]]
+    b.call(f"POST /ledger/{original['holding_id']}/destroyed", {})
+    reader.cluster.approve_all()
     survives = "By its shares, this key survives the loss of 1 of its 3 vertices. Losing 2 vertices loses the funds"
     truth.check("abd", survives, TOO_LITTLE, "lost with its vertex", never=["Backups can restore", "enough to sign"])
 
@@ -171,6 +180,7 @@ def test_key_outlives_two_lost_vertices_and_a_rejected_move_and_the_pages_are_tr
         cluster.accept_cards("bd", "da", "db")
     have_move_rejected(reader, truth)
     move(reader, truth)
+    destroy_old_keystore(reader, truth)
     show_an_auditor(reader, card_of_c)
     for name in "abd":
         overview = cluster.people(name).approver

@@ -1,0 +1,47 @@
+"""The receipts in a proof that lack the signature of their party's vertex, although that vertex has signed before."""
+
+from keys.receipts.signed import DELETED, STORED, Receipt
+from keys.receipts.signers import first_signers, signer_of
+from reshare.proofs import outcomes
+from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
+
+
+class Signers:
+    """The vertices that must sign each attempt's receipts.
+
+    Only earlier signatures count, so that an upgrade looks like no forgery. The order follows from the signed
+    generations, because the file's times are only claimed.
+    """
+
+    def __init__(self, key: KeyEvidence) -> None:
+        self._making = {attempt.statement.gid_new: attempt for attempt in key.completed}
+        self.vertices = key.vertices()
+
+    def expected(self, attempt: VerifiedAttempt, party: bytes) -> str | None:
+        """Return the digits of the vertex that stored the party's old share, or else first signed in this attempt."""
+        making, stated = self._making.get(attempt.statement.old.gid), attempt.parties[party]
+        stored = making.parties[party].signed(STORED) if making and party in making.parties else []
+        first = stated.signed(STORED) or [receipt for receipt in stated.receipts if receipt.kind != DELETED]
+        return (first_signers(first) | first_signers(stored)).get(party)
+
+    def is_unsigned(self, attempt: VerifiedAttempt, receipt: Receipt) -> bool:
+        """Return whether a receipt may be forged. A new vertex with an outcome is checked against the cards instead."""
+        party = receipt.party
+        expected, signer = self.expected(attempt, party), signer_of(receipt)
+        if expected is not None:
+            return signer != expected and signer not in self.vertices[party]
+        needs_outcome = outcomes.belongs_in(receipt.kind, joins=party not in attempt.statement.old.identities)
+        return needs_outcome and outcomes.FIELD not in receipt.body and self._has_earlier_outcome(attempt, receipt)
+
+    def _has_earlier_outcome(self, attempt: VerifiedAttempt, receipt: Receipt) -> bool:
+        """Release 0.3.0 signs outcomes, but no receipts."""
+        stated = attempt.parties[receipt.party]
+        votes = [vote for vote in stated.receipts if vote.kind != DELETED]
+        if receipt.kind == DELETED and any(outcomes.FIELD in vote.body for vote in votes):
+            return True
+        unseen = dict(self._making)
+        while (earlier := unseen.pop(attempt.statement.old.gid, None)) and receipt.party in earlier.parties:
+            if earlier.parties[receipt.party].vertices:
+                return True
+            attempt = earlier
+        return False

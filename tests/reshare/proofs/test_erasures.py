@@ -1,0 +1,54 @@
+"""Tests of DELETED receipts that prove no erasure, in proofs whose writer's ledger has accepted them."""
+
+import pytest
+
+from keys.receipts import vertex_signatures
+from tests.mpc.simulator import identity
+from tests.reshare.proofs.made import VERTICES, Made, verdict_on
+from tests.reshare.proofs.test_verifier import STORED, run
+
+__all__ = ["run"]
+# The proof, its cards, the exit status, and words of the report. The commit in a file's name has written it.
+RELEASED = [
+    ("moves-828711d7", "cards-828711d7", 0, "all their old shares are erased"),
+    ("moves-828711d7-forged", "cards-828711d7", 1, "in the name of a MAY BE FORGED"),
+    ("moves-828711d7-restored", "cards-828711d7-restored", 1, "may exist to sign"),
+    ("moves-2-recovered", "cards-2-recovered", 1, "at b: only a copy that was restored from a backup is erased"),
+]
+
+
+@pytest.mark.parametrize(("proof", "cards", "status", "words"), RELEASED)
+def test_released_proof_verifies_with_a_true_verdict(run, proof, cards, status, words):
+    code, printed = run((STORED / f"{proof}.jsonl").read_text(), [(STORED / f"{cards}.txt").read_text()])
+    assert (code, words in printed, "What signatures prove" in printed) == (status, True, True), printed
+    assert "0.2.0" not in printed
+
+
+def receipt_of_c(made, kind, outcome, signer):
+    about = {"subject": made.about.rid, "gid": made.about.old.gid, "k": 1, "digest": made.about.digest}
+    body = {"outcome": made.outcome("c", outcome)} if outcome else {}
+    return vertex_signatures.issue(identity("c"), VERTICES.get(signer), kind=kind, **about, body=body)
+
+
+# The vertices that sign the outcome and the receipt, first of c's vote and then of its DELETED. Then whether it counts.
+SIGNERS = {
+    "both signed": (("c", "c"), ("c", "c"), True),
+    "release 0.3.0": (("c", None), ("c", None), True),
+    "upgraded from 0.2.0": ((None, None), ("c", "c"), True),
+    "upgraded from 0.3.0": (("c", None), ("c", "c"), True),
+    "nothing signed": (("c", "c"), (None, None), False),
+    "no outcome after one of 0.3.0": (("c", None), (None, None), False),
+    "outcome copied from the vote": (("c", "c"), ("c", None), False),
+    "outcome copied, and signed by a stranger": (("c", "c"), ("c", "x"), False),
+    "signed by another company": (("c", "c"), ("a", "a"), False),
+}
+
+
+@pytest.mark.parametrize("case", SIGNERS)
+def test_vertex_that_has_signed_the_vote_must_sign_the_erasure(case):
+    made, (vote, deletion, counts) = Made(), SIGNERS[case]
+    receipts = receipt_of_c(made, "ABORTED", *vote), receipt_of_c(made, "DELETED", *deletion)
+    for ordered in (receipts, receipts[::-1]):
+        settled, text = verdict_on(made.proof(*ordered, erased="ab"))
+        assert (settled, "has not signed the erasure" in text) == (counts, not counts), text
+        assert not (counts and "FORGED" in text), text
