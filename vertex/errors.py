@@ -178,7 +178,9 @@ def _sentences(detail: Any, path: str = "") -> Iterator[str]:
 
 
 def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
-    """Answer a request for an unknown path (Django's handler404). Redirect `/` and `/console` to the console."""
+    """Answer a request for an unknown path (Django's handler404). Redirect the console's likely addresses to it."""
+    if request.path in ("/admin", "/admin/") and request.method in ("GET", "HEAD"):
+        return HttpResponseRedirect(CONSOLE)
     if request.path == "/" and "text/html" in request.headers.get("Accept", ""):
         return HttpResponseRedirect(CONSOLE)
     if f"{request.path}/" == CONSOLE:

@@ -20,6 +20,8 @@ ROOM = "POST /create-room"
     [
         ("GET /no/such/route", 404, "not_found"),
         ("GET /", 404, "not_found"),
+        ("POST /admin/", 404, "not_found"),
+        ("GET /admin/no-such-route", 404, "not_found"),
         ("GET /rsa/create", 404, "not_found"),
         ("POST /bip340/derive-pubkey", 404, "not_found"),
         ("GET /ECDSA/create", 404, "not_found"),
@@ -42,6 +44,12 @@ def test_only_browsers_are_redirected_from_the_root_to_the_console(client: Clien
     browser = client.get("/", headers={"accept": "text/html,application/xhtml+xml,*/*;q=0.8"})
     assert (browser.status_code, browser["Location"]) == (302, "/console/")
     assert client.get("/", headers={"accept": "*/*"}).status_code == 404
+
+
+@pytest.mark.parametrize("path", ["/admin", "/admin/"])
+def test_usual_address_of_the_django_admin_redirects_to_the_console(client: Client, path: str) -> None:
+    response = client.get(path)
+    assert (response.status_code, response.get("Location")) == (302, "/console/")
 
 
 def test_head_request_creates_nothing(alice: Api) -> None:
