@@ -23,8 +23,11 @@ SOME_PARTY = "this or another party, which did not answer in time"
 def attendance_of(session: ProtocolSession, answered: Collection[bytes], absent: int) -> Attendance:
     """Return the attendance of a room in which `absent` other parties have not answered, as far as this party knows."""
     present = {*answered, _own(session)}
-    needed = set(map(bytes.fromhex, handler_of(session).needed_parties(session))) - present
-    possible = set(map(bytes.fromhex, session.share.parties)) - present - needed
+    named = set(map(bytes.fromhex, handler_of(session).needed_parties(session)))
+    holders = set(map(bytes.fromhex, session.share.parties))
+    needed, possible = named - present, holders - present - named
+    if needed and holders and present - named - holders:  # a needed party may be present under another key's id
+        return Attendance(frozenset(answered), unknown=absent, among=frozenset(needed | possible))
     if len(needed) > absent:  # the room has a party that the call doesn't name
         return Attendance(frozenset(answered), unknown=absent, among=frozenset(needed))
     if len(needed | possible) == absent:

@@ -3,6 +3,7 @@
 from collections.abc import Collection
 from dataclasses import dataclass
 
+from mpc.errors import ParameterMismatch
 from mpc.identity import encode_keygen_id
 from vertex.errors import ApiError
 
@@ -15,6 +16,18 @@ OLD_FORM_EXPLAINED = (
     "`vertex doctor` names the parties that must upgrade"
 )
 TO_ALLOW_OLD_FORM = "To allow the old form, set VERTEX_CORRECTED_ONLY=0 and restart the vertex"
+# The causes of a `CallMismatch`. Older vertices show only these codes (40 characters) to their callers.
+OTHER_ROOM_SIZE = "room_size_differs"
+PARTIES_DO_NOT_FIT = "parties_do_not_fit_room_size"
+KEY_NOT_LISTED = "key_id_not_in_keygen_ids"
+LEAVER_LISTED = "departing_party_in_keygen_ids"
+MISMATCHES_EXPLAINED = {
+    OTHER_ROOM_SIZE: "it states another room_size",
+    PARTIES_DO_NOT_FIT: "the number of parties in its call doesn't fit the room",
+    KEY_NOT_LISTED: "the keygen id of its key_id is not in keygen_ids, and with that id the parties don't fit the room",
+    LEAVER_LISTED: "it lists itself in keygen_ids, but a departing party can't be in the new quorum",
+}
+CORRECT_THE_CALLS = "Check key_id, the keygen ids and room_size at all parties, and retry in a new room"
 
 
 @dataclass(frozen=True)
@@ -35,6 +48,22 @@ class Attendance:
     def is_incomplete(self) -> bool:
         """True if any other party is missing."""
         return bool(self.missing or self.unknown)
+
+
+class CallMismatch(ApiError):
+    """The error for a call that can't join its room as stated. The other parties learn `cause`, and stop waiting."""
+
+    def __init__(self, err_type: str, message: str, cause: str) -> None:
+        super().__init__(err_type, f"{message}. {CORRECT_THE_CALLS}")
+        self.cause = cause
+
+
+class HellosDiffer(ParameterMismatch):
+    """A mismatch between signed hello messages. `groups` says which parties agree with each other."""
+
+    def __init__(self, field: str, groups: str) -> None:
+        super().__init__(field)
+        self.groups = groups
 
 
 class WaitEnded(ApiError):

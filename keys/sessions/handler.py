@@ -11,7 +11,7 @@ from keys.receipts.receipts import Receipt, find
 from keys.sessions.lease import Lease
 from keys.shares.bans import ban_parties
 from mpc.errors import Blame
-from mpc.protocol import Checkpoint, Protocol, Rng
+from mpc.protocol import Checkpoint, Frame, Protocol, Rng
 from vertex.errors import ApiError
 
 
@@ -117,6 +117,12 @@ class ReplayedHandler(SessionHandler):
     #: restores the session's room if the relay has lost it.
     restores_room_for: ClassVar[timedelta] = timedelta(days=1)
 
+    def compare_hellos(self, own: Frame, others: Collection[Frame]) -> None:
+        """Raise ParameterMismatch if these hellos disagree. `others` are unverified, and some may still be to come.
+
+        Only a protocol that rejects the hellos of unexpected parties needs this, because it would keep waiting.
+        """
+
     def expected_receipts(self, session: ProtocolSession) -> dict[bytes, set[str]]:
         """Return the identities (hex) of the parties whose receipts this session expects.
 
@@ -179,6 +185,11 @@ def handler_of(session: ProtocolSession) -> Handler:
 def is_replayed(session: ProtocolSession) -> bool:
     """Return whether a session survives the crash of its worker."""
     return isinstance(handler_of(session), ReplayedHandler)
+
+
+def makes_shares(kind: str) -> bool:
+    """Return whether this kind of session is a key generation, an import or a reshare."""
+    return isinstance(_handlers[kind, ""], ReplayedHandler)
 
 
 def replayed_handler_of(session: ProtocolSession) -> ReplayedHandler:

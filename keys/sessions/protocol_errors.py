@@ -3,7 +3,7 @@
 import re
 
 from keys.sessions.failure_notices import PartyFailed
-from keys.sessions.faults import OldFormRefused, PartyFault, ProvenFault
+from keys.sessions.faults import HellosDiffer, OldFormRefused, PartyFault, ProvenFault
 from keys.sessions.message_log import RolledBack
 from keys.sessions.runner import RefusedInRoom, TimedOut
 from keys.shares.storage import ShareUnusable
@@ -21,6 +21,10 @@ PARAMETER_NAMES = {
     "t": "threshold",
     "n": "num_parties",
     "identities": "the keygen ids",
+    "public_key": "the key that key_id names",
+    "gid": "the generation of the share that key_id names",
+    "store_by": "VERTEX_STORE_BY",
+    "vote_by": "VERTEX_VOTE_BY",
     "new_t": "new_threshold",
     "new_identities": "the keygen ids",
     "deletions_required": "deletions_required (all parties that state it must state the same value)",
@@ -49,6 +53,8 @@ def api_error(error: Exception) -> ApiError:
         return ProvenFault(f"{error.reason}; to blame: {names}", "invalid_message", error.culprits)
     if isinstance(error, ParameterMismatch):
         field = PARAMETER_NAMES.get(error.field, error.field)
+        if isinstance(error, HellosDiffer):
+            field += f" ({error.groups})"
         return PartyFault(f"parameters differ: {field}. Repeat the call with equal ones in a new room", cause_of(error))
     if isinstance(error, Abort):
         return PartyFault(f"aborted, nobody is to blame: {error}", "protocol_aborted")

@@ -7,7 +7,8 @@ from keys import clock
 from keys.models import ProtocolSession
 from keys.sessions import failover
 from keys.sessions.attendance import describe
-from keys.sessions.failure_notices import read_notices
+from keys.sessions.failure_notices import PartyFailed, read_notices
+from keys.sessions.faults import HellosDiffer
 from keys.sessions.handler import ReplayedHandler
 from keys.sessions.lateness import SLOW
 from keys.sessions.lease import Lease
@@ -15,16 +16,18 @@ from keys.sessions.long_frames import FrameReader, to_messages
 from keys.sessions.message_log import SessionLog
 from keys.sessions.receipt_exchange import RECEIPT, keep_last_round
 from keys.sessions.rooms import is_unknown_room, restore_room
-from keys.sessions.runner import MAX_FRAMES, Parked, Runner
+from keys.sessions.runner import MAX_FRAMES, Parked, Runner, TimedOut
 from keys.sessions.timing import Timing
 from mpc.envelope import session_of
-from mpc.errors import Abort
+from mpc.errors import Abort, ParameterMismatch
+from mpc.hello import HELLO_ROUND
 from mpc.protocol import Frame, SeededRng, Step
 from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
 
 # Seconds without new messages after which a worker parks a replayed session. Other parties may compute for seconds if
 # many keys are generated or moved at once, and the replay of a released session costs more than a waiting thread.
 PARK_AFTER = 6.0
+MAX_HELLO_BYTES = 1 << 20  # larger rejected hellos are dropped; honest parties never send one
 
 
 class ReplayedRunner(Runner):
@@ -38,10 +41,18 @@ class ReplayedRunner(Runner):
     def __init__(self, session: ProtocolSession, handler: ReplayedHandler, lease: Lease, timing: Timing) -> None:
         self._log = SessionLog(session, lease)
         self._sent: list[list[Message]] = []  # the messages of each round, for further relays
+        self._rejected_hellos: dict[bytes, Frame] = {}  # by sender
         super().__init__(session, handler, lease, timing, session.deadline - clock.now())
 
     def run(self) -> Any:
-        result = self._run_with(SeededRng(self._log.seed))
+        try:
+            result = self._run_with(SeededRng(self._log.seed))
+        except HellosDiffer:
+            raise
+        except (ParameterMismatch, Parked, PartyFailed, TimedOut):
+            if self._sent and self._step.round == HELLO_ROUND:  # calls that differ can't succeed, whoever is late
+                self._compare_hellos(self._step, self._inbound)
+            raise
         if self._sent:
             keep_last_round(self._session, self._sent[-1])
         return result
@@ -59,10 +70,37 @@ class ReplayedRunner(Runner):
         if len(inbound) > stored:
             self._log.receive(step.round, inbound[stored:])
 
+    def _missing(self, step: Step, inbound: list[Frame]) -> int:
+        """Also raise ParameterMismatch if rejected hellos fill the room's remaining places, and disagree."""
+        missing = super()._missing(step, inbound)
+        if step.round != HELLO_ROUND or not missing:
+            return missing
+        if len(self._rejected_hellos) >= missing:
+            self._compare_hellos(step, inbound)
+        return max(1, missing - len(self._rejected_hellos))
+
+    def _compare_hellos(self, step: Step, inbound: list[Frame]) -> None:
+        """Raise ParameterMismatch if the hellos received so far disagree.
+
+        A rejected hello counts only while a failure notice of its sender would, so it gives nobody new power.
+        """
+        awaited = self._awaited(step, inbound, self._rejected_hellos)
+        self._handler.compare_hellos(step.frames[0], [*inbound, *(self._rejected_hellos[party] for party in awaited)])
+
+    def _keep_rejected_hellos(self, answer: Exchanged) -> None:
+        """Keep the hellos that the protocol ignores, such as that of a party whose call names another key.
+
+        Don't pass a further relay's answer, because outsiders can still join the room there.
+        """
+        for frame in FrameReader().read(answer.messages, ()):
+            fits = len(self._rejected_hellos) < MAX_FRAMES and len(frame.body) <= MAX_HELLO_BYTES
+            if fits and frame.round == HELLO_ROUND and not self._step.accept(frame):
+                self._rejected_hellos.setdefault(frame.sender, frame)
+
     def _ask_relay(self, outgoing: list[Message], *, wait: float, want: int) -> Exchanged | None:
         try:
             failover.check_relay(self._session)
-            return super()._ask_relay(outgoing, wait=wait, want=want)
+            answer = super()._ask_relay(outgoing, wait=wait, want=want)
         except (RelayRefused, RelayUnavailable) as error:
             if self._change_relay():
                 return None
@@ -71,6 +109,9 @@ class ReplayedRunner(Runner):
             if is_unknown_room(error):
                 self._restore_room(error)
             raise
+        if answer is not None and self._step.round == HELLO_ROUND:
+            self._keep_rejected_hellos(answer)
+        return answer
 
     def _read(self, answer: Exchanged) -> None:
         for message in answer.messages:

@@ -12,7 +12,7 @@ from django.db import connection
 
 from keys import clock
 from keys.models import KeyShare, ProtocolSession
-from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED, PartyFault
+from keys.sessions.faults import CORRECT_THE_CALLS, MISMATCHES_EXPLAINED, OLD_FORM, OLD_FORM_EXPLAINED, PartyFault
 from keys.sessions.inboxes import inboxes_at
 from keys.sessions.move_batches import step_aside
 from keys.sessions.relays import relay, watching
@@ -92,6 +92,8 @@ def refused_error(err_type: str, party: str | None = None) -> PartyRefused:
     text = f"another party refused the call that names this room ({err_type[:40]}){named}"
     if err_type == OLD_FORM:
         text += f"; {OLD_FORM_EXPLAINED}"
+    elif err_type in MISMATCHES_EXPLAINED:
+        text += f"; {MISMATCHES_EXPLAINED[err_type]}. {CORRECT_THE_CALLS}"
     return PartyRefused(text, err_type, [bytes.fromhex(party)] if party else ())
 
 

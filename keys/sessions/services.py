@@ -28,8 +28,18 @@ from keys.sessions.attendance import missing_parties_error, refusal_error
 from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
-from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, WaitEnded
-from keys.sessions.handler import handler_of, is_replayed
+from keys.sessions.faults import (
+    KEY_NOT_LISTED,
+    OLD_FORM,
+    OTHER_ROOM_SIZE,
+    PARTIES_DO_NOT_FIT,
+    TIMED_OUT,
+    TOO_LATE,
+    Attendance,
+    CallMismatch,
+    WaitEnded,
+)
+from keys.sessions.handler import handler_of, is_replayed, makes_shares
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.move_batches import step_aside
 from keys.sessions.refusals import send_refusal
@@ -39,6 +49,7 @@ from keys.shares.session_keys import session_material_destroy
 from keystore import KeystoreClosed, KeystoreUnavailable
 from mpc.errors import Blame
 from mpc.hello import HELLO_ROUND
+from mpc.identity import encode_keygen_id
 from relay.client import Joined, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, new
@@ -62,8 +73,12 @@ def report_refusal(room: Room, user: ApiUser | None = None) -> Iterator[None]:
         raise
     except ApiError as error:
         if error.err_type != "not_ready":
-            send_refusal(room, error.err_type, user=user)
+            send_refusal(room, _refusal_code(error), user=user)
         raise
+
+
+def _refusal_code(error: ApiError) -> str:
+    return error.cause if isinstance(error, CallMismatch) else error.err_type
 
 
 def session_open(
@@ -78,6 +93,7 @@ def session_open(
     actor: str,
     data: dict[str, Any] | list[dict[str, Any]],
     begin: Callable[[ProtocolSession], None] = lambda session: None,
+    is_unlisted: bool = False,
 ) -> ProtocolSession:
     """Create a session and its audit event, then join the session's room. Raises ApiError if that fails.
 
@@ -85,10 +101,11 @@ def session_open(
 
     ``data`` is the audit event's data. For a batch, it is a list with the data of one event for each request. ``begin``
     is called in the transaction that creates the session, because a worker may start the session before this function
-    returns.
+    returns. ``is_unlisted``: whether this party was added to the call's `keygen_ids`, which can explain a wrong size.
     """
     if room.size is not None and not min_size <= room.size <= max_size:
-        raise RoomRefused("bad_request_params", f"room_size must be {size_range(min_size, max_size)} for this call")
+        refused = RoomRefused("bad_request_params", f"room_size must be {size_range(min_size, max_size)} for this call")
+        raise _size_mismatch(refused, share, is_unlisted) if makes_shares(kind) else refused
     check_running()
     if operation is None and request_id():
         params = params | {"request_id": request_id()}
@@ -111,11 +128,25 @@ def session_open(
     except ApiError as error:
         if operation is None and error.err_type == "not_ready":  # no caller waits, and its plan joins again
             return session
-        if session_fail(session_id=session.id, error=error, actor=actor):
-            raise
+        has_wrong_size = isinstance(error.__cause__, RelayRefused) and error.__cause__.err_type == "room_size"
+        failure = _size_mismatch(error, share, is_unlisted) if has_wrong_size and makes_shares(kind) else error
+        if session_fail(session_id=session.id, error=failure, actor=actor):
+            raise failure from error.__cause__
         return session  # a worker has begun the session meanwhile, so the call goes on
     process_join_answer(session, joined)
     return session
+
+
+def _size_mismatch(error: ApiError, share: KeyShare, is_unlisted: bool) -> CallMismatch:
+    """Turn an error about the room's size into one that the other parties learn, because they would wait in vain."""
+    if not isinstance(error, RoomRefused):  # the size suits this call, but another call has stated a different one
+        return CallMismatch(error.err_type, error.message, OTHER_ROOM_SIZE)
+    text = f"the parties of this call don't fit the room ({error.message})"
+    if not is_unlisted:
+        return CallMismatch(error.err_type, text, PARTIES_DO_NOT_FIT)
+    own = encode_keygen_id(bytes(share.identity.public))
+    text = f"the keygen id of key_id, {own}, is not in keygen_ids, so it counts as one more party, and {text}"
+    return CallMismatch(error.err_type, text, KEY_NOT_LISTED)
 
 
 def new_session(
@@ -388,7 +419,8 @@ def report_failure(
         first_round = HELLO_ROUND + 1 if goes_on else HELLO_ROUND
         if not send_notice(session, cause or error.err_type, round=first_round, sign=by_worker):
             return False
-    return goes_on or leave(session, refused=cause if cause in (TIMED_OUT, TOO_LATE, OLD_FORM) else error.err_type)
+    refused = cause if cause in (TIMED_OUT, TOO_LATE, OLD_FORM) else _refusal_code(error)
+    return goes_on or leave(session, refused=refused)
 
 
 def leave(session: ProtocolSession, *, refused: str | None = None) -> bool:

@@ -1,5 +1,6 @@
 """The protocol session of a reshare: the data stored between its rounds, and the exchange of receipts after them."""
 
+from collections.abc import Collection
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -17,6 +18,7 @@ from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, check_dealing
 from keys.policies.content import encode_rules
 from keys.receipts import receipts
+from keys.sessions.faults import WaitEnded
 from keys.sessions.handler import ReplayedHandler
 from keys.sessions.lease import Lease
 from keys.sessions.move_batches import commit_all, together
@@ -25,7 +27,7 @@ from keys.shares.identities import identity_open
 from keys.shares.storage import share_open
 from mpc.errors import Abort, Blame, ProtocolError
 from mpc.identity import encode_keygen_id
-from mpc.protocol import Checkpoint, Protocol, Rng
+from mpc.protocol import Checkpoint, Frame, Protocol, Rng
 from mpc.quorums import Role as QuorumRole
 from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
 from reshare import webhook_events
@@ -40,10 +42,11 @@ from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
-from reshare.protocol import kits, queries
+from reshare.protocol import kits, mismatches, queries
 from reshare.protocol.hello import KNOWS_SIGNED_BY, check_joiners, completion_receipts, highest_k, old_quorum_of
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, now_plus
+from vertex.retry_advice import add_sentence
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
 
@@ -101,6 +104,9 @@ class ReshareHandler(ReplayedHandler):
             **kits.kit_params(row),
         }
         return True
+
+    def compare_hellos(self, own: Frame, others: Collection[Frame]) -> None:
+        mismatches.compare_hellos(own, others)
 
     def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
         if isinstance(checkpoint, HelloComplete):
@@ -186,6 +192,14 @@ class ReshareHandler(ReplayedHandler):
             lease.update(later=session.operation_id is not None, state=ProtocolSession.State.SETTLING)
             if session.operation_id:
                 operations.finish(operation_id=session.operation_id, result={"key_id": str(answer), **erasure})
+
+    def error(self, session: ProtocolSession, error: ApiError) -> ApiError:
+        """Tell the caller if the failed attempt has used up the key ids of its joining parties."""
+        if session.operation_id and isinstance(error, WaitEnded) and "new key ids" not in error.message:
+            row = Reshare.objects.filter(session=session, rid__isnull=False, moved=None).first()
+            if row is not None and set(row.new_parties) - set(row.old_parties):
+                error.message = add_sentence(error.message, "The joining parties need new key ids from create")
+        return error
 
     def handle_failure(self, session: ProtocolSession) -> bool:
         row = Reshare.objects.filter(session=session).first()

@@ -11,8 +11,9 @@ from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.request import Action
 from keys.selectors import share_of_user
+from keys.sessions.faults import LEAVER_LISTED, PARTIES_DO_NOT_FIT, CallMismatch
 from keys.sessions.relays import resolve
-from keys.sessions.rooms import Room, RoomRefused
+from keys.sessions.rooms import Room
 from keys.sessions.services import in_flight, session_open
 from keys.shares import bans
 from keys.shares.kits import certificates_of_share
@@ -61,8 +62,9 @@ def old_party_request(
     own = bytes(share.identity.public)
     parties = _new_quorum(keygen_ids, new_threshold, own=own if role == Role.EXISTING else None)
     if role == Role.DEPARTING and own in parties:
-        raise ApiError("bad_request_params", "a departing party can't be in the new quorum")
-    return _open(operation, share, role, parties, new_threshold, deletions_required, room, actor, move_id)
+        raise CallMismatch("bad_request_params", "a departing party can't be in the new quorum", LEAVER_LISTED)
+    is_unlisted = len(parties) > len(keygen_ids)
+    return _open(operation, share, role, parties, new_threshold, deletions_required, room, actor, move_id, is_unlisted)
 
 
 def joining_request(
@@ -97,8 +99,19 @@ def joining_request(
         "expected_pubkey": expected_pubkey.hex() if expected_pubkey is not None else None,
         "accepted_kits": [certificate.hex() for certificate in kits],
     }
+    is_unlisted = len(parties) > len(keygen_ids)
     return _open(
-        operation, share, Role.JOINING, parties, new_threshold, deletions_required, room, actor, move_id, **extra
+        operation,
+        share,
+        Role.JOINING,
+        parties,
+        new_threshold,
+        deletions_required,
+        room,
+        actor,
+        move_id,
+        is_unlisted,
+        **extra,
     )
 
 
@@ -110,7 +123,9 @@ def refresh_request(
     parties = [bytes.fromhex(party) for party in share.parties]
     if room.size is not None and room.size < len(parties):
         text = f"room_size must be {len(parties)}, because a refresh needs all parties"
-        raise RoomRefused("bad_request_params", f"{text}. If one is gone, reshare the key without it")
+        raise CallMismatch(
+            "bad_request_params", f"{text}. If one is gone, reshare the key without it", PARTIES_DO_NOT_FIT
+        )
     return _open(operation, share, Role.EXISTING, parties, share.threshold or 0, None, room, actor, None, refresh=True)
 
 
@@ -193,6 +208,7 @@ def _open(
     room: Room,
     actor: str,
     move_id: UUID | None,
+    is_unlisted: bool = False,
     **extra: Unpack[ReshareOptions],
 ) -> Reshare:
     """Open the session. `actor` asks for it, by default the user. With `move_id`, only that move can allow it."""
@@ -267,5 +283,6 @@ def _open(
             actor=actor or f"user:{share.user_id}",
             data={"reshare": str(row.id), "role": role, "new_threshold": threshold, "new_parties": len(new)},
             begin=begin,
+            is_unlisted=is_unlisted,
         )
     return row
