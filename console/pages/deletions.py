@@ -51,6 +51,7 @@ _HEADINGS = {
     OldShare.PENDING: "waits for the holders' votes",
     OldShare.DUE: "will be erased",
     OldShare.ERASED: "is erased",
+    OldShare.COPY_ERASED: "may still exist in its original keystore",
     OldShare.KEPT: "was not erased by this change",
     OldShare.LOST: "is recorded as lost",
     OldShare.DISPUTED: "may still exist",
@@ -97,6 +98,8 @@ class DeletionAdmin(ExportingAdmin):
 
     @display(description="state")
     def state_badge(self, row: Any) -> SafeString:
+        if row.remaining and row.state == Deletion.State.ERASED:
+            return badge(*REMAINING[row.remaining])
         return format_html("{} {}", badge(row.state), badge(*REMAINING[row.remaining]) if row.remaining else "")
 
     def get_urls(self) -> list[URLPattern]:

@@ -103,6 +103,8 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
     reshares = Reshare.objects.filter(gid__in=[row.origin for row in unnamed])
     names = party_names((row.keygen_id for row in unnamed), reshares) if unnamed else {}
     names |= ledgers[0].names if ledgers else {}
+    old = [row.id for row in rows if row.kind == Holding.Kind.SHARE]
+    originals = set(holdings.originals().filter(id__in=old).values_list("id", flat=True))
     kit_ids = [standing.kit.id for ledger in ledgers for standing in ledger.kits]
     unfinished = set(KitFile.objects.filter(id__in=kit_ids, data=None).values_list("id", flat=True))
     urls = download_urls(kit_ids)
@@ -112,6 +114,7 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
             "share": ledger.share,
             "verdict": verdict_of(ledger),
             "survival": survival_note(ledger),
+            "originals": originals,
             "losses": ledger.survival,
             "lost": set(map(encode_keygen_id, lost_among(ledger.present))),
             "may_download": bool(urls) and request.user.has_perm(PROPOSE),
@@ -139,14 +142,14 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
 
 
 def _line(
-    rows: list[Holding], names: dict[str, str], actions: dict[UUID, Action]
-) -> tuple[Holding, str, Action | None]:
+    rows: list[Holding], names: dict[str, str], actions: dict[UUID, list[Action]]
+) -> tuple[Holding, str, list[Action]]:
     """Return an entry's holding, the words for its possible holders, and what this vertex's operators can do."""
     row = next((holding for holding in rows if holding.id in actions or holding.stated_at or holding.dispute), rows[0])
     holders = format_html_join(
         " or ", "{}", ((holding,) for holding in sorted(_holder(holding, names) for holding in rows))
     )
-    return row, holders, actions.get(row.id)
+    return row, holders, actions.get(row.id, [])
 
 
 def _holder(row: Holding, names: dict[str, str]) -> str:
@@ -160,21 +163,22 @@ def _title(remains: Remains[Holding], ledger: KeyLedger) -> str:
     return f"Old shares of generation {number}" if number else "Old shares from a quorum without this vertex"
 
 
-def _actions(rows: Collection[Holding]) -> dict[UUID, Action]:
-    found, lost = {}, {bytes(row.party) for row in rows if row.lost_at is not None}
+def _actions(rows: Collection[Holding]) -> dict[UUID, list[Action]]:
+    found = defaultdict[UUID, dict[str, Action]](dict)
+    lost = {bytes(row.party) for row in rows if row.lost_at is not None}
     # The backup of a present share doesn't invite the record before its vertex is lost.
     is_offered = {row.place: row.id for row in rows if row.is_old or row.is_whole_key or bytes(row.party) in lost}
     for kind in (DESTROYED, LOST, FOUND):
         listed = is_offered if kind is LOST else {row.place: row.id for row in rows}
         for row in kind.candidates().filter(origin__in={row.origin for row in rows}):
             if (pk := listed.get(row.place)) is not None:
-                found[pk] = Action(kind.title, decision_url(kind.name, str(pk)))
+                found[pk][kind.name] = Action(kind.title, decision_url(kind.name, str(pk)))
     parked = {(bytes(row.party), bytes(row.gid)): row.id for row in rows if row.kind == Holding.Kind.PARKED}
     aborted = Reshare.objects.filter(new_gid__in=[gid for _, gid in parked], new_share__state=KeyShare.State.PARKED)
     for reshare_id, party, gid in aborted.values_list("id", "identity__public", "new_gid"):
         if (pk := parked.get((bytes(party), bytes(gid or b"")))) is not None:
-            found[pk] = Action(Discard.title, decision_url(Discard.name, str(reshare_id)))
-    return found
+            found[pk][Discard.name] = Action(Discard.title, decision_url(Discard.name, str(reshare_id)))
+    return {pk: list(actions.values()) for pk, actions in found.items()}
 
 
 def _actions_by_holder() -> Iterator[Action]:
@@ -182,7 +186,7 @@ def _actions_by_holder() -> Iterator[Action]:
     for group in DESTROYED.of_holders().values("holder").annotate(n=Count("pk")).filter(n__gt=1).order_by("holder"):
         title = f"State the destruction of all {group['n']} old backups here"
         yield Action(title, decision_url(DESTROYED.name, HOLDER + group["holder"]))
-    old = LOST.of_holders().filter(is_old=True).exclude(holder="")
+    old = LOST.of_holders().filter(is_old=True).exclude(holder="").exclude(id__in=holdings.originals().values("id"))
     for group in old.values("holder").annotate(n=Count("gid", distinct=True)).filter(n__gt=1).order_by("holder"):
         yield Action(f"Record all at {group['holder']} as lost", decision_url(LOST.name, HOLDER + group["holder"]))
 

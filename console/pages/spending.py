@@ -52,7 +52,7 @@ class _Day(NamedTuple):
         if self.holders != usual:
             text = "That is for today, whose former holders count too. From midnight (UTC) on: {} in all"
             details.append(format_html(text, shown(day_total(here, *usual))))
-        left, spent = min((limit.most - used, used) for limit, used in self.used if limit.covers.intersection(assets))
+        left, spent = min((limit.most - used, used) for limit, used in self.used if limit.covers.issuperset(assets))
         total = shown(day_total(here, *self.holders))
         return LimitRow(name, shown(here), shown(spent), shown(max(0, left)), total, details)
 

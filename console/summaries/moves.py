@@ -16,7 +16,14 @@ from console.summaries.quorum_risks import NO_RULES, UNUSUAL, move_warnings
 from console.summaries.words import may_fold, policies_text
 from console.toolkit.wording.day_totals import lists_every_limit, totals_of_move
 from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
-from console.toolkit.wording.parties import QUORUM, ClaimedName, change_text, is_verified, quorum_text, vertex_label
+from console.toolkit.wording.parties import (
+    QUORUM,
+    ClaimedName,
+    change_text,
+    compared_quorums,
+    is_verified,
+    vertex_label,
+)
 from console.toolkit.wording.summaries import Case, Summary
 from console.toolkit.wording.vertices import Vertices, known_digits
 from reshare.models import Move, MovedKey
@@ -105,12 +112,13 @@ def _warnings(joiners: Iterable[str | None], changes: int) -> Iterator[Risk]:
 def _rows(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterator[Change]:
     absent = _absent(case)
 
-    def quorum(threshold: int, names: list[str]) -> Text:
+    def holders(names: list[str]) -> list[str | None]:
         only = absent[0] if len(absent) == 1 else None  # with several, the line doesn't show which one it means
-        return quorum_text(threshold, [only if name == UNSIGNED else vertices.name_of(name) for name in names])
+        return [only if name == UNSIGNED else vertices.name_of(name) for name in names]
 
     for change in changes:
-        old, new = quorum(change.old_threshold, change.old), quorum(change.new_threshold, change.new)
+        thresholds = change.old_threshold, change.new_threshold
+        _, old, new = compared_quorums(holders(change.old), holders(change.new), thresholds)
         yield Change(f"{QUORUM}, for {counted(change.keys, 'key')}", old, new)
         day = (Counter(change.old) | Counter(change.new)).total(), min(change.old_threshold, change.new_threshold)
         before, afterwards = (len(change.old), change.old_threshold), (len(change.new), change.new_threshold)

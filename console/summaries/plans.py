@@ -22,13 +22,13 @@ from console.summaries.quorum_risks import (
 from console.summaries.words import may_fold, merged_policies_text, policies_text
 from console.toolkit.wording.day_totals import Policies, lists_every_limit, totals_of_move
 from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
-from console.toolkit.wording.parties import QUORUM, vertex_label
+from console.toolkit.wording.parties import QUORUM, compared_quorums, vertex_label
 from console.toolkit.wording.plans import (
+    known,
     listed,
     move_text,
     new_key_text,
     new_quorum,
-    old_quorum,
     with_reported_names,
 )
 from console.toolkit.wording.rules import how_often
@@ -125,7 +125,8 @@ def _final(plan: Statement) -> str:
 
 def _changes(statement: Statement) -> Iterator[Change]:
     plan = statement["plan"]
-    yield Change(QUORUM, old_quorum(plan), new_quorum(plan))
+    old, new = (known([*plan["staying"], *plan[side]]) for side in ("leaving", "joining"))
+    yield compared_quorums(old, new, (plan["old_threshold"], plan["new_threshold"]))
     if plan["role"] == "stays":
         which = ", with some or all of these keys" if len(plan["keys"]) > 1 else ""
         for side, before, after in (("leaving", "yes", "no"), ("joining", "no", "yes")):

@@ -6,10 +6,10 @@ from typing import Any, NamedTuple
 from audit import peer_names
 from audit import services as audit
 from mpc.identity import encode_keygen_id
-from reshare.account.holders import Vote, conduct_of
-from reshare.account.selectors import is_suspect
+from reshare.account.holders import OldShare, Vote, conduct_of
 from reshare.account.timeline import VOTE_STEPS, Step
 from reshare.engine.snapshot import Snapshot, counted_receipts
+from reshare.engine.unsigned_receipts import expected_in, unsigned_among
 from reshare.models import Reshare
 
 HOLDER_STEPS = (Step.PENDING, *VOTE_STEPS.values(), Step.ERASED)  # each has an event, such as `holder.pending`
@@ -59,17 +59,18 @@ def record_steps(row: Reshare, events: list[HolderEvent]) -> None:
 
 def _steps(row: Reshare, snapshot: Snapshot) -> Iterator[HolderEvent]:
     receipts = counted_receipts(row, snapshot.signed)
+    unsigned = unsigned_among(receipts, expected_in(row, snapshot))
     for position, party in enumerate(map(bytes.fromhex, row.old_parties)):
-        suspect = is_suspect(row, party, [receipt.kind for receipt in receipts if receipt.party == party])
-        conduct = conduct_of(party, receipts, is_suspect=suspect)
+        conduct = conduct_of(party, receipts, unsigned=unsigned)
         has_steps = any(marker.endswith(f" {position}") for marker in row.logged_steps)
         if row.rid in snapshot.view.facts.stored and not has_steps:
             yield HolderEvent(Step.PENDING, position, {})
         if conduct.vote in VOTE_STEPS:
             yield HolderEvent(VOTE_STEPS[conduct.vote], position, {"decided_by": conduct.decided_by})
-        if conduct.has_signed_erasure and not suspect:
-            yield HolderEvent(Step.ERASED, position, {"cause": str(conduct.erasure_cause)})
-        elif conduct.has_signed_erasure and conduct.vote != Vote.DISPUTED:
+        if conduct.erasure in (OldShare.ERASED, OldShare.COPY_ERASED):
+            details = {"cause": str(conduct.erasure_cause), "restored_copy": conduct.erasure == OldShare.COPY_ERASED}
+            yield HolderEvent(Step.ERASED, position, details)
+        elif conduct.erasure == OldShare.DISPUTED and conduct.vote != Vote.DISPUTED:
             yield HolderEvent(Step.DISPUTED, position, {})
 
 

@@ -3,13 +3,14 @@
 The offline verifier uses this module too, so it must not import Django.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from enum import StrEnum
 
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, Receipt
 from reshare.proofs import outcomes
+from reshare.proofs.erasures import is_about_copy
 from reshare.proofs.outcomes import DecisionRecord, PublicDecision
 
 # A field in the body of CONFIRMED. A vertex whose share is already gone signs CONFIRMED without asking anybody, so the
@@ -34,6 +35,7 @@ class OldShare(StrEnum):
     PENDING = "pending"  # in use until the vote has a result
     DUE = "due"  # enough holders have confirmed, so it must be erased
     ERASED = "erased"
+    COPY_ERASED = "copy_erased"  # it was restored from a backup, and the original may still exist
     KEPT = "kept"  # the reshare was aborted or superseded, and didn't erase it
     LOST = "lost"
     DISPUTED = "disputed"  # a receipt says that it is erased, but may be forged
@@ -59,7 +61,7 @@ class Conduct:
 
     vote: Vote
     decisions: dict[PublicDecision, DecisionRecord | None]
-    has_signed_erasure: bool
+    erasure: OldShare | None  # what its DELETED receipts show, if there are any
 
     @property
     def decision(self) -> PublicDecision | None:
@@ -82,17 +84,21 @@ class Conduct:
 
 
 def conduct_of(
-    party: bytes, receipts: Iterable[Receipt], *, records: Iterable[DecisionRecord] = (), is_suspect: bool = False
+    party: bytes,
+    receipts: Iterable[Receipt],
+    *,
+    records: Iterable[DecisionRecord] = (),
+    unsigned: Collection[Receipt] = (),
 ) -> Conduct:
     """Return what an old holder did, given the verified receipts that count for one attempt.
 
-    `records` are the holder's own decisions, which only its vertex has. Set `is_suspect` if a receipt in its name may
-    be forged.
+    `records` are the holder's own decisions, which only its vertex has. `unsigned` are the receipts that may be
+    forged, because they lack the signature of its vertex.
     """
     signed = [receipt for receipt in receipts if receipt.party == party and receipt.kind in _KINDS]
     signed.sort(key=lambda receipt: _KINDS.index(receipt.kind))
     stated = []
-    for receipt in signed:
+    for receipt in (receipt for receipt in signed if receipt not in unsigned):
         with suppress(outcomes.BadOutcome):  # it proves nothing, and the auditor's report flags it
             stated += filter(None, [outcomes.carried_by(receipt)])
     found: dict[PublicDecision, DecisionRecord | None]
@@ -105,9 +111,17 @@ def conduct_of(
             found[decision] = record
     decisions = dict(sorted(found.items(), key=lambda item: item[0].time))
     vote = _vote(signed, list(decisions), states_decisions=bool(stated))
-    if is_suspect and signed and vote != Vote.NONE:
+    votes = [receipt for receipt in signed if receipt.kind != DELETED]
+    if votes and all(receipt in unsigned for receipt in votes):
         vote = Vote.DISPUTED
-    return Conduct(vote, decisions, any(receipt.kind == DELETED for receipt in signed))
+    return Conduct(vote, decisions, _erasure([receipt for receipt in signed if receipt.kind == DELETED], unsigned))
+
+
+def _erasure(deletions: Sequence[Receipt], unsigned: Collection[Receipt]) -> OldShare | None:
+    genuine = [receipt for receipt in deletions if receipt not in unsigned]
+    if not genuine:
+        return OldShare.DISPUTED if deletions else None
+    return OldShare.COPY_ERASED if all(map(is_about_copy, genuine)) else OldShare.ERASED
 
 
 def _vote(signed: Sequence[Receipt], decisions: Sequence[PublicDecision], *, states_decisions: bool) -> Vote:

@@ -5,18 +5,18 @@ events were archived.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from audit.holdings import standing
 from audit.models import Holding
 from keys.models import Receipt as StoredReceipt
-from keys.receipts.signed import DELETED, FAILED, STORED, Receipt, parse_unverified
+from keys.receipts.signed import FAILED, STORED, Receipt, parse_unverified
 from mpc.identity import encode_keygen_id
 from reshare.account.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
 from reshare.engine.queries import decisions_about_each
 from reshare.engine.snapshot import counted_receipts
+from reshare.engine.unsigned_receipts import expected_signers, unsigned_among
 from reshare.models import Reshare
 
 State = Reshare.State
@@ -106,16 +106,19 @@ class Account:
 
 
 def account_of(row: Reshare) -> Account:
-    """Return the account of a reshare, with a fixed number of queries."""
-    stored = StoredReceipt.objects.filter(subject=row.rid).order_by("id") if row.rid else StoredReceipt.objects.none()
+    """Return the account of a reshare."""
+    stored = StoredReceipt.objects.filter(gid=row.gid).order_by("id") if row.rid else StoredReceipt.objects.none()
     arrivals = [(parse_unverified(bytes(receipt.encoded)), receipt.received_at) for receipt in stored]
-    receipts = counted_receipts(row, [receipt for receipt, _ in arrivals])
+    signed = [receipt for receipt, _ in arrivals]
+    receipts = counted_receipts(row, signed)
+    rids = {bytes(row.rid or b""), *(receipt.subject for receipt in signed if receipt.k > 0)}
+    unsigned = unsigned_among(receipts, expected_signers(row, signed, rids=rids, old_share_id=row.old_share_id))
     received: defaultdict[bytes, dict[str, datetime]] = defaultdict(dict)
     for receipt, time in arrivals:
         if receipt in receipts:
             received[receipt.party].setdefault(receipt.kind, time)
     [records] = decisions_about_each([row.id])
-    holdings = list(standing().filter(key_id=row.identity_id, gid=row.gid))
+    holdings = list(Holding.objects.filter(key_id=row.identity_id, gid=row.gid))
 
     participants = []
     for party in map(bytes.fromhex, sorted({*row.old_parties, *row.new_parties})):
@@ -124,25 +127,22 @@ def account_of(row: Reshare) -> Account:
         if party.hex() not in row.old_parties:
             participants.append(Participant(*common))
             continue
-        suspect = is_suspect(row, party, received[party])
-        conduct = conduct_of(party, receipts, records=records if here else (), is_suspect=suspect)
+        conduct = conduct_of(party, receipts, records=records if here else (), unsigned=unsigned)
         held = [holding for holding in holdings if bytes(holding.party) == party]
-        has_copies = any(holding.kind != Holding.Kind.SHARE for holding in held)
-        participants.append(Participant(*common, conduct, _old_share(row, conduct, held, suspect), has_copies))
+        has_copies = any(holding.kind != Holding.Kind.SHARE and holding.ended_at is None for holding in held)
+        participants.append(Participant(*common, conduct, _old_share(row, conduct, held), has_copies))
     return Account(row, participants, receipts)
 
 
-def is_suspect(row: Reshare, party: bytes, kinds: Collection[str]) -> bool:
-    """Return whether a receipt in this party's name may be forged. `kinds` are the kinds of its receipts."""
-    exists_here = party == bytes(row.identity.public) and row.old_share is not None and not row.old_share.erased_at
-    return encode_keygen_id(party) in row.unsigned or (exists_here and DELETED in kinds)
-
-
-def _old_share(row: Reshare, conduct: Conduct, held: Sequence[Holding], suspect: bool) -> OldShare:
-    """Return the state of an old share. `held` are the ledger's open entries about it, which overrule a receipt."""
+def _old_share(row: Reshare, conduct: Conduct, held: Sequence[Holding]) -> OldShare:
+    """Return the state of an old share. `held` are the ledger's entries about it, which overrule a receipt."""
     shares = [holding for holding in held if holding.kind not in Holding.COPIES]
-    if any(holding.lost_at for holding in shares):
+    standing = [holding for holding in shares if holding.ended_at is None]
+    if any(holding.lost_at for holding in standing):
         return OldShare.LOST
-    if not conduct.has_signed_erasure:
+    if conduct.erasure is None:
         return _UNERASED.get(row.state, OldShare.PENDING)
-    return OldShare.DISPUTED if suspect or any(holding.dispute for holding in shares) else OldShare.ERASED
+    if any(holding.dispute for holding in standing):
+        return OldShare.DISPUTED
+    has_ended = not standing and any(holding.kind == Holding.Kind.SHARE for holding in shares)
+    return OldShare.ERASED if has_ended else conduct.erasure

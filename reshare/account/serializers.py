@@ -24,7 +24,8 @@ class OldHolderAnswer(serializers.Serializer[Any]):
     old_share = serializers.ChoiceField(
         choices=list(map(str, OldShare)),
         help_text="`pending`: in use until the vote has a result. `due`: must be erased. `kept`: the reshare ended "
-        "without erasing it. `lost`: recorded as lost. `disputed`: the receipt of its erasure may be forged.",
+        "without erasing it. `lost`: recorded as lost. `disputed`: the receipt of its erasure may be forged. "
+        "`copy_erased`: a copy that was restored from a backup is erased, but the original may still exist.",
     )
     erasure_cause = serializers.ChoiceField(
         choices=list(map(str, ErasureCause)),

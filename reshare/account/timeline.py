@@ -81,7 +81,7 @@ def _steps_of(party: Participant) -> Iterator[Entry]:
         return
     if party.conduct.vote in VOTE_STEPS:
         yield Entry(_vote_time(party, party.conduct), VOTE_STEPS[party.conduct.vote], party)
-    if DELETED in party.received and party.old_share != OldShare.DISPUTED:
+    if DELETED in party.received and OldShare.DISPUTED not in (party.old_share, party.conduct.erasure):
         yield Entry(party.received[DELETED], Step.ERASED, party)
     elif DELETED in party.received and party.vote != Vote.DISPUTED:
         yield Entry(party.received[DELETED], Step.DISPUTED, party)

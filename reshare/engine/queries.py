@@ -189,6 +189,8 @@ def outdated_lost_attempts(gid: bytes | None) -> list[Reshare]:
             (SELECT bool_and(({_IS_LOST}) AND ({_IS_GONE}) IS NOT TRUE) FROM audit_holding AS held
               WHERE key_id = found.identity_id AND origin = found.gid AND ended_at IS NULL
                 AND CASE found.state WHEN 'complete' THEN kind = 'share' ELSE gid IN (found.new_gid, found.rid) END
+                AND NOT EXISTS (SELECT FROM audit_deletion WHERE attempt = encode(found.rid, 'hex')
+                                   AND (party, state) = (held.party, 'erased') AND held.kind = 'share')
             ) IS NOT TRUE
             OR state = 'complete' AND EXISTS (
                 SELECT FROM audit_deletion JOIN keys_receipt USING (gid, party)

@@ -4,7 +4,7 @@ A vertex is known to make it if it has signed its party's STORED for the old gen
 receipt about the attempt decides. Both precede all its other receipts, so an upgrade raises no alarm.
 """
 
-from collections.abc import Collection, Container
+from collections.abc import Collection, Container, Mapping
 from functools import lru_cache
 from uuid import UUID
 
@@ -25,12 +25,19 @@ from reshare.orders import sharing_orders
 def unsigned_parties(row: Reshare, snapshot: Snapshot) -> list[str]:
     """Return the keygen ids of the parties with such receipts, except those about which operators have decided."""
     about = [receipt for receipt in snapshot.signed if receipt.subject == row.rid]
-    known = expected_in(row, snapshot)
-    signers = {(receipt.party, signer_of(receipt)) for receipt in about if receipt.party in known}
-    strange = {party for party, signer in signers if signer != known[party] and not holds_now(party, signer)}
+    strange = {receipt.party for receipt in unsigned_among(about, expected_in(row, snapshot))}
     if not strange:
         return []
     return sorted(set(map(encode_keygen_id, strange)) - sharing_orders.agreed_unsigned(row))
+
+
+def unsigned_among(signed: Collection[Receipt], expected: Mapping[bytes, str]) -> list[Receipt]:
+    """Return the receipts that neither their `expected_signers` nor their parties' present vertices have signed."""
+    signers = {(receipt.party, signer_of(receipt)) for receipt in signed if receipt.party in expected}
+    strange = {
+        (party, signer) for party, signer in signers if signer != expected[party] and not holds_now(party, signer)
+    }
+    return [receipt for receipt in signed if (receipt.party, signer_of(receipt)) in strange] if strange else []
 
 
 def expected_in(row: Reshare, snapshot: Snapshot) -> dict[bytes, str]:

@@ -7,6 +7,7 @@ from audit.declarations import WHOLE_KEY
 from audit.exposure import as_listed
 from keys.kits.custodians import fingerprint
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
+from reshare.account.holders import Vote, conduct_of
 from reshare.proofs import outcomes
 from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
 from reshare.proofs.findings import Remnant, open_quorums, remnants_of
@@ -25,6 +26,12 @@ _KINDS = {
 _DOUBTS = {
     "restored": "only a copy that was restored from a backup is erased, and not the original",
     "unsigned": "the vertex that stored it has not signed the erasure",
+}
+_VOTES = {
+    Vote.REJECTED: "voted against",
+    Vote.ABORTED: "voted against",
+    Vote.FOLLOWED: "followed without confirming",
+    Vote.DISPUTED: "DISPUTED VOTE",
 }
 
 
@@ -177,7 +184,7 @@ class KeyReport:
         rows = [
             (
                 self.names.of(party),
-                _part(attempt, party),
+                _part(attempt, party, self._signers),
                 _decisions(attempt, party, is_unsigned=bool(self._unsigned(attempt, party))),
                 self._old_share(attempt, party),
             )
@@ -200,13 +207,14 @@ class KeyReport:
         return f"{ended} {when(share.ended_at)}" + (", but A COPY MAY EXIST" if copied else "")
 
 
-def _part(attempt: VerifiedAttempt, party: bytes) -> str:
+def _part(attempt: VerifiedAttempt, party: bytes, signers: Signers) -> str:
     about, stated = attempt.statement, attempt.parties[party]
     words = ["joins" if party not in about.old.identities else "stays" if party in about.new_identities else "leaves"]
     if party not in (*about.dealers, *about.new_identities):
         words.append("absent from the dealing")
-    if stated.signed(ABORTED):  # CONFIRMED is no consent, because a party without its share signs it automatically
-        words.append("voted against")
+    unsigned = [receipt for receipt in stated.receipts if signers.is_unsigned(attempt, receipt)]
+    if (vote := conduct_of(party, stated.receipts, unsigned=unsigned).vote) in _VOTES:
+        words.append(_VOTES[vote])
     return ", ".join(words)
 
 

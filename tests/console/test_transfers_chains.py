@@ -151,6 +151,14 @@ def test_keys_page_has_the_limits_of_the_assets_that_it_can_hold(alice: Api) -> 
     assert (row.asset, row.limit) == ("BTC on Bitcoin", "0.5 BTC")
 
 
+def test_limit_of_one_chain_does_not_lower_what_is_left_on_all(alice: Api) -> None:
+    key, one = stored_key(alice, "ecdsa"), COIN | {"max_per_day": str(10**18)}
+    both = rule("ethereum", chain_ids=[1, 10], max_value_per_day=str(10**19))
+    bind(key, both, rule("transfers", assets=[one, COIN | {"chain": 10}]))
+    key.threshold, key.parties = 2, ["aa", "bb", "cc"]
+    assert [row.left for row in daily_limits(key, rules_of(key))[:2]] == ["10 ETH", "1 ETH"]
+
+
 def test_form_of_the_rule_ethereum_offers_only_its_chains() -> None:
     assert {type(chain) for chain, _ in EthereumForm.base_fields["chains"].choices} == {int}  # type: ignore[attr-defined]
 

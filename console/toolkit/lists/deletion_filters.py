@@ -22,6 +22,7 @@ REMAINING = {
     "due": ("not erased yet", "busy"),
     "in_use": ("still in use", "gone"),
     "lost": ("lost with its vertex", "warn"),
+    "unproven": ("may still exist", "bad"),  # its receipt is about a restored copy, or may be forged
 }
 
 
@@ -33,7 +34,11 @@ def remaining(reason: str) -> Q:
     replaced = _of(Q(state__in=(State.COMMITTED, State.COMPLETE)))
     undecided = _of(Q(state__in=(State.WAITING, State.RUNNING, State.VOTING)))
     found = {"overdue": late & ~lost, "due": replaced & ~late & ~lost, "in_use": undecided, "lost": replaced & lost}
-    return ~Q(state=Deletion.State.ERASED) & found[reason]
+    erased = Q(state=Deletion.State.ERASED)
+    unproven = erased & Q(Exists(shares.filter(ended_at=None, is_old=True)))
+    if reason == "unproven":
+        return unproven & ~lost
+    return (~erased & found[reason]) | (unproven & lost if reason == "lost" else Q())
 
 
 def _of(reshares: Q) -> Q:
@@ -43,7 +48,7 @@ def _of(reshares: Q) -> Q:
 
 def reasons_of(rows: Iterable[Deletion]) -> dict[Any, str]:
     """Return the key of `REMAINING` for each of these deletions that has one, by id."""
-    found = Deletion.objects.filter(pk__in=[row.pk for row in rows if row.state != Deletion.State.ERASED])
+    found = Deletion.objects.filter(pk__in=[row.pk for row in rows])
     return {pk: kind for kind in REMAINING for pk in found.filter(remaining(kind)).values_list("pk", flat=True)}
 
 

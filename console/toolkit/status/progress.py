@@ -4,11 +4,13 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from django.db.models import Case, Value, When
 from django.urls import reverse
 from django.utils.html import format_html, format_html_join
 
 from audit.models import Deletion
 from audit.names import names_of
+from console.toolkit.lists.deletion_filters import remaining
 from console.toolkit.wording.labels import Text, badge, joined
 from console.toolkit.wording.parties import is_verified, parties_text, vertex_labels
 from console.toolkit.wording.vertices import Vertices
@@ -17,8 +19,15 @@ from reshare.models import Move, Reshare
 from reshare.services.move_keys import UNSIGNED
 
 _TONES = {"moved": "good", "refused": "bad", "moving": "busy", "stored": "busy", "committed": "busy"}
-_LOST = "lost"
-_LEDGER = (Deletion.State.ERASED, Deletion.State.CONFIRMED, Deletion.State.PENDING, Deletion.State.ABORTED, _LOST)
+_LOST, _UNPROVEN = "lost", "may still exist"
+_LEDGER = (
+    Deletion.State.ERASED,
+    Deletion.State.CONFIRMED,
+    Deletion.State.PENDING,
+    Deletion.State.ABORTED,
+    _LOST,
+    _UNPROVEN,
+)
 _LOOKED_INTO = 10  # open reshares whose receipts a page reads
 
 
@@ -46,7 +55,10 @@ class MovedKeys:
         attempts = Reshare.objects.filter(moved__move=move, rid__in=list(map(bytes.fromhex, rids)))
         self._reshares = {row.attempt: row for row in attempts.select_related("identity").defer("hellos")}
         self._ledger: defaultdict[str, dict[str, str]] = defaultdict(dict)
-        for rid, party, state in Deletion.objects.filter(attempt__in=rids).values_list("attempt", "keygen_id", "state"):
+        shown = Case(
+            When(remaining(_LOST), Value(_LOST)), When(remaining("unproven"), Value(_UNPROVEN)), default="state"
+        )
+        for rid, party, state in Deletion.objects.filter(attempt__in=rids).values_list("attempt", "keygen_id", shown):
             self._ledger[rid][party] = state
         self._signed = {
             party: name

@@ -28,6 +28,7 @@ OLD_SHARES = {
     OldShare.PENDING: ("pending", "warn"),
     OldShare.DUE: ("to be erased", "busy"),
     OldShare.ERASED: ("erased", "gone"),
+    OldShare.COPY_ERASED: ("may still exist", "bad"),
     OldShare.KEPT: ("kept", "good"),
     OldShare.LOST: ("lost", "bad"),
     OldShare.DISPUTED: ("disputed", "bad"),
@@ -39,6 +40,7 @@ _VOTE_NOTES = {
 }
 _SHARE_NOTES = {
     OldShare.KEPT: "this change did not erase it",
+    OldShare.COPY_ERASED: "only a copy that was restored from a backup is erased",
     OldShare.LOST: "it may still exist",
     OldShare.DISPUTED: "the receipt of its erasure may be forged",
 }
@@ -163,8 +165,8 @@ class AccountTexts:
         change = change_of(keygen_ids(row.old_parties), keygen_ids(row.new_parties), thresholds, self.names)
         for time, step, party in timeline_of(self.account):
             text, note = _STEPS[step], self._step_note(step, party) if party else ""
-            if step == Step.ERASED and party is not None and party.old_share == OldShare.LOST:
-                text, note = "{holder} erased a restored copy of its old share", "the original is recorded as lost"
+            if step == Step.ERASED and party and party.conduct and party.conduct.erasure == OldShare.COPY_ERASED:
+                text, note = "{holder} erased a restored copy of its old share", ""
             holder = vertex_label(self.names.get(party.keygen_id)) if party else ""
             needed = counted(self.required, "confirmation")
             yield TimelineRow(time, format_html(text, holder=holder, change=change, confirmations=needed), note)

@@ -30,7 +30,7 @@ _RESHARE = {
     "voting": "{subject}: every holder has answered, now the old holders vote",
     "committed": "{subject} is decided: enough holders have confirmed",
     "complete": "{subject} is complete: the new shares sign",
-    "clean": "{subject} is finished: each old holder has erased the share in its vertex",
+    "clean": "{subject} is finished: there is an erasure receipt for every old share",
     "superseded": "{subject} was superseded by another change",
     "lost": "{subject} has ended: the shares that remain are recorded as lost",
     "found": "{subject} no longer counts a share as lost",
@@ -278,6 +278,7 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
     shown["whole_subject"] = whole(event.subject)
     if event.action == "holder.erased":
+        text += ". That was a restored copy, not the original" if event.data["restored_copy"] else ""
         text += _ERASURE_CAUSES.get(event.data["cause"], "")
     if "old_quorum" in event.data and event.action.startswith("reshare."):
         text, shown["quorums"], others = f"{text}: {{quorums}}", _quorums(event.data, {**names, **peers}), ""

@@ -55,7 +55,8 @@ def test_vote_follows_from_receipts(receipts, expected):
 
 
 def test_vote_that_may_be_forged_is_no_confirmation():
-    assert conduct_of(PARTY, [receipt("CONFIRMED")], is_suspect=True).vote == "disputed"
+    forged = [receipt("CONFIRMED", [YES]), receipt("DELETED", [YES])]
+    assert conduct_of(PARTY, forged, unsigned=forged) == Conduct(Vote.DISPUTED, {}, OldShare.DISPUTED)
 
 
 @pytest.mark.parametrize(("record", "vote"), [(YES, "confirmed"), (NO, "rejected"), (MOVE, "none")])
@@ -87,7 +88,7 @@ def test_one_line_names_who_is_missing(stored, old, sentence):
     parties = []
     for name, state in zip("abcd", [*old, None], strict=True):
         share = OldShare.ERASED if state == "e" else OldShare.PENDING
-        holder = (Conduct(votes[state], {}, state == "e"), share) if state else ()
+        holder = (Conduct(votes[state], {}, None), share) if state else ()
         parties.append(Participant(name, False, name != "c", {"STORED": NOW} if name in stored else {}, *holder))
     account = Account(Reshare(state="voting", deletions_required=2), parties)
     assert plain(AccountTexts(account, {name: name for name in "abcd"}).missing()) == sentence
@@ -95,7 +96,7 @@ def test_one_line_names_who_is_missing(stored, old, sentence):
 
 def test_receipts_that_arrive_together_show_no_erasure_before_the_confirmations():
     times = (NOW + timedelta(milliseconds=number) for number in range(4))
-    erased = Conduct(Vote.CONFIRMED, {}, True), OldShare.ERASED
+    erased = Conduct(Vote.CONFIRMED, {}, OldShare.ERASED), OldShare.ERASED
     parties = [Participant(x, False, False, {"CONFIRMED": next(times), "DELETED": next(times)}, *erased) for x in "ab"]
     steps = [entry.step for entry in timeline_of(Account(Reshare(), parties))]
     assert steps == ["confirmed", "confirmed", "erased", "erased"]

@@ -83,6 +83,7 @@ class History:
         self.backups, self.copies = {}, {}  # the text of each backup by (party, gid), and the copies of databases
         self.disks = []  # the shares in the keystores of replaced vertices, which could be found
         self.open, self.attempts, self.forgeries = None, [], []
+        self.restored_databases = set()
         self.read = {}  # by party, the identity keys that somebody has read in backups
         sites.generate("abc", 2)
         self.storers = {sites.at("a").share.gid: set("abc")}  # the vertices that have each generation's STORED receipts
@@ -180,6 +181,7 @@ class History:
             return False
         name = self.random.choice(names)
         self.sites.restore_database(name, self.copies[name])
+        self.restored_databases.add(name)
         self._forget(name)
         if self.open:
             self.open.in_room.discard(name)

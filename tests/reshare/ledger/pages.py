@@ -1,13 +1,19 @@
 """The console's pages in a random history, compared with what really happened. Each of `CHECKS` takes a `Visit`."""
 
 import re
+from collections import Counter
 from dataclasses import dataclass
 
 from django.test import Client
 from django.urls import reverse
 
+from audit.models import Deletion
+from keys.models import Receipt
+from mpc.identity import encode_keygen_id
+from reshare.models import Reshare
 from tests.console.pages import visible
-from tests.reshare.ledger.histories import History, gives_the_key
+from tests.reshare.account.pages import counts, deletion_url, element, holders, reshare_url
+from tests.reshare.ledger.histories import CONFIRMED, REJECTED, History, gives_the_key
 
 
 @dataclass
@@ -40,7 +46,8 @@ def holders_of(shares):
 
 
 def check_ledger_page(visit):
-    text = visit.read("audit_deletion_changelist").partition("All old shares")[0]
+    page = visit.browser.get(reverse("admin:audit_deletion_changelist"))
+    text = visible(page).partition("All old shares")[0]
     shown = re.findall(r"at (\d+) holders?, and signing takes (\d+)( enough to sign)?", text)
     for generation in visit.ledger["generations"]:
         parties, threshold = generation["parties"], generation["threshold"]
@@ -48,6 +55,9 @@ def check_ledger_page(visit):
         assert line in shown, text
         shown.remove(line)
         assert parties >= holders_of(visit.real.get(bytes.fromhex(generation["gid"]), ())), text
+    listed = page.context["cl"].result_list
+    on_disks = {(share.gid, share.identity) for share in visit.history.disks} - visit.history.hidden_from(visit.name)
+    assert all(row.remaining for row in listed if row.state == "erased" and (row.gid, row.party) in on_disks)
     if visit.real:
         assert "Only the present shares" not in text
     if visit.quorums:
@@ -74,4 +84,39 @@ def check_report_page(visit):
         assert "MAY BE FORGED" in text
 
 
-CHECKS = [check_ledger_page, check_report_page]
+def check_reshare_pages(visit):
+    """Check the last two reshares. A vertex that was absent or restored may lack a vote, but must not invent one."""
+    for attempt in visit.history.attempts[-2:]:
+        if (row := Reshare.objects.filter(rid=attempt.rid).order_by("created_at").last()) is None:
+            continue
+        deletions = Deletion.objects.filter(attempt=row.attempt).order_by("-own")[:1]
+        pages = [visit.browser.get(url) for url in (*map(deletion_url, deletions), reshare_url(row))]
+        for deletion in deletions:
+            if deletion.decided_by and visit.name in attempt.votes:
+                assert f": {attempt.votes[visit.name]}" in element(pages[0], 'id="decision"', "section")
+        assert len({(counts(page), frozenset(holders(page).items())) for page in pages}) == 1
+        shown = holders(pages[0])
+        votes, shares = (Counter(column) for column in zip(*shown.values(), strict=True))
+        assert counts(pages[0]) == (votes[CONFIRMED], votes[REJECTED] + votes["voted to abort"], shares["erased"])
+        existing = {share.identity for share in visit.real.get(attempt.old_gid, ())}
+        for name, party in attempt.old.items():
+            vote, share = shown[party]
+            assert vote in possible_votes(visit, attempt, name), (visit.name, name)
+            if party in existing and share == "erased":
+                assert (party, attempt.old_gid) in visit.history.backups, (visit.name, name)
+                assert "a copy may still exist" in element(pages[0], f'data-holder="{encode_keygen_id(party)}"', "tr")
+
+
+def possible_votes(visit, attempt, name):
+    signed = Receipt.objects.filter(subject=attempt.rid, party=attempt.old[name], kind__in=("CONFIRMED", "ABORTED"))
+    if not signed.exists():
+        return {"no vote received"}
+    real = attempt.votes.get(name)
+    undecided = "voted to abort" if real == REJECTED else "followed"
+    if real is None:
+        return {undecided}
+    # A restored database can lose the decision, so that the vote is signed again without it.
+    return {real, undecided} if name in visit.history.restored_databases else {real}
+
+
+CHECKS = [check_ledger_page, check_report_page, check_reshare_pages]

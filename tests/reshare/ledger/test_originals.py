@@ -16,10 +16,11 @@ from reshare.proofs.erasures import with_original
 from reshare.proofs.rendering import as_lines
 from reshare.services.reconcile import reconcile
 from reshare.services.write_proof import report_about
+from tests.console.pages import visible
 from tests.decided import abort, decide
 from tests.peers.made import new_keys
 from tests.reshare.ledger.test_backup_readers import Reader, alarms, apply_rule
-from tests.reshare.ledger.test_losses import record, survival_at
+from tests.reshare.ledger.test_losses import lose_tasks_and_clean, record, survival_at
 from tests.reshare.ledger.test_proofs import proof_at
 
 pytestmark = pytest.mark.long
@@ -73,6 +74,9 @@ def test_lost_original_counts_until_its_operators_state_its_destruction(sites, a
         assert (ledger["could_sign"], ledger["old_quorum"], report_at(sites, name).verdict) == (True, True, UNSETTLED)
         assert (DESTROYED.candidates().exists(), DESTROYED.of_holders().exists()) == (name == "b", False)
     assert sites.holding("a", "b", "share").lost_at is not None
+    assert lose_tasks_and_clean(sites) == 0
+    text = visible(sites.console("b").get("/console/audit/deletion/"))
+    assert ("in its earlier keystore" in text, "State the destruction Record as lost" in text) == (True, True), text
 
     original = sites.holding("b", "b", "share")
     assert "every keystore" in DESTROYED.condition_for([original])
