@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from keystore.base import InvalidName, KeystoreClosed, KeystoreUnavailable
-from keystore.locks import locked
+from keystore.locks import hold_shared, is_locked, locked
 
 _NAME = re.compile(r"[a-z0-9.-]{1,230}\Z")
 # Subdirectories for the files that are being written, and for those that are being destroyed. Their names there are
@@ -171,6 +171,17 @@ class Directory:
         """Hold a lock that all processes share. No file may have its name. `wait` is in seconds."""
         with _translate_os_errors, locked(self._fd, name, wait):
             yield
+
+    def hold_shared_lock(self, byte: int) -> None:
+        """Lock a byte of the directory itself until this process ends."""
+        with _translate_os_errors:
+            hold_shared(self._fd, byte)
+
+    def is_locked(self, start: int, length: int) -> bool:
+        """Return whether a process has called `hold_shared_lock` for one of these bytes. A length of 0 has no end."""
+        with _translate_os_errors:
+            self._check_present()
+            return is_locked(self._fd, start, length)
 
     def _check_present(self) -> None:
         """Raise KeystoreUnavailable if the directory was removed, because its files would seem to be destroyed."""

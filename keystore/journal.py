@@ -7,7 +7,7 @@ from keystore.base import JournalChanged, JournalExists, KeystoreClosed
 from keystore.directory import Directory, is_wiped
 from keystore.sealing import MasterKeys, Sealer, flat_name, journal_name, new_header, open_header, reseal_header
 
-_HEADER = "keystore"
+HEADER = "keystore"
 
 
 class Root:
@@ -27,15 +27,15 @@ class Root:
         prepare: Callable[[str], None] = lambda identifier: None,
     ) -> None:
         self._directory = Directory(path)
-        header = self._directory.read(_HEADER)
+        header = self._directory.read(HEADER)
         self.parts = {part: Directory(path / part, make=header is None) for part in parts}
         if header is None:
-            if any(part.names() for part in self.parts.values()) and not self._directory.exists(_HEADER):
+            if any(part.names() for part in self.parts.values()) and not self._directory.exists(HEADER):
                 raise KeystoreClosed("the keystore has keys or records but no header; restore the header")
             new = new_header(masters)
             prepare(open_header(new, masters))
-            self._directory.create(_HEADER, new)
-            header = self._directory.read(_HEADER) or b""  # another worker may have created the header first
+            self._directory.create(HEADER, new)
+            header = self._directory.read(HEADER) or b""  # another worker may have created the header first
         self.id = open_header(header, masters)
         self._masters = masters
 
@@ -45,11 +45,11 @@ class Root:
 
     def stale(self) -> list[str]:
         """Return a list with the header's name if the header is still encrypted under an old master key."""
-        return [_HEADER] if reseal_header(self._directory.read(_HEADER), self._masters) is not None else []
+        return [HEADER] if reseal_header(self._directory.read(HEADER), self._masters) is not None else []
 
     def reseal(self) -> Iterator[str]:
-        if self._directory.update(_HEADER, lambda header: reseal_header(header, self._masters)):
-            yield _HEADER
+        if self._directory.update(HEADER, lambda header: reseal_header(header, self._masters)):
+            yield HEADER
 
 
 class FileJournal:

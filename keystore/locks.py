@@ -16,6 +16,7 @@ LOCK_FILE = "lock~"
 WAIT_SECONDS = 5.0
 _PAUSE_SECONDS = 0.002
 _BUSY = (errno.EAGAIN, errno.EACCES)
+_FLOCK = struct.Struct("@hhqqi0q")  # C's `struct flock`: type, whence, start, length, pid
 
 
 @contextmanager
@@ -30,9 +31,23 @@ def locked(directory: int, name: str, wait: float | None = None) -> Iterator[Non
         os.close(fd)
 
 
+def hold_shared(fd: int, byte: int) -> None:
+    """Take a shared lock on one byte of a file or directory, until all copies of the descriptor are closed."""
+    fcntl.fcntl(fd, fcntl.F_OFD_SETLK, _FLOCK.pack(fcntl.F_RDLCK, os.SEEK_SET, byte, 1, 0))
+
+
+def is_locked(directory: int, start: int, length: int) -> bool:
+    """Return whether any process, including this one, locks one of these bytes. A length of 0 has no end."""
+    fd = os.open(".", os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC, dir_fd=directory)
+    try:
+        found = fcntl.fcntl(fd, fcntl.F_OFD_GETLK, _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, start, length, 0))
+    finally:
+        os.close(fd)
+    return bool(_FLOCK.unpack(found)[0] != fcntl.F_UNLCK)
+
+
 def _acquire(fd: int, start: int, wait: float) -> None:
-    # The fields of C's `struct flock`: type, whence, start, length, pid.
-    request = struct.pack("@hhqqi0q", fcntl.F_WRLCK, os.SEEK_SET, start, 1, 0)
+    request = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, start, 1, 0)
     deadline = time.monotonic() + wait
     while True:
         try:

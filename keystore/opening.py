@@ -12,6 +12,7 @@ from django.core.signals import setting_changed
 from django.dispatch import receiver
 
 from keystore.base import Keystore, KeystoreClosed
+from keystore.epochs import Epochs, epochs_of
 from keystore.files import FileKeystore
 from keystore.pin_guard import PinGuard
 from keystore.pkcs11 import Pkcs11Keystore
@@ -51,6 +52,12 @@ def keystore() -> Keystore:
     """
     # The process id is part of the cache key because locks, connections and logins don't survive a fork.
     return _open(_read_settings(), os.getpid())
+
+
+def directory_epochs() -> Epochs:
+    """Return the epochs of the keystore's directory. Vault has none. Raises the errors of `keystore`."""
+    keystore()
+    return epochs_of(_directory(_read_settings()))
 
 
 def retry_login(*, final_try: bool, retry: int = 1, discard_record: bool = False) -> None:
@@ -93,11 +100,13 @@ def _masters(config: Config) -> MasterKeys:
 
 
 def _files(config: Config, masters: MasterKeys) -> Keystore:
+    epochs_of(_directory(config))
     return FileKeystore(_directory(config), masters)
 
 
 def _pkcs11(config: Config, masters: MasterKeys) -> Keystore:
     token = Token(config.pkcs11, _pin_guard(config, masters))
+    epochs_of(_directory(config))
     return Pkcs11Keystore(_directory(config), token, masters)
 
 

@@ -11,10 +11,12 @@ from celery.signals import worker_init, worker_ready, worker_shutdown
 from django.conf import settings
 
 from keys.calls.sealed_secrets import ensure_box
+from keys.erasures.epochs import worker_epochs
 from keys.safeguards.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
 from node import arithmetic_check
+from node.replacement import Replacement
 from peers.own_keys import ensure_card
 from server.tuning import tune_process
 from vertex import liveness, metrics, probe
@@ -55,6 +57,7 @@ def _prepare() -> None:
     """Compare the keystore with the database, and create the vertex's own keys."""
     probe.touch()
     liveness.connection().ping()
+    worker_epochs()
     ensure_node()
     ensure_box()
     ensure_card()
@@ -69,3 +72,6 @@ def _worker_ready(sender: Any, **kwargs: Any) -> None:
     keeper = MarkKeeper()
     Thread(target=keeper.run, name="mark", daemon=True).start()
     worker_shutdown.connect(lambda **_: keeper.try_update(), weak=False)  # a restore begins by stopping the workers
+    replacement = Replacement()
+    replacement.start()
+    worker_shutdown.connect(lambda **_: replacement.end(), weak=False)

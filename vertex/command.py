@@ -41,6 +41,7 @@ STANDALONE = {
     "cluster": Standalone("cluster.__main__", "Run vertices and a relay on this machine.", starts_servers=True),
     "relay": Standalone("server.__main__", "Run a relay. It reads the variables RELAY_*.", function="relay"),
     "web": Standalone("server.__main__", "Serve the API and the console.", function="web", reads_settings=True),
+    "worker": Standalone("vertex.supervisor", "Run a worker, and replace it after erasures.", reads_settings=True),
 }
 # These commands of Django bypass the roles of operators and the event log.
 DISABLED = ("createsuperuser", "changepassword")

@@ -21,6 +21,7 @@ log = structlog.get_logger()
 BEAT_EVERY = 0.5  # seconds between two heartbeats
 LATE = 1.5  # seconds without a heartbeat after which a process may have missed a peer's answer
 _LISTED = b"listed"  # a member of the set of uncompared parties, because Redis has no empty sets
+_BEAT = b"alive"  # releases up to 0.4.0 store the time instead
 ALIVE_FOR = 15  # seconds without a heartbeat after which a process counts as dead
 REQUIRED_QUEUES = ("sign", "protocol", "life")  # without a worker for `webhooks`, its tasks go to `life`
 FAULT_FOR = 40  # seconds; a worker repeats the fault of its keystore sooner
@@ -53,8 +54,11 @@ def _name(what: str) -> str:
 
 def send_heartbeat(process: str, queues: Collection[str] = ()) -> None:
     """Record that a process (`worker` or `listen`) is alive, and that it serves these queues."""
-    beats = [("SET", _name(f"heartbeat:{name}"), str(time.time()), "EX", ALIVE_FOR) for name in (process, *queues)]
-    left, *_ = redis_commands.send(("PTTL", _name(f"heartbeat:{process}")), *beats)
+    beats = [("SET", _name(f"heartbeat:{name}"), _BEAT, "EX", ALIVE_FOR) for name in (process, *queues)]
+    name = _name(f"heartbeat:{process}")
+    left, last, *_ = redis_commands.send(("PTTL", name), ("GET", name), *beats)
+    if process == "worker" and last not in (None, _BEAT):
+        redis_commands.send(("SET", _name("old-worker"), 1, "EX", ALIVE_FOR))
     if _is_late(left):
         record_interruption()
 
@@ -96,6 +100,23 @@ def require_worker() -> None:
 def alive(process: str) -> bool:
     """Return whether a process, or a worker of this queue, has sent a heartbeat in the last `ALIVE_FOR` seconds."""
     return bool(connection().exists(_name(f"heartbeat:{process}")))
+
+
+def has_old_worker() -> bool:
+    """Return whether a worker of 0.4.0 or earlier has recently sent a heartbeat."""
+    [(seen, last)] = redis_commands.send(("MGET", _name("old-worker"), _name("heartbeat:worker")))
+    return seen is not None or last not in (None, _BEAT)
+
+
+def set_memory_advice(advice: str) -> None:
+    """Record for a short time what operators must do before erased secrets count as cleared from memory."""
+    connection().set(_name("memory-advice"), advice, ex=ALIVE_FOR + int(settings.VERTEX_SWEEP))
+
+
+def memory_advice() -> str:
+    """Return a worker's advice from `set_memory_advice`, or empty text."""
+    [advice] = redis_commands.send(("GET", _name("memory-advice")))
+    return advice.decode() if advice else ""
 
 
 def unserved_queues() -> list[str]:

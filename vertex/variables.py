@@ -179,6 +179,10 @@ SETTINGS = {
     "VERTEX_MASTER_KEY_OTHER": optional(hex_key, secret=True),
     #: States that the directory is neither copied nor snapshotted. Otherwise workers warn.
     "VERTEX_KEYSTORE_UNCOPIED": optional(switch, False),
+    #: The shortest time between two replacements of the workers, which clear erased shares from memory.
+    "VERTEX_REPLACE_WORKERS_EVERY": Setting(Duration(), 300.0),
+    #: States that no process of 0.4.0 or earlier is left. Until then, an upgraded vertex records no memory as cleared.
+    "VERTEX_WORKERS_UPGRADED": optional(switch, False),
     #: The HSM vendor's library.
     "VERTEX_PKCS11_MODULE": optional(path),
     #: The label of the HSM's token.

@@ -12,7 +12,8 @@ from django.conf import settings
 from django.db import transaction
 from django.db.models.functions import Now
 
-from keys.models import BoxKey, Operation, ProtocolSession
+from keys.erasures.queries import record_erasure
+from keys.models import BoxKey, Erasure, Operation, ProtocolSession
 from keystore import KeyGone, Tampered, keystore
 from mpc.hashing import TH
 from mpc.sealing import KEY_BYTES, SealError, seal, unseal
@@ -131,4 +132,5 @@ def box_renew() -> None:
         _create_box_key()
     for row in old:
         keystore().keys.destroy(row.data_key)
+        record_erasure(Erasure.Cause.IMPORT)
         row.delete()

@@ -15,7 +15,8 @@ from django.utils import timezone
 from audit import services as audit
 from keys.calls import answers, operations
 from keys.calls.caller import check_caller
-from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, ShareExport
+from keys.erasures.queries import record_erasure
+from keys.models import ApiUser, Erasure, KeyShare, Operation, ProtocolSession, ShareExport
 from keys.models.sessions import SessionParams
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.waiting import end_if_refused
@@ -161,6 +162,7 @@ def mark_exported(session: ProtocolSession, lease: Lease) -> None:
             lease.update(round=2)
             KeyShare.objects.filter(id=share.id).update(exported_at=exported_at)
             declare_copy(share, "export", at=bytes.fromhex(_params(session)["recipient"]))
+        record_erasure(Erasure.Cause.EXPORT)
         ShareExport.objects.create(share=share, caller=_params(session)["caller"], kind=ShareExport.WHOLE_KEY)
         data = {"session": str(session.id), "recipient": _params(session)["recipient"]}
         audit.record(action="key.exported", actor="system", subject=str(share.id), data=data)

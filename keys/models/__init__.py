@@ -2,6 +2,7 @@
 
 from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
+from keys.models.erasures import Erasure
 from keys.models.heads import PeerHead
 from keys.models.messages import Message, Recipient
 from keys.models.node import Inbox, LostPeriod, Node, PartyName, PartyOffer, Stop
@@ -19,6 +20,7 @@ __all__ = [
     "BoxKey",
     "ConsoleSession",
     "CountedRequest",
+    "Erasure",
     "Inbox",
     "Key",
     "KeyAddress",

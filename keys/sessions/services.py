@@ -20,7 +20,8 @@ from audit import services as audit
 from audit.peer_names import name_peers_in
 from keys import clock
 from keys.calls import abandoned
-from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.erasures.queries import record_erasure
+from keys.models import ApiUser, Erasure, KeyShare, Operation, ProtocolSession
 from keys.models.sessions import SessionParams
 from keys.safeguards.stopping import check_running
 from keys.sessions import failover, lateness, queries
@@ -320,6 +321,8 @@ def session_fail(
             return False
         error = handler_of(locked).error(locked, error)  # `session` was read before the lock and may be outdated
         name_peers_in(error)
+        if locked.data_key is not None:
+            record_erasure(Erasure.Cause.SESSION)
         goes_on = handler_of(locked).handle_failure(locked)
         ProtocolSession.objects.filter(id=session_id).update(
             **({"state": State.SETTLING} if goes_on else ended),

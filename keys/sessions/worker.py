@@ -14,7 +14,8 @@ from django.utils import timezone
 from audit import services as audit
 from keys import clock
 from keys.calls import operations
-from keys.models import ProtocolSession
+from keys.erasures.queries import record_erasure
+from keys.models import Erasure, ProtocolSession
 from keys.safeguards.stopping import check_running
 from keys.sessions import queries
 from keys.sessions.attendance import refusal_error
@@ -300,6 +301,8 @@ def seed_destroy(session: ProtocolSession, lease: Lease) -> None:
     session_material_destroy(session)
     with transaction.atomic():
         lease.update(later=True, sealed_seed=None, data_key=None)
+        if session.kind == "import":
+            record_erasure(Erasure.Cause.IMPORT)
         queries.delete_messages(session.id)
     session.sealed_seed = session.data_key = None
 

@@ -6,7 +6,8 @@ workers can call these functions.
 
 from django.db import transaction
 
-from keys.models import KeyShare
+from keys.erasures.queries import record_erasure
+from keys.models import Erasure, KeyShare
 from keys.shares import queries
 from keys.shares.session_keys import session_key_exists
 from keys.shares.storage import journal_entry, journal_name, share_aad
@@ -62,6 +63,7 @@ def share_erase(share: KeyShare) -> dict[str, bool]:
         except (KeyGone, Tampered):
             pass
     with transaction.atomic():
+        record_erasure(Erasure.Cause.SHARE, share.id)
         queries.clear_superseded_share(share.id)
         queries.clear_pairs(share.id)
     return {

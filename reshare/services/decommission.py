@@ -14,7 +14,8 @@ from django.db.models import Q
 from audit import services as audit
 from audit.holdings import standing
 from audit.models import Holding
-from keys.models import KeyShare, PartyIdentity
+from keys.erasures.queries import record_erasure
+from keys.models import Erasure, KeyShare, PartyIdentity
 from keystore import keystore
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare
@@ -97,6 +98,7 @@ def decommission(*, key_id: UUID, actor: str, abandon: bool = False) -> bool:
         if reason is not None and not abandon:
             raise ApiError("deletion_not_ready", reason)
         keystore().keys.destroy(identity.data_key)
+        record_erasure(Erasure.Cause.IDENTITY)
         identity.sealed_secret = identity.data_key = None
         identity.save(update_fields=["sealed_secret", "data_key"])
         data = {"identity": bytes(identity.public).hex(), "abandoned": reason}

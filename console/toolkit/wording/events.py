@@ -129,6 +129,7 @@ SENTENCES: dict[str, str] = {
     "deletion.password_refused": "The password of {actor} did not confirm a decision about {subject}",
     "deletion.proposed": "{actor} proposed the deletion of the old share of {key_id}",
     "deletion.rejected": "{actor} rejected the deletion of the old share of {key_id}",
+    "erasure.memory_cleared": "Erased secrets are gone from the memory of all processes (erasures: {erasures})",
     "export.done": "The whole key {subject} was exported",
     "identity.destroyed": "{actor} took this vertex out of the key {subject} for good",
     "key.created": "{actor} created the key {subject}",

@@ -1,0 +1,78 @@
+"""The clearing of erased secrets from memory.
+
+Python can't wipe its memory, so a secret counts as cleared only when every process that could have read it has ended.
+After erasures, a worker begins a new epoch. Workers of earlier epochs then ask to be replaced (`node.replacement`), and
+once none is left, the time is recorded. Each step can be repeated after a crash or a restore of the database.
+"""
+
+from datetime import datetime, timedelta
+from typing import Any
+
+from django.conf import settings
+from django.db import transaction
+from django.db.models import QuerySet
+
+from audit import services as audit
+from keys import clock
+from keys.erasures.epochs import DatabaseEpochs, old_release_advice, worker_epochs
+from keys.models import Erasure, KeyShare
+from keys.shares.erasure import session_keys_left
+from vertex.locks import free_database_locks
+
+LOCK = 0x6D65_6D6F  # "memo" in ASCII
+SETTLE = 30.0  # seconds between an erasure and the next epoch, so that no worker starts during a reshare's pause
+BATCH = 1_000  # erasures in one event
+
+
+def uncleared() -> QuerySet[Erasure]:
+    """Return the erasures whose secrets may still be in a process's memory."""
+    return Erasure.objects.filter(memory_cleared_at=None)
+
+
+def advance() -> None:
+    """Take the steps that are due. Each worker calls this regularly."""
+    if not uncleared().exists():
+        return
+    with free_database_locks([LOCK]) as [is_mine]:
+        if is_mine:
+            now = clock.now()
+            _begin_epoch(now)
+            _record_cleared()
+
+
+def _begin_epoch(now: datetime) -> None:
+    """Begin an epoch for the erasures that have none, at most once in `VERTEX_REPLACE_WORKERS_EVERY`.
+
+    An epoch's number is the Unix time of its start, so numbers keep growing after a restore.
+    """
+    epochs, interval = worker_epochs(), settings.VERTEX_REPLACE_WORKERS_EVERY
+    current = epochs.current()
+    waiting = uncleared().exclude(epoch__lte=current)  # a restored keystore has lost its later epochs
+    settled = waiting.filter(created_at__lte=now - timedelta(seconds=min(SETTLE, interval)))
+    if 0 <= now.timestamp() - current < interval or not settled.exists():
+        return
+    # Read the erasures first. One that happens after the epoch has begun must wait for the next.
+    noted = dict(waiting.values_list("id", "share_id"))
+    shares = KeyShare.objects.filter(id__in=list(noted.values())).only("predecessor")
+    readable = {share.id for share in shares if session_keys_left(share)}  # a new process could still learn these
+    ids = [erasure for erasure, share in noted.items() if share not in readable]
+    epoch = max(current + 1, int(now.timestamp()))
+    if ids and not epochs.is_held_from(epoch):
+        epochs.begin(epoch)
+        Erasure.objects.filter(id__in=ids).update(epoch=epoch)
+
+
+def _record_cleared() -> None:
+    """Record the time for the erasures of the earliest pending epoch, if all earlier processes have ended."""
+    epochs = worker_epochs()
+    epoch = uncleared().exclude(epoch=None).order_by("epoch").values_list("epoch", flat=True).first()
+    if epoch is None or epochs.is_held_before(epoch) or old_release_advice():
+        return
+    cleared = list(uncleared().filter(epoch=epoch).order_by("id")[:BATCH])
+    is_only_reported = isinstance(epochs, DatabaseEpochs)
+    with transaction.atomic():
+        rows = Erasure.objects.filter(id__in=[erasure.id for erasure in cleared])
+        rows.update(memory_cleared_at=clock.now(), is_only_reported=is_only_reported)
+        data: dict[str, Any] = {"erasures": len(cleared), "only_reported": is_only_reported}
+        data["key_ids"] = sorted({str(erasure.share_id) for erasure in cleared if erasure.share_id})
+        audit.record(action="erasure.memory_cleared", actor="system", subject=settings.VERTEX_NAME, data=data)

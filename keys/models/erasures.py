@@ -1,0 +1,45 @@
+"""The record of what remains to be done after a secret was destroyed in the keystore."""
+
+from django.db import models
+from django.db.models import Q
+
+
+class Erasure(models.Model):
+    """The destruction of a secret, which can outlast it in the workers' memory and in snapshots of the disk.
+
+    A share can have several rows, for example after a restore of the keystore. Its newest one counts.
+    """
+
+    class Cause(models.TextChoices):
+        SHARE = "share"  # an old, deleted or discarded share
+        SESSION = "session"  # a key generation, import or reshare that failed
+        IMPORT = "import"
+        EXPORT = "export"
+        IDENTITY = "identity"  # `vertex decommission`
+        ROOT_KEY = "root_key"
+
+    id = models.BigAutoField(primary_key=True)
+    cause = models.CharField(max_length=8, choices=Cause.choices)
+    share_id = models.UUIDField(null=True)  # only for the cause `share`
+    created_at = models.DateTimeField(auto_now_add=True)
+    # The first epoch (`keystore.epochs`) whose processes can't have seen the secret. None until that epoch has begun.
+    epoch = models.BigIntegerField(null=True)
+    memory_cleared_at = models.DateTimeField(null=True)
+    # True if that time relies on the workers' database connections, as with Vault, instead of the kernel's locks.
+    is_only_reported = models.BooleanField(db_default=False)
+    # True if the next rotation of the root key makes the secret unreadable in all snapshots.
+    has_snapshot_protection = models.BooleanField(db_default=False)
+    # The end of the first rotation of the root key that began after the erasure.
+    root_key_rotated_at = models.DateTimeField(null=True)
+
+    class Meta:
+        default_permissions = ()
+        indexes = [
+            models.Index(fields=["share_id"], name="erasure_of_share"),
+            models.Index(fields=["epoch"], name="erasure_by_epoch"),
+            models.Index(fields=["created_at"], name="erasure_in_memory", condition=Q(memory_cleared_at=None)),
+            models.Index(fields=["created_at"], name="erasure_unrotated", condition=Q(root_key_rotated_at=None)),
+        ]
+
+    def __str__(self) -> str:
+        return str(self.id)

@@ -1,0 +1,72 @@
+"""A worker's side of its replacement after an erasure. `vertex.supervisor` starts the successor."""
+
+import os
+import signal
+import socket
+import time
+from threading import Thread
+
+import structlog
+from django.conf import settings
+from django.db import connections
+
+from keys.erasures import memory
+from keys.erasures.epochs import DatabaseEpochs, old_release_advice, worker_epochs
+from vertex import liveness, supervisor
+
+log = structlog.get_logger()
+TURN = 120  # seconds after which another replica takes its turn, or this one tries again
+RESTART = "Restart the workers to clear erased shares from their memory, or run them with `vertex worker`."
+
+
+class Replacement:
+    """The threads that advance the clearing of memory, and ask for a successor when this worker is outdated."""
+
+    def __init__(self) -> None:
+        descriptor = os.environ.pop(supervisor.CHANNEL, None)
+        self._channel = socket.socket(fileno=int(descriptor)) if descriptor else None
+        # Replicas take turns, so that only one of them needs a second set of database connections at a time.
+        self._turn = liveness.connection().lock(f"{settings.VERTEX_NAME}:replacement", TURN, thread_local=False)
+
+    def start(self) -> None:
+        """Report that this worker is ready."""
+        Thread(target=self._run, name="replacement", daemon=True).start()
+        if self._channel is not None:
+            Thread(target=_follow_supervisor, args=[self._channel], name="supervisor", daemon=True).start()
+
+    def end(self) -> None:
+        """Let the next replica take its turn."""
+        if self._turn.local.token is not None and self._turn.owned():
+            self._turn.release()
+
+    def step(self) -> None:
+        """Do the work that is due now."""
+        epochs = worker_epochs()
+        if isinstance(epochs, DatabaseEpochs):
+            epochs.keep_lock()
+        memory.advance()
+        is_outdated = epochs.own < epochs.current()
+        if advice := (RESTART if is_outdated and self._channel is None else old_release_advice()):
+            liveness.set_memory_advice(advice)
+        if is_outdated and self._channel is not None and self._turn.acquire(blocking=False):
+            log.info("worker_asks_for_successor", epoch=epochs.own)
+            self._channel.sendall(supervisor.REPLACE)
+
+    def _run(self) -> None:
+        while True:
+            time.sleep(settings.VERTEX_SWEEP)
+            try:
+                self.step()
+            except Exception:
+                log.exception("memory_not_cleared")
+            finally:
+                connections.close_all()
+
+
+def _follow_supervisor(channel: socket.socket) -> None:
+    """Tell the supervisor that this worker is ready, and shut down if the supervisor is killed."""
+    try:
+        channel.sendall(supervisor.READY)
+        channel.recv(1)
+    finally:
+        os.kill(os.getpid(), signal.SIGTERM)

@@ -1,0 +1,156 @@
+"""Tests that memory counts as cleared only after every process that could know the secret has ended."""
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+from uuid import uuid4
+
+import pytest
+from django.db import OperationalError
+
+from audit.models import Event
+from audit.services import events as appending
+from keys.erasures import epochs, memory
+from keys.erasures.queries import record_erasure
+from keys.erasures.selectors import facts_of
+from keys.models import Erasure, KeyShare
+from keystore.epochs import epochs_of
+from keystore.opening import directory_epochs
+from tests.reshare.attempts import Attempt, old_quorum
+from tests.reshare.full_disk import FullDisk
+from vertex import liveness
+from vertex.postgres.rows import fetch
+
+SHARE = uuid4()
+OPEN_AND_WAIT = (
+    "import pathlib, sys, keystore.epochs as e; e.epochs_of(pathlib.Path(sys.argv[1])); print(flush=True); input()"
+)
+
+
+@pytest.fixture(autouse=True)
+def _worker(vertex, settings):
+    settings.VERTEX_REPLACE_WORKERS_EVERY = 0
+    liveness.connection().delete(liveness._name("old-worker"), liveness._name("heartbeat:worker"))
+    directory_epochs()
+
+
+def replace_worker():
+    """Give this process the lock of a new one."""
+    os.close(directory_epochs()._directory._fd)
+    epochs_of.cache_clear()
+    directory_epochs()
+
+
+def state(share=SHARE):
+    memory.advance()
+    return facts_of([share])[share].memory.state
+
+
+def erase_and_replace():
+    record_erasure("share", SHARE)
+    assert state() == "pending"
+    replace_worker()
+
+
+def test_suspended_process_keeps_the_fact_pending_until_it_ends(settings):
+    command = [sys.executable, "-c", OPEN_AND_WAIT, settings.VERTEX_KEYSTORE]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as other:
+        try:
+            assert other.stdout.readline()
+            other.send_signal(signal.SIGSTOP)
+            erase_and_replace()
+            assert state() == "pending"
+        finally:
+            other.kill()
+    assert state() == "done"
+    assert Event.objects.get(action="erasure.memory_cleared").data["key_ids"] == [str(SHARE)]
+
+
+def test_later_erasure_waits_for_the_next_epoch_and_its_interval(settings, monkeypatch):
+    erase_and_replace()
+    monkeypatch.setattr(memory, "SETTLE", 0)
+    settings.VERTEX_REPLACE_WORKERS_EVERY = 300
+    record_erasure("share", later := uuid4())
+    assert (state(), state(later)) == ("done", "pending")
+    assert directory_epochs().own == directory_epochs().current()
+
+
+def test_share_that_is_erased_again_is_pending_again():
+    erase_and_replace()
+    assert state() == "done"
+    record_erasure("share", SHARE)
+    assert state() == "pending"
+
+
+def test_share_that_an_earlier_release_erased_is_not_covered():
+    assert state() == "not_covered"
+
+
+def test_lost_counter_begins_another_epoch(settings):
+    record_erasure("share", SHARE)
+    memory.advance()
+    Path(settings.VERTEX_KEYSTORE, "epoch").write_text("damaged")
+    replace_worker()
+    assert state() == "pending"
+    replace_worker()
+    assert state() == "done"
+
+
+def test_upgraded_keystore_needs_the_operators_statement_and_no_old_heartbeat(settings):
+    Path(settings.VERTEX_KEYSTORE, "epochs-from-the-start").unlink()
+    erase_and_replace()
+    assert state() == "pending"
+    settings.VERTEX_WORKERS_UPGRADED = True
+    liveness.connection().set(liveness._name("heartbeat:worker"), str(time.time()))
+    liveness.send_heartbeat("worker")
+    assert state() == "pending"
+    liveness.connection().delete(liveness._name("old-worker"))
+    assert state() == "done"
+
+
+def test_fact_is_not_recorded_without_its_event(monkeypatch):
+    erase_and_replace()
+    monkeypatch.setattr(appending, "append", FullDisk(lambda event: True))
+    with pytest.raises(OperationalError):
+        memory.advance()
+    assert memory.uncleared().exists()
+
+
+def test_reshare_records_each_share_but_begins_no_epoch_while_a_session_key_reveals_it(monkeypatch):
+    old_quorum()
+    attempt = Attempt().run_until_stored()
+    for name in "ab":
+        attempt.confirm(name)
+    attempt.settle()
+    erased = set(KeyShare.objects.filter(state="erased").values_list("id", flat=True))
+    assert (len(erased), set(Erasure.objects.values_list("share_id", flat=True))) == (3, erased)
+    readable = erased.pop()
+    monkeypatch.setattr(memory, "session_keys_left", lambda share: share.id == readable)
+    memory.advance()
+    replace_worker()
+    assert [state(share) for share in (readable, *erased)] == ["pending", "done", "done"]
+
+
+def test_workers_without_a_directory_only_report_the_fact(monkeypatch):
+    workers = [epochs.DatabaseEpochs()]
+    monkeypatch.setattr(memory, "worker_epochs", lambda: workers[-1])
+    monkeypatch.setattr(liveness, "ALIVE_FOR", 0)
+
+    def disconnect_old_worker():
+        fetch("SELECT pg_terminate_backend(%s, 5000)", [workers[0]._connection.info.backend_pid])
+
+    try:
+        record_erasure("share", SHARE)
+        memory.advance()
+        workers.append(epochs.DatabaseEpochs())
+        disconnect_old_worker()
+        workers[0].keep_lock()
+        assert state() == "pending"
+        disconnect_old_worker()
+        assert state() == "reported"
+    finally:
+        for worker in workers:
+            worker._connection.close()

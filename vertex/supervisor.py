@@ -1,0 +1,117 @@
+"""`vertex worker`: run a Celery worker, and replace it with a new process whenever it asks for that.
+
+A worker asks after an erasure, because only the end of a process clears its memory. The old worker stops only when its
+successor is ready, so no call fails. The supervisor itself never opens the keystore.
+"""
+
+import argparse
+import os
+import select
+import signal
+import socket
+import subprocess
+import sys
+import time
+from collections.abc import Mapping, Sequence
+
+from server.core_dumps import forbid_core_dumps
+
+CELERY_OPTIONS = ("-P", "threads", "-c", "64", "--prefetch-multiplier", "1")
+CHANNEL = "SUPERVISOR_CHANNEL_FD"  # the environment variable with the worker's socket to its supervisor
+READY, REPLACE = b"r", b"n"  # the worker's messages
+GRACE = 30.0  # seconds between SIGTERM and SIGKILL
+# glibc overwrites each block that is freed, unless the block goes into a thread's cache.
+_TUNABLES = "glibc.malloc.perturb=165:glibc.malloc.tcache_count=0"
+_POLL = 0.2  # seconds
+
+
+def overwriting_allocator(environment: Mapping[str, str]) -> dict[str, str]:
+    """Return the variables that make a new Python process overwrite the memory that it frees. They need glibc."""
+    tunables = ":".join(filter(None, [environment.get("GLIBC_TUNABLES"), _TUNABLES]))
+    return {"PYTHONMALLOC": "malloc", "GLIBC_TUNABLES": tunables}
+
+
+class Worker:
+    """A worker process, and what it has told the supervisor."""
+
+    def __init__(self, command: Sequence[str]) -> None:
+        self.channel, theirs = socket.socketpair()
+        with theirs:
+            environment = {**os.environ, **overwriting_allocator(os.environ), CHANNEL: str(theirs.fileno())}
+            self.process = subprocess.Popen(command, env=environment, pass_fds=[theirs.fileno()])
+        self.is_ready = self.wants_successor = False
+        self.stopped_at: float | None = None
+
+    def fileno(self) -> int:
+        return self.channel.fileno()
+
+    def receive(self) -> None:
+        """Read the worker's messages."""
+        messages = self.channel.recv(64)
+        self.is_ready |= READY in messages
+        self.wants_successor |= REPLACE in messages
+        if not messages:
+            self.channel.close()
+
+    def stop(self) -> None:
+        """Send SIGTERM at the first call, and SIGKILL at calls after the grace period.
+
+        A worker that is still starting is never killed, because an interrupted HSM login needs an operator.
+        """
+        if self.stopped_at is None:
+            self.stopped_at = time.monotonic()
+            self.process.terminate()
+        elif self.is_ready and time.monotonic() - self.stopped_at > GRACE:
+            self.process.kill()
+
+
+class Supervisor:
+    """The parent of one worker, or of two during a replacement."""
+
+    def __init__(self, command: Sequence[str]) -> None:
+        self._command = command
+        self._workers: list[Worker] = []  # the oldest first
+        self._is_stopping = False
+
+    def run(self) -> int:
+        """Supervise until no worker is left, and return the last one's exit status."""
+        for number in (signal.SIGTERM, signal.SIGINT):
+            signal.signal(number, self._request_stop)
+        self._workers, status = [Worker(self._command)], 0
+        while self._workers:
+            for worker in select.select([each for each in self._workers if each.fileno() >= 0], [], [], _POLL)[0]:
+                worker.receive()
+            for worker in [each for each in self._workers if each.process.poll() is not None]:
+                self._workers.remove(worker)
+                worker.channel.close()
+                if self._is_stopping or worker.stopped_at is None:
+                    status = worker.process.returncode
+            self._act()
+        return status if status >= 0 else 128 - status
+
+    def _request_stop(self, *_: object) -> None:
+        self._is_stopping = True
+
+    def _act(self) -> None:
+        match self._workers:
+            case workers if self._is_stopping:
+                for worker in workers:
+                    worker.stop()
+            case [old, *_] if old.stopped_at is not None:
+                old.stop()
+            case [old, successor] if successor.is_ready:
+                old.stop()
+            case [worker] if worker.wants_successor:
+                worker.wants_successor = False  # it asks again later if the successor fails
+                try:
+                    self._workers.append(Worker(self._command))
+                except OSError as error:
+                    sys.stderr.write(f"The worker's successor could not be started: {error}\n")
+
+
+def main(arguments: list[str], prog: str) -> int:
+    """Run the supervisor, and return its exit status."""
+    epilog = f"Other options go to `celery worker`, after the defaults `{' '.join(CELERY_OPTIONS)}`."
+    _, options = argparse.ArgumentParser(prog, description=__doc__, epilog=epilog).parse_known_args(arguments)
+    forbid_core_dumps()  # the environment can contain the master key
+    return Supervisor([sys.executable, "-m", "celery", "-A", "vertex", "worker", *CELERY_OPTIONS, *options]).run()
