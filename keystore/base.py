@@ -43,6 +43,10 @@ class LoginRefused(KeystoreClosed, KeystoreUnavailable):
     """
 
 
+class RootKeyError(KeystoreClosed, KeystoreUnavailable):
+    """The root key can't be read from the TPM, or can't be rotated safely. This never means that a key was erased."""
+
+
 class KeyGone(KeystoreError):
     """The data key doesn't exist or was destroyed, so the data that it encrypted can't be read any more."""
 

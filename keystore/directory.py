@@ -15,7 +15,7 @@ from functools import partial
 from pathlib import Path
 
 from keystore.base import InvalidName, KeystoreClosed, KeystoreUnavailable
-from keystore.locks import hold_shared, is_locked, locked
+from keystore.locks import hold_shared, is_locked, lock_if_free, locked
 
 _NAME = re.compile(r"[a-z0-9.-]{1,230}\Z")
 # Subdirectories for the files that are being written, and for those that are being destroyed. Their names there are
@@ -167,10 +167,19 @@ class Directory:
             raise KeystoreUnavailable("the keystore's directory is read-only")
 
     @contextmanager
-    def locked(self, name: str, wait: float) -> Iterator[None]:
-        """Hold a lock that all processes share. No file may have its name. `wait` is in seconds."""
-        with _translate_os_errors, locked(self._fd, name, wait):
-            yield
+    def locked(self, name: str, wait: float | None = None, *, shared: bool = False) -> Iterator[int]:
+        """Hold a lock across processes, and yield its descriptor. No file may have its name. `wait` is in seconds."""
+        with _translate_os_errors, locked(self._fd, name, wait, shared=shared) as fd:
+            yield fd
+
+    @contextmanager
+    def lock_if_free(self, name: str, wait: float) -> Iterator[bool]:
+        """Hold an exclusive lock unless it stays busy for `wait` seconds. Yield whether it is held."""
+        with _translate_os_errors, lock_if_free(self._fd, name, wait) as fd:
+            yield fd is not None
+
+    def inode(self) -> int:
+        return os.fstat(self._fd).st_ino
 
     def hold_shared_lock(self, byte: int) -> None:
         """Lock a byte of the directory itself until this process ends."""

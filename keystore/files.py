@@ -1,7 +1,7 @@
 """The keystore in a directory: data keys, encrypted under the master key, and the journal.
 
 ``<root>/keystore`` is the header, with the keystore's id. Each file in ``<root>/keys`` contains one data key, and each
-file in ``<root>/journal`` one record.
+file in ``<root>/journal`` one record. ``<root>/root-keys`` exists only with a TPM (`keystore.root_keys`).
 
 A file that was renamed, or copied from another keystore, can't be decrypted. But if somebody puts back an old version
 of a file, this is not detected (THREAT_MODEL.md).
@@ -9,15 +9,19 @@ of a file, this is not detected (THREAT_MODEL.md).
 
 import os
 from collections.abc import Iterator
+from contextlib import nullcontext, suppress
 from pathlib import Path
 
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
-from keystore.base import KeyGone
+from keystore.base import KeyGone, RootKeyError, Tampered
 from keystore.directory import Directory, is_wiped
-from keystore.journal import FileJournal, Root
+from keystore.journal import FileJournal
 from keystore.resealing import reseal
+from keystore.root_keys import ROTATION_LOCK, FileRoot, State
 from keystore.sealing import KEY, MasterKeys, Sealer, checked_ref, is_ref, new_ref, seal, unseal
+
+_REREADS = 3
 
 
 class FileKeystore:
@@ -26,43 +30,47 @@ class FileKeystore:
     kind = "files"
     method = "data key overwritten and unlinked"
 
-    def __init__(self, root: Path, masters: MasterKeys) -> None:
-        self._root = Root(root, masters, ("keys", "journal"))
-        self.id = self._root.id
-        self.keys = FileKeys(self._root.parts["keys"], Sealer(masters, self.id, "data keys"))
-        self.journal = FileJournal(self._root.parts["journal"], Sealer(masters, self.id, "journal"))
+    def __init__(self, root: Path, masters: MasterKeys, tpm_address: str = "") -> None:
+        self.root = FileRoot(root, masters, tpm_address)
+        self.id = self.root.id
+        self.keys = FileKeys(self.root.parts["keys"], self.root.sealer, self.root)
+        self.journal = FileJournal(self.root.parts["journal"], Sealer(masters, self.id, "journal"))
 
     def __repr__(self) -> str:
         return f"FileKeystore({self.id})"
 
     def check_writable(self) -> None:
-        self._root.check_writable()
+        self.root.check_writable()
 
     def stale(self) -> list[str]:
         """Return the names of the keys and records that are still encrypted under an old master key."""
-        return [*self.keys.stale(), *self.journal.stale(), *self._root.stale()]
+        return [*self.keys.stale(), *self.journal.stale(), *self.root.stale()]
 
     def reseal(self) -> Iterator[str]:
         """Encrypt all keys and records again under the current master key.
 
         Yield the name of each key or record once it is stored.
         """
-        return reseal((self.keys, self.journal), self._root)
+        with self.root.directory.locked(ROTATION_LOCK, shared=True):
+            yield from reseal((self.keys, self.journal), self.root)
 
 
 class FileKeys:
     """The data keys in a directory, one file for each.
 
-    No key is cached, so that a key destroyed by one process can't be used by another.
+    No key is cached, so that a key destroyed by one process can't be used by another. With `root`, the sealer
+    follows the rotations of the root key.
     """
 
-    def __init__(self, directory: Directory, sealer: Sealer) -> None:
+    def __init__(self, directory: Directory, sealer: Sealer, root: FileRoot | None = None) -> None:
         self._directory = directory
         self._sealer = sealer
+        self._root = root
 
     def make(self) -> str:
-        ref = new_ref()
-        self._directory.create(ref, self._sealer.seal(ref, os.urandom(KEY)))
+        with self._root.sealing() if self._root else nullcontext((State(), self._sealer)) as (state, sealer):
+            ref = state.prefix + new_ref()[len(state.prefix) :]
+            self._directory.create(ref, sealer.seal(ref, os.urandom(KEY)))
         return ref
 
     def wrap(self, ref: str, plaintext: bytes, aad: bytes) -> bytes:
@@ -81,9 +89,10 @@ class FileKeys:
         return [name for name in self._directory.names() if is_ref(name)]
 
     def stale(self) -> Iterator[str]:
+        sealer = self._reload()
         for ref in self.list():
             wrapped = self._directory.read(ref)
-            if wrapped and not is_wiped(wrapped) and not self._sealer.is_current(wrapped):
+            if wrapped and not is_wiped(wrapped) and not sealer.is_current(wrapped):
                 yield ref
 
     def reseal(self, ref: str) -> bool:
@@ -92,12 +101,28 @@ class FileKeys:
         Return False if that is not necessary, because the key is encrypted under this master key already or was
         destroyed.
         """
-        return self._directory.update(ref, lambda wrapped: self._sealer.reseal_if_stale(ref, wrapped), wipe=True)
+        sealer = self._reload()
+        return self._directory.update(ref, lambda wrapped: sealer.reseal_if_stale(ref, wrapped), wipe=True)
+
+    def _reload(self) -> Sealer:
+        if self._root is not None:
+            _, self._sealer = self._root.reload()
+        return self._sealer
 
     def _data_key(self, ref: str) -> AESGCM:
-        wrapped = self._directory.read(checked_ref(ref))
-        if wrapped and is_wiped(wrapped):  # read the file again, because it may have just been replaced
-            wrapped = self._directory.read(ref)
+        # A rotation may overwrite the file while it is read, or seal it under a root key that isn't loaded yet.
+        sealer = self._sealer
+        for _ in range(_REREADS):
+            wrapped = self._directory.read(checked_ref(ref))
+            if wrapped is None:
+                raise KeyGone(ref)
+            if sealer.has_key_for(wrapped):
+                with suppress(Tampered):
+                    return AESGCM(sealer.unseal(ref, wrapped))
+            sealer = self._reload()
+        wrapped = self._directory.read(ref)
         if not wrapped or is_wiped(wrapped):
             raise KeyGone(ref)
-        return AESGCM(self._sealer.unseal(ref, wrapped))
+        if not sealer.has_key_for(wrapped) and self._root is not None and self._root.state().indices:
+            raise RootKeyError("a data key needs another root key or master key: check the TPM and VERTEX_MASTER_KEY")
+        return AESGCM(sealer.unseal(ref, wrapped))

@@ -26,18 +26,24 @@ class Root:
         parts: tuple[str, ...],
         prepare: Callable[[str], None] = lambda identifier: None,
     ) -> None:
-        self._directory = Directory(path)
-        header = self._directory.read(HEADER)
+        self.directory = Directory(path)
+        header = self.directory.read(HEADER)
         self.parts = {part: Directory(path / part, make=header is None) for part in parts}
         if header is None:
-            if any(part.names() for part in self.parts.values()) and not self._directory.exists(HEADER):
+            if any(part.names() for part in self.parts.values()) and not self.directory.exists(HEADER):
                 raise KeystoreClosed("the keystore has keys or records but no header; restore the header")
             new = new_header(masters)
             prepare(open_header(new, masters))
-            self._directory.create(HEADER, new)
-            header = self._directory.read(HEADER) or b""  # another worker may have created the header first
-        self.id = open_header(header, masters)
-        self._masters = masters
+            self.directory.create(HEADER, new)
+            header = self.directory.read(HEADER) or b""  # another worker may have created the header first
+        self.masters = masters
+        self._open(header)
+
+    def _open(self, header: bytes) -> None:
+        self.id = open_header(header, self.masters)
+
+    def _header_keys(self) -> MasterKeys:
+        return self.masters
 
     def check_writable(self) -> None:
         for part in self.parts.values():
@@ -45,10 +51,10 @@ class Root:
 
     def stale(self) -> list[str]:
         """Return a list with the header's name if the header is still encrypted under an old master key."""
-        return [HEADER] if reseal_header(self._directory.read(HEADER), self._masters) is not None else []
+        return [HEADER] if reseal_header(self.directory.read(HEADER), self._header_keys()) is not None else []
 
     def reseal(self) -> Iterator[str]:
-        if self._directory.update(HEADER, lambda header: reseal_header(header, self._masters)):
+        if self.directory.update(HEADER, lambda header: reseal_header(header, self._header_keys())):
             yield HEADER
 
 

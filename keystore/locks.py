@@ -20,13 +20,28 @@ _FLOCK = struct.Struct("@hhqqi0q")  # C's `struct flock`: type, whence, start, l
 
 
 @contextmanager
-def locked(directory: int, name: str, wait: float | None = None) -> Iterator[None]:
-    """Hold the lock of `name` in an open directory. Raises KeystoreUnavailable after `wait` seconds (default: 5)."""
+def locked(directory: int, name: str, wait: float | None = None, *, shared: bool = False) -> Iterator[int]:
+    """Hold the lock of `name` in an open directory, and yield its descriptor.
+
+    Raises KeystoreUnavailable after `wait` seconds (default: 5).
+    """
+    wait = wait or WAIT_SECONDS
+    with lock_if_free(directory, name, wait, shared=shared) as fd:
+        if fd is None:
+            raise KeystoreUnavailable(
+                f"a record of the keystore stayed locked for {wait:g} s: check the disk and suspended processes"
+            )
+        yield fd
+
+
+@contextmanager
+def lock_if_free(directory: int, name: str, wait: float, *, shared: bool = False) -> Iterator[int | None]:
+    """Do what `locked` does, but yield None if the lock stays busy."""
     flags = os.O_RDWR | os.O_CREAT | os.O_NOFOLLOW | os.O_CLOEXEC
+    start = int.from_bytes(hashlib.sha256(name.encode()).digest()[:7], "big")
     fd = os.open(LOCK_FILE, flags, 0o600, dir_fd=directory)
     try:
-        _acquire(fd, int.from_bytes(hashlib.sha256(name.encode()).digest()[:7], "big"), wait or WAIT_SECONDS)
-        yield
+        yield fd if _acquire(fd, fcntl.F_RDLCK if shared else fcntl.F_WRLCK, start, wait) else None
     finally:
         os.close(fd)
 
@@ -46,19 +61,17 @@ def is_locked(directory: int, start: int, length: int) -> bool:
     return bool(_FLOCK.unpack(found)[0] != fcntl.F_UNLCK)
 
 
-def _acquire(fd: int, start: int, wait: float) -> None:
-    request = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, start, 1, 0)
+def _acquire(fd: int, kind: int, start: int, wait: float) -> bool:
+    request = _FLOCK.pack(kind, os.SEEK_SET, start, 1, 0)
     deadline = time.monotonic() + wait
     while True:
         try:
             # This lock belongs to the open file and not to the process, so it also works between threads.
             fcntl.fcntl(fd, fcntl.F_OFD_SETLK, request)
-            return
+            return True
         except OSError as error:
             if error.errno not in _BUSY:
                 raise
         if time.monotonic() > deadline:
-            raise KeystoreUnavailable(
-                f"a record of the keystore stayed locked for {wait:g} s: check the disk and suspended processes"
-            )
+            return False
         time.sleep(_PAUSE_SECONDS)

@@ -35,6 +35,7 @@ class Config:
     path: str
     master_key: str = field(repr=False)
     other_master_key: str = field(repr=False)
+    tpm: str
     pkcs11: TokenAccess
     vault: VaultAccess
     places: VaultPlaces
@@ -101,7 +102,7 @@ def _masters(config: Config) -> MasterKeys:
 
 def _files(config: Config, masters: MasterKeys) -> Keystore:
     epochs_of(_directory(config))
-    return FileKeystore(_directory(config), masters)
+    return FileKeystore(_directory(config), masters, config.tpm)
 
 
 def _pkcs11(config: Config, masters: MasterKeys) -> Keystore:
@@ -152,6 +153,7 @@ def _read_settings() -> Config:
         path=values.VERTEX_KEYSTORE,
         master_key=values.VERTEX_MASTER_KEY,
         other_master_key=values.VERTEX_MASTER_KEY_OTHER,
+        tpm=values.VERTEX_TPM,
         pkcs11=TokenAccess(
             module=values.VERTEX_PKCS11_MODULE,
             label=values.VERTEX_PKCS11_TOKEN,

@@ -43,16 +43,29 @@ def unseal(key: AESGCM, sealed: bytes, purpose: str, place: str, aad: bytes) -> 
 
 
 class MasterKeys:
-    """The current master key and, during a rotation, a second one that is used only to decrypt."""
+    """The current master key and, during a rotation, others that are used only to decrypt."""
 
-    def __init__(self, current: bytes, other: bytes | None = None) -> None:
-        if any(len(key) != KEY for key in (current, other) if key is not None):
+    def __init__(self, current: bytes, *others: bytes | None) -> None:
+        if any(len(key) != KEY for key in (current, *others) if key is not None):
             raise KeystoreClosed(f"a master key must have {KEY} bytes; check VERTEX_MASTER_KEY (and …_OTHER)")
-        self._keys = {_key_id(key): key for key in (current, other) if key is not None}
-        self.current = _key_id(current)
+        self._keys = {key_id(key): key for key in (current, *others) if key is not None}
+        self.current = key_id(current)
 
     def __repr__(self) -> str:
         return "MasterKeys(<redacted>)"
+
+    @property
+    def has_other(self) -> bool:
+        return len(self._keys) > 1
+
+    def with_roots(self, *roots: bytes | None) -> "MasterKeys":
+        """Return HMAC(master key, root key) for all pairs. The first root key is current, and None stands for none."""
+        keys = (
+            master if root is None else hmac.digest(master, b"vertex/keystore/2/root key" + root, "sha256")
+            for root in roots
+            for master in self._keys.values()
+        )
+        return MasterKeys(*keys)
 
     def derive_keys(self, identifier: str, purpose: str) -> dict[bytes, AESGCM]:
         """Derive an encryption key from each master key, for one keystore and one purpose.
@@ -61,8 +74,8 @@ class MasterKeys:
         """
         info, salt = b"vertex/keystore/2/" + purpose.encode(), bytes.fromhex(identifier)
         return {
-            key_id: AESGCM(HKDF(SHA256(), length=KEY, salt=salt, info=info).derive(key))
-            for key_id, key in self._keys.items()
+            master_id: AESGCM(HKDF(SHA256(), length=KEY, salt=salt, info=info).derive(key))
+            for master_id, key in self._keys.items()
         }
 
 
@@ -95,6 +108,10 @@ class Sealer:
         if key is None:
             raise KeystoreUnavailable("set VERTEX_MASTER_KEY_OTHER: this record needs another master key")
         return _decrypt(key, body[_KEY_ID:], _associated_data(_BY_MASTER_KEY, self._purpose, place, b""))
+
+    def has_key_for(self, sealed: bytes) -> bool:
+        """Return whether the value names one of this sealer's keys."""
+        return sealed[1 : 1 + _KEY_ID] in self._keys
 
     def is_current(self, sealed: bytes) -> bool:
         """Return whether the value is sealed under the current master key."""
@@ -152,9 +169,14 @@ def new_header(masters: MasterKeys) -> bytes:
     return identifier + Sealer(masters, identifier.hex(), "id").seal("", b"")
 
 
+def header_id(header: bytes) -> str:
+    """Return the keystore's id without verifying it."""
+    return header[:_ID].hex()
+
+
 def open_header(header: bytes, masters: MasterKeys) -> str:
     """Return the keystore's id. Raises KeystoreClosed if the master key is wrong."""
-    identifier = header[:_ID].hex()
+    identifier = header_id(header)
     try:
         Sealer(masters, identifier, "id").unseal("", header[_ID:])
     except (Tampered, KeystoreUnavailable, ValueError):
@@ -209,7 +231,8 @@ def journal_name(flat: str) -> str:
 # --- helpers ------------------------------------------------------------------------------------------------------
 
 
-def _key_id(key: bytes) -> bytes:
+def key_id(key: bytes) -> bytes:
+    """Return the public id (8 bytes) of a master key or root key."""
     return hmac.digest(key, b"vertex/keystore/2/key id", "sha256")[:_KEY_ID]
 
 

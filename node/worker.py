@@ -1,16 +1,20 @@
-"""The start of a worker. Celery imports this module, because `CELERY_IMPORTS` names it."""
+"""The start and end of a worker. Celery imports this module, because `CELERY_IMPORTS` names it."""
 
 import math
 import signal
 import sys
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from threading import Thread
 from typing import Any
 
+import redis
 import structlog
-from celery.signals import worker_init, worker_ready, worker_shutdown
+from celery.signals import worker_init, worker_ready, worker_shutdown, worker_shutting_down
 from django.conf import settings
 
 from keys.calls.sealed_secrets import ensure_box
+from keys.erasures import snapshots
 from keys.erasures.epochs import worker_epochs
 from keys.safeguards.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
@@ -19,11 +23,12 @@ from node import arithmetic_check
 from node.replacement import Replacement
 from peers.own_keys import ensure_card
 from server.tuning import tune_process
-from vertex import liveness, metrics, probe
+from vertex import liveness, metrics, probe, shutdown
 from vertex.outages import despite_outages
 from vertex.postgres.pool import Pool
 
 log = structlog.get_logger()
+worker_shutting_down.connect(shutdown.begin)
 
 
 @worker_init.connect
@@ -38,7 +43,7 @@ def _worker_init(**kwargs: Any) -> None:
     # Celery sets its handler later, and a container's first process ignores a signal without one.
     usual = signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     try:
-        despite_outages(_prepare, until=math.inf)
+        despite_outages(_uninterrupted()(_prepare), until=math.inf)
     except KeystoreError as error:
         raise SystemExit(f"this worker can't use its keystore: {error}") from error
     except Exception as error:  # Celery would log the error and start the worker anyway
@@ -51,6 +56,22 @@ def _worker_init(**kwargs: Any) -> None:
         log.warning(
             "keystore_may_be_copied", advice="if it never is, set VERTEX_KEYSTORE_UNCOPIED=1: docs/run/keystore.md"
         )
+
+
+@contextmanager
+def _uninterrupted() -> Iterator[None]:
+    """Exit at SIGTERM or SIGINT only after the block, because an interrupted HSM login counts as a refused PIN."""
+    numbers, received = (signal.SIGTERM, signal.SIGINT), list[int]()
+    usual = {number: signal.signal(number, lambda caught, _: received.append(caught)) for number in numbers}
+    mask = signal.pthread_sigmask(signal.SIG_BLOCK, numbers)  # the vendor's library may not retry a system call
+    try:
+        yield
+    finally:
+        signal.pthread_sigmask(signal.SIG_SETMASK, mask)
+        for number, handler in usual.items():
+            signal.signal(number, handler)
+        if received:
+            sys.exit()
 
 
 def _prepare() -> None:
@@ -71,7 +92,15 @@ def _worker_ready(sender: Any, **kwargs: Any) -> None:
     metrics.counts.start("worker")
     keeper = MarkKeeper()
     Thread(target=keeper.run, name="mark", daemon=True).start()
-    worker_shutdown.connect(lambda **_: keeper.try_update(), weak=False)  # a restore begins by stopping the workers
+    Thread(target=snapshots.run, name="root-key", daemon=True).start()
     replacement = Replacement()
     replacement.start()
-    worker_shutdown.connect(lambda **_: replacement.end(), weak=False)
+
+    def end(**_: Any) -> None:
+        shutdown.finish()
+        keeper.try_update()  # a restore begins by stopping the workers
+        with suppress(redis.RedisError):
+            replacement.end()
+            metrics.counts.share()
+
+    worker_shutdown.connect(end, weak=False)

@@ -19,7 +19,16 @@ REQUIRED = ("DATABASE_URL", "REDIS_URL", "VERTEX_SECRET_KEY")
 RELAY_REQUIRED = ("RELAY_API_KEYS",)
 # The commands that open the keystore. Other commands get no variable that starts with one of `KEYSTORE_SECRETS`.
 KEYSTORE_COMMANDS = frozenset(
-    {"worker", "audit_heads", "decommission", "doctor", "keystore_check", "keystore_retry", "keystore_rotate"}
+    {
+        "worker",
+        "audit_heads",
+        "decommission",
+        "doctor",
+        "keystore_check",
+        "keystore_retry",
+        "keystore_rotate",
+        "keystore_tpm",
+    }
 )
 KEYSTORE_SECRETS = (
     "VERTEX_MASTER_KEY",

@@ -183,6 +183,13 @@ SETTINGS = {
     "VERTEX_REPLACE_WORKERS_EVERY": Setting(Duration(), 300.0),
     #: States that no process of 0.4.0 or earlier is left. Until then, an upgraded vertex records no memory as cleared.
     "VERTEX_WORKERS_UPGRADED": optional(switch, False),
+    #: Experimental: the TPM for the keystore's root key, such as `device:/dev/tpmrm0`. It is used only after
+    #: `vertex keystore_tpm on`.
+    "VERTEX_TPM": optional(one_line),
+    #: States that no snapshot or clone includes the TPM's state. Otherwise no erased share counts as covered.
+    "VERTEX_TPM_UNCOPIED": optional(switch, False),
+    #: The shortest time between two rotations of the root key. Each rotation writes to the TPM twice.
+    "VERTEX_ROTATE_ROOT_KEY_EVERY": Setting(Duration(), 3600.0),
     #: The HSM vendor's library.
     "VERTEX_PKCS11_MODULE": optional(path),
     #: The label of the HSM's token.

@@ -1,14 +1,179 @@
-"""The rotation of the root key in a TPM, which makes erased secrets unreadable in earlier snapshots of the disk."""
+"""The rotation of the root key in a TPM, which makes erased secrets unreadable in earlier snapshots of the disk.
 
+`keystore.root_rotation` has the mechanism. This module decides when it runs, and which erasures it covers.
+"""
+
+import time
+from dataclasses import asdict, dataclass
+from datetime import UTC, datetime
+from typing import Any
+
+import structlog
 from django.conf import settings
+from django.db import connections, transaction
+from django.db.models import Max, QuerySet
 
+from audit import services as audit
+from keys import clock
+from keys.erasures.epochs import old_release_advice
+from keys.erasures.memory import BATCH
+from keys.erasures.queries import record_erasure
+from keys.models import Erasure
+from keystore import KeystoreClosed, KeystoreError, keystore
+from keystore.files import FileKeystore
+from keystore.root_keys import BARE, State
+from keystore.root_rotation import Rotation, rotating
 from vertex import redis_commands
+
+log = structlog.get_logger()
+CHECK_EVERY = 60.0  # seconds
+RETRY_AFTER = 300.0  # seconds; longer, because an attempt may read every data key
+COMMAND_WAIT = 60.0  # seconds for which a command waits for another rotation
+
+
+@dataclass(frozen=True)
+class Note:
+    """The facts that a rotation stores in the keystore as it begins, so that it claims no more when it is resumed.
+
+    It covers the erasures up to `last_id` and `last_epoch`. An erasure gets its epoch only once no session key reveals
+    its secret, and later epochs have higher numbers. Times are Unix seconds by the database's clock.
+    """
+
+    turned_on_at: float
+    begun_at: float
+    last_id: float
+    last_epoch: float
 
 
 def rotation_fault() -> str:
     """Return why the root key can't be rotated, or empty text. This needs no keystore, so `web` can call it."""
     [fault] = redis_commands.send(("GET", _fault_name()))
     return fault.decode() if fault else ""
+
+
+def run() -> None:
+    """Call `advance` regularly, in a worker's thread. Without a TPM, once is enough."""
+    while settings.VERTEX_KEYSTORE_KIND == "files":
+        pause = CHECK_EVERY
+        try:
+            advance()
+            if not settings.VERTEX_TPM:
+                return
+        except Exception:
+            log.exception("root_key_not_rotated")
+            pause = RETRY_AFTER
+        finally:
+            connections.close_all()
+        time.sleep(min(pause, settings.VERTEX_ROTATE_ROOT_KEY_EVERY))
+
+
+def advance() -> None:
+    """Resume a rotation, begin one that is due, or check the TPM. A KeystoreError also becomes the `rotation_fault`."""
+    try:
+        store = file_keystore()
+        state = store.root.state()
+        if state.is_on or state.previous:
+            with rotating(store) as rotation:
+                if rotation is None:
+                    return
+                if rotation.state.previous:
+                    _finish(rotation)
+                elif _is_due(rotation.state):
+                    _rotate(rotation, use_tpm=True)
+                else:
+                    rotation.check_root_key()
+        else:
+            _withdraw_protection(_unrotated())  # a restored database may still wait for a rotation
+    except KeystoreError as error:
+        redis_commands.send(("SET", _fault_name(), str(error)))
+        raise
+    redis_commands.send(("DEL", _fault_name()))
+
+
+def switch(*, use_tpm: bool, is_moved: bool = False) -> None:
+    """Turn the TPM on or off. If it is on already, rotate now. Raises KeystoreError, and can then be repeated."""
+    with rotating(file_keystore(), COMMAND_WAIT) as rotation:
+        if rotation is None:
+            raise KeystoreError("another rotation is in progress: wait until it has ended")
+        if is_moved:
+            rotation.accept_move()
+        if rotation.state.previous:
+            _finish(rotation)
+        if use_tpm or rotation.state.is_on:
+            _rotate(rotation, use_tpm=use_tpm)
+        else:
+            rotation.end()
+    redis_commands.send(("DEL", _fault_name()))
+
+
+def file_keystore() -> FileKeystore:
+    """Return the keystore. Raises KeystoreClosed if its kind can't have a root key."""
+    if settings.VERTEX_KEYSTORE_KIND != "files" or not isinstance(store := keystore(), FileKeystore):
+        raise KeystoreClosed("only a keystore of the kind files can use a TPM; check VERTEX_KEYSTORE_KIND")
+    return store
+
+
+def _unrotated() -> QuerySet[Erasure]:
+    return Erasure.objects.filter(root_key_rotated_at=None).exclude(cause=Erasure.Cause.ROOT_KEY)
+
+
+def _is_due(state: State) -> bool:
+    if not state.is_on or not _unrotated().exclude(epoch=None).exists():
+        return False
+    return not 0 <= clock.now().timestamp() - Note(**state.note).begun_at < settings.VERTEX_ROTATE_ROOT_KEY_EVERY
+
+
+def _rotate(rotation: Rotation, *, use_tpm: bool) -> None:
+    _refuse_old_release()
+    now = clock.now().timestamp()
+    turned_on_at = Note(**rotation.state.note).turned_on_at if rotation.state.is_on else now
+    last = _unrotated().exclude(epoch=None).aggregate(last_id=Max("id", default=0), last_epoch=Max("epoch", default=0))
+    rotation.begin(asdict(Note(turned_on_at, begun_at=now, **last)), use_tpm=use_tpm)
+    _finish(rotation)
+
+
+def _finish(rotation: Rotation) -> None:
+    _refuse_old_release()
+    rotation.complete()
+    _record(rotation.state)
+    rotation.end()
+
+
+def _refuse_old_release() -> None:
+    if advice := old_release_advice():  # such a process seals data keys without taking the lock
+        raise KeystoreError(advice)
+
+
+def _record(state: State) -> None:
+    """Record that a rotation has destroyed the previous root key. After a crash, this is repeated."""
+    note = Note(**state.note)
+    earlier = _unrotated().filter(created_at__lt=datetime.fromtimestamp(note.turned_on_at, UTC))
+    _withdraw_protection(earlier if settings.VERTEX_TPM_UNCOPIED else _unrotated())
+    if state.previous == BARE:
+        with transaction.atomic():
+            audit.record(action="keystore.tpm_enabled", actor="system", subject=settings.VERTEX_NAME, data={})
+        return
+    noted = _unrotated().filter(id__lte=int(note.last_id), epoch__lte=int(note.last_epoch)).order_by("id")
+    _record_rotated(list(noted[:BATCH]))  # a rotation without erasures has an event too
+    while batch := list(noted[:BATCH]):
+        _record_rotated(batch)
+    with transaction.atomic():
+        record_erasure(Erasure.Cause.ROOT_KEY)
+        if not state.is_on:
+            _withdraw_protection(_unrotated())  # their session keys may now be under the master key alone
+            audit.record(action="keystore.tpm_disabled", actor="system", subject=settings.VERTEX_NAME, data={})
+
+
+@transaction.atomic
+def _record_rotated(erasures: list[Erasure]) -> None:
+    Erasure.objects.filter(id__in=[erasure.id for erasure in erasures]).update(root_key_rotated_at=clock.now())
+    data: dict[str, Any] = {"erasures": len(erasures)}
+    data["key_ids"] = sorted({str(erasure.share_id) for erasure in erasures if erasure.has_snapshot_protection})
+    audit.record(action="erasure.root_key_rotated", actor="system", subject=settings.VERTEX_NAME, data=data)
+
+
+def _withdraw_protection(erasures: QuerySet[Erasure]) -> None:
+    erasures.filter(has_snapshot_protection=True).update(has_snapshot_protection=False)
 
 
 def _fault_name() -> str:

@@ -56,12 +56,13 @@ HARMLESS = _by_kind(
         "The loss is bounded: a limit allows the lost amounts once more, while the other signers keep their counts. "
         "A used approval is another event. See docs/internals/design.md.": "sign.released sign.done",
         "The keystore holds this change, and a restored database doesn't undo it.": """
-            identity.destroyed keystore.rotated node.created share.quarantined""",
+            identity.destroyed keystore.rotated keystore.tpm_disabled keystore.tpm_enabled node.created
+            share.quarantined""",
         "The share waits again, and doesn't sign before it has the other parties' receipts.": "share.active",
         "The vertex finds the cause again in its keystore, its settings or the time.": """
             audit.cut database.restored key.expired settings.changed siem.removed share.key_missing
             share.not_restored share.row_restored share.suspended share.suspension_lifted""",
-        "The erasure is pending again, so the step is repeated.": "erasure.memory_cleared",
+        "The erasure is pending again, so the step is repeated.": "erasure.memory_cleared erasure.root_key_rotated",
         "The events are in the database again, and their file stays.": "audit.sealed",
         "It concerns an alarm or a notification, on which no permission depends.": """
             audit.head_conflict audit.log_replaced party.downgraded peer.unfinished

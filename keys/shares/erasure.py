@@ -4,8 +4,10 @@ Destroying the data keys in the keystore erases the share, because no copy of th
 workers can call these functions.
 """
 
+from django.conf import settings
 from django.db import transaction
 
+from keys.erasures.coverage import has_snapshot_protection
 from keys.erasures.queries import record_erasure
 from keys.models import Erasure, KeyShare
 from keys.shares import queries
@@ -54,6 +56,7 @@ def share_erase(share: KeyShare) -> dict[str, bool]:
     """
     store = keystore()
     refs, ref, sealed = material_refs(share), share.data_key, share.sealed_share
+    entry = journal_entry(share) if settings.VERTEX_TPM_UNCOPIED else None
     material_destroy(share)
     opens = False
     if sealed is not None and ref is not None and share.gid is not None:
@@ -63,7 +66,7 @@ def share_erase(share: KeyShare) -> dict[str, bool]:
         except (KeyGone, Tampered):
             pass
     with transaction.atomic():
-        record_erasure(Erasure.Cause.SHARE, share.id)
+        record_erasure(Erasure.Cause.SHARE, share.id, has_snapshot_protection=has_snapshot_protection(share, entry))
         queries.clear_superseded_share(share.id)
         queries.clear_pairs(share.id)
     return {

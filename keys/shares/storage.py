@@ -15,6 +15,7 @@ from django.conf import settings
 from django.db import transaction
 from django.utils import timezone
 
+from keys.erasures.coverage import MADE_UNDER_TPM, is_made_under_tpm
 from keys.models import KeyShare, PartyIdentity
 from keys.models import PairState as PairRow
 from keys.shares import queries
@@ -121,6 +122,8 @@ def share_store(
             "digest": digest.hex(),
             "extra": dict(extra),
         }
+        if is_made_under_tpm(share, ref):
+            record[MADE_UNDER_TPM] = True
         try:
             journal.create(name, json.dumps(record).encode())
         except JournalExists:

@@ -93,6 +93,7 @@ COMMANDS = {
     "grant_app_role",
     "keystore_retry",
     "keystore_rotate",
+    "keystore_tpm",
     "listen",
     "stop",
 }

@@ -11,6 +11,8 @@ from django.core.management.base import BaseCommand, CommandError, CommandParser
 from keys.models import BoxKey, KeyShare, Node, PairState, PartyIdentity, ProtocolSession
 from keys.vertex_identity import known_node
 from keystore import Keystore, KeystoreError, keystore
+from keystore.files import FileKeystore
+from keystore.root_keys import State
 
 _HOLDERS = (KeyShare, PairState, PartyIdentity, ProtocolSession, Node, BoxKey)
 _LONGEST_NAME = f"check-name/{'0' * 64}/{'0' * 64}"  # as long as a completion certificate's
@@ -33,6 +35,7 @@ class Command(BaseCommand):
             before = _referenced_keys()
             present, records = set(store.keys.list()), len(store.journal.list(""))
             stale = [] if options["quick"] else store.stale()
+            state = store.root.state() if isinstance(store, FileKeystore) else State()
         except KeystoreError as error:
             raise CommandError(str(error)) from error
         after = _referenced_keys()  # read twice, because sessions may create or destroy keys during the check
@@ -41,7 +44,11 @@ class Command(BaseCommand):
             self.stdout.write(f"row without its key (erased): {ref}")
         for ref in sorted(present - before - after):
             self.stdout.write(f"key without a row (a restored database, or a session that died early): {ref}")
-        if stale:
+        if state.is_on:
+            self.stdout.write(f"root key {state.current} is in the TPM's index {state.indices[0]:#x} (experimental)")
+        if state.previous:
+            self.stdout.write("a rotation of the root key is unfinished: workers resume it, or `doctor` says why not")
+        if stale and (settings.VERTEX_MASTER_KEY_OTHER or not state.previous):
             self.stdout.write(f"{len(stale)} records are under the other master key: keep it, and run keystore_rotate")
         if store.kind == "files" and not settings.VERTEX_KEYSTORE_UNCOPIED:
             self.stdout.write(

@@ -1,0 +1,137 @@
+"""The rotation of the root key. Turning the TPM on or off is a rotation from or to the bare master key.
+
+A rotation is `begin`, `complete` and `end`. After a crash, it resumes at `complete` if the state names a previous key,
+and otherwise begins again. Losing a live share is worse than keeping an old one, so anything unexpected raises a
+KeystoreError and leaves both root keys in the TPM.
+"""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+
+from keystore.base import KeyGone, KeystoreError, RootKeyError
+from keystore.files import FileKeys, FileKeystore
+from keystore.journal import HEADER
+from keystore.root_keys import BARE, ROTATION_LOCK, STATE, State
+from keystore.sealing import KEY, Sealer, key_id, open_header
+from keystore.tpm import BLANK
+
+WRITER_WAIT = 30.0  # seconds
+
+
+@contextmanager
+def rotating(store: FileKeystore, wait: float = 0) -> Iterator["Rotation | None"]:
+    """Hold the rotation lock. Yield None if another rotation, also of the master key, keeps it for `wait` seconds."""
+    with store.root.directory.lock_if_free(ROTATION_LOCK, wait) as is_mine:
+        yield Rotation(store) if is_mine else None
+
+
+class Rotation:
+    """The steps of a rotation. Get an instance from `rotating`."""
+
+    def __init__(self, store: FileKeystore) -> None:
+        self._root, self._keys, self._tpm = store.root, store.keys, store.root.tpm
+        self.state, _ = self._root.reload()
+
+    def check_root_key(self) -> None:
+        """Check that the TPM still has the current root key, which running processes only remember."""
+        self._root.fetch(self.state, self.state.current)
+
+    def accept_move(self) -> None:
+        """Record an operator's statement that this directory is the only copy of the keystore in use."""
+        if self.state.indices:
+            self._store(replace(self.state, inode=self._root.directory.inode()))
+
+    def begin(self, note: dict[str, float], *, use_tpm: bool = True) -> None:
+        """Make a new root key current, or the bare master key. The previous key still opens its data keys."""
+        self._check_allowed()
+        if self.state.previous or not (use_tpm or self.state.is_on):
+            raise RootKeyError("a rotation can't begin: the last one is unfinished, or the TPM is already off")
+        self.check_root_key()
+        if not self.state.indices:
+            indices, inode = self._tpm.choose_unused(), self._root.directory.inode()
+            self._store(State(indices=indices, password=os.urandom(KEY).hex(), inode=inode))
+        for index in set(self.state.indices) - self._tpm.defined():
+            self._tpm.define(index, self.state.password)
+        # Reuse a planned key that has reached the TPM. If this is a snapshot, the original may depend on that key.
+        if not self._spare_holds(self.state.planned) and use_tpm:
+            root = os.urandom(KEY)
+            self._store(replace(self.state, planned=key_id(root).hex()))
+            self._tpm.write(self.state.indices[1], self.state.password, root)
+        old = self.state
+        current, prefix = (old.planned, old.prefix or os.urandom(4).hex()) if use_tpm else (BARE, "")
+        new = replace(old, current=current, previous=old.current, planned="", indices=old.indices[::-1])
+        self._store(replace(new, prefix=prefix, note=note))
+
+    def complete(self) -> None:
+        """Seal all data keys and the header under the current key, verify them, and destroy the previous key."""
+        self._check_allowed()
+        self.check_root_key()
+        self._root.wait_for_writers(self.state.previous, WRITER_WAIT)
+        for ref in self._keys.stale():
+            with _naming(ref):
+                self._keys.reseal(ref)
+        list(self._root.reseal())
+        self._verify()
+        if self.state.previous != BARE and self._spare_holds(self.state.previous):
+            self._tpm.write(self.state.indices[1], self.state.password, BLANK)
+
+    def end(self) -> None:
+        """Forget the previous key. If the TPM is now off, also remove the indices and the state file."""
+        if not self.state.indices:
+            return
+        self._check_allowed()
+        self._store(replace(self.state, previous=""))
+        if not self.state.is_on:
+            indices = self._tpm.defined().intersection(self.state.indices)
+            if all(self._tpm.read(index, self.state.password) == BLANK for index in indices):  # no copy uses them
+                for index in indices:
+                    self._tpm.undefine(index)
+            self._root.directory.destroy(STATE)
+        self.state, _ = self._root.reload()
+
+    def _verify(self) -> None:
+        """Check that everything durably opens with only the current root key, as the TPM has it now."""
+        directory = self._root.parts["keys"]
+        directory.flush()  # an earlier attempt may have died between a write and its flush
+        self._root.directory.flush()
+        masters = self._root.masters.with_roots(self._root.fetch(self.state, self.state.current))
+        open_header(self._root.directory.read(HEADER) or b"", masters)
+        keys = FileKeys(directory, Sealer(masters, self._root.id, "data keys"))
+        for ref in keys.list():
+            with _naming(ref), suppress(KeyGone):
+                keys.wrap(ref, b"", b"")
+
+    def _spare_holds(self, root_id: str) -> bool:
+        """Return True if the second index holds this root key, and False if it is blank. Otherwise raise."""
+        index = self.state.indices[1]
+        found = self._tpm.read(index, self.state.password)
+        if found != BLANK and key_id(found).hex() != root_id:
+            raise RootKeyError(
+                f"the TPM's index {index:#x} holds an unknown root key: "
+                "look for a copy or a restored snapshot of this keystore that uses the same TPM"
+            )
+        return found != BLANK
+
+    def _check_allowed(self) -> None:
+        if self._root.masters.has_other:
+            raise RootKeyError("two master keys are set: finish keystore_rotate, then remove VERTEX_MASTER_KEY_OTHER")
+        if self.state.indices and self.state.inode != self._root.directory.inode():
+            raise RootKeyError(
+                "the keystore was copied or moved, and a rotation would make the original unreadable: "
+                "if no other copy is in use, run `vertex keystore_tpm` with --moved"
+            )
+
+    def _store(self, state: State) -> None:
+        self._root.store(state)
+        self.state = state
+
+
+@contextmanager
+def _naming(ref: str) -> Iterator[None]:
+    """Add the name of a data key's file to an error."""
+    try:
+        yield
+    except KeystoreError as error:
+        raise RootKeyError(f"the rotation stopped at the keystore's file keys/{ref}: {error}") from error

@@ -1,0 +1,81 @@
+"""`vertex keystore_tpm on|off` turns the keystore's root key in a TPM on or off, while workers run.
+
+The command needs a worker's environment. If it is interrupted, run it again.
+"""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from typing import Any
+
+from django.conf import settings
+from django.core.management.base import BaseCommand, CommandError, CommandParser
+
+from keys.erasures import snapshots
+from keys.models import KeyShare
+from keys.vertex_identity import known_node
+from keystore import KeystoreError
+from reshare.ledger.selectors import ledgers_of
+from reshare.ledger.survival import survival_of
+
+BATCH = 500
+ON_WARNING = """\
+The root key in a TPM is EXPERIMENTAL: it was tested only with a simulated TPM.
+* Replacing the instance, clearing the TPM or restoring a snapshot loses ALL of this vertex's shares.
+* The same failure at several holders loses the key. Keep a recovery kit or current backups for every key.
+* Every worker must already have VERTEX_TPM and access to the TPM. A worker without them stops signing.
+* Existing shares stay readable in earlier snapshots, so refresh them afterwards."""
+OFF_WARNING = "Without the TPM, every later snapshot keeps this vertex's shares readable, even after they are erased."
+MOVED_WARNING = "Every other copy of this keystore becomes unreadable, including the original."
+UNDECLARED = "No share counts as covered yet. If no snapshot includes the TPM's state, set VERTEX_TPM_UNCOPIED=1."
+
+
+class Command(BaseCommand):
+    help = "Turn the experimental root key in a TPM on or off. It makes erased shares unreadable in disk snapshots."
+
+    def add_arguments(self, parser: CommandParser) -> None:
+        parser.add_argument("mode", choices=("on", "off"), help="if the TPM is already on, `on` rotates the root key")
+        parser.add_argument("--confirm", metavar="NAME", help="accept the warnings by giving this vertex's name")
+        parser.add_argument("--moved", action="store_true", help="state that no other copy of the keystore is in use")
+
+    def handle(self, *args: Any, **options: Any) -> None:
+        use_tpm = options["mode"] == "on"
+        try:
+            store = snapshots.file_keystore()
+            if known_node() is None:
+                raise CommandError("no worker has started with this keystore yet: start the vertex first")
+            if use_tpm and not store.root.state().is_on and (exposed := list(_unrecoverable())):
+                raise CommandError(
+                    "a lost TPM loses this vertex's shares, so first make and drill a recovery kit, or back up the "
+                    f"shares (docs/run/recovery.md). Keys with neither: {len(exposed)}, such as {exposed[0].id}"
+                )
+            self.stdout.write(ON_WARNING if use_tpm else OFF_WARNING)
+            if options["moved"]:
+                self.stdout.write(MOVED_WARNING)
+            _confirm(options["confirm"])
+            snapshots.switch(use_tpm=use_tpm, is_moved=options["moved"])
+        except KeystoreError as error:
+            raise CommandError(f"not finished; fix this and run the command again: {error}") from error
+        self.stdout.write(f"keystore {store.id}: the TPM is {options['mode']}")
+        if use_tpm and not settings.VERTEX_TPM_UNCOPIED:
+            self.stdout.write(UNDECLARED)
+
+
+def _confirm(name: str | None) -> None:
+    if name is None:
+        with suppress(EOFError):
+            name = input(f"To continue, type this vertex's name ({settings.VERTEX_NAME}): ").strip()
+    if name != settings.VERTEX_NAME:
+        raise CommandError("nothing was changed: type this vertex's name, or pass it with --confirm")
+
+
+def _unrecoverable() -> Iterator[KeyShare]:
+    """Yield the present shares that have no backup, and whose key has neither a drilled kit nor t backups."""
+    shares = list(KeyShare.objects.filter(state__in=KeyShare.SIGNING).select_related("identity").defer("sealed_share"))
+    for start in range(0, len(shares), BATCH):
+        for ledger in ledgers_of(shares[start : start + BATCH]):
+            share, survival = ledger.share, ledger.survival
+            if survival is not None and (survival.by_kit or survival.backups >= (share.threshold or 1)):
+                continue
+            own = [holding for holding in ledger.present if bytes(holding.party) == bytes(share.identity.public)]
+            if not survival_of(share, own, {}, by_kit=False).backups:
+                yield share
