@@ -3,8 +3,8 @@
 import os
 import signal
 import socket
-import time
-from threading import Thread
+from contextlib import suppress
+from threading import Event, Thread
 
 import structlog
 from django.conf import settings
@@ -12,7 +12,7 @@ from django.db import connections
 
 from keys.erasures import memory
 from keys.erasures.epochs import DatabaseEpochs, old_release_advice, worker_epochs
-from vertex import liveness, supervisor
+from vertex import liveness, shutdown, supervisor
 
 log = structlog.get_logger()
 TURN = 120  # seconds after which another replica takes its turn, or this one tries again
@@ -27,15 +27,19 @@ class Replacement:
         self._channel = socket.socket(fileno=int(descriptor)) if descriptor else None
         # Replicas take turns, so that only one of them needs a second set of database connections at a time.
         self._turn = liveness.connection().lock(f"{settings.VERTEX_NAME}:replacement", TURN, thread_local=False)
+        self._ended = Event()
+        self._thread = Thread(target=self._run, name="replacement", daemon=True)
 
     def start(self) -> None:
         """Report that this worker is ready."""
-        Thread(target=self._run, name="replacement", daemon=True).start()
+        self._thread.start()
         if self._channel is not None:
             Thread(target=_follow_supervisor, args=[self._channel], name="supervisor", daemon=True).start()
 
     def end(self) -> None:
         """Let the next replica take its turn."""
+        self._ended.set()
+        self._thread.join(shutdown.PATIENCE)
         if self._turn.local.token is not None and self._turn.owned():
             self._turn.release()
 
@@ -53,8 +57,7 @@ class Replacement:
             self._channel.sendall(supervisor.REPLACE)
 
     def _run(self) -> None:
-        while True:
-            time.sleep(settings.VERTEX_SWEEP)
+        while not self._ended.wait(settings.VERTEX_SWEEP) and not shutdown.has_begun():
             try:
                 self.step()
             except Exception:
@@ -65,8 +68,7 @@ class Replacement:
 
 def _follow_supervisor(channel: socket.socket) -> None:
     """Tell the supervisor that this worker is ready, and shut down if the supervisor is killed."""
-    try:
+    with suppress(OSError):
         channel.sendall(supervisor.READY)
         channel.recv(1)
-    finally:
-        os.kill(os.getpid(), signal.SIGTERM)
+    os.kill(os.getpid(), signal.SIGTERM)

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from celery.signals import worker_ready, worker_shutting_down
+from celery.signals import worker_ready
 
 from keys.sessions import signature_queue
 from peers import ledger, revived
@@ -67,5 +67,4 @@ def _report_clock(received: ReceivedLetter) -> None:
 def _start_readers(sender: Any, **kwargs: Any) -> None:
     """Start the threads for letters in each worker that runs signatures."""
     if signature_queue.NAME in sender.app.amqp.queues.consume_from:
-        readers = LetterReader(deliver)
-        worker_shutting_down.connect(lambda **_: readers.end(), weak=False)
+        LetterReader(deliver).end_with_worker()

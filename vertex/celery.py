@@ -4,6 +4,8 @@ import logging
 import os
 import time
 from collections.abc import Callable
+from contextlib import suppress
+from queue import Empty
 from typing import Any, Generic, Protocol, TypedDict, TypeVarTuple, Unpack
 
 import kombu
@@ -70,6 +72,17 @@ class Consumer(consumer.Consumer):
         # Workers need no messages from each other. Celery's heartbeats only serve monitors of its events (`-E`).
         kwargs |= {"without_gossip": True, "without_mingle": True, "without_heartbeat": not task_events}
         super().__init__(*args, task_events=task_events, **kwargs)
+
+    def stop(self) -> None:
+        """Stop receiving tasks. If the last request to Redis still returns one, put it back into its queue.
+
+        Kombu would read that response only after all running tasks have ended.
+        """
+        super().stop()
+        channel: Any = getattr(getattr(self, "task_consumer", None), "channel", None)
+        if channel is not None and channel._in_poll:
+            with suppress(Empty, *channel.connection_errors, channel.ResponseError):
+                channel._brpop_read()
 
     def on_connection_error_after_connected(self, exc: Exception) -> None:
         """Close the connection, and pause. A replica accepts the next connection at once, and then fails again."""

@@ -7,8 +7,9 @@ from threading import Event, Thread
 from typing import Any, ClassVar
 
 import structlog
+from celery.signals import worker_shutting_down
 
-from vertex import redis_commands
+from vertex import redis_commands, shutdown
 
 WAIT = 1.0  # seconds for which a worker waits for an entry; less than `redis_commands.TIMEOUT`
 log = structlog.get_logger()
@@ -26,11 +27,26 @@ class ListReader(ABC):
     def __init__(self, key: str, *also: redis_commands.Command, threads: int) -> None:
         self._key, self._also, self._ending = key, also, Event()
         self._threads = ThreadPoolExecutor(threads, thread_name_prefix=self.name)
-        Thread(target=self._take, name=f"{self.name}-queue", daemon=True).start()
+        self._taker = Thread(target=self._take, name=f"{self.name}-queue", daemon=True)
+        self._taker.start()
+
+    def end_with_worker(self) -> None:
+        """End when the worker's shutdown begins, and let the worker wait for the pool's work."""
+        worker_shutting_down.connect(lambda **_: self.end(), weak=False)
+        shutdown.wait_for(self._join)
 
     def end(self) -> None:
-        """Take no more entries. Python waits for the pool's present work before the process ends."""
+        """Take no more entries."""
         self._ending.set()
+
+    def _join(self) -> None:
+        self.end()
+        self._taker.join()  # its last request may still return an entry
+        self._threads.shutdown()
+
+    def put_back(self, entry: bytes) -> None:
+        """Leave an entry to another worker."""
+        redis_commands.send(("LPUSH", self._key, entry))
 
     def wait_until_free(self) -> None:
         """Leave the entries to other workers while this one can take none. By default it always can."""
@@ -44,8 +60,8 @@ class ListReader(ABC):
             self.wait_until_free()
             try:
                 popped, *answers = redis_commands.send(("BLPOP", self._key, WAIT), *self._also)
-                if popped and self._ending.is_set():  # the pool may have ended during the wait
-                    redis_commands.send(("LPUSH", self._key, popped[1]))
+                if popped and self._ending.is_set():
+                    self.put_back(popped[1])
                 elif popped:
                     self.receive(popped[1], answers)
             except Exception:

@@ -19,7 +19,8 @@ from server.core_dumps import forbid_core_dumps
 CELERY_OPTIONS = ("-P", "threads", "-c", "64", "--prefetch-multiplier", "1")
 CHANNEL = "SUPERVISOR_CHANNEL_FD"  # the environment variable with the worker's socket to its supervisor
 READY, REPLACE = b"r", b"n"  # the worker's messages
-GRACE = 30.0  # seconds between SIGTERM and SIGKILL
+GRACE = 30.0  # seconds between SIGTERM and SIGKILL when the supervisor itself is stopped
+REPLACEMENT_GRACE = 330.0  # the same in a replacement. A recovery kit may take five minutes, and can't change workers
 # glibc overwrites each block that is freed, unless the block goes into a thread's cache.
 _TUNABLES = "glibc.malloc.perturb=165:glibc.malloc.tcache_count=0"
 _POLL = 0.2  # seconds
@@ -53,15 +54,15 @@ class Worker:
         if not messages:
             self.channel.close()
 
-    def stop(self) -> None:
-        """Send SIGTERM at the first call, and SIGKILL at calls after the grace period.
+    def stop(self, grace: float) -> None:
+        """Send SIGTERM at the first call, and SIGKILL at calls after `grace` seconds.
 
         A worker that is still starting is never killed, because an interrupted HSM login needs an operator.
         """
         if self.stopped_at is None:
             self.stopped_at = time.monotonic()
             self.process.terminate()
-        elif self.is_ready and time.monotonic() - self.stopped_at > GRACE:
+        elif self.is_ready and time.monotonic() - self.stopped_at > grace:
             self.process.kill()
 
 
@@ -86,6 +87,8 @@ class Supervisor:
                 worker.channel.close()
                 if self._is_stopping or worker.stopped_at is None:
                     status = worker.process.returncode
+                if worker.process.returncode and self._workers:
+                    sys.stderr.write(f"Worker {worker.process.pid} ended with status {worker.process.returncode}.\n")
             self._act()
         return status if status >= 0 else 128 - status
 
@@ -96,11 +99,11 @@ class Supervisor:
         match self._workers:
             case workers if self._is_stopping:
                 for worker in workers:
-                    worker.stop()
+                    worker.stop(GRACE)
             case [old, *_] if old.stopped_at is not None:
-                old.stop()
+                old.stop(REPLACEMENT_GRACE)
             case [old, successor] if successor.is_ready:
-                old.stop()
+                old.stop(REPLACEMENT_GRACE)
             case [worker] if worker.wants_successor:
                 worker.wants_successor = False  # it asks again later if the successor fails
                 try:

@@ -27,7 +27,7 @@ from keys.webhooks import sending as webhooks
 from keys.webhooks import signing
 from keys.webhooks.events import sending_queue
 from keys.webhooks.sending import DeliveryResult
-from vertex import outbound
+from vertex import outbound, shutdown
 from vertex.celery import enqueue
 
 log = structlog.get_logger()
@@ -68,7 +68,7 @@ def send_messages_task(format_name: str) -> None:
     """Send the due messages of one format. End at a failure, so that a silent server can't keep a worker running."""
     if _senders[format_name].acquire(blocking=False):
         try:
-            while (recipient := _claim(format_name)) is not None and _attempt(recipient):
+            while not shutdown.has_begun() and (recipient := _claim(format_name)) is not None and _attempt(recipient):
                 pass
         finally:
             _senders[format_name].release()

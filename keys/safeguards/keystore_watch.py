@@ -1,7 +1,6 @@
 """A worker's regular checks of its keystore. The results are in Redis, because `web` can't open the keystore."""
 
 import threading
-import time
 from contextlib import suppress
 from itertools import count
 from typing import Any
@@ -12,7 +11,7 @@ from celery.signals import worker_ready
 
 from keystore import keystore
 from keystore.vault import VaultKeystore
-from vertex import liveness
+from vertex import liveness, shutdown
 from vertex.background_check import BackgroundCheck
 
 log = structlog.get_logger()
@@ -64,13 +63,21 @@ def _check(kind: liveness.KeystoreFault, event: str, *, failed_before: bool) -> 
 @worker_ready.connect
 def watch_keystore(**kwargs: Any) -> None:
     """Start a daemon thread that checks the keystore until the worker ends."""
+    ended = threading.Event()
 
     def run() -> None:
         works = writes = True
         for number in count():
-            time.sleep(CHECK_EVERY)
+            if ended.wait(CHECK_EVERY):
+                return
             works = check_keystore(failed_before=not works)
             if works and (number % WRITE_EVERY == 0 or not writes):
                 writes = check_writes(failed_before=not writes)
 
-    threading.Thread(target=run, name="keystore-watch", daemon=True).start()
+    def join() -> None:
+        ended.set()
+        thread.join()  # a check may be logging in to an HSM again, which must not be interrupted
+
+    thread = threading.Thread(target=run, name="keystore-watch", daemon=True)
+    thread.start()
+    shutdown.wait_for(join)

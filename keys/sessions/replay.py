@@ -21,6 +21,7 @@ from mpc.envelope import session_of
 from mpc.errors import Abort
 from mpc.protocol import Frame, SeededRng, Step
 from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
+from vertex import shutdown
 
 # Seconds without new messages after which a worker parks a replayed session. Other parties may compute for seconds if
 # many keys are generated or moved at once, and the replay of a released session costs more than a waiting thread.
@@ -50,6 +51,8 @@ class ReplayedRunner(Runner):
         return PARK_AFTER
 
     def _wait_for_messages(self, step: Step, inbound: list[Frame]) -> None:
+        if shutdown.is_overdue():
+            raise Parked
         self._is_new = not self._log.has_sent(step.round)
         self._log.send(step.round, step.frames)
         self._sent.append(list(to_messages(step.frames)))

@@ -5,7 +5,7 @@ from typing import Any
 from uuid import UUID
 
 from celery import shared_task
-from celery.signals import worker_ready, worker_shutting_down
+from celery.signals import worker_ready
 
 from keys.sessions import signature_queue
 from keys.sessions.dispatch import PROTOCOL
@@ -60,5 +60,4 @@ def _start_runners(sender: Any, **kwargs: Any) -> None:
     """Start the threads for signatures if this worker serves their queue."""
     if signature_queue.NAME in sender.app.amqp.queues.consume_from:
         turns = Turns(signature_queue.NAME, threads=sender.pool.limit)
-        runners = signature_queue.SignatureReader(partial(turns.run, "sign"), threads=sender.pool.limit)
-        worker_shutting_down.connect(lambda **_: runners.end(), weak=False)
+        signature_queue.SignatureReader(partial(turns.run, "sign"), threads=sender.pool.limit).end_with_worker()

@@ -8,6 +8,7 @@ from keys.models import ProtocolSession
 from keys.sessions import queries
 from keys.sessions.dispatch import dispatch
 from keys.sessions.worker import run_next_session
+from vertex import shutdown
 from vertex.liveness import compared, set_awaited
 
 
@@ -39,7 +40,9 @@ class Turns:
             self._free.release()
         if not has_run and queries.has_work(session_id):
             self._waiting[session_id] = kind
-        elif longest := next(iter(self._waiting.copy()), None):
+            return
+        waiting = list(self._waiting.copy())
+        for longest in waiting if shutdown.has_begun() else waiting[:1]:
             with suppress(KeyError):  # another thread has queued it
                 dispatch(self._waiting.pop(longest), longest)
 

@@ -28,12 +28,13 @@ from keys.sessions.receipt_exchange import SETTLED, exchange_receipts
 from keys.sessions.replay import ReplayedRunner
 from keys.sessions.rooms import JOIN_WAIT, join
 from keys.sessions.runner import NotAllJoined, OneShotRunner, Parked
-from keys.sessions.services import leave, running_fields, session_fail, worker_lost_error
+from keys.sessions.services import leave, running_fields, session_fail, wake, worker_lost_error
 from keys.sessions.timing import Timing
 from keys.shares.session_keys import session_material_destroy
 from keystore import KeystoreError, KeystoreUnavailable
 from mpc.errors import Blame, ProtocolError
 from relay.client import RelayRefused, RelayUnavailable
+from vertex import shutdown
 from vertex.errors import ApiError
 from vertex.outages import is_backend_down
 from vertex.requests import bound_request_id
@@ -109,7 +110,7 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
         if session.state == State.SETTLING and isinstance(handler, ReplayedHandler):
             _settle(session, handler, lease)
     except Parked:
-        return lease.park(poll_in=_pause(session))
+        return _park(session, lease)
     except LeaseLost:
         raise
     except Exception as error:
@@ -121,6 +122,15 @@ def _run_once(session: ProtocolSession, lease: Lease) -> bool:
             session_fail(session_id=session.id, error=api_error(error), actor="system", lease=lease)
     finally:
         timing.report()
+    return True
+
+
+def _park(session: ProtocolSession, lease: Lease) -> bool:
+    """Release a session as `Lease.park` does. A worker that is shutting down passes it on to another worker."""
+    if not shutdown.has_begun():
+        return lease.park(poll_in=_pause(session))
+    lease.give_back(poll_in=_pause(session))
+    wake(session)
     return True
 
 

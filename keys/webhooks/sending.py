@@ -26,7 +26,7 @@ from keys import clock
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks import queries, signing
 from keys.webhooks.events import request_sending
-from vertex import certificate_faults, outbound
+from vertex import certificate_faults, outbound, shutdown
 
 log = structlog.get_logger()
 State = WebhookDelivery.State
@@ -63,7 +63,7 @@ def send_task() -> None:
     """Send webhook messages until none is due. Do nothing if `SENDERS` threads of this worker send already."""
     if _senders.acquire(blocking=False):
         try:
-            while send_due():
+            while send_due() and not shutdown.has_begun():
                 pass
         finally:
             _senders.release()

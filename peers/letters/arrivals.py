@@ -7,6 +7,7 @@ import math
 import time
 from collections import Counter
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from threading import Lock
 from typing import Any
 
@@ -131,4 +132,8 @@ class LetterReader(ListReader):
             again = left or letterbox in self._signalled
             self._signalled.discard(letterbox)
         if again and not self._ending.is_set():
-            self._signal(letterbox)
+            with suppress(RuntimeError):  # the pool has just been shut down
+                self._signal(letterbox)
+                return
+        if again:
+            self.put_back(letterbox.encode())

@@ -220,7 +220,7 @@ class World:
         for module, name in (move_batches, "_batches"), (visits, "_beats"):
             patch.setattr(module, name, getattr(module, name))
         patch.setattr(tasks, "_turns", dict(tasks._turns))
-        patch.setattr("celery.signals.worker_shutting_down.connect", lambda *args, **named: None)
+        patch.setattr("vertex.list_reader.ListReader.end_with_worker", lambda reader: None)
         for cached in inboxes._stored, own_keys._keys_in, vertex_signatures._private_key:
             _cache_by_vertex(cached, patch)
 

@@ -9,7 +9,7 @@ from audit.models import Event
 from keys.calls import answers
 from keys.calls.sealed_secrets import AnswerKey
 from keys.exports import whole_key
-from keys.models import KeyShare, Operation, ShareExport
+from keys.models import Erasure, KeyShare, Operation, ShareExport
 from keys.shares.permissions import require
 from keystore import keystore
 from tests.life import Party, Vertex
@@ -59,6 +59,7 @@ def test_recipient_gets_the_key_and_exported_shares_stop_signing(vertex: Vertex,
         ]
     assert a.share.exported_at is None
     assert Event.objects.filter(action="key.exported").count() == 2
+    assert [erasure.cause for erasure in Erasure.objects.all()] == [Erasure.Cause.EXPORT] * 2
 
 
 def test_exported_key_cannot_sign_but_can_be_exported_again(vertex: Vertex) -> None:

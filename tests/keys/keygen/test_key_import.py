@@ -7,7 +7,7 @@ import pytest
 from nacl.signing import SigningKey
 
 from keys.calls import sealed_secrets
-from keys.models import BoxKey, ProtocolSession
+from keys.models import BoxKey, Erasure, ProtocolSession
 from keys.sessions.message_log import SessionLog
 from keystore import keystore
 from mpc.importing import scalar_of
@@ -44,6 +44,7 @@ def test_imported_secret_is_deleted_once_the_shares_are_stored(vertex: Vertex) -
     sessions = ProtocolSession.objects.filter(kind="import")
     assert sessions.count() == 2
     assert all("sealed" not in session.params for session in sessions)
+    assert Erasure.objects.filter(cause=Erasure.Cause.IMPORT).count() == 2
 
 
 def test_failed_import_keeps_no_secret(vertex: Vertex) -> None:
@@ -54,6 +55,7 @@ def test_failed_import_keeps_no_secret(vertex: Vertex) -> None:
     assert "importer_keygen_id" in done[1].result["err_msg"]
     importer = ProtocolSession.objects.get(share=parties[0].key_id)
     assert (importer.state, "sealed" in importer.params) == ("failed", False)
+    assert Erasure.objects.filter(cause=Erasure.Cause.SESSION).exists()
     assert {party.state for party in parties} == {"created"}
 
 
@@ -115,6 +117,7 @@ def test_used_box_key_is_replaced_and_destroyed(vertex: Vertex, settings: Any) -
     new = BoxKey.objects.get()
     assert bytes(new.public) != bytes(old.public)
     assert not keystore().keys.exists(old.data_key)
+    assert Erasure.objects.get().cause == Erasure.Cause.IMPORT
     with pytest.raises(ApiError):
         sealed_secrets.open_in_worker(sealed, "import")
 

@@ -9,7 +9,7 @@ from django.db.models import F
 
 from keys.calls.sealed_secrets import AnswerKey
 from keys.keygen.handler import KeygenHandler
-from keys.models import KeyShare, Operation, ProtocolSession
+from keys.models import Erasure, KeyShare, Operation, ProtocolSession
 from keys.sessions import runner, services, worker
 from keys.sessions.handler import handler_of
 from keys.sessions.sweep import sweep
@@ -199,5 +199,6 @@ def test_reshare_ends_at_joining_parties_if_a_departing_one_fails_after_the_hell
         joining_request(**request_fields(vertex, party, room), **new_quorum(new), **expected)
     vertex.run()
     assert all(error_of(party).startswith(failed(b, "protocol_aborted")) for party in (a, *new))
+    assert Erasure.objects.filter(cause=Erasure.Cause.SESSION).count() == 4
     assert (a.state, b.state) == ("active", "active")
     assert not KeyShare.objects.filter(state="quarantined").exists()

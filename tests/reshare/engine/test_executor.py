@@ -9,7 +9,7 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Deletion, Event
-from keys.models import KeyShare, ProtocolSession, Receipt
+from keys.models import Erasure, KeyShare, ProtocolSession, Receipt
 from keys.receipts import receipts
 from keys.shares.erasure import share_key_exists
 from keystore import keystore
@@ -80,6 +80,7 @@ def test_abort_parks_new_shares_and_unanimous_abort_discards_them() -> None:
     attempt.settle()
     assert attempt.receipt_kinds("c")[-1] == "ABORTED", "automatically, after its time to vote"
     assert [attempt.new_state(name) for name in "abc"] == ["discarded"] * 3
+    assert {row.share_id for row in Erasure.objects.all()} == {attempt.row(name).new_share_id for name in "abc"}
     assert all(share_key_exists(old_share(name)) for name in OLD)
     check_invariants(attempt)
 
@@ -265,6 +266,7 @@ def test_sealed_share_without_a_row_is_destroyed_if_the_attempt_fails(
     assert len(keys) - len(set(keystore().keys.list())) == 2 * (1 + len("abd") - 1), (
         "the keys of each share and of its pairs"
     )
+    assert Erasure.objects.filter(cause=Erasure.Cause.SHARE).count() == 2
     assert all(share_key_exists(old_share(name)) for name in OLD)
 
 

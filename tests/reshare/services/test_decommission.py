@@ -8,7 +8,7 @@ from django.core.management import CommandError, call_command
 from django.utils import timezone
 
 from audit.models import Event
-from keys.models import KeyShare, Operation, PartyIdentity, ProtocolSession, Receipt
+from keys.models import Erasure, KeyShare, Operation, PartyIdentity, ProtocolSession, Receipt
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
 from reshare.engine.executor import advance
@@ -131,6 +131,7 @@ def test_party_whose_joining_was_superseded_can_be_decommissioned() -> None:
         first.advance("d")
     assert (first.new_state("d"), first.row("d").state) == ("discarded", "superseded")
     call_command("decommission", str(joiner.id))
+    assert Erasure.objects.filter(cause=Erasure.Cause.IDENTITY).count() == 1
     with pytest.raises(ShareUnusable, match="destroyed"):
         identity_open(party("d"))
 
