@@ -71,7 +71,9 @@ def main(run_dir: Path = Path(".cluster"), arguments: list[str] | None = None, p
             for stale in ("cluster.json", VARIABLES_FILE):
                 (run_dir / stale).unlink(missing_ok=True)
             settings = tuned_settings(run_dir)
-            with Cluster(options.parties, run_dir, settings=settings, relays=options.relays, say=say) as cluster:
+            with Cluster(
+                options.parties, run_dir, settings=settings, relays=options.relays, worker_mode="supervised", say=say
+            ) as cluster:
                 example = add_peers_and_keys(cluster)
                 _announce_consoles(cluster)
                 say(f"described in {cluster.write_description(example)}; Ctrl-C stops it")

@@ -17,7 +17,7 @@ from cluster.database import Databases
 from cluster.embedded import EmbeddedServers, ExistingServers, Servers, open_servers
 from cluster.process import Child, StartError, base_env, manage, python, run
 from cluster.relay import Relay
-from cluster.vertex import Vertex
+from cluster.vertex import Vertex, WorkerMode
 
 # The folder with the code that the processes run: a checkout, or site-packages. Nothing is written there.
 CHECKOUT = Path(__file__).resolve().parent.parent
@@ -83,6 +83,7 @@ class Cluster:
     * `settings`: environment variables for all vertices.
     * `relays`: the number of relays. All vertices may use all of them, and the first is their default.
     * `operators`: whether the consoles get accounts. Without them, vertices start a third faster.
+    * `worker_mode`: how new vertices run their workers.
     * `say`: a function that prints a line about the progress.
     """
 
@@ -99,6 +100,7 @@ class Cluster:
         settings: Mapping[str, str] | None = None,
         relays: int = 1,
         operators: bool = True,
+        worker_mode: WorkerMode = "plain",
         say: Callable[[str], None] = lambda _: None,
     ) -> None:
         if not 1 <= parties <= MAX_PARTIES:
@@ -112,6 +114,7 @@ class Cluster:
         self._existing_servers = servers
         self._extra = dict(settings or {})
         self._operators = operators
+        self.worker_mode = worker_mode
         self._say = say
         self._made = 0
         self._stack = ExitStack()
@@ -187,6 +190,7 @@ class Cluster:
             settings=self._settings() | self.settings_of(name) | dict(settings or {}),
             checkout=CHECKOUT,
         )
+        vertex.worker_mode = self.worker_mode
         self.vertices.append(vertex)
         vertex.start()
         if self._operators:
@@ -198,6 +202,7 @@ class Cluster:
         return {}
 
     def _settings(self) -> dict[str, str]:
+        pools = 3 if self.worker_mode == "supervised" else 2  # `web`, the worker, and its successor
         further = ",".join(f"127.0.0.1:{relay.port}={relay.api_key}" for relay in self.relays[1:])
         return {
             **({"VERTEX_RELAY_ALLOWED": further} if further else {}),
@@ -205,7 +210,7 @@ class Cluster:
             "VERTEX_RELAY_API_KEY": self.relay.api_key,
             "VERTEX_APP_ROLE": self.databases.role,
             **COMMON_SETTINGS,
-            "VERTEX_DB_POOL": str(max(2, min(8, CONNECTIONS // (2 * self._parties)))),
+            "VERTEX_DB_POOL": str(max(2, min(8, CONNECTIONS // (pools * self._parties)))),
             **self._extra,
         }
 

@@ -8,14 +8,19 @@ import time
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Literal
 
 from cluster.ports import reserve_port
 from cluster.process import Child, base_env, manage, python, spawn
 from cluster.relay import ready
+from vertex.supervisor import CELERY_OPTIONS, overwriting_allocator
 
 WEB, WORKER, LISTEN = PROCESSES = ("web", "worker", "listen")
 OPERATORS = "operators"
 STOP_TIMEOUT = 10.0
+# `supervised` is `vertex worker`, and `plain` is Celery alone. `overwriting` adds the allocator of `vertex worker` to
+# that, so benchmarks have production's cost in one process that is never replaced.
+WorkerMode = Literal["plain", "overwriting", "supervised"]
 
 
 def _secret() -> str:
@@ -42,6 +47,7 @@ class Vertex:
     metrics_token: str = field(default_factory=_secret, repr=False)
     port: int = 0
     children: dict[str, Child] = field(default_factory=dict, repr=False)
+    worker_mode: WorkerMode = "plain"
 
     def __post_init__(self) -> None:
         for directory in (self.directory, self.keystore, self.log_dir):
@@ -89,11 +95,19 @@ class Vertex:
         if process == WEB:
             self._start_web()
         elif process == WORKER:
-            celery = python("-m", "celery", "-A", "vertex", "worker", "-P", "threads", "-c", "64")
-            queues = ["--prefetch-multiplier", "1", "-Q", "sign,protocol,life,webhooks", "-n", f"{self.name}@%h"]
-            self._spawn(WORKER, [*celery, *queues], env=self.worker_env)
+            self.start_worker(WORKER)
         else:
             self._spawn(LISTEN, manage(self.checkout, "listen"))
+
+    def start_worker(self, process: str) -> None:
+        """Start a worker. With another name than `worker`, it is a further replica."""
+        if self.worker_mode == "supervised":
+            command = manage(self.checkout, "worker")
+        else:
+            command = python("-m", "celery", "-A", "vertex", "worker", *CELERY_OPTIONS)
+        allocator = overwriting_allocator({}) if self.worker_mode == "overwriting" else {}
+        options = ["-Q", "sign,protocol,life,webhooks", "-n", f"{self.name}@%h"]
+        self._spawn(process, [*command, *options], env=self.worker_env | allocator)
 
     def _start_web(self) -> None:
         self.port = self.port or reserve_port()

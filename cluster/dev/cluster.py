@@ -22,7 +22,7 @@ class DevCluster(Cluster):
     """Four vertices and a relay, whose databases and keystores survive a restart."""
 
     def __init__(self, state: State, settings: Mapping[str, str], say: Callable[[str], None]) -> None:
-        super().__init__(len(NAMES), state.folder, settings=settings, say=say)
+        super().__init__(len(NAMES), state.folder, settings=settings, worker_mode="supervised", say=say)
         self.state = state
 
     def _start(self) -> None:
@@ -81,6 +81,7 @@ class DevCluster(Cluster):
             redis_url=self.servers.redis_url(number),
             settings=self._settings(),
             checkout=CHECKOUT,
+            worker_mode=self.worker_mode,
             port=self.state.port(name),
             admin_token=secret("admin token"),
             master_key=secret("master key"),

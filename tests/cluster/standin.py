@@ -22,6 +22,8 @@ if command == "migrate":
         connection.execute(f"GRANT SELECT ON migrated TO {os.environ['VERTEX_APP_ROLE']}")
 elif command == "ensure_operators":
     note("operators", json.load(sys.stdin))
+elif command == "worker":
+    os.execv(sys.executable, [sys.executable, "-m", "celery", "-A", "vertex", "worker", "-P", "threads"])
 elif command == "listen":
     note("listen", dict(os.environ))
     signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})

@@ -65,7 +65,8 @@ web:
   tolerations: []
 worker:
   replicas: 1
-  resources: { requests: { cpu: 500m, memory: 512Mi }, limits: { memory: 2Gi } }
+  # Two workers overlap in one pod during a replacement.
+  resources: { requests: { cpu: 500m, memory: 768Mi }, limits: { memory: 2560Mi } }
   nodeSelector: {}
   tolerations: []
 listen:

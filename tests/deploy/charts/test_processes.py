@@ -117,6 +117,11 @@ def test_login_elsewhere_reaches_only_the_process_that_uses_it(files, user):
     assert [process for process in release.pods if files & release.files(process).keys()] == [user]
 
 
+@pytest.mark.parametrize(("name", "stated"), [("least", "1"), ("pkcs11", "1"), ("shared", None), ("vault", None)])
+def test_workers_count_as_upgraded_only_if_no_old_pod_can_run_beside_them(name, stated):
+    assert render(name).environment("worker").get("VERTEX_WORKERS_UPGRADED") == stated
+
+
 def test_file_can_come_from_another_secret_and_key():
     files = render("vault").files("migrate")
     assert (files["owner_database_url"], files["redis_url"]) == (("owner", "uri"), ("alpha", "redis_url"))
@@ -130,6 +135,7 @@ def test_every_setting_has_its_place_in_a_chart():
     """If this fails, add the new setting to values.schema.json, and a secret also to files.yaml and values.yaml."""
     from_values = {"VERTEX_NAME", "VERTEX_PUBLIC_URL", "VERTEX_RELAY_URL", "VERTEX_KEYSTORE", "VERTEX_KEYSTORE_KIND"}
     refused = {"VERTEX_DEBUG", "VERTEX_INSECURE_HTTP", "VERTEX_STATIC_ROOT"}
+    refused |= {"VERTEX_TPM", "VERTEX_TPM_UNCOPIED", "VERTEX_ROTATE_ROOT_KEY_EVERY"}  # a pod can move to another TPM
     for chart, settings in (("vertex", SETTINGS), ("relay", relay_settings.SETTINGS)):
         values = schema_of(chart)["properties"]
         sections = [values, values["keystore"]["properties"]] if chart == "vertex" else [values]

@@ -1,12 +1,16 @@
 {{- $keystore := .Values.keystore }}
 {{- $settings := merge (dict "VERTEX_KEYSTORE_KIND" $keystore.kind) (include "vertex.settings" . | fromJson) $keystore.settings }}
-{{- $worker := dict "root" . "process" "worker" "grace" 30 "settings" $settings }}
-{{- $_ := set $worker "command" (splitList " " "celery -A vertex worker -P threads -c 64 --prefetch-multiplier 1 -Q sign,protocol,life,webhooks") }}
+{{- $worker := dict "root" . "process" "worker" "grace" 35 "settings" $settings }}
+{{- $_ := set $worker "command" (list "vertex" "worker") }}
 {{- $_ := set $worker "egress" (concat .Values.networkPolicy.servers .Values.networkPolicy.outside .Values.networkPolicy.keystore) }}
 {{- if ne $keystore.kind "vault" }}
   {{- $_ := set $worker "claim" ($keystore.volume.existingClaim | default (print .Release.Name "-keystore")) }}
   {{- /* A directory in the volume, because the group may write the volume's root. */}}
   {{- $_ := set $settings "VERTEX_KEYSTORE" "/keystore/vertex" }}
+  {{- if not $keystore.volume.shared }}
+    {{- /* A StatefulSet starts its only pod after the previous one has ended. */}}
+    {{- $_ := merge $settings (dict "VERTEX_WORKERS_UPGRADED" "1") }}
+  {{- end }}
   {{- if $keystore.volume.existingClaim }}
     {{- /* The first mount opens all files to the pod's group, which workers refuse. This undoes only that change. */}}
     {{- /* The top directory changes last, so an interrupted run is repeated, and a keystore in use is not searched. */}}
