@@ -3,6 +3,7 @@
 Passwords and keys pass only through pipes and memory files, never through a command line or a disk.
 """
 
+import ctypes
 import os
 import re
 import secrets
@@ -19,6 +20,7 @@ _ADDRESS = re.compile(r"device:/.+|swtpm:path=/.+|swtpm:host=[^,]+,port=\d+")
 _OWNER_INDICES = range(0x0100_0000, 0x0140_0000)
 # Only the password gives access. With `no_da` and without a PCR policy, lockouts and kernel updates lose nothing.
 _ATTRIBUTES = "authread|authwrite|no_da|writeall"
+_MFD_CLOEXEC = 1
 _NEVER_WRITTEN = "NV_Read(0x14A)"  # TPM_RC_NV_UNINITIALIZED, which the TPM reports only for the right password
 
 
@@ -62,7 +64,7 @@ class Tpm:
             raise RootKeyError("set VERTEX_TPM to the TPM's full address, such as device:/dev/tpmrm0")
         command = [f"tpm2_{tool}", f"--tcti={self._address}", *arguments]
         # The program inherits the lock. If this process is killed, a late write can't overtake the next rotation.
-        with self._directory.locked("tpm", TIMEOUT) as lock, open(os.memfd_create("tpm"), "wb", buffering=0) as file:
+        with self._directory.locked("tpm", TIMEOUT) as lock, open(_memory_file(), "wb", buffering=0) as file:
             if password:
                 file.write(f"hex:{password}".encode())
                 command += ["--index-auth" if tool == "nvdefine" else "--auth", f"file:/proc/self/fd/{file.fileno()}"]
@@ -90,3 +92,11 @@ class Tpm:
             f"{command[0]} {arguments[0]} failed ({reason}): check that VERTEX_TPM names this keystore's TPM, "
             "and that the TPM was not cleared"
         )
+
+
+def _memory_file() -> int:
+    """Open a file in memory, because the tools accept only one pipe. Some builds of Python lack `os.memfd_create`."""
+    fd: int = ctypes.CDLL(None, use_errno=True).memfd_create(b"tpm", _MFD_CLOEXEC)
+    if fd < 0:
+        raise OSError(ctypes.get_errno(), "a memory file can't be created")
+    return fd
