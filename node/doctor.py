@@ -19,6 +19,7 @@ from django.http.request import validate_host
 from django.template.defaultfilters import pluralize
 
 from audit import siem
+from keys.erasures.alarms import notices
 from keys.models import Operator, Recipient, Stop
 from keys.safeguards import lost_periods
 from keystore import KeystoreError, keystore
@@ -160,6 +161,14 @@ def _processes() -> Iterator[Fault]:
         )
 
 
+def _erasures() -> Iterator[Fault]:
+    yield from (Fault(notice.problem, notice.remedy) for notice in notices() if notice.is_alarm)
+
+
+def _erasures_advice() -> str:
+    return "\n".join(notice.remedy for notice in notices())
+
+
 def _has_no_address() -> bool:
     """Return whether the public URL is missing or names localhost, which in a container is not the callers' host."""
     return httpx.URL(settings.VERTEX_PUBLIC_URL).host in ("", "localhost")
@@ -261,6 +270,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "relay": _relay,
     "clocks": _clocks,
     "processes": _processes,
+    "erasures": _erasures,
     "address": _address,
     "certificates": _certificates,
     "chains": _chains,
@@ -288,6 +298,7 @@ UNCHECKED: dict[str, tuple[Callable[[], bool], str]] = {
 }
 # Further advice of checks that have found no fault.
 ADVICE: dict[str, Callable[[], str]] = {
+    "erasures": _erasures_advice,
     "messages": server_checks.message_advice,
     "peers": _peers_advice,
     "multiplication": multiplication_check.advice,

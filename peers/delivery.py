@@ -5,7 +5,7 @@ from typing import Any
 from celery.signals import worker_ready
 
 from keys.sessions import signature_queue
-from peers import ledger, revived
+from peers import erasures, ledger, revived
 from peers.letters.arrivals import LetterReader
 from peers.letters.kinds import Answer, Decided, Invitation, LedgerEvidence, Parties, Reply, Settled, WhichParties
 from peers.letters.opening import ReceivedLetter, open_letter
@@ -41,6 +41,10 @@ def _handle(received: ReceivedLetter) -> None:
         case Settled():
             awaited.settle(peer, content.decisions, is_receipt=content.is_receipt)
             revived.record_answer(received, content)
+        case WhichParties(cursor=erasures.CURSOR):
+            erasures.receive(received, content)
+        case Parties(cursor=erasures.CURSOR):
+            erasures.record_answer(peer, content)
         case WhichParties():
             parties.answer_question(received, content)
             ledger.compare(received, content.ledger, drill_days=content.drill_days)

@@ -1,8 +1,13 @@
 """The SQL about peers."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Sequence
+from datetime import UTC
+from uuid import UUID
 
-from vertex.postgres.rows import fetch
+import msgspec
+
+from keys.erasures.facts import Claim
+from vertex.postgres.rows import execute, fetch
 
 
 def holders_of(parties: Collection[bytes]) -> list[tuple[bytes, str | None]]:
@@ -31,3 +36,30 @@ def events_with_parties_of(name: str, *, actions: Sequence[str], limit: int) -> 
          ORDER BY seq + 0 DESC LIMIT %s
     """  # `+ 0` makes PostgreSQL use the index of actions, instead of reading the whole log backwards
     return [seq for (seq,) in fetch(query, [list(actions), name, name, limit])]
+
+
+def take_due_claims(peer_id: UUID, topic: UUID, *, limit: int) -> list[UUID]:
+    """Return the shares for a peer's next letter of claims, and delay their retry. The pause grows with their age."""
+    query = """
+        UPDATE peers_queuedclaim SET topic = %s,
+               due_at = now() + least(interval '1 hour', greatest(interval '30 seconds', (now() - created_at) / 4))
+         WHERE id = ANY(ARRAY(SELECT id FROM peers_queuedclaim WHERE peer_id = %s AND due_at <= now()
+                               ORDER BY due_at LIMIT %s FOR UPDATE SKIP LOCKED))
+        RETURNING share_id
+    """
+    return [share_id for (share_id,) in fetch(query, [topic, peer_id, limit])]
+
+
+def store_claims(claims: Iterable[Claim], signer: str) -> None:
+    """Store the verified claims of the vertex with these digits. Each replaces only an older one about its share."""
+    query = """
+        INSERT INTO keys_erasureclaim AS stored (gid, party, signer, at, encoded)
+        SELECT DISTINCT ON (1, 2) decode(gid, 'hex'), decode(party, 'hex'), %s::text, at, encoded
+          FROM unnest(%s::text[], %s::text[], %s::timestamptz[], %s::text[]) AS given (gid, party, at, encoded)
+         ORDER BY 1, 2, 4 DESC
+            ON CONFLICT (gid, party, signer) DO UPDATE SET at = excluded.at, encoded = excluded.encoded
+         WHERE stored.at < excluded.at
+    """
+    rows = [(claim.gid, claim.party, claim.at.astimezone(UTC), msgspec.json.encode(claim).decode()) for claim in claims]
+    if rows:
+        execute(query, [signer, *map(list, zip(*rows, strict=True))])

@@ -1,6 +1,7 @@
 """Tasks of the workers. Every task may run twice, or be lost."""
 
 from peers.delivery import deliver
+from peers.erasures import claims_task
 from peers.generations import generation_changed_task
 from peers.kits.handler import kit_task
 from peers.ledger import ledger_task
@@ -13,6 +14,7 @@ from peers.signing.sent_invitations import ask_task, settle_task
 
 __all__ = [
     "ask_task",
+    "claims_task",
     "decided_task",
     "deliver",
     "generation_changed_task",

@@ -13,6 +13,7 @@ from django.db.models import Count, Q, QuerySet
 from audit.names import uuids_in
 from audit.peer_names import with_peers
 from keys.accounts.tokens import TokenPrincipal
+from keys.erasures.selectors import claim_data
 from keys.models import ProtocolSession
 from keys.names import verified_names
 from keys.receipts import receipts
@@ -114,6 +115,7 @@ def _old_holder(party: Participant) -> dict[str, Any]:
         "old_share": party.old_share,
         "erasure_cause": party.erasure_cause,
         "has_copies": party.has_copies,
+        "erasure": claim_data(party.claim) if party.claim else None,
     }
 
 

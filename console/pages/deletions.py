@@ -205,6 +205,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         "reshare": reshare,
         "statement": statement,
         "texts": texts,
+        "is_open": is_open,
         "refreshes": not is_open and not has_ended,
         "reject_warning": _reject_warning(statement) if asks else "",
         "past": deletion if deletion.decided_by else None,

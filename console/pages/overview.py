@@ -33,6 +33,7 @@ from console.toolkit.wording.decision_notes import missing, next_step
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text
 from console.toolkit.wording.summaries import Case, readings_of
+from keys.erasures.alarms import notices
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from keys.safeguards import lost_periods
 from keys.selectors import public_key_hex
@@ -198,7 +199,8 @@ def _deletion_url(deletion: Any) -> str:
 
 def _ledger_alarms() -> list[Item]:
     url = reverse("admin:audit_deletion_changelist")
-    return [Item(title, "", advice, since, url) for title, advice, since in ledger.alarms()]
+    erasures = [(capfirst(notice.problem), notice.remedy, notice.since) for notice in notices()]
+    return [Item(title, "", advice, since, url) for title, advice, since in (*ledger.alarms(), *erasures)]
 
 
 def _late() -> list[Item]:

@@ -107,6 +107,21 @@ groups:
           summary: "A worker of {{ $labels.vertex }} can't write to its keystore, so it can't make or erase shares."
           description: Run vertex doctor in a worker. Free space on the keystore's disk or in Vault, or make it writable.
           manual: docs/run/monitoring.md#health
+      - alert: VertexErasureOverdue
+        expr: max by (vertex) (vertex_erasure_overdue) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Erased secrets of {{ $labels.vertex }} may still be in memory or in disk snapshots."
+          description: Run vertex doctor for the remedy. Workers that don't run under vertex worker need a restart.
+          manual: docs/reference/ledger.md#memory-and-snapshots
+      - alert: VertexRootKeyFault
+        expr: max by (vertex) (vertex_root_key_fault) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.vertex }} can't rotate the root key in its TPM."
+          description: Run vertex doctor, which shows the cause. Don't clear the TPM or restore a snapshot.
+          manual: docs/reference/ledger.md#memory-and-snapshots
       - alert: VertexKeystoreErrors
         expr: max by (vertex) (increase(vertex_keystore_errors_total[10m])) > 0
         labels: { severity: warning }

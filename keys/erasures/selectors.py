@@ -1,28 +1,17 @@
 """The facts about an erased share that pages, API and reports show."""
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Collection, Iterable
+from dataclasses import asdict
 from datetime import datetime
-from typing import Literal
+from typing import Any
 from uuid import UUID
 
-from keys.models import Erasure
+import msgspec
+from django.db.models import Q
 
-
-@dataclass(frozen=True)
-class Fact:
-    """The state of one protection. `reported` is like `done`, but the vertex could not check it. Both have a time."""
-
-    state: Literal["done", "reported", "pending", "not_covered"] = "not_covered"
-    time: datetime | None = None
-
-
-@dataclass(frozen=True)
-class ErasureFacts:
-    """The facts that the memory was cleared, and that older snapshots became unreadable."""
-
-    memory: Fact = Fact()
-    snapshots: Fact = Fact()
+from keys.erasures.facts import Claim, ErasureFacts, Fact
+from keys.models import Erasure, ErasureClaim, KeyShare
+from mpc.identity import encode_keygen_id
 
 
 def facts_of(share_ids: Iterable[UUID]) -> dict[UUID, ErasureFacts]:
@@ -30,6 +19,31 @@ def facts_of(share_ids: Iterable[UUID]) -> dict[UUID, ErasureFacts]:
     ids = list(share_ids)
     newest = {row.share_id: row for row in Erasure.objects.filter(share_id__in=ids).order_by("id")}
     return {share: _facts(newest[share]) if share in newest else ErasureFacts() for share in ids}
+
+
+def own_claims(which: Q, at: datetime | None = None) -> list[Claim]:
+    """Return an unsigned claim about each of these erased shares. By default, it is dated by its latest fact."""
+    shares = KeyShare.objects.filter(which).order_by("created_at")
+    rows = list(shares.values_list("id", "gid", "identity__public", "created_at"))
+    found, claims = facts_of(row[0] for row in rows), []
+    for share_id, gid, party, created_at in rows:
+        facts = found[share_id]
+        latest = max(facts.memory.time or created_at, facts.snapshots.time or created_at)
+        claims.append(Claim(bytes(gid or b"").hex(), bytes(party).hex(), facts, at or latest))
+    return claims
+
+
+def claims_about(gids: Collection[bytes]) -> list[Claim]:
+    """Return the peers' signed claims about these generations, oldest first, and then this vertex's own records."""
+    stored = ErasureClaim.objects.filter(gid__in=gids).order_by("at").values_list("encoded", flat=True)
+    own = own_claims(Q(gid__in=gids, state__in=(KeyShare.State.ERASED, KeyShare.State.DISCARDED)))
+    return [*(msgspec.json.decode(encoded, type=Claim) for encoded in stored), *own]
+
+
+def claim_data(claim: Claim) -> dict[str, Any]:
+    """Return a claim for the API."""
+    keygen_id = encode_keygen_id(bytes.fromhex(claim.party))
+    return {"gid": claim.gid, "keygen_id": keygen_id, "is_claim": claim.signature is not None, **asdict(claim.facts)}
 
 
 def _facts(row: Erasure) -> ErasureFacts:

@@ -2,7 +2,7 @@
 
 from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
-from keys.models.erasures import Erasure
+from keys.models.erasures import Erasure, ErasureClaim
 from keys.models.heads import PeerHead
 from keys.models.messages import Message, Recipient
 from keys.models.node import Inbox, LostPeriod, Node, PartyName, PartyOffer, Stop
@@ -21,6 +21,7 @@ __all__ = [
     "ConsoleSession",
     "CountedRequest",
     "Erasure",
+    "ErasureClaim",
     "Inbox",
     "Key",
     "KeyAddress",

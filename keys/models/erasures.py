@@ -3,6 +3,14 @@
 from django.db import models
 from django.db.models import Q
 
+MEMORY_IS_FINAL = Q(memory_cleared_at__isnull=False)
+ROTATION_IS_FINAL = Q(root_key_rotated_at__isnull=False) | Q(has_snapshot_protection=False)
+UNANNOUNCED = Q(share_id__isnull=False) & (
+    Q(is_announced=False)
+    | Q(MEMORY_IS_FINAL, is_memory_announced=False)
+    | Q(ROTATION_IS_FINAL, is_rotation_announced=False)
+)
+
 
 class Erasure(models.Model):
     """The destruction of a secret, which can outlast it in the workers' memory and in snapshots of the disk.
@@ -31,6 +39,10 @@ class Erasure(models.Model):
     has_snapshot_protection = models.BooleanField(db_default=False)
     # The end of the first rotation of the root key that began after the erasure.
     root_key_rotated_at = models.DateTimeField(null=True)
+    # Whether claims to peers were queued after the erasure, and after each fact became final (`peers.erasures`).
+    is_announced = models.BooleanField(db_default=False)
+    is_memory_announced = models.BooleanField(db_default=False)
+    is_rotation_announced = models.BooleanField(db_default=False)
 
     class Meta:
         default_permissions = ()
@@ -39,7 +51,31 @@ class Erasure(models.Model):
             models.Index(fields=["epoch"], name="erasure_by_epoch"),
             models.Index(fields=["created_at"], name="erasure_in_memory", condition=Q(memory_cleared_at=None)),
             models.Index(fields=["created_at"], name="erasure_unrotated", condition=Q(root_key_rotated_at=None)),
+            models.Index(
+                fields=["created_at"],
+                name="erasure_in_snapshots",
+                condition=Q(has_snapshot_protection=True, root_key_rotated_at=None),
+            ),
+            models.Index(fields=["created_at"], name="erasure_unannounced", condition=UNANNOUNCED),
         ]
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+
+class ErasureClaim(models.Model):
+    """A peer's newest signed claim about one of its erased shares."""
+
+    id = models.BigAutoField(primary_key=True)
+    gid = models.BinaryField(max_length=32)
+    party = models.BinaryField(max_length=32)
+    signer = models.CharField(max_length=35)  # the vertex's digits; a restored share has had several vertices
+    at = models.DateTimeField()  # by the signer's clock
+    encoded = models.TextField()  # a `keys.erasures.facts.Claim` as JSON
+
+    class Meta:
+        default_permissions = ()
+        constraints = [models.UniqueConstraint(fields=["gid", "party", "signer"], name="one_claim_per_share")]
 
     def __str__(self) -> str:
         return str(self.id)

@@ -43,6 +43,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("database", work.reshares),
     ("database", work.refreshes),
     ("database", ledger.holdings),
+    ("database", ledger.erasures),
     ("database", work.decisions),
     ("database", work.unmined),
     ("database", ages.backup),
@@ -52,6 +53,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("redis", _processes),
     ("redis", work.queues),
     ("redis", services.keystore),
+    ("redis", ledger.rotation),
     ("", services.relays),
     ("", ages.certificates),
 )

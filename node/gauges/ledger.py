@@ -6,7 +6,8 @@ from prometheus_client.core import GaugeMetricFamily, Metric
 
 from audit.holdings import old_quorums, totals
 from audit.models import Holding, Kit
-from node.gauges.families import age, gauge
+from keys.erasures import alarms, snapshots
+from node.gauges.families import age, gauge, gauges
 from vertex import metrics
 
 _LABELS = ["holder", "kind", "state"]
@@ -28,3 +29,14 @@ def holdings() -> Iterator[Metric]:
         numbers.add_metric(labels, number)
         ages.add_metric(labels, age(oldest))
     yield from (numbers, ages)
+
+
+def erasures() -> Iterator[Metric]:
+    """Yield whether erased secrets have stayed in memory or in snapshots for too long."""
+    late = {fact: since is not None for fact, since in alarms.overdue().items()}
+    yield gauges("vertex_erasure_overdue", "1 if an erased secret stays too long in memory or snapshots", "fact", late)
+
+
+def rotation() -> Iterator[Metric]:
+    """Yield whether the rotation of the root key has stopped."""
+    yield gauge("vertex_root_key_fault", "1 if the TPM's root key can't be rotated", bool(snapshots.rotation_fault()))

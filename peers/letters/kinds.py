@@ -6,6 +6,7 @@ from uuid import UUID
 
 from msgspec import Meta, Struct
 
+from keys.erasures.facts import Claim
 from mpc.wire import MAX_BATCH
 from peers.letters.fields import Hex32, Hex64, Letter, Time
 from peers.letters.plan_kinds import Ask, End, Position, Start, Vertices
@@ -128,6 +129,7 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     statements: Statements = []
     ledger: Digests = {}
     drill_days: Digests = {}  # as in `LedgerEvidence`
+    erasures: Annotated[list[Claim], Meta(max_length=MAX_LISTED)] = []  # see `peers.erasures`; 0.4.0 ignores them
 
 
 class Parties(Letter, frozen=True, tag="parties"):
@@ -137,6 +139,7 @@ class Parties(Letter, frozen=True, tag="parties"):
     memberships: Annotated[dict[Hex32, Hex64], Meta(max_length=MAX_LISTED)] = {}
     cursor: Annotated[str, Meta(max_length=100)] = ""
     statements: Statements = []
+    deferred: Annotated[list[Hex32], Meta(max_length=MAX_LISTED)] = []  # the `gid` of each claim to send again later
 
 
 class LedgerEvidence(Letter, frozen=True, tag="accounts"):

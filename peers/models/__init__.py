@@ -1,7 +1,7 @@
 """The models of the app `peers`."""
 
 from peers.models.kits import Custodian, CustodianChallenge, KitFile, RemovedCustodian
-from peers.models.peers import Activity, CallersChange, FormerCard, OwnCard, Peer, PeerParty
+from peers.models.peers import Activity, CallersChange, FormerCard, OwnCard, Peer, PeerParty, QueuedClaim
 from peers.models.plans import Plan, PlannedKey, StandingApproval
 from peers.models.requests import AwaitedDecision, SigningRequest
 from peers.models.schedule import RefreshTry
@@ -19,6 +19,7 @@ __all__ = [
     "PeerParty",
     "Plan",
     "PlannedKey",
+    "QueuedClaim",
     "RefreshTry",
     "RemovedCustodian",
     "SigningRequest",

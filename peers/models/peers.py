@@ -4,7 +4,7 @@ import uuid
 
 from django.db import models
 from django.db.models import Q
-from django.db.models.functions import Lower
+from django.db.models.functions import Lower, Now
 from django.utils import timezone
 
 UNFINISHED_ALARM = 5  # the value of `Activity.unfinished` from which on an alarm names the peer
@@ -127,3 +127,17 @@ class CallersChange(models.Model):
     class Meta:
         default_permissions = ()
         indexes = [models.Index(fields=["at", "id"], name="callers_change_in_order")]
+
+
+class QueuedClaim(models.Model):
+    """A change in the facts about this vertex's erased share, which a peer has not yet acknowledged."""
+
+    id = models.BigAutoField(primary_key=True)
+    peer_id = models.UUIDField()  # foreign keys would lock the peer and the share after the erasure
+    share_id = models.UUIDField()
+    topic = models.UUIDField(null=True, db_index=True)  # of the last letter that carried the claim
+    created_at = models.DateTimeField(db_default=Now())
+    due_at = models.DateTimeField(db_default=Now(), db_index=True)
+
+    class Meta:
+        default_permissions = ()

@@ -10,8 +10,11 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from audit.models import Holding
+from keys.erasures.facts import Claim
+from keys.erasures.selectors import claims_about
 from keys.models import Receipt as StoredReceipt
-from keys.receipts.signed import FAILED, STORED, Receipt, parse_unverified
+from keys.receipts.signed import DELETED, FAILED, STORED, Receipt, parse_unverified
+from keys.receipts.signers import signer_of
 from mpc.identity import encode_keygen_id
 from reshare.account.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
 from reshare.engine.queries import decisions_about_each
@@ -20,6 +23,7 @@ from reshare.engine.unsigned_receipts import expected_signers, unsigned_among
 from reshare.models import Reshare
 
 State = Reshare.State
+ERASED = (OldShare.ERASED, OldShare.COPY_ERASED)
 # The state of an old share whose holder has signed no erasure.
 _UNERASED: dict[str, OldShare] = {
     State.COMMITTED: OldShare.DUE,
@@ -41,6 +45,7 @@ class Participant:
     conduct: Conduct | None = None
     old_share: OldShare | None = None
     has_copies: bool = False  # whether the ledger lists a backup or another copy of its old share
+    claim: Claim | None = None  # about memory and snapshots, once its old share is erased
 
     @property
     def role(self) -> str:
@@ -119,6 +124,8 @@ def account_of(row: Reshare) -> Account:
             received[receipt.party].setdefault(receipt.kind, time)
     [records] = decisions_about_each([row.id])
     holdings = list(Holding.objects.filter(key_id=row.identity_id, gid=row.gid))
+    deletions = [receipt for receipt in receipts if receipt.kind == DELETED and receipt not in unsigned]
+    claims = _claims(bytes(row.gid or b""), deletions) if deletions else {}
 
     participants = []
     for party in map(bytes.fromhex, sorted({*row.old_parties, *row.new_parties})):
@@ -130,8 +137,17 @@ def account_of(row: Reshare) -> Account:
         conduct = conduct_of(party, receipts, records=records if here else (), unsigned=unsigned)
         held = [holding for holding in holdings if bytes(holding.party) == party]
         has_copies = any(holding.kind != Holding.Kind.SHARE and holding.ended_at is None for holding in held)
-        participants.append(Participant(*common, conduct, _old_share(row, conduct, held), has_copies))
+        old_share = _old_share(row, conduct, held)
+        claim = claims.get(party.hex()) if old_share in ERASED else None
+        participants.append(Participant(*common, conduct, old_share, has_copies, claim))
     return Account(row, participants, receipts)
+
+
+def _claims(gid: bytes, deletions: Sequence[Receipt]) -> dict[str, Claim]:
+    """Return the newest claim by party (hex). A peer's claim counts only if the same vertex has signed the erasure."""
+    signers = {(receipt.party.hex(), signer) for receipt in deletions if (signer := signer_of(receipt))}
+    found = claims_about([gid])
+    return {claim.party: claim for claim in found if not claim.signature or (claim.party, claim.signer()) in signers}
 
 
 def _old_share(row: Reshare, conduct: Conduct, held: Sequence[Holding]) -> OldShare:

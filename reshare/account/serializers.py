@@ -4,9 +4,24 @@ from typing import Any
 
 from rest_framework import serializers
 
-from keys.serializers.answer_fields import KeygenId
+from keys.serializers.answer_fields import Hex, KeygenId
 from reshare.account.holders import ErasureCause, OldShare, Vote
 from reshare.account.timeline import Step
+
+
+class ErasureFactAnswer(serializers.Serializer[Any]):
+    state = serializers.CharField(
+        help_text="One of done, reported (done, but the vertex could not check it), pending, and not_covered."
+    )
+    time = serializers.DateTimeField(allow_null=True, help_text="Set if the state is done or reported.")
+
+
+class ErasureAnswer(serializers.Serializer[Any]):
+    gid = Hex(32)
+    keygen_id = KeygenId()
+    is_claim = serializers.BooleanField(help_text="True for a peer's signed claim, which this vertex can't check.")
+    memory = ErasureFactAnswer(help_text="Whether the share is cleared from the memory of its vertex.")
+    snapshots = ErasureFactAnswer(help_text="Whether it is unreadable in earlier snapshots of that vertex's disk.")
 
 
 class OldHolderAnswer(serializers.Serializer[Any]):
@@ -33,6 +48,7 @@ class OldHolderAnswer(serializers.Serializer[Any]):
         help_text="Why the share was erased. `ordered`: its operators ordered that after it had voted against.",
     )
     has_copies = serializers.BooleanField(help_text="Whether the ledger lists a backup or another copy of the share.")
+    erasure = ErasureAnswer(allow_null=True, help_text="Null if the share is not erased, or no statement has arrived.")
 
 
 class TimelineEntryAnswer(serializers.Serializer[Any]):
@@ -40,6 +56,7 @@ class TimelineEntryAnswer(serializers.Serializer[Any]):
     step = serializers.ChoiceField(
         choices=list(map(str, Step)),
         help_text="`pending`: all new shares are stored, and the deletions await confirmation. `completed`: the new "
-        "shares can sign. `cancelled`: too many holders voted against. `failed`: a party could not store its share.",
+        "shares can sign. `cancelled`: too many holders voted against. `failed`: a party could not store its share. "
+        "`memory_cleared` and `snapshots_unreadable` are only about this vertex's old share.",
     )
     keygen_id = KeygenId(allow_null=True, help_text="The party that took the step. Null for the reshare as a whole.")

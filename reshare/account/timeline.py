@@ -27,6 +27,8 @@ class Step(StrEnum):
     COMPLETED = "completed"
     CANCELLED = "cancelled"  # too many holders voted against
     LOST = "lost"
+    MEMORY_CLEARED = "memory_cleared"  # this step and the next are only about this vertex's old share
+    SNAPSHOTS_UNREADABLE = "snapshots_unreadable"
 
 
 # A holder that only followed has no step for its vote, because its erasure says it all.
@@ -85,6 +87,9 @@ def _steps_of(party: Participant) -> Iterator[Entry]:
         yield Entry(party.received[DELETED], Step.ERASED, party)
     elif DELETED in party.received and party.vote != Vote.DISPUTED:
         yield Entry(party.received[DELETED], Step.DISPUTED, party)
+    if party.here and party.claim:
+        facts = {Step.MEMORY_CLEARED: party.claim.facts.memory, Step.SNAPSHOTS_UNREADABLE: party.claim.facts.snapshots}
+        yield from (Entry(fact.time, step, party) for step, fact in facts.items() if fact.time)
 
 
 def _vote_time(party: Participant, conduct: Conduct) -> datetime:

@@ -12,6 +12,7 @@ from audit.exposure import Exposure, Remains, as_listed
 from audit.holdings import exposures, standing
 from audit.models import Holding, Kit
 from audit.names import ReportedName, uuids_in
+from keys.erasures.selectors import claim_data, claims_about
 from keys.kits.custodians import fingerprint
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from keys.names import names as party_names
@@ -24,6 +25,9 @@ from mpc.kit.header import OUTSIDE
 from mpc.shares import chain_code_hash
 from reshare.ledger.kits import StandingKit, with_drills
 from reshare.ledger.survival import Survival, survival_of
+from reshare.models import Reshare
+
+MAX_GENERATIONS = 50  # whose erasures one response lists
 
 
 class KeyLedger(NamedTuple):
@@ -118,6 +122,20 @@ def to_data(ledger: KeyLedger) -> dict[str, Any]:
         "kits": kits_of(ledger),
         "survives": survival._asdict() if (survival := ledger.survival) else None,
     }
+
+
+def erasures_of(ledger: KeyLedger) -> dict[str, Any]:
+    """Return the facts about the erased shares of a key's latest generations for the API, the newest first."""
+    of_key = Q(identity__public__in=[ledger.share.identity.public, *ledger.earlier_parties], gid__isnull=False)
+    shares = KeyShare.objects.filter(of_key).order_by("-created_at").values_list("created_at", "gid")
+    # A joiner had no share of a reshare's old generation, and a leaver has none of the new one.
+    reshares = Reshare.objects.filter(of_key).exclude(new_gid=None).order_by("-created_at")
+    limit = MAX_GENERATIONS + 1
+    rows: list[tuple[Any, ...]] = [*shares[:limit], *reshares.values_list("created_at", "new_gid", "gid")[:limit]]
+    rows.sort(key=lambda row: row[0], reverse=True)
+    gids = list(dict.fromkeys(bytes(gid) for _, *named in rows for gid in named))
+    claims = sorted(claims_about(gids[:MAX_GENERATIONS]), key=lambda claim: gids.index(bytes.fromhex(claim.gid)))
+    return {"erasures": list(map(claim_data, claims)), "erasures_truncated": len(gids) > MAX_GENERATIONS}
 
 
 def kits_of(ledger: KeyLedger) -> list[dict[str, Any]]:

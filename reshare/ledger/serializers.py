@@ -9,6 +9,7 @@ from keys.serializers.answer_fields import Hex, KeygenId
 from keys.serializers.people import DecisionSerializer
 from keys.validation.fields import StrictBooleanField, StrictCharField, StrictDictField, StrictListField
 from keys.validation.unknown_fields import RequestSerializer
+from reshare.account.serializers import ErasureAnswer
 from reshare.ledger.files import FORMAT, MAX_ENTRIES
 from reshare.ledger.survival import Condition
 
@@ -93,6 +94,8 @@ class KeyLedgerAnswer(serializers.Serializer[Any]):
     generations = RemainsAnswer(many=True)
     kits = LedgerKitAnswer(many=True)
     survives = SurvivalAnswer(allow_null=True)
+    erasures = ErasureAnswer(many=True, required=False, help_text="The erased shares. `GET /ledger` omits them.")
+    erasures_truncated = serializers.BooleanField(required=False, help_text="Whether older generations are left out.")
 
 
 class LedgerAnswer(serializers.Serializer[Any]):

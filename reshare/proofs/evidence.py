@@ -7,6 +7,7 @@ from datetime import datetime
 
 from audit import declarations
 from audit.declarations import Declaration
+from keys.erasures.facts import Claim
 from keys.receipts import signed as receipts
 from keys.receipts.signed import Receipt
 from mpc.errors import Malformed
@@ -93,6 +94,7 @@ class KeyEvidence:
     writers: set[bytes] = field(default_factory=set)  # the parties of the vertices that wrote it
     lists_reshares: bool = False  # false if only releases up to 0.3.0 wrote it
     is_excerpt: bool = True  # it has only filtered proofs of 0.3.0, which lack the reshares that their ledgers name
+    erasures: list[Claim] | None = None  # None if only releases up to 0.4.0 wrote it
 
     def add_kits(self, certificates: Iterable[bytes]) -> None:
         """Verify and add recovery kits. Raise BadProof."""
@@ -133,6 +135,8 @@ class Evidence:
         key.names = {bytes.fromhex(party): name for party, name in line.names.items()} | key.names
         key.declarations.update(declarations.parse(bytes.fromhex(encoded)) for encoded in line.declarations)
         key.held += line.held
+        if line.erasures is not None:
+            key.erasures = [*(key.erasures or ()), *line.erasures]
         key.add_kits(map(bytes.fromhex, line.kits))
         key.writers.update(bytes.fromhex(party) for party, name in line.names.items() if start and name == start.vertex)
         key.is_excerpt &= line.reshares is None and start is not None and start.is_filtered

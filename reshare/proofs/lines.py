@@ -1,7 +1,8 @@
 """The lines of a proof in the format `vertex-moves/2`. Each is a JSON object, whose field `line` names its kind.
 
 A proof begins with a `Start` and ends with an `End`. A key comes before its reshares. Bytes are in hex.
-Only `preimage`, `receipts`, `decisions`, `declarations` and `kits` are signed. All other fields are claims.
+Only `preimage`, `receipts`, `decisions`, `declarations`, `kits` and the peers' `erasures` are signed. All other fields
+are claims.
 """
 
 import re
@@ -11,6 +12,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta, Struct
 
+from keys.erasures.facts import Claim
 from keys.receipts import signed as receipts
 from mpc.reshare import ReshareStatement
 from reshare.proofs.outcomes import DecisionRecord, Time
@@ -91,6 +93,7 @@ class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
     held: list[Held]
     kits: list[Hex] = []  # certificates
     reshares: list[Id] | None = None
+    erasures: list[Claim] | None = None  # releases up to 0.4.0 neither write nor read them
 
 
 class ReshareLine(_Line, frozen=True, tag="reshare"):

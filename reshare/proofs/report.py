@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from reshare.proofs.card_report import CardReport, Source, distinct
+from reshare.proofs.erasure_report import erasure_blocks
 from reshare.proofs.evidence import Evidence
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.lines import MoveLine
@@ -128,6 +129,7 @@ def _claims(evidence: Evidence, keys: Sequence[KeyReport]) -> Iterator[Block]:
         decided = [f"Reshare {rid[:12]}: {_unsigned(decision)}" for decision, rid in key.key.unsigned_decisions.items()]
         if undealt or decided:
             yield Block(f"Key {key.title}", (*undealt, *decided))
+        yield from erasure_blocks(key)
 
 
 def _move(move: MoveLine, complete: set[tuple[str, str]], titles: dict[str, str]) -> Block:

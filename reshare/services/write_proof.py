@@ -15,6 +15,8 @@ from audit.peer_names import former_cards, peers_by_digits
 from audit.services.decisions import REQUEST_REASON
 from keys import clock, vertex_identity
 from keys.cards.signed import digits_of
+from keys.erasures.facts import Claim
+from keys.erasures.selectors import claims_about
 from keys.models import KeyShare, Receipt, Scheme, Statement
 from keys.names import verified_names
 from keys.receipts.signed import parse_unverified
@@ -62,6 +64,7 @@ def proof_of(scope: Scope) -> str:
         keys[_public_key(row)].attempts.append(row)
     for holding in holdings:
         keys[public_keys[holding.key_id]].holdings.append(holding)
+    _add_erasures(keys, public_keys)
     names = _names({party for key in keys.values() for party in key.parties}, moved, ledger)
     cards = [EndedCard(card.name, card.digits, card.ended_at, card.replaced_by) for card in former_cards()]
     start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text, cards)
@@ -128,6 +131,7 @@ class _KeyParts:
     kits: list[str]
     attempts: list[Reshare] = field(default_factory=list)
     holdings: list[Holding] = field(default_factory=list)
+    erasures: list[Claim] = field(default_factory=list)
 
     @cached_property
     def _covered(self) -> list[Holding]:
@@ -151,7 +155,18 @@ class _KeyParts:
             held=[_held(holding) for holding in self._covered if not holding.ended_at],
             kits=self.kits,
             reshares=list(dict.fromkeys(row.attempt for row in self.attempts)),
+            erasures=self.erasures,
         )
+
+
+def _add_erasures(keys: Mapping[str, _KeyParts], public_keys: Mapping[UUID, str]) -> None:
+    """Give each key the facts about the erased shares of its generations in this proof."""
+    by_gid = {bytes(gid): key for key in keys.values() for row in key.attempts for gid in (row.gid, row.new_gid) if gid}
+    unreshared = [key_id for key_id, public_key in public_keys.items() if not keys[public_key].attempts]
+    for key_id, gid in KeyShare.objects.filter(identity__in=unreshared, generation=1).values_list("identity", "gid"):
+        by_gid[bytes(gid or b"")] = keys[public_keys[key_id]]  # its share may have been deleted
+    for claim in claims_about(list(by_gid)):
+        by_gid[bytes.fromhex(claim.gid)].erasures.append(claim)
 
 
 def _names(parties: set[str], moved: Sequence[MovedKey], holdings: Sequence[Holding]) -> dict[str, str]:

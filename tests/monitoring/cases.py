@@ -129,6 +129,8 @@ CASES = [
     *gauge("VertexEquivocation", 'vertex_alarms{alarm="two_faces"}', good=0, bad=1),
     *gauge("VertexForgedStatement", 'vertex_alarms{alarm="unsigned_receipt"}', good=0, bad=1),
     *gauge("VertexKeystoreRestored", 'vertex_alarms{alarm="restored"}', good=0, bad=1),
+    *gauge("VertexErasureOverdue", 'vertex_erasure_overdue{fact="memory"}', good=0, bad=1),
+    *gauge("VertexRootKeyFault", "vertex_root_key_fault", good=0, bad=1),
     *gauge("VertexSignerDowngraded", "vertex_downgraded_signers", good=0, bad=1),
     *gauge("VertexSharesSuspended", "vertex_suspended_shares", good=0, bad=1),
     *gauge("VertexBackupOld", "vertex_backup_age_seconds", good=47 * HOUR, bad=49 * HOUR),

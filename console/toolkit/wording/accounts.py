@@ -2,18 +2,22 @@
 
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import NamedTuple
 
+from django.utils import timezone
 from django.utils.html import format_html
 
 from console.toolkit.wording.labels import Text, badge, counted, joined
 from console.toolkit.wording.parties import change_of, is_verified, keygen_ids, parties_text, vertex_label
+from keys.erasures.facts import NO_STATEMENT
+from keys.receipts.signed import DELETED
 from reshare.account.holders import ErasureCause, OldShare, Vote
-from reshare.account.selectors import Account, Participant
+from reshare.account.selectors import ERASED, Account, Participant
 from reshare.account.timeline import Step, timeline_of
 from reshare.models import Reshare
 
+_CLAIM_EXPECTED = timedelta(minutes=10)  # after a peer's erasure; older releases never send one
 _ROLES = {"remaining": "stays", "joining": "joins", "departing": "leaves"}
 # The text and the colour of each badge.
 _VOTES = {
@@ -56,6 +60,8 @@ _STEPS = {
     Step.COMPLETED: "Complete: the new shares can sign",
     Step.CANCELLED: "Aborted: too many holders voted against, so the old shares stay in use",
     Step.LOST: "The remaining shares were recorded as lost",
+    Step.MEMORY_CLEARED: "{holder} cleared its old share from memory",
+    Step.SNAPSHOTS_UNREADABLE: "{holder} made its old share unreadable in earlier disk snapshots",
 }
 
 
@@ -68,6 +74,15 @@ class HolderRow(NamedTuple):
     vote_note: Text
     old_share: Text
     share_note: Text
+
+    @property
+    def erasure_note(self) -> str:
+        """The facts about memory and snapshots, or empty text if the old share is not erased."""
+        if (claim := self.party.claim) is None:
+            is_missing = self.party.old_share in ERASED and not self.party.here
+            return f"Memory and snapshots: {NO_STATEMENT}." if is_missing else ""
+        text = f"Memory cleared: {claim.facts.memory}. Snapshots unreadable: {claim.facts.snapshots}."
+        return f"{text} This is the holder's claim." if claim.signature else text
 
 
 class TimelineRow(NamedTuple):
@@ -115,6 +130,14 @@ class AccountTexts:
             ErasureCause.ORDERED: "on its operators' later order, because {} confirmed",
         }.get(party.erasure_cause, "because {} confirmed")
         return format_html(cause + (", but a copy may still exist" if party.has_copies else ""), who)
+
+    def awaits_facts(self) -> bool:
+        """Return whether a fact about memory or snapshots is pending, or a peer's first claim is likely to arrive."""
+        recently = timezone.now() - _CLAIM_EXPECTED
+        return any(
+            party.claim.facts.is_pending if party.claim else party.received.get(DELETED, recently) > recently
+            for party in self.account.old_holders
+        )
 
     def count_note(self) -> Text:
         """Return an explanation if shares were erased although the page shows too few confirmations."""
@@ -172,6 +195,8 @@ class AccountTexts:
             yield TimelineRow(time, format_html(text, holder=holder, change=change, confirmations=needed), note)
 
     def _step_note(self, step: Step, party: Participant) -> Text:
+        if step == Step.MEMORY_CLEARED and party.claim and party.claim.facts.memory.state == "reported":
+            return "only reported"
         if step == Step.ERASED and (party.erasure_cause != ErasureCause.CONFIRMED or party.has_copies):
             return self.share_note(party)
         return _vote_note(party) if step in (Step.CONFIRMED, Step.REJECTED, Step.ABORTED) else ""

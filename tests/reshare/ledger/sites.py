@@ -55,6 +55,7 @@ TASKS = (
     "reshare.delete",
     "reshare.journal_kit",
     "peers.ledger",
+    "peers.erasure_claims",
 )
 
 

@@ -42,6 +42,7 @@ def test_pages_api_and_metrics_agree(operators, admin, bob, case):
         holding(key, *each)
     shown = admin.call(f"GET /keys/{key.id}/ledger").json()
     assert (shown["could_sign"], shown["old_quorum"]) == (could_sign, verdict == QUORUM)
+    assert (shown.pop("erasures"), shown.pop("erasures_truncated")) == ([], False)
     assert admin.call("GET /ledger").json()["results"] == [shown] * bool(held)
     assert (samples("vertex_old_quorums"), sum(samples("vertex_holdings").values())) == (
         {(): verdict == QUORUM},
@@ -91,7 +92,9 @@ def test_key_that_was_joined_twice_is_counted_once(operators, admin, bob, is_sam
     text = visible(client_of("viewer").get("/console/audit/deletion/"))
     assert (text.count("gamma: old share"), "2 × old share" in text) == (len(sizes), False)
     if is_same_user:
-        assert admin.call(f"GET /keys/{first.id}/ledger").json() == entries[0]
+        shown = admin.call(f"GET /keys/{first.id}/ledger").json()
+        assert [erasure["memory"]["state"] for erasure in shown.pop("erasures")] == ["not_covered"]
+        assert shown == entries[0] | {"erasures_truncated": False}
         held = [(row["here"], bool(row["lost_at"])) for row in rows[str(second.id)]]
         assert sorted(held) == [(False, False), (False, True), (True, False)]
     seen = [row["kind"] for x in bob.call("GET /ledger").json()["results"] for row in x["generations"][0]["holdings"]]

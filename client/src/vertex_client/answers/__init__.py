@@ -45,7 +45,16 @@ from vertex_client.answers.keys import (
     Signature,
     SignedPsbt,
 )
-from vertex_client.answers.ledger import Holding, KeyLedger, LedgerCustodian, LedgerKit, Remains, Survival
+from vertex_client.answers.ledger import (
+    Erasure,
+    ErasureFact,
+    Holding,
+    KeyLedger,
+    LedgerCustodian,
+    LedgerKit,
+    Remains,
+    Survival,
+)
 from vertex_client.answers.payments import Payment, PaymentRecord, PaymentVersion
 from vertex_client.answers.peers import (
     Card,
@@ -110,6 +119,8 @@ __all__ = [
     "EcdsaPublicKey",
     "EcdsaSignature",
     "Enrolment",
+    "Erasure",
+    "ErasureFact",
     "Evaluation",
     "Event",
     "EventPage",

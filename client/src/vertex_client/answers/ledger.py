@@ -84,6 +84,25 @@ class Survival:
 
 
 @dataclass(frozen=True)
+class ErasureFact:
+    """The `state` of a protection: `pending`, `not_covered`, or with a `time`, `done` or `reported` (unchecked)."""
+
+    state: str
+    time: datetime | None
+
+
+@dataclass(frozen=True)
+class Erasure:
+    """The facts that an erased share has left `memory` and disk `snapshots`. `is_claim` is True for a peer's share."""
+
+    gid: str
+    keygen_id: str
+    is_claim: bool
+    memory: ErasureFact
+    snapshots: ErasureFact
+
+
+@dataclass(frozen=True)
 class KeyLedger:
     """All that remains of a key besides its present shares. `could_sign` is True if that gives the private key."""
 
@@ -97,3 +116,5 @@ class KeyLedger:
     generations: tuple[Remains, ...]
     kits: tuple[LedgerKit, ...] = ()
     survives: Survival | None = None
+    erasures: tuple[Erasure, ...] = field(default=(), kw_only=True)  # only from `key_ledger`, since 0.5.0
+    erasures_truncated: bool = field(default=False, kw_only=True)  # whether older generations are left out

@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Any, Literal
 
 from vertex_client.answers.common import PeerOutcome
+from vertex_client.answers.ledger import Erasure
 
 
 @dataclass(frozen=True)
@@ -33,6 +34,7 @@ class OldHolder:
     old_share: str
     erasure_cause: str | None
     has_copies: bool
+    erasure: Erasure | None = field(default=None, kw_only=True)  # None until it is erased and a statement has arrived
 
 
 @dataclass(frozen=True)

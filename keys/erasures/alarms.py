@@ -1,0 +1,59 @@
+"""The alarms about erased secrets that remain in memory or snapshots, for the console, `doctor` and the metrics."""
+
+from collections.abc import Iterator
+from contextlib import suppress
+from datetime import datetime, timedelta
+from typing import NamedTuple
+
+import redis
+from django.conf import settings
+
+from keys import clock
+from keys.erasures import snapshots
+from keys.erasures.memory import uncleared
+from keys.models import Erasure
+from vertex import liveness
+
+MEMORY_GRACE = timedelta(hours=1)
+ROTATION_GRACE = timedelta(hours=6)  # two rotations of a large keystore, because one may have just begun
+_SEE_LOG = "Read the workers' log, and see docs/run/keystore.md."
+
+
+class Notice(NamedTuple):
+    """A problem and its remedy. It is only advice, unless it `is_alarm`."""
+
+    problem: str
+    remedy: str
+    since: datetime
+    is_alarm: bool = True
+
+
+def overdue() -> dict[str, datetime | None]:
+    """Return for each fact the time of the oldest erasure for which it is overdue, or None."""
+    replaced = clock.now() - timedelta(seconds=settings.VERTEX_REPLACE_WORKERS_EVERY)
+    rotated = replaced - timedelta(seconds=settings.VERTEX_ROTATE_ROOT_KEY_EVERY)
+    unrotated = Erasure.objects.filter(has_snapshot_protection=True, root_key_rotated_at=None)
+    late = {
+        "memory": uncleared().filter(created_at__lt=replaced - MEMORY_GRACE),
+        "snapshots": unrotated.filter(created_at__lt=rotated - ROTATION_GRACE),
+    }
+    return {
+        fact: rows.order_by("created_at").values_list("created_at", flat=True).first() for fact, rows in late.items()
+    }
+
+
+def notices() -> Iterator[Notice]:
+    """Yield the alarms, and the workers' advice while an erasure is not yet cleared from memory."""
+    late, oldest = overdue(), uncleared().order_by("created_at").first()
+    advice = fault = ""
+    with suppress(redis.RedisError):  # the health checks report that
+        advice, fault = liveness.memory_advice(), snapshots.rotation_fault()
+    if since := late["memory"]:
+        remedy = advice or f"End all workers and commands that started before the erasure. {_SEE_LOG}"
+        yield Notice("clearing erased secrets from memory is overdue", remedy, since)
+    elif oldest and advice:
+        yield Notice("erased secrets may still be in memory", advice, oldest.created_at, is_alarm=False)
+    if since := late["snapshots"]:
+        yield Notice("the root key's rotation is overdue, so snapshots still contain erased shares", _SEE_LOG, since)
+    if fault:
+        yield Notice(f"the root key can't be rotated: {fault}", _SEE_LOG, since or clock.now())
