@@ -16,6 +16,8 @@ RUN if [ -e pyproject.toml ]; then /tools/bin/hatchling build --target wheel --d
     && mv ./*.whl sbom.json manage.py LICENSE requirements.lock /app
 
 FROM python:3.12-slim
+# For the optional root key in a TPM (docs/run/keystore.md).
+RUN apt-get update -q && apt-get install -y -q --no-install-recommends tpm2-tools && rm -rf /var/lib/apt/lists/*
 # User and group have fixed ids, because orchestrators refer to them.
 RUN groupadd --gid 10001 vertex \
     && useradd --no-log-init --uid 10001 --gid vertex --home-dir /nonexistent --no-create-home --shell /usr/sbin/nologin vertex \

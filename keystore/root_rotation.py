@@ -36,7 +36,12 @@ class Rotation:
 
     def check_root_key(self) -> None:
         """Check that the TPM still has the current root key, which running processes only remember."""
-        self._root.fetch(self.state, self.state.current)
+        try:
+            self._root.fetch(self.state, self.state.current)
+        except RootKeyError as error:
+            raise RootKeyError(
+                f"{error}. Don't restart the workers, because only they may still have the key"
+            ) from error
 
     def accept_move(self) -> None:
         """Record an operator's statement that this directory is the only copy of the keystore in use."""

@@ -52,6 +52,8 @@ PACKAGES = (
     Package("prometheus", "promtool", "the alerts", service="prometheus", only_suite="monitoring"),
     Package("curl", "curl", "the commands of the guides"),
     Package("jq", "jq", "the commands of the guides"),
+    Package("swtpm", "swtpm", "the root key in a TPM", only_suite="tpm"),
+    Package("tpm2-tools", "tpm2_nvread", "the root key in a TPM", only_suite="tpm"),
     Package("electrum", "electrum", "the Bitcoin wallet Electrum", only_suite="chains"),
     Package("libreoffice-calc-nogui", "soffice", "the CSV files in a spreadsheet", only_suite="browser"),
 )
