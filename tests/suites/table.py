@@ -18,6 +18,7 @@ FOLDER_MARKERS = {
     "chains": LONG,
     "deploy/charts": CHECK,
     "drill": LONG,
+    "erasure": LONG,
     "ethereum": LONG,
     "faults": CHECK,
     "fuzz": LONG,
@@ -27,6 +28,7 @@ FOLDER_MARKERS = {
     "package": CHECK,
     "reshare/model": CHECK,
     "spreadsheet": LONG,
+    "tpm": LONG,
     "upgrade": CHECK,
     "vertices": CHECK,
 }
@@ -42,6 +44,7 @@ SLOW_SUITES = {
     "console": ["console", "audit", "node", "vertex", "keystore"],
     "drill": ["drill"],
     "drill-restore": ["drill/test_backup.py", "drill/test_first_release.py", "drill/test_restore.py"],
+    "erasure": ["erasure"],
     "ethereum": ["ethereum"],
     "faults": ["faults"],
     "fuzz": ["fuzz"],
@@ -54,13 +57,14 @@ SLOW_SUITES = {
     "reshare": ["reshare", "peers"],
     "steps-move": ["outside_calls/test_move_steps.py"],
     "steps-refresh": ["outside_calls/test_refresh_steps.py"],
+    "tpm": ["tpm"],
     "upgrade": ["upgrade"],
     "upgrade-older": ["upgrade/test_older_releases.py"],
     "whole-api": ["vertices/test_whole_contract.py"],  # checks the responses that the other suites have saved
 }
 SUITES = (FAST, CHECK, *SLOW_SUITES)
 # These suites load all cores by themselves.
-SERIAL_SUITES = {"bench", "drill", "drill-restore", "ethereum", "image"}
+SERIAL_SUITES = {"bench", "drill", "drill-restore", "erasure", "ethereum", "image"}
 
 # Tests that start real vertices. They get a longer timeout, and start first, in this order, because they are slowest.
 REAL_VERTICES = (
@@ -75,6 +79,7 @@ REAL_VERTICES = (
     "monitoring",
     "image",
     "drill",
+    "erasure",
     "cluster",
     "bench",
     "fuzz",
