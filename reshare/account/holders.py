@@ -97,7 +97,7 @@ def conduct_of(
     """
     signed = [receipt for receipt in receipts if receipt.party == party and receipt.kind in _KINDS]
     signed.sort(key=lambda receipt: _KINDS.index(receipt.kind))
-    stated = []
+    stated: list[outcomes.VertexOutcome] = []
     for receipt in (receipt for receipt in signed if receipt not in unsigned):
         with suppress(outcomes.BadOutcome):  # it proves nothing, and the auditor's report flags it
             stated += filter(None, [outcomes.carried_by(receipt)])
