@@ -7,9 +7,10 @@ from audit import peer_names
 from audit import services as audit
 from mpc.identity import encode_keygen_id
 from reshare.account.holders import OldShare, Vote, conduct_of
+from reshare.account.selectors import doubtful_among
 from reshare.account.timeline import VOTE_STEPS, Step
 from reshare.engine.snapshot import Snapshot, counted_receipts
-from reshare.engine.unsigned_receipts import expected_in, unsigned_among
+from reshare.engine.unsigned_receipts import expected_in
 from reshare.models import Reshare
 
 HOLDER_STEPS = (Step.PENDING, *VOTE_STEPS.values(), Step.ERASED)  # each has an event, such as `holder.pending`
@@ -59,7 +60,7 @@ def record_steps(row: Reshare, events: list[HolderEvent]) -> None:
 
 def _steps(row: Reshare, snapshot: Snapshot) -> Iterator[HolderEvent]:
     receipts = counted_receipts(row, snapshot.signed)
-    unsigned = unsigned_among(receipts, expected_in(row, snapshot))
+    unsigned = doubtful_among(receipts, expected_in(row, snapshot))
     for position, party in enumerate(map(bytes.fromhex, row.old_parties)):
         conduct = conduct_of(party, receipts, unsigned=unsigned)
         has_steps = any(marker.endswith(f" {position}") for marker in row.logged_steps)

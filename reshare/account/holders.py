@@ -97,8 +97,10 @@ def conduct_of(
     """
     signed = [receipt for receipt in receipts if receipt.party == party and receipt.kind in _KINDS]
     signed.sort(key=lambda receipt: _KINDS.index(receipt.kind))
+    suspect = set(map(id, unsigned))  # comparing receipts would be slow, because a party can make their bodies large
+    genuine = [receipt for receipt in signed if id(receipt) not in suspect]
     stated: list[outcomes.VertexOutcome] = []
-    for receipt in (receipt for receipt in signed if receipt not in unsigned):
+    for receipt in genuine:
         with suppress(outcomes.BadOutcome):  # it proves nothing, and the auditor's report flags it
             stated += filter(None, [outcomes.carried_by(receipt)])
     found: dict[PublicDecision, DecisionRecord | None]
@@ -110,36 +112,35 @@ def conduct_of(
         if decision in found or (decision.about, decision.approved, decision.time) not in known:
             found[decision] = record
     decisions = dict(sorted(found.items(), key=lambda item: item[0].time))
-    vote = _vote(signed, list(decisions), states_decisions=bool(stated))
+    vote = _vote(signed, list(decisions))
     votes = [receipt for receipt in signed if receipt.kind != DELETED]
-    if votes and all(receipt in unsigned for receipt in votes):
+    if votes and suspect.issuperset(map(id, votes)):
         vote = Vote.DISPUTED
-    return Conduct(vote, decisions, _erasure([receipt for receipt in signed if receipt.kind == DELETED], unsigned))
+    return Conduct(vote, decisions, _erasure(signed, genuine))
 
 
-def _erasure(deletions: Sequence[Receipt], unsigned: Collection[Receipt]) -> OldShare | None:
-    genuine = [receipt for receipt in deletions if receipt not in unsigned]
-    if not genuine:
-        return OldShare.DISPUTED if deletions else None
-    return OldShare.COPY_ERASED if all(map(is_about_copy, genuine)) else OldShare.ERASED
+def _erasure(signed: Sequence[Receipt], genuine: Sequence[Receipt]) -> OldShare | None:
+    if deletions := [receipt for receipt in genuine if receipt.kind == DELETED]:
+        return OldShare.COPY_ERASED if all(map(is_about_copy, deletions)) else OldShare.ERASED
+    return OldShare.DISPUTED if any(receipt.kind == DELETED for receipt in signed) else None
 
 
-def _vote(signed: Sequence[Receipt], decisions: Sequence[PublicDecision], *, states_decisions: bool) -> Vote:
-    """Return a holder's vote. `states_decisions` is false for releases up to 0.2.0, whose receipts list none."""
+def _vote(signed: Sequence[Receipt], decisions: Sequence[PublicDecision]) -> Vote:
     kinds = {receipt.kind for receipt in signed}
     approvals = [decision.approved for decision in decisions if decision.about == "deletion"]
-    if kinds >= {CONFIRMED, ABORTED}:
+    flags = [receipt.body[AUTOMATIC] for receipt in signed if receipt.kind == CONFIRMED and AUTOMATIC in receipt.body]
+    has_confirmed = CONFIRMED in kinds and (any(approvals) or not all(flags))
+    has_rejected = not all(approvals)
+    if kinds >= {CONFIRMED, ABORTED} or (has_confirmed and has_rejected):
         return Vote.DISPUTED
-    if False in approvals:
+    if has_rejected:
         return Vote.REJECTED
     if ABORTED in kinds:
         return Vote.REJECTED if decisions and not decisions[-1].approved else Vote.ABORTED
     if CONFIRMED not in kinds:
         # The operators' decision is known here before a worker has signed the vote.
         return Vote.CONFIRMED if approvals and not signed else Vote.NONE
-    flags = [receipt.body[AUTOMATIC] for receipt in signed if receipt.kind == CONFIRMED and AUTOMATIC in receipt.body]
-    if flags:
-        has_consented = bool(approvals) or not all(flags)
-    else:
-        has_consented = decisions[-1].approved if decisions else not states_decisions
-    return Vote.CONFIRMED if has_consented else Vote.FOLLOWED
+    if not flags:
+        lists_no_decisions = all(outcomes.FIELD not in receipt.body for receipt in signed)  # as up to release 0.2.0
+        has_confirmed |= decisions[-1].approved if decisions else lists_no_decisions
+    return Vote.CONFIRMED if has_confirmed else Vote.FOLLOWED

@@ -5,19 +5,20 @@ events were archived.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
 from audit.models import Holding
 from keys.models import Receipt as StoredReceipt
-from keys.receipts.signed import FAILED, STORED, Receipt, parse_unverified
+from keys.receipts.signed import DELETED, FAILED, STORED, Receipt, parse_unverified
 from mpc.identity import encode_keygen_id
 from reshare.account.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
 from reshare.engine.queries import decisions_about_each
 from reshare.engine.snapshot import counted_receipts
 from reshare.engine.unsigned_receipts import expected_signers, unsigned_among
 from reshare.models import Reshare
+from reshare.proofs.erasures import erases_original, is_about_copy
 
 State = Reshare.State
 # The state of an old share whose holder has signed no erasure.
@@ -112,11 +113,11 @@ def account_of(row: Reshare) -> Account:
     signed = [receipt for receipt, _ in arrivals]
     receipts = counted_receipts(row, signed)
     rids = {bytes(row.rid or b""), *(receipt.subject for receipt in signed if receipt.k > 0)}
-    unsigned = unsigned_among(receipts, expected_signers(row, signed, rids=rids, old_share_id=row.old_share_id))
+    unsigned = doubtful_among(receipts, expected_signers(row, signed, rids=rids, old_share_id=row.old_share_id))
     received: defaultdict[bytes, dict[str, datetime]] = defaultdict(dict)
-    for receipt, time in arrivals:
-        if receipt in receipts:
-            received[receipt.party].setdefault(receipt.kind, time)
+    times = {id(receipt): time for receipt, time in arrivals}
+    for receipt in receipts:
+        received[receipt.party].setdefault(receipt.kind, times[id(receipt)])
     [records] = decisions_about_each([row.id])
     holdings = list(Holding.objects.filter(key_id=row.identity_id, gid=row.gid))
 
@@ -132,6 +133,13 @@ def account_of(row: Reshare) -> Account:
         has_copies = any(holding.kind != Holding.Kind.SHARE and holding.ended_at is None for holding in held)
         participants.append(Participant(*common, conduct, _old_share(row, conduct, held), has_copies))
     return Account(row, participants, receipts)
+
+
+def doubtful_among(receipts: Sequence[Receipt], expected: Mapping[bytes, str]) -> list[Receipt]:
+    """Return the receipts that may be forged. Like the ledger, accept a new vertex's erasure only for its copy."""
+    erasures = (receipt for receipt in receipts if receipt.kind == DELETED and not is_about_copy(receipt))
+    unproven = [receipt for receipt in erasures if not erases_original(receipt, expected.get(receipt.party))]
+    return [*unsigned_among(receipts, expected), *unproven]
 
 
 def _old_share(row: Reshare, conduct: Conduct, held: Sequence[Holding]) -> OldShare:

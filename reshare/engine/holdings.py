@@ -18,7 +18,7 @@ from keys.shares.erasure import session_keys_left
 from keys.shares.holdings import Generation, Source, store_declaration, store_shares, store_undeclared
 from keys.shares.storage import ShareUnusable
 from reshare.engine.alarms import Alarm
-from reshare.engine.snapshot import Snapshot
+from reshare.engine.snapshot import Snapshot, counted_receipts
 from reshare.engine.unsigned_receipts import expected_in, holds_now
 from reshare.models import Reshare
 from reshare.proofs.erasures import erases_original, original_ended_by, vertices_in, with_original
@@ -85,7 +85,7 @@ def store_old_shares(
         party, vertex = declared.party, original_ended_by(declared)
         if vertex is None:
             continue
-        own = [receipt for receipt in signed if (receipt.party, receipt.subject) == (party, row.rid)]
+        own = counted_receipts(row, (receipt for receipt in signed if receipt.party == party))
         if _is_vertex_of(party, vertex, own, expected.get(party)):
             ends[party] = min(datetime.fromtimestamp(declared.destroyed_at or 0, UTC), now)
         if party in ends or vertex in vertices_in(own):  # an accepted statement outlasts the removal of its card

@@ -57,17 +57,16 @@ def expected_signers(
     known |= first_signers(receipt for receipt in signed if is_keygen_receipt(receipt) and receipt.subject not in rids)
     if old_share_id is not None:
         known |= _signers_of_reshared(old_share_id)
-    opened = {receipt.party for receipt in signed if _opens_attempt(receipt)}
-    if {receipt.party for receipt in signed if receipt.kind == receipts.DELETED} - opened - known.keys():
+    elif any(receipt.kind == receipts.DELETED for receipt in signed):
         # A vertex that has left and joined again has no old share, but may have seen an absent party store its own.
         for rid in Reshare.objects.filter(new_gid=row.gid).values_list("rid", flat=True)[:1]:
             making = receipts.find(bytes(rid or b""))
-            known = first_signers(receipt for _, receipt in making if receipt.kind == receipts.STORED) | known
+            known |= first_signers(receipt for _, receipt in making if receipt.kind == receipts.STORED)
     return known
 
 
 def _opens_attempt(receipt: Receipt) -> bool:
-    return receipt.kind == receipts.STORED or receipt.body.get("mode") == "dealing"
+    return receipt.kind == receipts.STORED or (receipt.kind, receipt.body.get("mode")) == (receipts.PROMISED, "dealing")
 
 
 @lru_cache(maxsize=1024)

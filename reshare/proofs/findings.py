@@ -126,7 +126,7 @@ def _deleted_shares(key: KeyEvidence) -> Iterator[Remnant]:
             doubt: Doubt = "restored" if is_about_copy(deletion) and not is_unsigned else "unsigned"
             if erases_original(deletion, expected) and not is_unsigned:
                 yield Remnant(party, old.gid, "share", exists=False, ended_at=erased_at(deletion))
-            elif stated and original_ended_by(stated) in {expected, *signers.vertices[party]} - {None}:
+            elif stated and original_ended_by(stated) in {expected, *signers.vertices_of(attempt, party)} - {None}:
                 yield Remnant(party, old.gid, "share", exists=False, ended_at=_declared(stated).ended_at, doubt=doubt)
             elif old.gid in replaced:
                 yield Remnant(party, old.gid, "share", doubt=doubt)

@@ -15,7 +15,7 @@ class Signers:
 
     def __init__(self, key: KeyEvidence) -> None:
         self._making = {attempt.statement.gid_new: attempt for attempt in key.completed}
-        self.vertices = key.vertices()
+        self._vertices = key.vertices()
 
     def expected(self, attempt: VerifiedAttempt, party: bytes) -> str | None:
         """Return the digits of the vertex that stored the party's old share, or else first signed in this attempt."""
@@ -24,12 +24,21 @@ class Signers:
         first = stated.signed(STORED) or [receipt for receipt in stated.receipts if receipt.kind != DELETED]
         return (first_signers(first) | first_signers(stored)).get(party)
 
+    def vertices_of(self, attempt: VerifiedAttempt, party: bytes) -> set[str]:
+        """Return the vertices that may sign for a party. It has several after a restore.
+
+        Another holder's vertex is none of them, because that company may only have read the party's backup.
+        """
+        own = self._vertices[party]
+        others = (self._vertices[other] for other in attempt.parties if self._vertices[other] != own)
+        return own.difference(*others)
+
     def is_unsigned(self, attempt: VerifiedAttempt, receipt: Receipt) -> bool:
         """Return whether a receipt may be forged. A new vertex with an outcome is checked against the cards instead."""
         party = receipt.party
         expected, signer = self.expected(attempt, party), signer_of(receipt)
         if expected is not None:
-            return signer != expected and signer not in self.vertices[party]
+            return signer != expected and signer not in self.vertices_of(attempt, party)
         needs_outcome = outcomes.belongs_in(receipt.kind, joins=party not in attempt.statement.old.identities)
         return needs_outcome and outcomes.FIELD not in receipt.body and self._has_earlier_outcome(attempt, receipt)
 

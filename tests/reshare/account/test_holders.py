@@ -41,6 +41,8 @@ CASES = {
     "ordered later": ([receipt("DELETED", [YES]), receipt("ABORTED", [NO])], ("rejected", "one operator", "ordered")),
     "timed out": ([receipt("ABORTED", [MOVE])], ("aborted", None, "outvoted")),
     "both votes": ([receipt("ABORTED", [NO]), receipt("CONFIRMED", [YES])], ("disputed", None, "unknown")),
+    "denied afterwards": ([receipt("CONFIRMED", [YES]), receipt("DELETED", [NO])], ("disputed", None, "unknown")),
+    "damaged confirmation": ([receipt("CONFIRMED", outcome=[b"", b""])], ("followed", None, "followed")),
     "0.4.0 followed": ([receipt("CONFIRMED", [])], ("followed", None, "followed")),
     "0.4.0 moved": ([receipt("CONFIRMED", [MOVE])], ("confirmed", "the admin token", "confirmed")),
     "0.2.0": ([receipt("CONFIRMED")], ("confirmed", None, "confirmed")),

@@ -170,3 +170,14 @@ def test_forged_erasure_counts_only_once_the_vertex_has_really_erased(sites, ref
     apply_rule()
     sites.write_letters()
     assert (sites.at("a").state, sites.ledgers("abc"), report_at(sites, "b").is_settled) == ("erased", [], True)
+
+
+def test_forged_stored_receipt_does_not_make_its_signer_the_leavers_vertex(sites):
+    reader, vertex = leave_absent(sites), sites.cards["c"].identity
+    sites.become("b")
+    row, party = Reshare.objects.latest("created_at"), reader.identity.public
+    reader.sign("b", "DELETED", signer=vertex, outcome=outcomes.issue(vertex, party=party, rid=row.rid, records=[]))
+    stated = with_original(declarations.parse(reader.declaration(gid=row.gid, kind="restored", destroyed_at=2)), vertex)
+    reader.send("b", LedgerEntry(row.gid, declarations=[declarations.issue(reader.identity, stated)]))
+    reader.sign("b", "STORED", signer=vertex)
+    assert (sites.ledgers("b"), report_at(sites, "b").verdict) == (["a share"], UNSETTLED)

@@ -2,7 +2,9 @@
 
 import pytest
 
+from audit import declarations
 from keys.receipts import vertex_signatures
+from reshare.proofs.erasures import with_original
 from tests.mpc.simulator import identity
 from tests.reshare.proofs.made import VERTICES, Made, verdict_on
 from tests.reshare.proofs.test_verifier import STORED, run
@@ -52,3 +54,11 @@ def test_vertex_that_has_signed_the_vote_must_sign_the_erasure(case):
         settled, text = verdict_on(made.proof(*ordered, erased="ab"))
         assert (settled, "has not signed the erasure" in text) == (counts, not counts), text
         assert not (counts and "FORGED" in text), text
+
+
+def test_another_company_cannot_state_that_the_original_is_destroyed():
+    made = Made()
+    stated = with_original(declarations.parse(made.declared("c", "restored", destroyed_at=2)), VERTICES["a"])
+    receipts = receipt_of_c(made, "ABORTED", "c", "c"), receipt_of_c(made, "DELETED", "a", "a")
+    settled, text = verdict_on(made.proof(*receipts, erased="ab", declared=[declarations.issue(identity("c"), stated)]))
+    assert (settled, "MAY BE FORGED" in text) == (False, True), text
