@@ -54,7 +54,7 @@ $(INSTALLED): requirements/dev.lock $(call if_broken,$(VENV))
 	$(PY) -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r requirements/dev.lock
 	@touch $@
 
-## Show a quorum change on four real vertices. ARGS=--all adds more steps; ARGS=--keep leaves the consoles open.
+## Reshare a key on four real vertices. ARGS=--all adds more steps; ARGS=--keep leaves the consoles open.
 demo: $(INSTALLED)
 	@exec $(PY) -m cluster.demo $(ARGS)
 

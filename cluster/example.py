@@ -31,14 +31,15 @@ def make_example(cluster: Cluster) -> dict[str, str]:
     """Make the keys at the first three vertices, and sign once with each. All vertices must be peers of each other.
 
     Return the owner's `api_key` at the first vertex, each scheme's public key, and the ECDSA key's `address` and
-    `wallet_url`. Raise Refused if a call fails.
+    `wallet_url`. Each vertex has a user, whose API key is `api_key_a` and so on. Raise Refused if a call fails.
     """
     holders, callers = cluster.vertices[:HOLDERS], [vertex.name for vertex in cluster.vertices]
-    api_keys = [new_user(vertex, "example") for vertex in holders]
+    api_keys = [new_user(vertex, "example") for vertex in cluster.vertices]
     example = {"api_key": api_keys[0]}
+    example |= {f"api_key_{name}": api_key for name, api_key in zip(callers, api_keys, strict=True)}
     made: list[VertexShare] = []
     for scheme, rules in RULES.items():
-        shares = make_key(holders, scheme, api_keys=api_keys, name="Treasury" if scheme == "ecdsa" else "")
+        shares = make_key(holders, scheme, api_keys=api_keys[:HOLDERS], name="Treasury" if scheme == "ecdsa" else "")
         for share in shares:
             allow(share, callers, rules, sign_anything=not rules)
         _sign(shares[0], scheme)
@@ -71,6 +72,7 @@ def write_variables(cluster: Cluster, example: Mapping[str, str]) -> Path:
     url, api_key = cluster.vertices[0].url, example["api_key"]
     variables = {"VERTEX": url, "API_KEY": api_key, "PUBLIC_KEY": example["ecdsa"]}
     variables |= {"ED25519_KEY": example["ed25519"], "BIP340_KEY": example["bip340"]}
+    variables |= {name.upper(): value for name, value in example.items() if name.startswith("api_key_")}
     for vertex in cluster.vertices:
         variables[f"CONSOLE_{vertex.name.upper()}"] = f"{vertex.url}/console/"
         variables[f"PASSWORD_{vertex.name.upper()}"] = vertex.admin_password

@@ -5,11 +5,13 @@ import re
 import shlex
 import subprocess
 import sys
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from cluster.cluster import CHECKOUT, Cluster
+from cluster.dev.state import DEFAULT_PORT, LISTENERS
 from cluster.example import write_variables
+from cluster.peers import call, listed, wait_until
 
 BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 BETWEEN = "--- next block ---"
@@ -19,12 +21,19 @@ def blocks_of(page: str) -> list[str]:
     return BLOCK.findall((CHECKOUT / "docs" / page).read_text())
 
 
+def with_ports_of(cluster: Cluster, block: str) -> str:
+    """Replace the URLs of `make dev` with those of this cluster's vertices."""
+    urls = {f"http://127.0.0.1:{DEFAULT_PORT + LISTENERS.index(each.name)}": each.url for each in cluster.vertices}
+    return re.sub(r"http://[^/]+", lambda found: urls[found[0]], block)
+
+
 class Shell:
-    """A folder as `vertex cluster` prepares it, in which `vertex` and `vertex-client` are those of this checkout."""
+    """A folder as `vertex cluster` or `make dev` prepares it, with this checkout's `vertex` and `vertex-client`."""
 
     def __init__(self, folder: Path, cluster: Cluster, example: Mapping[str, str] | None = None) -> None:
         self._folder = folder
         (folder / ".cluster").symlink_to(cluster.write_description(example).parent)
+        (folder / ".dev").symlink_to(".cluster")
         if example:
             write_variables(cluster, example)
         (folder / "bin").mkdir()
@@ -47,3 +56,18 @@ class Shell:
         ran = subprocess.run(command, cwd=self._folder, env=environment, capture_output=True, text=True, check=False)
         assert ran.returncode == 0, ran.stdout + ran.stderr
         return [part.strip() for part in ran.stdout.split(BETWEEN)]
+
+
+def follow_reshare_guide(shell: Shell, cluster: Cluster, confirm: Callable[[str], None]) -> list[str]:
+    """Run the blocks of docs/start/reshare.md, and return their output. `confirm` gets the reshare's `rid`."""
+    generate, reshare, sign = (with_ports_of(cluster, block) for block in blocks_of("start/reshare.md"))
+    *outputs, variables = shell.run(f"set -a\n{generate}", reshare, "export -p")
+    *_, newest = listed(cluster.vertex("a"), "/reshares")
+    confirm(newest["rid"])
+
+    def is_finished() -> bool:
+        views = [call(cluster.vertex(name), f"GET /reshares/{newest['rid']}") for name in "ad"]
+        return all(view["state"] == "clean" for view in views) and len(views[0]["party_names"]) == 4
+
+    wait_until(is_finished, "the end of the reshare", every=0.2)
+    return [*outputs, *shell.run(f"{variables}\n{sign}")]

@@ -14,13 +14,14 @@ from rich.console import Console
 from cluster.cluster import Cluster, lock_run_dir
 from cluster.demo.peers import through_one_vertex
 from cluster.demo.report import cards_of, verify_report
+from cluster.demo.reshare import reshare_and_confirm
 from cluster.demo.rooms import with_rooms
 from cluster.demo.story import StepFailed, Story
 
 
 def main(arguments: list[str] | None = None, prog: str = "python -m cluster.demo") -> int:
     parser = argparse.ArgumentParser(prog=prog, description=__doc__)
-    parser.add_argument("--all", action="store_true", help="go on with other schemes, killed workers and a lost vertex")
+    parser.add_argument("--all", action="store_true", help="add peer calls, other schemes, faults and an audit")
     parser.add_argument("--keep", action="store_true", help="leave the consoles open until Ctrl-C")
     parser.add_argument("--run-dir", type=Path, help="directory for the cluster and its logs (default: temporary)")
     options = parser.parse_args(arguments)
@@ -50,12 +51,12 @@ def _show(story: Story, run_dir: Path, *, everything: bool, keep: bool) -> None:
         with story.step(f"{in_words} vertices and a relay start") as show:
             stack.enter_context(lock_run_dir(run_dir))
             cluster = stack.enter_context(Cluster(parties, run_dir, say=lambda line: show(line.strip())))
-        move_id = through_one_vertex(story, cluster)
-        cards = cards_of(cluster)  # before B is destroyed
+        reshare_and_confirm(story, cluster)
         if everything:
+            move_id = through_one_vertex(story, cluster)
+            cards = cards_of(cluster)  # before B is destroyed
             with_rooms(story, cluster)
-        verify_report(story, cluster, move_id=move_id, cards=cards, folder=run_dir)
-        if everything:
+            verify_report(story, cluster, move_id=move_id, cards=cards, folder=run_dir)
             story.console.print(story.table())
         story.console.out("Every step succeeded.", style="bold green")
         if keep:
@@ -68,7 +69,7 @@ def _keep_open(console: Console, cluster: Cluster) -> None:
         console.out(f"\nSign in as {cluster.vertices[0].admin_user}, with each console's own password:")
         for vertex in cluster.vertices:
             console.out(f"  {vertex.name.upper()}  {vertex.url}/console/  {vertex.admin_password}")
-        console.out("The ledger is the page Old shares.")
+        console.out("The timeline and the ledger of old shares are under Quorum changes.")
         console.out(f"The tokens are in {cluster.write_description()}")
         console.out("Ctrl-C stops the vertices, and deletes their keys.")
         while True:

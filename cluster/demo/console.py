@@ -34,6 +34,10 @@ class _Page(HTMLParser):
             self.buttons[self._form].add(given.get("value", ""))
 
 
+def _text_of(markup: str) -> str:
+    return html.unescape(re.sub(r"<[^>]*>", "", markup))
+
+
 class Operator:
     """An operator's session at a vertex's console. Methods raise RuntimeError if the console refuses."""
 
@@ -61,6 +65,12 @@ class Operator:
         """Return the address of the page on which operators decide to delete this vertex's old share."""
         return self._link(f"/console/reshare/reshare/{reshare_id}/change/", "/audit/deletion/[^/]+/change/")
 
+    def timeline(self, reshare_id: str) -> list[str]:
+        """Return the lines of the timeline on a reshare's page, each with its time of day."""
+        page = self._get(f"/console/reshare/reshare/{reshare_id}/change/")
+        entries = re.findall(r"<li><time [^>]*>\S+ (\S+)</time>(.*?)</li>", page)
+        return [f"{time}  {_text_of(sentence)}" for time, sentence in entries]
+
     def approve_move(self, move_id: str, *, reason: str) -> None:
         """Let the keys of a move go."""
         page = self._link(f"/console/reshare/move/{move_id}/change/", f".*/move/{move_id}/")
@@ -76,7 +86,7 @@ class Operator:
         self.decide(page, reason=reason)
         if self._waiting():
             raise RuntimeError("the console did not accept the approval")
-        return html.unescape(re.sub(r"<[^>]*>", "", sentence))
+        return _text_of(sentence)
 
     def _waiting(self) -> set[str]:
         return self._links(self.WAITING, r"/audit/decision/[^/]+/change/(\?.*)?")
@@ -112,9 +122,10 @@ class Operator:
             raise RuntimeError("the console did not accept the confirmation")
 
 
-def confirm(vertex: Vertex, reshare_id: str) -> None:
-    """Sign in to a vertex's console as its operator, and confirm the deletion of its old share."""
+def confirm(vertex: Vertex, reshare_id: str) -> Operator:
+    """Sign in to a vertex's console as its operator, confirm the deletion of its old share, and return the session."""
     operator = Operator(vertex)
     page = operator.deletion_page(reshare_id)
     until(lambda: operator.can_confirm(page), "all new shares are stored, and the page has the button to confirm")
     operator.confirm(page, reason="the quorum changes")
+    return operator

@@ -1,4 +1,4 @@
-"""The demo's steps: a key is made, signs and changes its quorum, each with one call to one vertex.
+"""Steps of `vertex demo --all`: a key is made, signs and changes its quorum, each with one call to one vertex.
 
 A's program has only an API key at A. Each company's operator uses only the console and the log of its own vertex.
 """
@@ -18,23 +18,18 @@ from cluster.cluster import Cluster
 from cluster.demo.account import CHAIN_ID, Account
 from cluster.demo.client import PATIENCE, names_text, until
 from cluster.demo.console import Operator
+from cluster.demo.reshare import NEW, OLD
 from cluster.demo.story import Story, check
-from cluster.peers import introduce
 from cluster.steady import steadily
 from cluster.transfers import ETHER, daily_limit, transfer
 
-OLD, NEW = ["a", "b", "c"], ["a", "b", "d"]
-CONFIRMATIONS = 2  # n − t + 1
 RULE = daily_limit(ETHER, CHAIN_ID)
-# The event with which an old share's row in the ledger gets each state.
-LEDGER = {"pending": "reshare.began", "confirmed": "deletion.confirmed", "erased": "reshare.deleted"}
 
 
 def through_one_vertex(story: Story, cluster: Cluster) -> str:
     """Generate a 2-of-3 key, replace C by D, and sign before, meanwhile and afterwards. Return the move's id."""
     companies = {name: cluster.vertex(name) for name in sorted({*OLD, *NEW})}
-    with story.step("The companies A, B, C and D accept each other's cards") as show:
-        introduce(cluster, list(companies.values()))
+    with story.step("Among peers, a program needs an API key at only one vertex") as show:
         with ThreadPoolExecutor() as threads:
             operators = dict(zip(companies, threads.map(Operator, companies.values()), strict=True))
         url, api_key = companies["a"].url, _user_with_rule(companies["a"])
@@ -49,7 +44,7 @@ def through_one_vertex(story: Story, cluster: Cluster) -> str:
         with story.step("One call to A signs an Ethereum transaction; C checks it by its own rules") as show:
             show(_pay(a, account, "c"))
         with steadily(partial(_sign_small, program, account.public_key, count()), pause=0.05) as calls:
-            move_id = _replace_c(story, a, account, companies, operators)
+            move_id = _replace_c(story, a, account, operators)
             calls.wait_for_next()
 
         with story.step("A's program has asked for signatures throughout the change") as show:
@@ -64,13 +59,7 @@ def through_one_vertex(story: Story, cluster: Cluster) -> str:
     return move_id
 
 
-def _replace_c(
-    story: Story,
-    a: Vertex,
-    account: Account,
-    companies: Mapping[str, processes.Vertex],
-    operators: Mapping[str, Operator],
-) -> str:
+def _replace_c(story: Story, a: Vertex, account: Account, operators: Mapping[str, Operator]) -> str:
     """Move the key from C to D, and return the move's id."""
     with story.step("One call to A replaces C by D; each company approves in its own console") as show:
         asked = a.change_quorum("ecdsa", account.public_key, NEW, 2)
@@ -78,17 +67,10 @@ def _replace_c(
             check(a.move(asked.move_id).stages == {"waiting": 1}, f"the reshare has begun before {name} approved")
             show(f"{name.upper()}: {operator.approve_next(reason='C leaves')}")
         show("no share was dealt before the last approval")
-    with story.step("The ledger goes from pending to confirmed to erased") as show:
         rid = _result(a, asked.operation_id)["rid"]
-        confirmed = 0
         for name in OLD:
             until(partial(_all_erased, operators[name], rid), f"the ledger of {name} shows three erased shares")
-            history = _history(companies[name], rid)
-            # Two confirmations decide, so the slowest vertex may erase its share without its own.
-            check(list(history) in (list(LEDGER), ["pending", "erased"]), f"{name} went through {list(history)}")
-            confirmed += "confirmed" in history
-            show(f"{name.upper()}: {' → '.join(f'{state} {time}' for state, time in history.items())}")
-        check(confirmed >= CONFIRMATIONS, "shares were erased on too few confirmations")
+        show("the old shares are erased, without a further confirmation")
     return asked.move_id
 
 
@@ -132,12 +114,3 @@ def _all_erased(operator: Operator, rid: str) -> bool:
 def _has_moved(vertex: processes.Vertex, move_id: str) -> bool:
     with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
         return admin.move(move_id).stages == {"moved": 1}
-
-
-def _history(vertex: processes.Vertex, rid: str) -> dict[str, str]:
-    """Return the states that a vertex's old share has had in the ledger, with their times, from its event log."""
-    with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
-        found = [event for action in LEDGER.values() for event in admin.events(action=action).results]
-    events = [event for event in sorted(found, key=lambda event: event.seq) if rid in f"{event.subject} {event.data}"]
-    states = {action: state for state, action in LEDGER.items()}
-    return {states[event.action]: f"{event.time:%H:%M:%S.%f}"[:-4] for event in events if event.action in states}

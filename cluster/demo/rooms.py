@@ -1,4 +1,4 @@
-"""The further steps of `vertex demo --all`, in which calls with a room show a reshare from close up.
+"""The further steps of `vertex demo --all`, in which calls with a room show reshares under faults.
 
 There a 2-of-3 key signs, changes its quorum to 3-of-5, loses a vertex, and stays the same key.
 Ed25519 and BIP340 keys take part in some steps.
@@ -110,13 +110,9 @@ def first_reshare(story: Story, cluster: Cluster, wallet: Wallet) -> None:
         show(wallet.refuses(mixed_key(old.only("c"), new.only("d")), ["c", "d"], {"d": not_complete}))
         show(wallet.pay(["b", "c"]))
 
-    with story.step("A's operator confirms in the console: one of two, nothing is erased") as show:
+    with story.step("A's and C's operators confirm; A's and B's workers are killed before they erase") as show:
         change.confirm("a")
         until(lambda: all(view.confirmed == 1 for view in change.views()), "A's vote is seen by all")
-        check(states(quorum, old) == {"retiring"}, "an old share is gone before the decision")
-        check(not any(view.complete for view in change.views()), "complete on one confirmation")
-        show(wallet.pay(["a", "b"]))
-    with story.step("C's operator confirms; A's and B's workers are killed before they erase") as show:
         for name in ("a", "b"):
             cluster.vertex(name).kill(WORKER)
         change.confirm("c")

@@ -6,8 +6,8 @@ from uuid import UUID
 
 from vertex.postgres.rows import execute, fetch
 
-# A share counts when it is stored and again when it becomes active. An open reshare counts too, because a leaving party
-# gets no new share. The delays let other vertices store their shares, and let earlier transactions commit.
+# A share counts when it is stored and again when it becomes active. An open or recent reshare counts too, because a
+# leaving party gets no new share. The delays let other vertices store their shares, and earlier transactions commit.
 _CHANGES = """
     (SELECT coalesce(activated_at, quarantined_at) AS at, id, chain_code, parties FROM keys_keyshare
       WHERE (coalesce(activated_at, quarantined_at), id) > ({after})
@@ -15,7 +15,8 @@ _CHANGES = """
     UNION ALL
     (SELECT began_at + interval '10 seconds', reshare.id, chain_code, old_parties || new_parties
        FROM reshare_reshare AS reshare JOIN keys_keyshare AS share ON share.id = coalesce(old_share_id, new_share_id)
-      WHERE reshare.state IN ('running', 'voting', 'committed')
+      WHERE (reshare.state IN ('running', 'voting', 'committed')
+             OR role = 'departing' AND moved_id IS NULL AND reshare.created_at > now() - interval '1 hour')
         AND (began_at + interval '10 seconds', reshare.id) > ({after})
         AND began_at + interval '10 seconds' < now() - interval '2 seconds' ORDER BY 1, 2 LIMIT {limit})
     UNION ALL

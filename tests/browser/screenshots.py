@@ -1,28 +1,25 @@
-"""`make screenshots`: the pictures in docs/pictures/, from four real vertices. It also prints the tutorial's output."""
+"""`make screenshots`: the pictures in docs/pictures/, from four real vertices. It also prints the guides' output."""
 
 import shutil
-import signal
 import sys
-from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 from playwright.sync_api import Page, sync_playwright
-from vertex_client import Quorum
-from vertex_client.config import load
 
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.example import make_example
 from cluster.peers import introduce, wait_until
-from cluster.vertex import WORKER, Vertex
+from cluster.vertex import Vertex
 from tests.browser.chromium import launch
-from tests.tutorial import Shell, blocks_of
+from tests.tutorial import Shell, blocks_of, follow_reshare_guide
 
 PICTURES = CHECKOUT / "docs" / "pictures"
 WIDTH = 1100  # pixels; the text stays legible in a README's column
 MARGIN = 8
+OPEN_DECISION = "[aria-labelledby=decide-now] .vx-line a.vx-button"
+REASON = "d replaces c"
 
 
 def sign_in(page: Page, vertex: Vertex) -> None:
@@ -53,13 +50,16 @@ def save(page: Page, name: str, down_to: str) -> None:
 
 def approve(page: Page, vertex: Vertex) -> None:
     """Approve the open decision, as the tutorial describes it."""
-    button = "[aria-labelledby=decide-now] .vx-line a.vx-button"
     sign_in(page, vertex)
-    reload_until(page, button)
-    page.click(button)
+    reload_until(page, OPEN_DECISION)
+    page.click(OPEN_DECISION)
     if vertex.name == "c":
         save(page, "decision", "#changes")
-    page.fill("textarea[name=reason]", "d replaces c")
+    submit(page, vertex)
+
+
+def submit(page: Page, vertex: Vertex) -> None:
+    page.fill("textarea[name=reason]", REASON)
     page.fill("input[name=password]", vertex.admin_password)
     page.click("button[value=confirm]")
     page.wait_for_selector("#decision")
@@ -82,31 +82,25 @@ def tutorial(page: Page, cluster: Cluster, shell: Shell) -> None:
     print(*shell.run(variables, *afterwards), sep="\n\n")
 
 
-@contextmanager
-def paused(vertex: Vertex) -> Iterator[None]:
-    vertex.children[WORKER].send(signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        vertex.children[WORKER].send(signal.SIGCONT)
-
-
-def quorum_change(page: Page, cluster: Cluster) -> None:
-    """Save the README's picture. The erasures take only a moment, so two workers are paused before theirs."""
-    with Quorum(load(cluster=cluster.run_dir)) as quorum:
-        key = quorum.keygen("ecdsa", 2, ["a", "b", "c"], name="Treasury")
-        rid = quorum.reshare(key, ["a", "b", "d"], 2).rid
-        page.goto(f"{cluster.vertex('a').url}/console/reshare/reshare/")
-        page.locator("#result_list tbody a").first.click()
+def confirm_deletions(page: Page, cluster: Cluster) -> None:
+    """Confirm at c and a, as the reshare guide describes it, and save its pictures."""
+    for vertex in map(cluster.vertex, "ca"):
+        page.goto(f"{vertex.url}/admin/")
+        reload_until(page, OPEN_DECISION)
+        page.click(OPEN_DECISION)
         page.wait_for_selector("#live")
-        reload_until(page, "h1:has-text('c leaves and d joins')")
-        quorum.confirm(rid, ["c"], reason="d replaces c").all("confirm")
-        reload_until(page, "meter[aria-label=confirmed][value='1']")
-        with paused(cluster.vertex("b")), paused(cluster.vertex("c")):
-            quorum.confirm(rid, ["a"], reason="d replaces c").all("confirm")
-            reload_until(page, "meter[aria-label=erased][value='1']")
-            reload_until(page, ".vx-state:has-text('committed')")
-            save(page, "quorum-change", "table[aria-label=Holders]")
+        reload_until(page, "button[value=confirm]")
+        if vertex.name == "a":
+            reload_until(page, "h1:has-text('c leaves and d joins')")
+            reload_until(page, "meter[aria-label=confirmed][value='1']")
+            page.fill("textarea[name=reason]", REASON)
+            save(page, "confirm-deletion", "#decide")
+        submit(page, vertex)
+    page.get_by_role("link", name="See the whole change and its timeline").click()
+    page.wait_for_selector("#timeline")
+    reload_until(page, "meter[aria-label=erased][value='3']")
+    reload_until(page, ".vx-log :text('Complete')")
+    page.locator("[aria-labelledby=timeline]").screenshot(path=PICTURES / "timeline.png")
 
 
 def main() -> None:
@@ -116,9 +110,9 @@ def main() -> None:
         introduce(cluster)
         shell = Shell(Path(folder), cluster, make_example(cluster))
         with sync_playwright() as playwright, launch(playwright) as browser:
-            page = browser.new_page(viewport={"width": WIDTH, "height": 1100}, reduced_motion="reduce")
+            page = browser.new_page(viewport={"width": WIDTH, "height": 1800}, reduced_motion="reduce")
             tutorial(page, cluster, shell)
-            quorum_change(page, cluster)
+            print(*follow_reshare_guide(shell, cluster, lambda _: confirm_deletions(page, cluster)), sep="\n\n")
     print(f"\nthe pictures are in {PICTURES}")
 
 

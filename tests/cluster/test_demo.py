@@ -126,9 +126,9 @@ def running_demo(run_dir: Path, option: str) -> Iterator[subprocess.Popen[str]]:
 def test_demo_changes_a_quorum_and_keeps_the_consoles_open(tmp_path: Path) -> None:
     with running_demo(tmp_path, "--keep") as process:
         printed = "".join(takewhile(lambda line: not line.startswith("Ctrl-C"), process.stdout))
-        assert re.search(r"\b[1-9]\d* calls, 0 failed", printed), printed
-        story = r"public key (\w{66}).*replaces C by D.*pending .*→ confirmed .*→ erased .*A, D signed.*is still \1"
-        story += r".*An auditor verifies.*Left: c\. Joined: d\..*all their old shares are erased"
+        story = r'public key (\w{66}).*A: POST /ecdsa/reshare/existing-party → {"key_id".*reshare_not_complete'
+        story += r".*Django admin.*c leaves and d joins.*a confirmed.*c confirmed.*b erased its old share"
+        story += r".*share_erased.*A, D signed.*is still \1"
         assert re.search(story + r"\nEvery step succeeded", printed, re.DOTALL), printed
         [user] = re.findall(r"Sign in as (\w+)", printed)
         [(url, password)] = re.findall(r"C  (\S+)/console/  (\S+)", printed)
@@ -146,6 +146,9 @@ def test_demo_with_all_steps_succeeds(tmp_path: Path) -> None:
         printed = process.stdout.read()
         assert process.wait() == 0, printed
     assert printed.endswith("Every step succeeded.\n")
-    through_one = ("One call to A replaces C by D", "Treasury", "C: pending ", "→ confirmed ", "→ erased ")
+    assert re.search(r"\b[1-9]\d* calls, 0 failed", printed), printed
+    assert re.search(r"An auditor verifies.*Left: c\. Joined: d\..*all their old shares are erased", printed, re.DOTALL)
+    through_one = ("One call to A replaces C by D", "Treasury")
+    assert printed.index("existing-party") < min(map(printed.index, through_one))
     with_room = ("With a room", "under a taproot key", "not complete, nobody signs", "4 of 5 erased", "events: A ")
     assert max(map(printed.index, through_one)) < min(map(printed.index, with_room))

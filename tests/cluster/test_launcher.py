@@ -308,7 +308,8 @@ class TestExampleKeys:
             assert [rule["kind"] for rule in rules] == ["transfers"]
 
     def test_all_vertices_are_peers_and_may_ask_each_holder(self, four: Launched) -> None:
-        assert four.description["example"].keys() == {"api_key", "ecdsa", "ed25519", "bip340", "address", "wallet_url"}
+        api_keys = {"api_key", *(f"api_key_{name}" for name in "abcd")}
+        assert four.description["example"].keys() == {*api_keys, "ecdsa", "ed25519", "bip340", "address", "wallet_url"}
         assert four.peers == [list(others) for others in ("bcd", "acd", "abd", "abc")]
         for index, others in enumerate(four.peers[:3]):
             policies = four.admin(index).ok("GET /admin/policies/list-all-policies")["policies"]

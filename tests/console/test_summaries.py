@@ -294,7 +294,7 @@ def test_pages_of_a_deletion_and_its_reshare_name_the_vertices(key: KeyShare) ->
     assert sentence in visible(client.get("/console/"))
     page = client.get(f"/console/audit/deletion/{own.pk}/change/")
     assert f"{sentence} An erased share can't be brought back. Deadline: " in visible(page)
-    assert "Missing: 2 approvals, from alpha (this vertex), beta or gamma." in visible(page)
+    assert "Missing: 2 confirmations, from alpha (this vertex), beta or gamma." in visible(page)
     assert "gamma leaves none pending delta joins stored none" in visible(page, "table")
     assert [each for each in (cases.RID.hex(), cases.GID.hex(), "vtx1") if each in unfolded(page)] == []
     page = client.get(f"/console/audit/deletion/{other.pk}/change/")

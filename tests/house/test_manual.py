@@ -21,6 +21,11 @@ def test_page_for_users_has_no_internal_word(page):
     assert INTERNAL_WORDS.findall(re.sub(r"`.*?`|\]\(.*?\)|\(API: .*?\)", "", prose(page))) == []
 
 
+def test_curl_call_of_the_readme_is_the_one_that_the_guide_runs():
+    [call] = re.findall(r"^curl .*?^EOF$", (CHECKOUT / "README.md").read_text(), re.DOTALL | re.MULTILINE)
+    assert call in (CHECKOUT / "docs/start/reshare.md").read_text().replace(" | jq -c . &", "")
+
+
 def test_glossary_has_at_most_25_entries():
     table = prose(CHECKOUT / "docs/start/concepts.md").partition("## Glossary")[2]
     _, _, *entries = table.strip().splitlines()

@@ -141,12 +141,12 @@ class AccountTexts:
         return format_html(text, parties_text(left, self.names)) if left else ""
 
     def _missing_votes(self, needed: int) -> Text:
-        undecided, number = self.account.voted(Vote.NONE, Vote.DISPUTED), counted(needed, "approval")
+        undecided, number = self.account.voted(Vote.NONE, Vote.DISPUTED), counted(needed, "confirmation")
         if needed > len(undecided):
             against = parties_text(self.account.against, self.names)
             return format_html("Missing: {}, but {} voted to abort.", number, against)
         if needed == len(undecided):
-            return format_html("Missing: the approval of {}.", parties_text(undecided, self.names))
+            return format_html("Missing: the confirmation of {}.", parties_text(undecided, self.names))
         return format_html("Missing: {}, from {}.", number, parties_text(undecided, self.names, "or"))
 
     def objection(self) -> Text:
@@ -185,5 +185,5 @@ def _vote_note(party: Participant) -> Text:
         return _VOTE_NOTES.get(party.conduct.vote, "")
     record = party.conduct.decisions[decision]
     if record is None or not record.decided_by.startswith("operator:"):
-        return f"by {decision.by}"
-    return format_html("by {}", joined(actor.removeprefix("operator:") for actor in record.actors))
+        return f"decided by {decision.by}"
+    return format_html("decided by {}", joined(actor.removeprefix("operator:") for actor in record.actors))

@@ -74,10 +74,10 @@ def test_signed_decision_outlasts_the_deletion_of_its_proposal():
 # Who has stored a new share, the states of a, b and c, and the sentence. c leaves and d joins.
 MISSING = {
     "shares": ("a", "ppp", "Missing: the new shares of b and d."),
-    "any two approvals": ("abd", "ppp", "Missing: 2 approvals, from a, b or c."),
-    "one of two approvals": ("abd", "cpp", "Missing: 1 approval, from b or c."),
-    "the last possible approval": ("abd", "crp", "Missing: the approval of c."),
-    "too many rejected": ("abd", "crr", "Missing: 1 approval, but b and c voted to abort."),
+    "any two confirmations": ("abd", "ppp", "Missing: 2 confirmations, from a, b or c."),
+    "one of two confirmations": ("abd", "cpp", "Missing: 1 confirmation, from b or c."),
+    "the last possible confirmation": ("abd", "crp", "Missing: the confirmation of c."),
+    "too many rejected": ("abd", "crr", "Missing: 1 confirmation, but b and c voted to abort."),
     "deletions": ("abd", "ecp", "Missing: the deletion of the old share at b and c."),
     "the last deletion": ("abd", "eec", "Missing: the deletion of the old share at c."),
     "nothing": ("abd", "eee", ""),

@@ -70,11 +70,11 @@ def test_outvoted_holder_is_shown_as_rejected_and_erased(sites):
     assert element(page, 'id="objection"', "p") == "c rejected this change, but was outvoted."
     assert (len(story), story[0]) == (9, "Started: c leaves and d joins")
     assert sorted(story[2:5]) == [
-        "a confirmed the deletion of its old share (by operator)",
-        "b confirmed the deletion of its old share (by one operator)",
-        "c rejected the change (by one operator)",
+        "a confirmed the deletion of its old share, decided by operator",
+        "b confirmed the deletion of its old share, decided by one operator",
+        "c rejected the change, decided by one operator",
     ]
-    assert "c erased its old share (because a and b confirmed and outvoted it)" in story[5:]
+    assert "c erased its old share, because a and b confirmed and outvoted it" in story[5:]
     steps = ["pending", "confirmed", "erased"]
     assert logged(sites) == {"a": steps, "b": steps, "c": ["pending", "rejected", "erased"]}
     began = Event.objects.get(action="reshare.began")

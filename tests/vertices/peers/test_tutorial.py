@@ -1,4 +1,4 @@
-"""Tests of the commands in docs/start/tutorial.md and docs/use/rooms.md, which are run without any change."""
+"""Tests of the commands in docs/start/reshare.md and docs/start/tutorial.md. Only their ports are changed."""
 
 import json
 from concurrent.futures import ThreadPoolExecutor
@@ -6,11 +6,13 @@ from functools import partial
 
 import pytest
 from coincurve import PublicKey
+from vertex_client import Quorum
+from vertex_client.config import load
 
 from cluster.example import make_example
 from cluster.peers import approve_plan, call, wait_until
 from tests import packages
-from tests.tutorial import Shell, blocks_of
+from tests.tutorial import Shell, blocks_of, follow_reshare_guide
 from tests.vertices.outside import until
 from transactions.ethereum import keccak256
 
@@ -51,12 +53,22 @@ def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, tmp_path):
     assert "Left: c. Joined: d." in report
 
 
-def test_walk_with_rooms_replaces_c_by_d(cluster, tmp_path):
+def test_reshare_guide_reaches_the_timeline_with_three_blocks_and_two_confirmations(cluster, tmp_path):
     packages.need("curl", "jq")
-    _, public_key, *outputs = Shell(tmp_path, cluster).run(*blocks_of("use/rooms.md"))
-    signed, [early], [*signed_with_d, late] = (list(map(json.loads, each.splitlines())) for each in outputs)
+    cluster.forget_failures()
+    shell = Shell(tmp_path, cluster, make_example(cluster))
 
-    for first, second in (signed, signed_with_d):
-        assert first == second
-        assert PublicKey(bytes.fromhex(public_key)).verify(bytes.fromhex(first["der"]), b"hello")
-    assert (early["err_type"], late["err_type"]) == ("reshare_not_complete", "share_erased")
+    def confirm(rid):
+        with Quorum(load(cluster=cluster.run_dir)) as quorum:
+            quorum.confirm(rid, ["a", "c"], reason="c leaves").all("confirm")
+
+    public_key, reshared, finished = follow_reshare_guide(shell, cluster, confirm)
+
+    *responses, refusal = map(json.loads, reshared.splitlines())
+    assert [list(response) for response in responses] == [["key_id"]] * 4
+    assert refusal["err_type"] == "reshare_not_complete"
+    *timeline, first, second = finished.splitlines()
+    steps = ["started", "pending", "confirmed a", "confirmed c", "erased a", "erased b", "erased c", "completed"]
+    assert sorted(" ".join(line.split()[1:]) for line in timeline) == sorted(steps)
+    assert first == second
+    assert PublicKey(bytes.fromhex(public_key)).verify(bytes.fromhex(json.loads(first)["der"]), b"hello")
