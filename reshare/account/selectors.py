@@ -5,7 +5,7 @@ events were archived.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
@@ -21,6 +21,7 @@ from reshare.engine.queries import decisions_about_each
 from reshare.engine.snapshot import counted_receipts
 from reshare.engine.unsigned_receipts import expected_signers, unsigned_among
 from reshare.models import Reshare
+from reshare.proofs.erasures import erases_original, is_about_copy
 
 State = Reshare.State
 ERASED = (OldShare.ERASED, OldShare.COPY_ERASED)
@@ -117,14 +118,15 @@ def account_of(row: Reshare) -> Account:
     signed = [receipt for receipt, _ in arrivals]
     receipts = counted_receipts(row, signed)
     rids = {bytes(row.rid or b""), *(receipt.subject for receipt in signed if receipt.k > 0)}
-    unsigned = unsigned_among(receipts, expected_signers(row, signed, rids=rids, old_share_id=row.old_share_id))
+    unsigned = doubtful_among(receipts, expected_signers(row, signed, rids=rids, old_share_id=row.old_share_id))
     received: defaultdict[bytes, dict[str, datetime]] = defaultdict(dict)
-    for receipt, time in arrivals:
-        if receipt in receipts:
-            received[receipt.party].setdefault(receipt.kind, time)
+    times = {id(receipt): time for receipt, time in arrivals}
+    for receipt in receipts:
+        received[receipt.party].setdefault(receipt.kind, times[id(receipt)])
     [records] = decisions_about_each([row.id])
     holdings = list(Holding.objects.filter(key_id=row.identity_id, gid=row.gid))
-    deletions = [receipt for receipt in receipts if receipt.kind == DELETED and receipt not in unsigned]
+    suspect = set(map(id, unsigned))
+    deletions = [receipt for receipt in receipts if receipt.kind == DELETED and id(receipt) not in suspect]
     claims = _claims(bytes(row.gid or b""), deletions) if deletions else {}
 
     participants = []
@@ -148,6 +150,13 @@ def _claims(gid: bytes, deletions: Sequence[Receipt]) -> dict[str, Claim]:
     signers = {(receipt.party.hex(), signer) for receipt in deletions if (signer := signer_of(receipt))}
     found = claims_about([gid])
     return {claim.party: claim for claim in found if not claim.signature or (claim.party, claim.signer()) in signers}
+
+
+def doubtful_among(receipts: Sequence[Receipt], expected: Mapping[bytes, str]) -> list[Receipt]:
+    """Return the receipts that may be forged. Like the ledger, accept a new vertex's erasure only for its copy."""
+    erasures = (receipt for receipt in receipts if receipt.kind == DELETED and not is_about_copy(receipt))
+    unproven = [receipt for receipt in erasures if not erases_original(receipt, expected.get(receipt.party))]
+    return [*unsigned_among(receipts, expected), *unproven]
 
 
 def _old_share(row: Reshare, conduct: Conduct, held: Sequence[Holding]) -> OldShare:

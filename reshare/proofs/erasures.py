@@ -1,4 +1,4 @@
-"""Which statements prove that an old share is gone from the keystore that first stored it: the *original*.
+"""The statements that prove that an old share is gone from the keystore that first stored it: the *original*.
 
 The commit rule counts every DELETED receipt. The ledger and the verifier are stricter, because a backup lets others
 sign one: a vertex that has restored a copy of the share, and anybody who has read the backup. The original then counts
