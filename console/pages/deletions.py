@@ -36,7 +36,7 @@ from console.toolkit.wording.accounts import OLD_SHARES, AccountTexts
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import as_sentence, badge
 from console.toolkit.wording.parties import UNVERIFIED, is_verified, vertex_label
-from console.toolkit.wording.summaries import Case, readings_of
+from console.toolkit.wording.summaries import Case, asker, readings_of
 from mpc.identity import decode_keygen_id
 from peers.models import Plan
 from peers.plans.facts import reason_of
@@ -156,7 +156,6 @@ class DeletionAdmin(ExportingAdmin):
             "title": "Deletion of an old share",
             "opts": self.opts,
             "media": self.media,
-            **(page.context() if page is not None else {}),
         }
         return TemplateResponse(request, "console/deletion.html", context)
 
@@ -190,8 +189,13 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     share = party.old_share if party and party.old_share else OldShare.PENDING
     cause = format_html(" {}", texts.share_note(party)) if texts and party and party.erasure_cause else ""
     change = as_sentence(deletion_change(statement, names))
+    is_abandoned = reshare is not None and reshare.state in (Reshare.State.ABORTED, Reshare.State.SUPERSEDED)
+    if reshare is not None and is_abandoned:
+        change = as_sentence(f"This change was {reshare.state}")
     stated = format_html("{} The old share of {} at {} {}{}.", change, key, holder, _HEADINGS[share], cause)
     return {
+        **(page.context() if page is not None and (proposal is not None or not is_abandoned) else {}),
+        "asked_by": asker(deletion.requested_by, names),
         "heading": reading.heading if asks else stated,
         "state": badge(*OLD_SHARES[share]),
         "stakes": reading.stakes if asks else "",

@@ -24,7 +24,7 @@ from console.toolkit.wording.parties import (
     quorum_change,
     stranger_warnings,
 )
-from console.toolkit.wording.summaries import Case, Summary
+from console.toolkit.wording.summaries import Case, Summary, asker
 from console.toolkit.wording.vertices import Vertices, known_digits
 from reshare.models import Reshare
 
@@ -124,7 +124,7 @@ def deletion_summary(case: Case) -> Summary:
 
 
 def _deletion_facts(statement: DeletionStatement, asked_by: str | None, names: Mapping[str, str]) -> Iterator[Fact]:
-    yield "asked by", actor_name(asked_by, names)
+    yield "asked by", asker(asked_by, names) if asked_by else "unknown"
     yield "public key", whole(statement.key.public_key)
     yield "new shares stored by", parties_text(statement.stored, names) or "none"
     yield "deletions needed", str(statement.deletions_required)

@@ -141,7 +141,7 @@ class DecisionTexts:
         if not (actor := self.summary.asked_by or case.asked_by):
             return format_html("Do you want to {}?", self.summary.wish)
         verb = "asks" if case.is_open else "asked"
-        return format_html("{} {} to {}.", _asker(actor, case.names), verb, self.summary.wish)
+        return format_html("{} {} to {}.", asker(actor, case.names), verb, self.summary.wish)
 
     @property
     def stakes(self) -> Text:
@@ -234,7 +234,7 @@ def _reading(case: Case, entry: _Entry | None) -> DecisionTexts:
         return DecisionTexts(case, None)
 
 
-def _asker(actor: str, names: Mapping[str, str]) -> SafeString | str:
+def asker(actor: str, names: Mapping[str, str]) -> SafeString | str:
     """Return an actor as the subject of a sentence. Its role comes first, so that no name can pass for another role."""
     role, _, who = actor.partition(":")
     if role == "user":

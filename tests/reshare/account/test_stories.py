@@ -9,7 +9,7 @@ from mpc.identity import decode_keygen_id
 from reshare.engine.executor import advance
 from reshare.models import Reshare
 from reshare.selectors import reshare_detail
-from tests.console.pages import visible
+from tests.console.pages import buttons, visible
 from tests.reshare.account.pages import counts, deletion_url, element, holders, plain, reshare_url, timeline
 from tests.reshare.console import submit_decision
 
@@ -110,6 +110,7 @@ def test_two_rejections_keep_all_old_shares(sites):
     check_every_page(sites, (1, 2, 0), {"a": ("confirmed", "kept"), "b": rejected, "c": rejected})
     client = sites.console("a")
     page = client.get(deletion_url(Deletion.objects.get(own=True)))
+    assert ("This change was aborted." in visible(page), buttons(page)) == (True, set())
     assert ": confirmed" in element(page, 'id="decision"', "section")
     assert timeline(client.get(reshare_url(Reshare.objects.get())))[-1].startswith("Aborted")
     assert "outvoted" not in visible(sites.console("c").get(reverse("admin:index")))
