@@ -55,7 +55,7 @@ class Directory:
             self._fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC)
         except OSError as error:
             raise KeystoreClosed(f"the keystore's directory can't be opened: {error.strerror}") from None
-        info = os.fstat(self._fd)
+        self._path, info = path.absolute(), os.fstat(self._fd)
         if info.st_uid != os.geteuid() or stat.S_IMODE(info.st_mode) & 0o077:
             os.close(self._fd)
             raise KeystoreClosed("the keystore's directories must belong to the vertex's user and have mode 0700")
@@ -177,6 +177,12 @@ class Directory:
         """Hold an exclusive lock unless it stays busy for `wait` seconds. Yield whether it is held."""
         with _translate_os_errors, lock_if_free(self._fd, name, wait) as fd:
             yield fd is not None
+
+    def is_in_place(self) -> bool:
+        """Return whether the path still leads to the directory that this process has opened."""
+        with _translate_os_errors, suppress(FileNotFoundError):
+            return os.path.samestat(self._path.stat(), os.fstat(self._fd))
+        return False
 
     def inode(self) -> int:
         return os.fstat(self._fd).st_ino

@@ -23,7 +23,7 @@ class Epochs:
 
     def __init__(self, path: Path) -> None:
         self._directory = Directory(path)
-        if not self._directory.exists(HEADER):
+        if not (self._directory.exists(HEADER) or self._directory.exists("journal")):
             self._directory.create(_FROM_THE_START, b"")
         self.own = self.current()
         self._directory.hold_shared_lock(self.own)
@@ -46,6 +46,10 @@ class Epochs:
         if not self._directory.is_locked(self.own, 1):
             raise KeystoreUnavailable("the keystore's file system doesn't report locks: use a local file system")
         return epoch > 0 and self._directory.is_locked(0, epoch)
+
+    def is_visible(self) -> bool:
+        """Return whether new processes see this one's lock. They don't if the directory was replaced."""
+        return self._directory.is_in_place()
 
     def cover_all_processes(self) -> bool:
         """Return whether a release with epochs created the keystore. Releases up to 0.4.0 take no lock."""

@@ -117,7 +117,10 @@ class FileRoot(Root):
         except KeystoreClosed:
             if not (self._roots or state.indices):
                 raise
-            raise RootKeyError(f"the keystore's root key is missing: check the TPM and the file `{STATE}`") from None
+            raise RootKeyError(
+                f"the keystore's root key is missing: check the TPM and the file `{STATE}`. "
+                "Don't restart the workers until then, because they may have its only copy"
+            ) from None
         self.directory.flush()  # the state's writer may have died before its flush
         self._roots, self._keys, self.sealer = roots, keys, Sealer(keys, self.id, "data keys")
 

@@ -7,7 +7,7 @@ KeystoreError and leaves both root keys in the TPM.
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import replace
 
 from keystore.base import KeyGone, KeystoreError, RootKeyError
@@ -79,6 +79,7 @@ class Rotation:
                 self._keys.reseal(ref)
         list(self._root.reseal())
         self._verify()
+        self._check_allowed()  # again, because resealing can take hours
         if self.state.previous != BARE and self._spare_holds(self.state.previous):
             self._tpm.write(self.state.indices[1], self.state.password, BLANK)
 
@@ -105,8 +106,12 @@ class Rotation:
         open_header(self._root.directory.read(HEADER) or b"", masters)
         keys = FileKeys(directory, Sealer(masters, self._root.id, "data keys"))
         for ref in keys.list():
-            with _naming(ref), suppress(KeyGone):
-                keys.wrap(ref, b"", b"")
+            with _naming(ref):
+                try:
+                    keys.wrap(ref, b"", b"")
+                except KeyGone:
+                    if directory.read(ref) is not None:  # an erasure removes the name before it overwrites the file
+                        raise RootKeyError("it is blank: repair it, or remove it to give up its key") from None
 
     def _spare_holds(self, root_id: str) -> bool:
         """Return True if the second index holds this root key, and False if it is blank. Otherwise raise."""
@@ -120,6 +125,8 @@ class Rotation:
         return found != BLANK
 
     def _check_allowed(self) -> None:
+        if not (self._root.directory.is_in_place() and self._root.parts["keys"].is_in_place()):
+            raise RootKeyError("the keystore's directory was replaced while this process was running: restart it")
         if self._root.masters.has_other:
             raise RootKeyError("two master keys are set: finish keystore_rotate, then remove VERTEX_MASTER_KEY_OTHER")
         if self.state.indices and self.state.inode != self._root.directory.inode():

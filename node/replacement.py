@@ -48,6 +48,8 @@ class Replacement:
         epochs = worker_epochs()
         if isinstance(epochs, DatabaseEpochs):
             epochs.keep_lock()
+        elif not epochs.is_visible():
+            liveness.record_old_worker()
         memory.advance()
         is_outdated = epochs.own < epochs.current()
         if advice := (RESTART if is_outdated and self._channel is None else old_release_advice()):

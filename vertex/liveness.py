@@ -58,7 +58,7 @@ def send_heartbeat(process: str, queues: Collection[str] = ()) -> None:
     name = _name(f"heartbeat:{process}")
     left, last, *_ = redis_commands.send(("PTTL", name), ("GET", name), *beats)
     if process == "worker" and last not in (None, _BEAT):
-        redis_commands.send(("SET", _name("old-worker"), 1, "EX", ALIVE_FOR))
+        record_old_worker()
     if _is_late(left):
         record_interruption()
 
@@ -102,8 +102,13 @@ def alive(process: str) -> bool:
     return bool(connection().exists(_name(f"heartbeat:{process}")))
 
 
+def record_old_worker() -> None:
+    """Record for a short time that a worker is alive whose epoch the others can't see."""
+    redis_commands.send(("SET", _name("old-worker"), 1, "EX", ALIVE_FOR + int(settings.VERTEX_SWEEP)))
+
+
 def has_old_worker() -> bool:
-    """Return whether a worker of 0.4.0 or earlier has recently sent a heartbeat."""
+    """Return whether such a worker, for example one of 0.4.0, was recently alive."""
     [(seen, last)] = redis_commands.send(("MGET", _name("old-worker"), _name("heartbeat:worker")))
     return seen is not None or last not in (None, _BEAT)
 

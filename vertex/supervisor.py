@@ -42,6 +42,7 @@ class Worker:
             self.process = subprocess.Popen(command, env=environment, pass_fds=[theirs.fileno()])
         self.is_ready = self.wants_successor = False
         self.stopped_at: float | None = None
+        self.spare_successors = 3
 
     def fileno(self) -> int:
         return self.channel.fileno()
@@ -100,16 +101,22 @@ class Supervisor:
             case workers if self._is_stopping:
                 for worker in workers:
                     worker.stop(GRACE)
+            case [old] if old.stopped_at is not None and old.spare_successors:
+                old.spare_successors -= 1  # its successor has died, and it takes no more work
+                self._start_worker()
             case [old, *_] if old.stopped_at is not None:
                 old.stop(REPLACEMENT_GRACE)
             case [old, successor] if successor.is_ready:
                 old.stop(REPLACEMENT_GRACE)
             case [worker] if worker.wants_successor:
                 worker.wants_successor = False  # it asks again later if the successor fails
-                try:
-                    self._workers.append(Worker(self._command))
-                except OSError as error:
-                    sys.stderr.write(f"The worker's successor could not be started: {error}\n")
+                self._start_worker()
+
+    def _start_worker(self) -> None:
+        try:
+            self._workers.append(Worker(self._command))
+        except OSError as error:
+            sys.stderr.write(f"The worker's successor could not be started: {error}\n")
 
 
 def main(arguments: list[str], prog: str) -> int:

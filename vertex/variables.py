@@ -181,7 +181,7 @@ SETTINGS = {
     "VERTEX_KEYSTORE_UNCOPIED": optional(switch, False),
     #: The shortest time between two replacements of the workers, which clear erased shares from memory.
     "VERTEX_REPLACE_WORKERS_EVERY": Setting(Duration(), 300.0),
-    #: States that no process of 0.4.0 or earlier is left. Until then, an upgraded vertex records no memory as cleared.
+    #: States that no process from before the upgrade is left. Until then, no memory is recorded as cleared.
     "VERTEX_WORKERS_UPGRADED": optional(switch, False),
     #: Experimental: the TPM for the keystore's root key, such as `device:/dev/tpmrm0`. It is used only after
     #: `vertex keystore_tpm on`.

@@ -74,7 +74,7 @@ def old_release_advice() -> str:
     Such a process holds no lock. Its heartbeat shows that it is alive, but only the operators know that it has ended.
     """
     if liveness.has_old_worker():
-        return "A worker of release 0.4.0 or earlier is still running. Stop it."
+        return "A worker of release 0.4.0 or earlier, or one whose keystore was replaced, is still running. Stop it."
     if settings.VERTEX_WORKERS_UPGRADED or worker_epochs().cover_all_processes():
         return ""
     return "Check that no process of release 0.4.0 or earlier is left, and then set VERTEX_WORKERS_UPGRADED=1."

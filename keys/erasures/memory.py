@@ -17,6 +17,7 @@ from keys import clock
 from keys.erasures.epochs import DatabaseEpochs, old_release_advice, worker_epochs
 from keys.models import Erasure, KeyShare
 from keys.shares.erasure import session_keys_left
+from keystore import keystore
 from vertex.locks import free_database_locks
 
 LOCK = 0x6D65_6D6F  # "memo" in ASCII
@@ -27,6 +28,13 @@ BATCH = 1_000  # erasures in one event
 def uncleared() -> QuerySet[Erasure]:
     """Return the erasures whose secrets may still be in a process's memory."""
     return Erasure.objects.filter(memory_cleared_at=None)
+
+
+def still_erased(erasures: list[Erasure]) -> list[Erasure]:
+    """Return the erasures whose data keys are still gone. If a key was restored, its erasure becomes pending again."""
+    restored = {erasure.id for erasure in erasures if erasure.data_key and keystore().keys.exists(erasure.data_key)}
+    Erasure.objects.filter(id__in=restored).exclude(epoch=None).update(epoch=None, memory_cleared_at=None)
+    return [erasure for erasure in erasures if erasure.id not in restored]
 
 
 def advance() -> None:
@@ -52,7 +60,7 @@ def _begin_epoch(now: datetime) -> None:
     if 0 <= now.timestamp() - current < interval or not settled.exists():
         return
     # Read the erasures first. One that happens after the epoch has begun must wait for the next.
-    noted = dict(waiting.values_list("id", "share_id"))
+    noted = {erasure.id: erasure.share_id for erasure in still_erased(list(waiting))}
     shares = KeyShare.objects.filter(id__in=list(noted.values())).only("predecessor")
     readable = {share.id for share in shares if session_keys_left(share)}  # a new process could still learn these
     ids = [erasure for erasure, share in noted.items() if share not in readable]
@@ -68,7 +76,9 @@ def _record_cleared() -> None:
     epoch = uncleared().exclude(epoch=None).order_by("epoch").values_list("epoch", flat=True).first()
     if epoch is None or epochs.is_held_before(epoch) or old_release_advice():
         return
-    cleared = list(uncleared().filter(epoch=epoch).order_by("id")[:BATCH])
+    cleared = still_erased(list(uncleared().filter(epoch=epoch).order_by("id")[:BATCH]))
+    if not cleared:
+        return
     is_only_reported = isinstance(epochs, DatabaseEpochs)
     with transaction.atomic():
         rows = Erasure.objects.filter(id__in=[erasure.id for erasure in cleared])

@@ -10,13 +10,15 @@ from vertex.postgres.rows import execute_later, fetch
 _EPOCH_LOCKS = 0x6570_6F63  # the upper half of each lock's number: "epoc" in ASCII
 
 
-def record_erasure(cause: str, share_id: UUID | None = None, *, has_snapshot_protection: bool = False) -> None:
+def record_erasure(
+    cause: str, share_id: UUID | None = None, *, data_key: str | None = None, has_snapshot_protection: bool = False
+) -> None:
     """Record that a secret has just been destroyed in the keystore. `cause` is one of `Erasure.Cause`."""
     query = """
-        INSERT INTO keys_erasure (cause, share_id, has_snapshot_protection, created_at)
-        VALUES (%s, %s, %s, clock_timestamp())
+        INSERT INTO keys_erasure (cause, share_id, data_key, has_snapshot_protection, created_at)
+        VALUES (%s, %s, %s, %s, clock_timestamp())
     """
-    execute_later(query, [str(cause), share_id, has_snapshot_protection])
+    execute_later(query, [str(cause), share_id, data_key, has_snapshot_protection])
 
 
 def hold_epoch_on(database: psycopg.Connection[Any], epoch: int) -> None:

@@ -16,7 +16,7 @@ from django.db.models import Max, QuerySet
 from audit import services as audit
 from keys import clock
 from keys.erasures.epochs import old_release_advice
-from keys.erasures.memory import BATCH
+from keys.erasures.memory import BATCH, still_erased
 from keys.erasures.queries import record_erasure
 from keys.models import Erasure
 from keystore import KeystoreClosed, KeystoreError, keystore
@@ -71,7 +71,7 @@ def advance() -> None:
     """Resume a rotation, begin one that is due, or check the TPM. A KeystoreError also becomes the `rotation_fault`."""
     try:
         store = file_keystore()
-        state = store.root.state()
+        state, _ = store.root.reload()  # unlike `state`, this notices a lost state file
         if state.is_on or state.previous:
             with rotating(store) as rotation:
                 if rotation is None:
@@ -166,6 +166,7 @@ def _record(state: State) -> None:
 
 @transaction.atomic
 def _record_rotated(erasures: list[Erasure]) -> None:
+    erasures = still_erased(erasures)
     Erasure.objects.filter(id__in=[erasure.id for erasure in erasures]).update(root_key_rotated_at=clock.now())
     data: dict[str, Any] = {"erasures": len(erasures)}
     data["key_ids"] = sorted({str(erasure.share_id) for erasure in erasures if erasure.has_snapshot_protection})

@@ -26,6 +26,7 @@ class Migration(migrations.Migration):
                     ),
                 ),
                 ("share_id", models.UUIDField(null=True)),
+                ("data_key", models.CharField(max_length=32, null=True)),
                 ("created_at", models.DateTimeField(auto_now_add=True)),
                 ("epoch", models.BigIntegerField(null=True)),
                 ("memory_cleared_at", models.DateTimeField(null=True)),

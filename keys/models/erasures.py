@@ -29,6 +29,7 @@ class Erasure(models.Model):
     id = models.BigAutoField(primary_key=True)
     cause = models.CharField(max_length=8, choices=Cause.choices)
     share_id = models.UUIDField(null=True)  # only for the cause `share`
+    data_key = models.CharField(max_length=32, null=True)  # the reference of that share's destroyed key
     created_at = models.DateTimeField(auto_now_add=True)
     # The first epoch (`keystore.epochs`) whose processes can't have seen the secret. None until that epoch has begun.
     epoch = models.BigIntegerField(null=True)

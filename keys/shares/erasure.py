@@ -65,16 +65,18 @@ def share_erase(share: KeyShare) -> dict[str, bool]:
             opens = True
         except (KeyGone, Tampered):
             pass
-    with transaction.atomic():
-        record_erasure(Erasure.Cause.SHARE, share.id, has_snapshot_protection=has_snapshot_protection(share, entry))
-        queries.clear_superseded_share(share.id)
-        queries.clear_pairs(share.id)
-    return {
+    checks = {
         "keys_destroyed": not any(store.keys.exists(key_ref) for key_ref in refs),
         "ciphertext_does_not_open": not opens,
         "journal_copy_gone": journal_entry(share) is None,
-        "no_session_key_left": not session_keys_left(share),
     }
+    with transaction.atomic():
+        if all(checks.values()):
+            is_protected = has_snapshot_protection(share, entry)
+            record_erasure(Erasure.Cause.SHARE, share.id, data_key=ref, has_snapshot_protection=is_protected)
+        queries.clear_superseded_share(share.id)
+        queries.clear_pairs(share.id)
+    return checks | {"no_session_key_left": not session_keys_left(share)}
 
 
 def session_keys_left(share: KeyShare) -> bool:

@@ -38,7 +38,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "backup": (f"{USER} make a backup of this vertex's share of {KEY}.", "can't be undone", [PUBLIC_KEY]),
     "delete": (f"{USER} delete this vertex's share of {KEY}.", "can't be brought back", QUORUMS[:1]),
     "reshare": (f"{USER} change the quorum of {KEY}: {CHANGE}.", "can't be taken back", [*QUORUMS, PUBLIC_KEY]),
-    "deletion": (f"{USER} delete this vertex's old share of {KEY}: {CHANGE}.", "can't be brought back", QUORUMS),
+    "deletion": (f"{CHANGE}. Delete this vertex's old share of {KEY}?", "can't be brought back", QUORUMS),
     "move": (
         f"{USER} change the quorum of 1 key: {CHANGE}.",
         "can't be undone",

@@ -236,3 +236,20 @@ def test_restored_and_imported_shares_are_not_covered(monkeypatch):
     assert not coverage.is_made_under_tpm(KeyShare(backed_up_at=timezone.now()), ref)
     ProtocolSession.objects.create(kind="import", share=share, room="room", deadline=timezone.now())
     assert not coverage.is_made_under_tpm(share, ref)
+
+
+def test_lost_state_file_raises_the_alarm():
+    turn("on")
+    share = erased()
+    keystore().root.directory.destroy("root-keys")
+    with pytest.raises(KeystoreError):
+        snapshots.advance()
+    assert (states(share), "Don't restart" in snapshots.rotation_fault()) == (["pending"], True)
+
+
+def test_rotation_does_not_claim_a_share_whose_key_was_restored():
+    turn("on")
+    restored, gone = erased(), erased()
+    Erasure.objects.filter(share_id=restored).update(data_key=keystore().keys.make())
+    snapshots.advance()
+    assert states(restored, gone) == ["pending", "done"]

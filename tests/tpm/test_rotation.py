@@ -303,3 +303,23 @@ def test_keystore_of_0_4_0_opens_unchanged_and_returns_to_it_once_the_tpm_is_off
     assert "KeystoreClosed" in run_release().stderr
     rotate(disk.open(), use_tpm=False)
     assert run_release().returncode == 0
+
+
+def test_process_whose_directory_was_replaced_does_not_rotate(disk):
+    store = disk.open()
+    shutil.copytree(disk.path.rename(disk.path.with_name("old")), disk.path)
+    disk.add_share()
+    with pytest.raises(RootKeyError, match="replaced"):
+        rotate(store)
+    disk.check()
+
+
+def test_blank_key_file_stops_the_rotation_until_it_is_repaired(disk):
+    file = disk.path / "keys" / disk.add_share()
+    intact = file.read_bytes()
+    file.write_bytes(b"")
+    with pytest.raises(RootKeyError, match="blank"):
+        rotate(disk.open())
+    file.write_bytes(intact)
+    rotate(disk.open())
+    disk.check()

@@ -116,6 +116,14 @@ def test_old_worker_outlives_a_failing_successor_and_can_ask_again(parent, overl
     assert "ended with status 3" in parent.tail()
 
 
+def test_successor_that_dies_while_the_old_worker_stops_is_replaced(overlap, next_worker):
+    old, new = overlap
+    new.say(supervisor.READY)
+    assert old.gets_sigterm()
+    new.run("os._exit(3)")
+    assert next_worker().is_left_alone()
+
+
 @pytest.mark.parametrize("grace", [0])
 def test_hanging_old_worker_is_killed(overlap):
     old, new = overlap

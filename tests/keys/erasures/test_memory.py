@@ -1,6 +1,7 @@
 """Tests that memory counts as cleared only after every process that could know the secret has ended."""
 
 import os
+import shutil
 import signal
 import subprocess
 import sys
@@ -17,8 +18,10 @@ from keys.erasures import epochs, memory
 from keys.erasures.queries import record_erasure
 from keys.erasures.selectors import facts_of
 from keys.models import Erasure, KeyShare
+from keystore import keystore
 from keystore.epochs import epochs_of
 from keystore.opening import directory_epochs
+from node.replacement import Replacement
 from tests.reshare.attempts import Attempt, old_quorum
 from tests.reshare.full_disk import FullDisk
 from vertex import liveness
@@ -35,6 +38,8 @@ def _worker(vertex, settings):
     settings.VERTEX_REPLACE_WORKERS_EVERY = 0
     liveness.connection().delete(liveness._name("old-worker"), liveness._name("heartbeat:worker"))
     directory_epochs()
+    yield
+    liveness.connection().delete(liveness._name("old-worker"), liveness._name("memory-advice"))
 
 
 def replace_worker():
@@ -154,3 +159,20 @@ def test_workers_without_a_directory_only_report_the_fact(monkeypatch):
     finally:
         for worker in workers:
             worker._connection.close()
+
+
+def test_restored_data_key_keeps_the_fact_pending_until_it_is_gone_and_workers_are_replaced_again():
+    erase_and_replace()
+    Erasure.objects.update(data_key=(ref := keystore().keys.make()))
+    assert state() == "pending"
+    keystore().keys.destroy(ref)
+    assert state() == "pending"
+    replace_worker()
+    assert state() == "done"
+
+
+def test_worker_whose_directory_was_replaced_keeps_the_fact_pending(settings):
+    erase_and_replace()
+    shutil.copytree(Path(settings.VERTEX_KEYSTORE).rename(f"{settings.VERTEX_KEYSTORE}.old"), settings.VERTEX_KEYSTORE)
+    Replacement().step()
+    assert state() == "pending"
