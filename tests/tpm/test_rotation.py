@@ -208,10 +208,10 @@ def test_stale_block_snapshot_changes_nothing_in_the_tpm(disk, monkeypatch, befo
     stale = disk.copy().open()
     for step in after:
         step(store)
-    expected = contents(store)
+    expected = contents(store), stale.root.state()
     with pytest.raises(RootKeyError):
         rotate(stale, use_tpm=use_tpm)
-    assert contents(store) == expected
+    assert (contents(store), stale.root.state()) == expected
     disk.check()
 
 
