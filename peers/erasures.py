@@ -88,7 +88,7 @@ def _unannounced() -> QuerySet[Erasure]:
 def _queue_changes(peers: dict[str, Peer]) -> None:
     """Queue a claim about each changed erasure for the holders of its generation, and their successors."""
     erasures = list(_unannounced().select_for_update(skip_locked=True)[:MAX_LISTED])
-    shares = KeyShare.objects.filter(id__in=[row.share_id for row in erasures]).values_list("id", "gid")
+    shares = KeyShare.objects.filter(id__in=[row.share_id for row in erasures if row.share_id]).values_list("id", "gid")
     gids = {share_id: bytes(gid) for share_id, gid in shares if gid}
     holders = _holders(set(gids.values()), with_adjacent=True)
     QueuedClaim.objects.bulk_create(

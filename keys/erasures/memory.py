@@ -61,7 +61,7 @@ def _begin_epoch(now: datetime) -> None:
         return
     # Read the erasures first. One that happens after the epoch has begun must wait for the next.
     noted = {erasure.id: erasure.share_id for erasure in still_erased(list(waiting))}
-    shares = KeyShare.objects.filter(id__in=list(noted.values())).only("predecessor")
+    shares = KeyShare.objects.filter(id__in=list(filter(None, noted.values()))).only("predecessor")
     readable = {share.id for share in shares if session_keys_left(share)}  # a new process could still learn these
     ids = [erasure for erasure, share in noted.items() if share not in readable]
     epoch = max(current + 1, int(now.timestamp()))

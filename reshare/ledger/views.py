@@ -65,7 +65,10 @@ class KeyLedgerView(ApiView):
     @refuses("key_id_not_exists")
     @extend_schema(responses=KeyLedgerAnswer)
     def get(self, request: Request, key_id: str) -> Response:
-        """Get the old shares and copies of a key that still count, and the facts about its erased shares."""
+        """Get the old shares and copies of a key that still count.
+
+        `erasures` says when its erased shares left memory and snapshots.
+        """
         share = share_seen_by(principal_in(request), key_id=parse_key_id(key_id))
         [ledger] = selectors.ledgers_of([share_standing_for(share)], principal_in(request).user)
         return Response(selectors.to_data(ledger) | selectors.erasures_of(ledger))

@@ -7,6 +7,7 @@ from collections.abc import Iterator
 from console.toolkit.wording.events import SENTENCES
 from keys.safeguards.lost_events import HARMLESS, STOPPING
 from keys.sessions.handler import _handlers
+from reshare.account.events import HOLDER_STEPS
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind
@@ -20,6 +21,7 @@ TASK = re.compile(r"^@shared_task\(.*\)$", re.MULTILINE)  # its name looks like 
 VALUES = {
     "session.kind": [kind for kind, _ in _handlers],
     "state": [state for state in Reshare.State.values if state != Reshare.State.WAITING],
+    "step": HOLDER_STEPS,
     "what": [*(step.name.replace(" ", "_") for step in TABLE), *(kind.lower() for kind in Kind)],
 }
 

@@ -122,4 +122,9 @@ def test_no_setting_bypasses_the_reader():
         "vertex/settings.py: load(os.environ",
         "relay/asgi.py: Application(os.environ",
         'vertex/outbound.py: Path(os.environ.get("SSL_CERT_FILE',
+        # These concern the environments of child processes.
+        'keystore/tpm.py: os.environ.get("PATH',
+        "node/replacement.py: os.environ.pop",
+        "vertex/supervisor.py: os.environ",
+        "vertex/supervisor.py: overwriting_allocator(os.environ",
     }
