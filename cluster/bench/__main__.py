@@ -13,6 +13,7 @@ from cluster.bench import (
     company,
     cpu,
     delay,
+    erasure,
     generations,
     growth,
     kit_plans,
@@ -30,6 +31,7 @@ from cluster.bench import (
 )
 from cluster.bench.figures import say
 from cluster.cluster import Cluster
+from cluster.vertex import WorkerMode
 
 IN_ORDER: dict[str, Any] = {
     "service": service,
@@ -50,6 +52,7 @@ ALONE: dict[str, Any] = {
     "company": company,
     "vault": vault_start,
     "loaded-move": loaded_move,
+    "erasure": erasure,
 }
 
 
@@ -74,9 +77,12 @@ def main() -> int:
     if arguments.only != "cpu":
         alone = ALONE.get(arguments.only)
         parties = getattr((IN_ORDER | ALONE).get(arguments.only), "PARTIES", rest.PARTIES)
+        mode: WorkerMode = "plain" if alone is erasure else "overwriting"
         with (
             tempfile.TemporaryDirectory(prefix="vertex-bench-") as temporary,
-            Cluster(parties, arguments.run_dir or Path(temporary), say=say) as cluster,
+            Cluster(
+                parties, arguments.run_dir or Path(temporary), worker_mode=mode, operators=alone is not erasure, say=say
+            ) as cluster,
         ):
             if arguments.only in (None, "rest"):
                 for figure in rest.measure(cluster, runs=arguments.runs, warm_ups=arguments.warm_ups):

@@ -49,6 +49,9 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
 
 
 if __name__ == "__main__":
-    with tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder, Cluster(3, Path(folder), say=say) as running:
+    with (
+        tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder,
+        Cluster(3, Path(folder), worker_mode="overwriting", say=say) as running,
+    ):
         for figure in measure(running):
             figure.show()

@@ -25,7 +25,10 @@ IN_ARRAY, REQUESTS_BAR = 10, 40
 @contextmanager
 def funded_account(chain: Chain, node_url: str) -> Iterator[Account]:
     settings = {"VERTEX_ETHEREUM_NODES": f"{CHAIN_ID}={node_url}"}
-    with tempfile.TemporaryDirectory() as folder, Cluster(3, Path(folder), settings=settings, say=say) as cluster:
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        Cluster(3, Path(folder), settings=settings, worker_mode="overwriting", say=say) as cluster,
+    ):
         introduce(cluster)
         account = Account.generate(cluster)
         account.set_rule(assets=[ether(max_per_day=50 * ETHER)])

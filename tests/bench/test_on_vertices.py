@@ -10,6 +10,7 @@ from cluster.bench import (
     burst,
     company,
     delay,
+    erasure,
     generations,
     growth,
     kit_plans,
@@ -204,6 +205,16 @@ def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
     assert compared.value == pytest.approx(compared.more["single s"] / compared.more["batch s"])
     assert figures[7].value == pytest.approx(figures[1].value / figures[2].value)
     assert [(figure.bar, figure.unit) for figure in figures if figure.bar] == [(5, ""), (16, ""), (33, ""), (25, "")]
+
+
+def test_supervised_workers_are_compared_with_plain_ones(cluster: Cluster, request) -> None:
+    before = len(cluster.vertices)
+    request.addfinalizer(lambda: [cluster.destroy_vertex(vertex.name) for vertex in cluster.vertices[before:]])
+    with patch.multiple(erasure, ROUNDS=2, EACH=5, MOVES=2, _IDLE_AFTER=0), patch.object(service, "idle_load", dict):
+        *ratios, failed = erasure.measure(cluster)
+    assert [(ratio.bar, ratio.more["n"]) for ratio in ratios] == [(1.05, 2), (None, 2), (1.1, 2)]
+    assert all(0 < ratio.more["p25"] <= ratio.value <= ratio.more["p75"] for ratio in ratios)
+    assert failed.value == 0
 
 
 def test_plan_of_many_kits_is_compared_with_a_small_one(cluster: Cluster) -> None:
