@@ -127,7 +127,7 @@ def test_demo_changes_a_quorum_and_keeps_the_consoles_open(tmp_path: Path) -> No
     with running_demo(tmp_path, "--keep") as process:
         printed = "".join(takewhile(lambda line: not line.startswith("Ctrl-C"), process.stdout))
         story = r'public key (\w{66}).*A: POST /ecdsa/reshare/existing-party → {"key_id".*reshare_not_complete'
-        story += r".*Django admin.*c leaves and d joins.*a confirmed.*c confirmed.*b erased its old share"
+        story += r".*Django admin.*c leaves and d joins.*a .this vertex. confirmed.*c confirmed.*b erased its old share"
         story += r".*share_erased.*A, D signed.*is still \1"
         assert re.search(story + r"\nEvery step succeeded", printed, re.DOTALL), printed
         [user] = re.findall(r"Sign in as (\w+)", printed)

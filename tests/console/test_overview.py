@@ -103,6 +103,6 @@ def test_reshare_page_sends_only_its_part_to_a_refresh(attempt: Attempt) -> None
     assert part.strip() in whole
     assert "<html" not in part
     assert part.count("new share stored</title>") == 3
-    assert part.count("old share exists</title>") == 3
+    assert part.count("old share pending</title>") == 3
     Reshare.objects.filter(id=attempt.row("a").id).update(state="clean")
     assert "data-refresh" not in page("operator", url)
