@@ -21,7 +21,7 @@ from audit.services import head_sign
 from keys.audit_head import head_data
 from tests.audit.logged import PEM, peer_head_line, sign, verify
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 Lines = list[str]

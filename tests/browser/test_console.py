@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 from typing import Any, cast
 
+import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from cluster.cluster import Cluster
@@ -132,6 +133,7 @@ def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
     assert refused(parties[0]) == "share_erased"
 
 
+@pytest.mark.long
 def test_menu_opens_on_a_phone_with_the_keyboard_and_without_scripts(browser: Browser, cluster: Cluster) -> None:
     page = signed_in(browser, cluster.vertices[0], scripts=False)
     page.set_viewport_size({"width": 390, "height": 800})

@@ -21,7 +21,7 @@ from cluster import programs
 from cluster.process import StartError
 from cluster.programs import LOCKS, SERVERS, cache_folder, platform
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 FILE = "greet-1.0-0.tar.bz2"
 

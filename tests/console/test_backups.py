@@ -27,7 +27,7 @@ from tests.decided import decide, question_hash
 from tests.keys.policed import bind, passes, rule
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 KIND, OTHER_KEY = "share_backup", "5c" * 32
 

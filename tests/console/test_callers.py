@@ -23,7 +23,7 @@ from tests.keys.policies.called import attach, denial, policy_for
 from tests.keys.policies.test_ethereum import dynamic
 
 __all__ = ["key"]
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 
 
 def test_pages_of_key_and_policy_name_the_callers_and_the_waiver(key: KeyShare) -> None:

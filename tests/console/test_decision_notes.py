@@ -23,7 +23,7 @@ from tests.console.at_a import confirm, decision_page, filled, operator
 from tests.console.pages import buttons, visible
 from tests.peers.plans.scene import JUDGING, Scene, scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
 OVER, OLD_SHARES, LEFT_OUT = "Nothing is left to decide", "old shares are deleted", "is left out of"
@@ -96,9 +96,9 @@ def test_deletion_of_a_refresh_is_named_and_announced(operator: Client) -> None:
     deletion = cases.ready_deletion(cases.reshare(cases.new_key(), "abg"))
     assert waits in visible(operator.get("/console/audit/decision/"))
     page = f"/console/audit/deletion/{deletion.pk}/change/"
-    assert visible(operator.get(page), "h1").endswith(": this is a refresh, so no vertex leaves or joins.")
+    assert visible(operator.get(page), "h1").startswith("This is a refresh, so no vertex leaves or joins.")
     Deletion.objects.update(state="aborted", aborted_at=timezone.now())
-    assert "stays: this is a refresh" in visible(operator.get(page), "h1")
+    assert "This is a refresh, so no vertex leaves or joins. The old share" in visible(operator.get(page), "h1")
     assert waits not in visible(operator.get("/console/audit/decision/"))
 
 

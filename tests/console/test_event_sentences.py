@@ -16,7 +16,7 @@ from reshare.rule.types import Kind
 from tests.reshare.full_disk import WORKER_EVENTS, FullDisk
 from tests.reshare.test_events_fail import CALLS, TESTED_ELSEWHERE, isolated
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["isolated"]
 # Events whose sentences may contain an id instead of a name. API keys, calls and shares that are not in the

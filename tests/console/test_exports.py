@@ -23,7 +23,7 @@ from tests.audit.console import client_of
 from tests.console.searched import decision_about, exported, moved_key
 from tests.console.test_typed_input import found, list_of
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 MODELS = (Deletion, Decision, Event)
 NAMES_LIKE_VALUES = (
     *("0043", "1e5", "1E-5", "3/4", "TRUE", "wahr", "1,5", ".5", "1 000", "5%", "$5", "5 €", "(5)", "5-", "٤٣", "#N/A"),

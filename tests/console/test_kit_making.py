@@ -15,7 +15,7 @@ from tests.peers.kits.made import Run, content, enrol, enrolment, public, real_k
 from tests.peers.plans.scene import scene
 
 __all__ = ["operator", "scene"]
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def test_two_operators_enrol_a_custodian_and_one_removes_it(operator, settings):

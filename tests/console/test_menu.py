@@ -25,7 +25,7 @@ from tests.peers.kits.made import Run, content, real_key
 from tests.peers.plans.scene import scene
 
 __all__ = ["operator", "scene"]
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 # The pages of the releases up to 0.4.0, below /console/. `*` stands for an id. Never remove one.
 RELEASED_LISTS = """

@@ -27,7 +27,7 @@ from tests.transactions.bitcoin import samples as btc
 from tests.transactions.solana import samples as sol
 from vertex.errors import ApiError
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 Fields = dict[str, Any]
 SOL = sol.transfer(sol.BOB, 1_500_000_000)
 BTC_PAID = f"0.5 BTC to Payroll ({btc.BOB}) on Bitcoin, fee 0.0001 BTC"

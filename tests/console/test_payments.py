@@ -39,7 +39,7 @@ from wallets.history.from_log import read_log
 from wallets.history.notes import note_versions
 from wallets.models import Account, Payment
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 SHOWN = "0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045"
 TO = bytes.fromhex(SHOWN[2:])
 TOKEN = "0x" + "35" * 20

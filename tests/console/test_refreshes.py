@@ -18,7 +18,7 @@ from tests.peers.plans.scene import scene
 from tests.peers.plans.test_inherited_schedule import joining
 from tests.peers.plans.test_schedule import aged, back_up, refuse, started
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
 

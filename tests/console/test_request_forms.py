@@ -21,7 +21,7 @@ from tests.console.cases import policy
 from tests.console.pages import visible
 from tests.peers.plans.scene import Scene, scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
 NEW_KEY = "/console/keys/keyshare/add/"

@@ -20,7 +20,7 @@ from tests.keys.callers import LISTED, TWO_OF_THREE
 from tests.keys.policed import UUID, rule
 from tests.keys.policies.called import new_peers
 
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("operators")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 Fields = dict[str, Any]
 SIGN = {"actions": ["sign"]}
 LIMITS = {"max_value": "0.1", "max_value_per_day": "0.66", "no_max_fee": "on"}

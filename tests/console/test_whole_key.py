@@ -18,7 +18,7 @@ from tests.keys.policies.test_transfers_counts import coins
 from tests.peers.plans.scene import scene
 from tests.peers.test_generations import Changing
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
 ETHER, KEYS = 10**18, "/console/keys/keyshare/"

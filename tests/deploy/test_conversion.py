@@ -190,7 +190,7 @@ class Killed(BaseException):
     """The end of the process, after which no handler of the command writes anything."""
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_update_that_is_killed_at_any_write_can_be_repeated(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     def constant(files: dict[str, str]) -> dict[str, str]:
         return {name: "" if name in RANDOM else text for name, text in files.items()}

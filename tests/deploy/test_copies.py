@@ -42,7 +42,6 @@ def numbers(backup: Backup) -> list[int]:
     return ask(backup.postgres, "SELECT array_agg(number ORDER BY number) FROM numbers")
 
 
-@pytest.mark.check
 def test_copy_that_outlasts_checkpoints_restores_without_any_other_file(backup: Backup) -> None:
     backup.start_and_copy_across_checkpoints()
     backup.lose_database()

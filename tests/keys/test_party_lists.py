@@ -15,7 +15,7 @@ from mpc.identity import encode_keygen_id
 from tests.life import Vertex
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def claims_of(signed: str) -> dict[str, Any]:

@@ -26,7 +26,7 @@ from tests.keystore.vault_proxy import NOTHING, Fault, VaultProxy, refusal
 from tests.saved import saved_forms
 from tests.vaults import need_vault
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 NAME = "acceptor/01/02"
 RECORD = f"one/records/{path_of(NAME)}"

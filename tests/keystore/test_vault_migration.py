@@ -16,7 +16,7 @@ from tests.keystore.test_contract import in_parallel
 from tests.keystore.vault_proxy import VaultProxy
 from tests.vaults import empty_vault
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 ACCEPTOR = f"acceptor/{'1' * 64}/{'2' * 64}"
 RECORDS = {ACCEPTOR: b"promised", f"share/{'1' * 64}/{'2' * 64}": bytes(40_000), "audit/head": b""}
@@ -76,7 +76,6 @@ def test_first_start_moves_all_records(old):
     assert (old.reads(ACCEPTOR), old.reads("vote/01")) == ("error", "error")
 
 
-@pytest.mark.long
 def test_move_that_loses_any_request_or_answer_is_completed_by_the_next_start(old):
     seen = set()
     for _ in interrupted_runs(old.place, lambda place: place.open()):

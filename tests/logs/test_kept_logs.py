@@ -14,7 +14,7 @@ from cluster.process import run
 from tests.logs.collector import Collector, keeping_logs
 from tests.suites.table import CHECKOUT
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 INNER = """
 import os, shutil, subprocess, time

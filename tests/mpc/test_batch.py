@@ -52,7 +52,7 @@ from tests.mpc.simulator import (
 from tests.mpc.test_frost import is_valid
 from tests.mpc.test_sign import assert_valid
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 SCHEMES = ("ecdsa", "ed25519", "bip340")
 PARTIES = identities("ABC")

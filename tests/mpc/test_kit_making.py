@@ -15,7 +15,7 @@ from mpc.wire import encode
 from tests.mpc.kits import kit_parties, request_for, small_kit
 from tests.mpc.simulator import Network, Stalled, blames, flipped, identities, key, refuse, wrong_field
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 KEY, REQUEST = key("ABC", 2, "bip340"), request_for(1, "-")
 A, B, C = (one.public for one in identities("ABC"))

@@ -19,7 +19,7 @@ from mpc.params import Q
 from mpc.sharing import Polynomial, add_commitments, evaluate, interpolate, lagrange
 from mpc.wire import Message, decode, encode
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 # Long byte strings always have the right length here. tests/mpc/attacks tests other lengths.
 KINDS = sorted(

@@ -21,7 +21,7 @@ from tests.mpc.simulator import (
     wrong_field,
 )
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 PARTIES = identities("ABC")
 ME, PEER, OTHER = PARTIES

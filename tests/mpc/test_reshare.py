@@ -26,7 +26,7 @@ from tests.mpc.simulator import (
     run_sign,
 )
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 # From 2-of-3 {A, B, C} to 3-of-5 {A, B, D, E, F}: C leaves, and three parties join.
 MOVED = run("ABCDEF", "ABDEF", 3)

@@ -15,7 +15,7 @@ from mpc.schemes import SCHEMES
 from tests.mpc import transcripts
 from tests.mpc.transcripts import HERE, SCENARIOS, failures, keys_of, recorded, transcript
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 # The hash tags that no session uses: for the checksum of a keygen_id, and for a custodian's drill.
 OUTSIDE_SESSIONS = {"keygen-id", "kit/drill", "kit/dated-drill"}

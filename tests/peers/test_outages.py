@@ -26,7 +26,7 @@ from tests.peers.test_generations import BODY, blamed, key, scene
 from vertex import liveness
 
 __all__ = ["key", "scene"]
-pytestmark = [pytest.mark.check, pytest.mark.usefixtures("heartbeats")]
+pytestmark = [pytest.mark.long, pytest.mark.usefixtures("heartbeats")]
 RELAYS = {"http://one.test": "1", "http://two.test": "2"}
 
 

@@ -27,7 +27,7 @@ from tests.peers.plans.scene import scene
 from tests.peers.waiting import new_key, waiting_call
 from vertex.celery import app
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["scene"]
 

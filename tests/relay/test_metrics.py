@@ -16,7 +16,7 @@ from relay.signatures import SLOT_SIZE
 from tests.relay.conftest import LimitedServer, Party, identity, room_of
 from vertex.version import VERSION
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 TOKEN = "5e" * 16
 PATIENCE = 120

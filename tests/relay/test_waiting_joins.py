@@ -20,7 +20,7 @@ from relay.wire import MAX_WAIT, ExchangeQuery, RoomExchange
 from tests.relay.conftest import LimitedServer, Party, room_of
 from tests.relay.test_exchange import LONG, SOON
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def events(party: Party) -> list[str]:

@@ -27,7 +27,7 @@ from tests.reshare.console import propose_on_page, submit_decision, text_of
 from tests.reshare.requests import old_party, request_fields
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(autouse=True)

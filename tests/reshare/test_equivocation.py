@@ -32,7 +32,7 @@ from tests.reshare.attempts import (
 )
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(autouse=True)

@@ -81,7 +81,7 @@ from tests.reshare.attempts import OLD, Attempt, new_share, old_quorum, old_shar
 from tests.reshare.full_disk import PASSWORD, WORKER_EVENTS, Act, FullDisk, new_operator, new_user
 from tests.reshare.ledger.kits import certificate, drills
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 

@@ -27,7 +27,7 @@ from tests.reshare.requests import reshare, run_all
 from vertex.errors import ApiError
 from vertex.liveness import set_reconciled
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 KIND = "backups_destroyed"
 
@@ -66,7 +66,6 @@ def waiting():
     return Decision.objects.filter(kind=KIND, state="proposed").first()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("way", ["the move's decision", "the ledger's decision", "the deletion"])
 def test_vertex_deals_but_confirms_only_after_the_statement(vertex, backed_up, admin, way):
     a, b, _ = backed_up
@@ -91,7 +90,6 @@ def test_vertex_deals_but_confirms_only_after_the_statement(vertex, backed_up, a
     assert (backup_of(b).ended_at is not None, waiting()) == (True, None)
 
 
-@pytest.mark.long
 def test_backup_stays_listed_if_the_others_commit_and_the_decision_stays_open(vertex, backed_up):
     asked = [approve(ask(party, wanted(party, backed_up, backed_up))) for party in backed_up]
     b = backed_up[1]
@@ -104,7 +102,6 @@ def test_backup_stays_listed_if_the_others_commit_and_the_decision_stays_open(ve
     assert backup_of(b).ended_at is not None
 
 
-@pytest.mark.long
 def test_aborted_reshare_withdraws_the_question_and_leaves_the_backup(vertex, backed_up):
     a, b, _ = backed_up
     approve(move_of(b, backed_up))
@@ -117,7 +114,6 @@ def test_aborted_reshare_withdraws_the_question_and_leaves_the_backup(vertex, ba
     assert (waiting(), protecting(b)) == (None, 1)
 
 
-@pytest.mark.long
 def test_reshare_that_supersedes_a_missed_deadline_asks_again(vertex, backed_up):
     a, b, _ = backed_up
     _, move = (approve(move_of(party, backed_up)) for party in (a, b))
@@ -133,7 +129,6 @@ def test_reshare_that_supersedes_a_missed_deadline_asks_again(vertex, backed_up)
     assert [row.state for row in run_all(vertex, rows)] == ["complete"] * 2
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("release", ["this", "earlier"])
 def test_statement_in_the_approval_counts_at_once_and_the_move_asks_no_more(vertex, backed_up, release):
     a, b, _ = backed_up
@@ -148,7 +143,6 @@ def test_statement_in_the_approval_counts_at_once_and_the_move_asks_no_more(vert
     assert not Decision.objects.filter(kind=KIND).exists()
 
 
-@pytest.mark.long
 def test_statement_covers_no_later_backup_and_a_rejected_move_states_nothing(vertex, backed_up):
     b = backed_up[1]
     reject(move_of(b, backed_up))

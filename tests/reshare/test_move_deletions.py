@@ -21,7 +21,7 @@ from tests.reshare.requests import new_parties, new_quorum, request_fields, resh
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def test_approved_key_moves_without_further_decisions(vertex: Vertex) -> None:

@@ -19,7 +19,7 @@ from tests.life import Party, Vertex, in_parallel
 from tests.reshare.requests import new_parties, refresh, reshare
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 MESSAGE = b"not a digest"
 

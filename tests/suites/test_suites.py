@@ -17,7 +17,7 @@ from tests.suites.table import CHECKOUT, FAST, SLOW_SUITES, SUITES, TESTS, suite
 SAMPLE = """
 import pytest
 def test_plain(): pass
-@pytest.mark.check
+@pytest.mark.long
 def test_check(): pass
 @pytest.mark.long
 def test_long(): pass
@@ -84,13 +84,13 @@ SELECTIONS = {
 }
 
 
-@pytest.mark.check
+@pytest.mark.long
 @pytest.mark.parametrize(("arguments", "expected"), SELECTIONS.items(), ids=SELECTIONS)
 def test_arguments_select_these_tests(passed, arguments, expected):
     assert passed(arguments) == set(expected.split())
 
 
-@pytest.mark.check
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("end", "code", "options"),
     [("os.kill(os.getpid(), 9)", -9, ""), ("assert False", 2, "-x -n 1")],

@@ -14,7 +14,7 @@ from tests.api import PASSWORD, Api, error_of
 from tests.vertex.test_logs import lines, written
 from vertex.settings import BASE_DIR
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["written"]
 PUBLIC = "https://vertex.example.org"

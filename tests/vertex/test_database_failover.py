@@ -21,7 +21,7 @@ from vertex.locks import ProcessLock
 from vertex.postgres import rows, watch
 from vertex_input.errors import InputError
 
-pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 
 LOCK = 0x7465_7374
 WRITE = "DELETE FROM keys_operation WHERE false"

@@ -37,7 +37,7 @@ from tests.vertex.nasty import BODIES, HEADERS, TEXTS, VALUES, example, with_fie
 from transactions.bitcoin import Wallet
 from vertex.celery import app
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 ONE = bytes([1, *bytes(31)])
 PEM = (

@@ -18,7 +18,7 @@ from keys.views.request_check import declared
 from vertex.auth import IsUser
 from vertex.errors import as_api_error
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 # Each way to mistype a name. One letter makes another word of a name of three letters, so these have no slips.
 # Nor does a name of two letters have a further one.

@@ -23,7 +23,7 @@ from vertex import locks, postgres, queries
 from vertex.postgres import queries as sessions
 from vertex.postgres import rows, watch
 
-pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 
 MANUAL = Path(__file__).parents[2] / "docs/reference/processes.md"
 WRITE = "DELETE FROM keys_operation WHERE false"

@@ -13,7 +13,7 @@ import pytest
 
 from vertex.postgres.pool import Connection, Pool
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 SIZE = 4
 

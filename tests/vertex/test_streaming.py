@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 # It has its own process, because importing `vertex.asgi` changes Django's signals and the garbage collector.
 PROGRAM = """

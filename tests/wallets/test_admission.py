@@ -6,7 +6,7 @@ from tests.wallets.cases import NAMED, ONCE, SEND, UNSURE
 from tests.wallets.pool import ETHER, GWEI, NODES, SENDER
 from tests.wallets.scene import BUSY, FRIEND, OTHER, PAYMENT, URL, refusing, scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["scene"]
 DATA, TIP = "0x" + "11" * 1_000, "maxPriorityFeePerGas"

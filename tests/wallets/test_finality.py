@@ -8,7 +8,7 @@ from tests.wallets.scene import BUSY, OTHER, SILENCE, refusing, scene, signed_el
 from wallets.ethereum.payments.states import STUCK_AFTER
 from wallets.models import Payment
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 __all__ = ["scene"]
 BLOCK = "eth_getBlockByNumber"
 NO_BLOCK = [refusing("finalized block not found"), lambda truth: None]

@@ -25,7 +25,7 @@ from tests.wallets.scene import OTHER, Scene, refusing, scene
 from vertex.errors import ApiError
 from wallets.models import Payment
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["scene"]
 

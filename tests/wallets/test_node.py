@@ -21,7 +21,7 @@ from tests.wallets.nodes import Asked, ScriptedNode, scripted_node
 from wallets.ethereum import connections
 from wallets.ethereum.node import MAX_DATA, MAX_DEPTH, MAX_MESSAGE, Node, NodeRefused, NodeUnavailable, node_of
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 LONG = 60  # seconds that never pass
 SHORT = 0.1

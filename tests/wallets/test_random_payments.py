@@ -24,7 +24,7 @@ from wallets.ethereum.payments.finding import Payer
 from wallets.ethereum.payments.states import STUCK_AFTER, UNMINED_STATES
 from wallets.models import Payment
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 __all__ = ["scene"]
 STEPS, IN_CI = 32, 2
 WEIGHTS = {"pay": 5, "repeat": 6, "speed_up": 4, "cancel": 3, "drop": 2, "raise_base_fee": 2, "undo_block": 3}

@@ -31,7 +31,7 @@ from vertex.errors import ApiError
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["scene"]
 

@@ -18,7 +18,7 @@ from wallets.ethereum.payments import finding
 from wallets.ethereum.payments.finding import Payer
 from wallets.models import Payment
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["scene"]
 ONCE, TWICE = [(0, FRIEND, ETHER)], [(0, FRIEND, ETHER), (1, FRIEND, ETHER)]

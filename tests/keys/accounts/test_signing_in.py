@@ -20,7 +20,7 @@ from tests.api import PASSWORD, Api, error_of
 from vertex import liveness
 from vertex.rates import Rate
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 ACCOUNT, CONSOLE = "/console/account/", "/console/"
 NewOperator = Callable[..., tuple[Operator, Api]]

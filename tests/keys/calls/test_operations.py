@@ -23,7 +23,7 @@ from vertex.errors import ApiError
 from vertex.retry_advice import NEW_KEY
 from vertex.waiting_places import WaitingPlaces
 
-pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 CREATE = "GET /ecdsa/create"
 MADE = {"key_id": "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e11", "keygen_id": "vtx1" + "0" * 72}
 

@@ -22,7 +22,7 @@ from vertex import liveness, redis_commands
 from vertex.errors import ApiError
 from vertex.postgres import rows
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 DIGEST = "11" * 32
 Call = Callable[..., Any]

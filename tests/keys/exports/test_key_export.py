@@ -15,7 +15,7 @@ from keystore import keystore
 from tests.life import Party, Vertex
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def permission_of(key: KeyShare, action: Any) -> str:

@@ -32,7 +32,7 @@ from tests.keys.kits.offline import (
 )
 from tests.saved import saved_forms
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 ECDSA, TAPROOT = frozen("ecdsa"), frozen("bip340")
 ONE, TWO, THIRD = (shown(key)[1] for key in (*CUSTODIANS, MACHINE))

@@ -9,7 +9,7 @@ from tests.backups import export, new_backup_key
 from tests.keys.kits.offline import CUSTODIANS, frozen
 from tests.vertices.recovery.runbook import Reader
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def test_offline_commands_of_the_runbook_give_the_key(vertex, settings, tmp_path):

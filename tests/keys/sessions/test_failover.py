@@ -19,7 +19,7 @@ from reshare.services.start_reshare import refresh_request
 from tests.life import RELAY, MemoryRelay, Party, Vertex
 from tests.reshare.requests import request_fields
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 SECOND = "http://second.test"
 FAULTS = ("is off", "refuses", "drops everything", "sends garbage", "loses its data")
@@ -127,7 +127,6 @@ def test_refresh_completes_through_the_second_relay(
     assert {party for name, party in second.left if name == room} == set(second.rooms[room].joined)
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("fault", FAULTS)
 def test_key_is_made_whichever_exchange_fails_first(
     vertex: Vertex, first: FaultyRelay, second: MemoryRelay, fault: str

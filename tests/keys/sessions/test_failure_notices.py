@@ -24,7 +24,7 @@ from tests.keys.session_runs import session_of
 from tests.reshare.requests import new_quorum, refresh, request_fields
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 SCHEME, KEY = "ed25519", (7).to_bytes(32, "little")
 

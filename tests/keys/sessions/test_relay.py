@@ -16,7 +16,7 @@ from relay.settings import FULL_LIFE, OTHER_FULL_LIFE
 from tests.keys.session_runs import session_of
 from tests.life import Party, Vertex
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 State = ProtocolSession.State
 

@@ -27,7 +27,7 @@ from tests.peers.made import new_peer
 from tests.reshare.attempts import public
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def claiming_to_be_old(party):

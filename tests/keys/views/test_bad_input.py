@@ -24,7 +24,7 @@ from tests.api import Api, error_of, row_counts
 from tests.keys.views.test_keys import new_key
 from tests.life import MemoryRelay
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 REFUSED = (400, "bad_request_params")
 UUID = "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e11"

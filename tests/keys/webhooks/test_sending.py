@@ -31,7 +31,7 @@ from vertex import liveness
 from vertex.celery import app
 from vertex.errors import ApiError
 
-pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 State = WebhookDelivery.State
 
 

@@ -16,7 +16,7 @@ from peers.plans.content import parse
 from peers.plans.state import read
 from tests.peers.kits.made import Run, brought, enrol, enrolment, public, with_new_custodians
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 NAMES = ("ann", "bob", "eve")
 ANN, BOB, EVE = (

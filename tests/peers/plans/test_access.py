@@ -15,7 +15,7 @@ from tests.peers.plans.scene import JUDGING
 from tests.peers.plans.test_succession import callers, complete, granting
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def joining(scene, by="b", absent="", opening=None, **content):

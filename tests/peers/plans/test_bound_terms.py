@@ -23,7 +23,7 @@ from tests.peers.plans.scene import JUDGING
 from tests.peers.plans.test_succession import granting
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.mark.parametrize("kind", ["key", "move"])

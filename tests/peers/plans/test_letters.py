@@ -23,7 +23,7 @@ from tests.keys.policed import policy_of, rule
 from tests.peers.plans.others import new_party
 from tests.peers.plans.scene import JUDGING, Scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def with_text(scene: Scene, plan: PlanContent, old: str, new: str) -> Ask:

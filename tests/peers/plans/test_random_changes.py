@@ -129,7 +129,7 @@ def spend(left, threshold, first=""):
 
 
 SEEDS = [
-    pytest.param(range(8), marks=pytest.mark.check, id="8"),
+    pytest.param(range(8), marks=pytest.mark.long, id="8"),
     *(pytest.param(range(n, n + 24), marks=pytest.mark.long, id=f"from {n}") for n in range(8, 150, 24)),
 ]
 

@@ -13,7 +13,7 @@ from tests.console.pages import visible
 from tests.peers.kits import made as kits
 from tests.peers.plans.scene import scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 __all__ = ["operator", "scene"]
 REASON = "<b>Vertrag</b> endet".ljust(200, "é")
 REFUSED = [REASON + "x", "two\nlines", "turned \u202e around"]

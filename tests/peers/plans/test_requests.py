@@ -16,7 +16,7 @@ from reshare.models import Move
 from tests.api import Api, error_of
 from tests.peers.plans.scene import Scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 BAD, QUORUM, CONFLICT = "bad_request_params", "bad_n_and_t_params", "reshare_conflict"
 KEYGEN, RESHARE, REFRESH, MOVES = "POST /ecdsa/keygen", "POST /ecdsa/reshare", "POST /ecdsa/refresh", "POST /moves"

@@ -19,7 +19,7 @@ from peers.plans.requests import reshare_request
 from peers.schedule import queries, starting
 from peers.schedule.status import status_of
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def every(days):

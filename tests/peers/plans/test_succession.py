@@ -18,7 +18,7 @@ from tests.keys.callers import TWO_OF_THREE
 from tests.keys.policed import policy_of, rule
 from tests.peers.plans.scene import Role, Scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def granting(*callers: str, name: str = "p", **grants: Any) -> Policy:

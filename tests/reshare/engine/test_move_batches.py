@@ -24,7 +24,7 @@ from tests.reshare.engine.test_executor import ALL_KINDS
 from vertex.postgres.rows import fetch
 from vertex.requests import bound_request_id
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from tests.audit.console import client_of
 from tests.console.cases import GID, PARTIES, changed, hexes, holding, learn_peers, move, new_key
 from tests.console.pages import visible
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 OLD, OLDER = b"\x33" * 32, b"\x44" * 32
 TOO_LITTLE, QUORUM = "too few to sign", "An old quorum could still sign"

@@ -27,7 +27,7 @@ from tests.mpc.pairs import Draws
 from tests.reshare.ledger.kits import certificate, drills, today
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ from reshare.services.receive_receipts import bundle_of
 from tests.console.pages import visible
 from tests.saved import saved_forms
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 PAGE = "/console/audit/deletion/receipts/"
 
 

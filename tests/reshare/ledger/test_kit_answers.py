@@ -29,7 +29,7 @@ from tests.reshare.ledger.test_answers import OLD, samples
 from tests.reshare.moves import approve
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

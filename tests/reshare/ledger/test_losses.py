@@ -142,7 +142,7 @@ def record(sites, name, holder, kind="vertex_lost"):
     sites.run()
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_survival_is_true_at_each_step_of_a_recovery(sites):
     sites.generate("abc")
     backup = sites.back_up("b")
@@ -177,7 +177,7 @@ def ending_at(sites, name):
     return shown["state"], " ".join(["lost"] * is_lost + ["polled"] * is_polled), shown["alarms"]
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings):
     sites.generate("abc")
     sites.down = {"c"}
@@ -211,7 +211,7 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
 
 
 @pytest.mark.parametrize(
-    "has_peers", [pytest.param(True, marks=pytest.mark.long), pytest.param(False, marks=pytest.mark.check)]
+    "has_peers", [pytest.param(True, marks=pytest.mark.long), pytest.param(False, marks=pytest.mark.long)]
 )
 def test_erasure_in_a_hello_message_ends_a_lost_share_and_its_reshare(sites, has_peers):
     sites.generate("abc")
@@ -244,7 +244,7 @@ def lose_tasks_and_clean(sites):
     return woken
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_lost_reshare_follows_the_ledger_although_its_tasks_are_lost(sites, monkeypatch):
     sites.generate("abcd", 3)
     rows = sites.deal("ab")

@@ -10,7 +10,7 @@ from reshare.rule.view import EMPTY
 from reshare.services.reconcile import reconcile
 from tests.decided import abort, decide
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def replace_record(share, record=EMPTY):

@@ -210,6 +210,7 @@ def _covered(step: Send, record: Acceptor) -> bool:
     return step.receipt.kind == Kind.COMPLETED or step.receipt in record.issued
 
 
+@pytest.mark.long
 def test_diagrams_in_lifecycle_md_match_the_transition_table() -> None:
     # If this fails, copy the output of `python -m tests.reshare.model.diagram` into docs/internals/lifecycle.md.
     assert diagrams() in (CHECKOUT / "docs" / "internals/lifecycle.md").read_text()

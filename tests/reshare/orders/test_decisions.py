@@ -16,7 +16,7 @@ from tests.reshare.attempts import Attempt, old_quorum
 from tests.reshare.console import submit_decision, text_of
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(autouse=True)

@@ -18,7 +18,7 @@ from reshare.services import reconcile
 from tests.life import Vertex
 from tests.reshare.attempts import Attempt, old_quorum, old_share, public
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture(autouse=True)

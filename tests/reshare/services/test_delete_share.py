@@ -22,7 +22,7 @@ from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_sh
 from tests.reshare.requests import new_parties, reshare
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

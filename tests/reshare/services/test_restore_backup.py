@@ -35,7 +35,7 @@ from tests.life import Killed, Vertex
 from tests.reshare.requests import new_quorum, request_fields
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture

@@ -128,7 +128,7 @@ def test_only_missing_settings_point_to_the_example(checkout):
         assert ".env.example" in refusal()
 
 
-@pytest.mark.check
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("line", "has_master_key", "hint"),
     [

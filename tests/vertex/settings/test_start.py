@@ -194,7 +194,7 @@ def test_listed_host_is_allowed_in_any_spelling(settings):
     assert [outbound.url_problem(url, hosts="VERTEX_RULE_HOSTS") is None for url in urls] == [True, True, False, False]
 
 
-@pytest.mark.check
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("command", "code"),
     [
