@@ -298,7 +298,7 @@ def test_pages_of_a_deletion_and_its_reshare_name_the_vertices(key: KeyShare) ->
     assert "gamma leaves none pending delta joins stored none" in visible(page, "table")
     assert [each for each in (cases.RID.hex(), cases.GID.hex(), "vtx1") if each in unfolded(page)] == []
     page = client.get(f"/console/audit/deletion/{other.pk}/change/")
-    assert visible(page, "h1") == f"The old share of {KEY} at gamma waits for approval: {CHANGE}."
+    assert visible(page, "h1") == f"{CHANGE}. The old share of {KEY} at gamma waits for the holders' votes."
 
     page = client.get(f"/console/reshare/reshare/{row.pk}/change/")
     assert visible(page, "h1") == f"Quorum change of {KEY}: {CHANGE}."

@@ -65,7 +65,7 @@ def test_waiting_shares_could_sign_but_raise_no_alarm(sites):
         assert (Reshare.objects.get().alarms, old_quorums(), mails()) == ([], [], set())
         assert not Holding.objects.exclude(due_at=None).exists(), "peers have nothing to compare yet"
     page = sites.console("a").get(reverse("admin:audit_deletion_changelist")).content.decode()
-    assert "Any 2 of them give the key" in page
+    assert "a thief with any 2 of them could" in page
     assert "Only the present shares" not in page
     assert sum(value for labels, value in samples("vertex_holdings").items() if "waiting" in str(labels)) == 3
     sites.vote(rows, "abc")

@@ -131,7 +131,7 @@ def move(reader, truth):
         approve_move(reader.cluster, "abd")
         reader.cluster.people("b").next_decision("backups_destroyed")
         assert all(truth.stored(name, "quarantined") for name in "abd"), "the new shares come first"
-        check_restored(truth, "New shares wait for the old holders to confirm. Any 2 of them give the key.")
+        check_restored(truth, "refuse to sign with them, but a thief with any 2 of them could.")
         with reader.part("Destroy the old backups"):
             reader.type(2, meanwhile=lambda: None)
             reader.type()
