@@ -294,8 +294,8 @@ def test_pages_of_a_deletion_and_its_reshare_name_the_vertices(key: KeyShare) ->
     assert sentence in visible(client.get("/console/"))
     page = client.get(f"/console/audit/deletion/{own.pk}/change/")
     assert f"{sentence} An erased share can't be brought back. Deadline: " in visible(page)
-    assert "Missing: 2 confirmations, from alpha (this vertex), beta or gamma." in visible(page)
-    assert "gamma leaves none pending delta joins stored none" in visible(page, "table")
+    assert "Missing: the new shares of alpha (this vertex), beta and delta." in visible(page)
+    assert "gamma leaves no vote received pending none delta joins not needed none waiting" in visible(page, "table")
     assert [each for each in (cases.RID.hex(), cases.GID.hex(), "vtx1") if each in unfolded(page)] == []
     page = client.get(f"/console/audit/deletion/{other.pk}/change/")
     assert visible(page, "h1") == f"{CHANGE}. The old share of {KEY} at gamma waits for the holders' votes."
