@@ -8,7 +8,7 @@ from typing import NamedTuple
 from django.utils import timezone
 from django.utils.html import format_html
 
-from console.toolkit.wording.labels import Text, badge, counted, joined
+from console.toolkit.wording.labels import Text, badge, bold, counted, joined
 from console.toolkit.wording.parties import change_of, is_verified, keygen_ids, parties_text, vertex_label
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
@@ -39,7 +39,7 @@ OLD_SHARES = {
 }
 _VOTE_NOTES = {
     Vote.ABORTED: "no decision on record, as after a timeout or a failure",
-    Vote.FOLLOWED: "no confirmation on record",
+    Vote.FOLLOWED: "the other holders, with no confirmation on record",
     Vote.DISPUTED: "its receipts conflict or may be forged",
 }
 _SHARE_NOTES = {
@@ -211,4 +211,4 @@ def _vote_note(party: Participant) -> Text:
     record = party.conduct.decisions[decision]
     if record is None or not record.decided_by.startswith("operator:"):
         return f"decided by {decision.by}"
-    return format_html("decided by {}", joined(actor.removeprefix("operator:") for actor in record.actors))
+    return format_html("decided by {}", joined(bold(actor.removeprefix("operator:")) for actor in record.actors))

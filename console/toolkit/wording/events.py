@@ -293,7 +293,8 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
         text, shown["effects"] = f"{text}. The request: {{effects}}", html(wording.phrase())
     text += " (concerns {other_peers})" if others else ""
     whole_text = format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
-    capital = " vx-capital" if begins_with_own_word(_TAG.sub("", whole_text)) else ""
+    has_capital = not text.startswith("{holder}") and begins_with_own_word(_TAG.sub("", whole_text))
+    capital = " vx-capital" if has_capital else ""
     return format_html('<span class="vx-sentence{}">{}</span>', capital, whole_text)
 
 

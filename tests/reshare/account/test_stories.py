@@ -77,6 +77,8 @@ def test_outvoted_holder_is_shown_as_rejected_and_erased(sites):
     assert "c erased its old share, because a and b confirmed and outvoted it" in story[5:]
     steps = ["pending", "confirmed", "erased"]
     assert logged(sites) == {"a": steps, "b": steps, "c": ["pending", "rejected", "erased"]}
+    erasures = Event.objects.filter(action="holder.erased")
+    assert not any("vx-capital" in sentence(event, names_for([event])) for event in erasures), "a is a name"
     began = Event.objects.get(action="reshare.began")
     assert "c leaves and d joins (from 2 of a, b, c to 2 of a, b, d)" in plain(sentence(began, names_for([began])))
     assert list(Event.objects.get(action="holder.rejected").data["party_names"].values()) == ["c"]
