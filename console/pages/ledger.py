@@ -172,6 +172,8 @@ def _actions(rows: Collection[Holding]) -> dict[UUID, list[Action]]:
         listed = is_offered if kind is LOST else {row.place: row.id for row in rows}
         for row in kind.candidates().filter(origin__in={row.origin for row in rows}):
             if (pk := listed.get(row.place)) is not None:
+                # After a rejoin, one of a share's two rows may be lost. It then counts as lost, so offer only FOUND.
+                found[pk].pop(LOST.name, None)
                 found[pk][kind.name] = Action(kind.title, decision_url(kind.name, str(pk)))
     parked = {(bytes(row.party), bytes(row.gid)): row.id for row in rows if row.kind == Holding.Kind.PARKED}
     aborted = Reshare.objects.filter(new_gid__in=[gid for _, gid in parked], new_share__state=KeyShare.State.PARKED)

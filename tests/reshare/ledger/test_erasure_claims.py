@@ -101,7 +101,7 @@ def test_decommissioned_leaver_tells_a_joiner_that_was_down(sites):
     sites.down = set()
     assert (announce(sites, "c"), announce(sites, "c")) == (3, 0)
     assert timeline(sites.visitor("c").get(reshare_url(Reshare.objects.get())))[-2:] == [
-        "c cleared its old share from memory (only reported)",
+        "c cleared its old share from memory, only reported",
         "c made its old share unreadable in earlier disk snapshots",
     ]
     assert listed(sites, "d") == [("c", True, "reported", "done")]

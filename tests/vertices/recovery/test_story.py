@@ -168,6 +168,10 @@ def show_an_auditor(reader, last_card_of_c):
         assert reader.status == 4
 
 
+# These vertices run plain Celery workers, so the overview rightly asks for their restart.
+UNFINISHED = 'under way|being replaced|"Look: (?!Erased secrets may still be in memory)[^"]*'
+
+
 def test_key_outlives_two_lost_vertices_and_a_rejected_move_and_the_pages_are_true_throughout(reader):
     cluster, truth = reader.cluster, Truth(reader)
     survives = "By its shares, this key survives the loss of 1 of its 3 vertices. Backups can restore 1 of them."
@@ -185,9 +189,7 @@ def test_key_outlives_two_lost_vertices_and_a_rejected_move_and_the_pages_are_tr
     for name in "abd":
         overview = cluster.people(name).approver
         until(
-            lambda overview=overview: re.findall(
-                "under way|being replaced|Late or waiting", overview._get("/console/")
-            ),
+            lambda overview=overview: re.findall(UNFINISHED, overview._get("/console/")),
             [],
             pause=1,
         )
