@@ -247,7 +247,7 @@ def test_sentence_states_the_change(
     key: KeyShare, make: Callable[[KeyShare], Decision], end: str, texts: list[str]
 ) -> None:
     answer = page_of(make(key))
-    assert visible(answer, "h1").endswith(end)
+    assert visible(answer, "h1").partition(" Delete this vertex")[0].endswith(end)
     assert [text for text in texts if text not in unfolded(answer)] == []
     assert ('class="vx-stranger"' in answer.content.decode()) == (NO_PEER in end)
 
