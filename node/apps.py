@@ -97,11 +97,11 @@ def _bind_questions() -> None:
     from audit import names, peer_names, prospects
     from keys import users
     from keys.names import names as key_names
-    from keys.policies import callers, statements
+    from keys.policies import callers, changes, statements
     from peers import as_callers, revived
     from peers.kits import custodians
     from peers.names import PeerDirectory
-    from peers.plans import progress, standing
+    from peers.plans import progress, standing, terms
     from peers.selectors import subject_names
     from reshare.ledger.prospects import of_calls, of_deletions, of_moves
     from reshare.ledger.selectors import names as holding_names
@@ -111,6 +111,7 @@ def _bind_questions() -> None:
     from wallets.history.notes import has_other_version
 
     users.register_promise(standing.gets_keys)
+    changes.register_promise(terms.awaits_moved_keys)
     callers.register(as_callers.lock_named)
     peer_names.register(PeerDirectory())
     move_keys.register(progress.plan_of_move)

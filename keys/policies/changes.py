@@ -3,7 +3,7 @@
 One person may add protection. Two people must decide about anything that loosens a policy in use.
 """
 
-from collections.abc import Collection, Iterable
+from collections.abc import Callable, Collection, Iterable
 from typing import Any
 from uuid import UUID
 
@@ -18,6 +18,12 @@ from vertex.errors import ApiError, get_or_refuse
 from vertex.locks import locked_fairly
 
 Authority = Decision | str  # a taken decision, or the one actor who makes a change
+_PROMISES: list[Callable[[Policy], bool]] = []
+
+
+def register_promise(gets_keys: Callable[[Policy], bool]) -> None:
+    """Add a function that returns whether operators have approved a policy for keys that don't exist yet."""
+    _PROMISES.append(gets_keys)
 
 
 def actor_of(by: Authority, *, loosens: bool) -> str:
@@ -63,8 +69,13 @@ def count_keys(shares: QuerySet[KeyShare], kind: str, subject: str) -> int:
 
 
 def is_used(policy: Policy) -> bool:
-    """Return whether a key or a user has this policy."""
-    return keys_under(policy).exists() or ApiUser.objects.filter(default_policy=policy).exists()
+    """Return whether a key or a user has this policy, or a key is about to get it."""
+    return keys_under(policy).exists() or ApiUser.objects.filter(default_policy=policy).exists() or is_promised(policy)
+
+
+def is_promised(policy: Policy) -> bool:
+    """Return whether keys that don't exist yet will get this policy without a further decision."""
+    return any(gets_keys(policy) for gets_keys in _PROMISES)
 
 
 def lock_key(key_id: UUID) -> KeyShare:

@@ -17,6 +17,7 @@ from keys.policies.changes import (
     actor_of,
     change_or_propose,
     count_keys,
+    is_promised,
     is_used,
     keys_under,
     lock_policy,
@@ -131,6 +132,9 @@ def policy_delete(*, policy_id: UUID, actor: str) -> None:
         raise ApiError("policy_in_use_by_keys", "this policy is still attached to keys: detach it first")
     if ApiUser.objects.filter(default_policy=policy).exists():
         raise ApiError("policy_in_use_by_users", "this policy is still a user's default policy: unset it there first")
+    if is_promised(policy):
+        text = "an approved quorum change will attach this policy to its keys: wait for it to end, or cancel it"
+        raise ApiError("policy_in_use_by_keys", text)
     policy.delete()
     record_change("policy.deleted", actor, str(policy_id), name=policy.name)
 

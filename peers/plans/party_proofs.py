@@ -135,7 +135,8 @@ def make_parties(state: PlanState) -> None:
         row, about = key.row, state.content.keys[key.index]
         if row.policy_id not in hashes:
             hashes[row.policy_id] = policy_hash(lock_policy(row.policy_id) if row.policy_id else None)
-        if owner is None or hashes[row.policy_id] != row.policy_hash:
+        is_promised = state.plan.kind == "move" and row.policy_id is not None  # see `awaits_moved_keys`
+        if owner is None or not (is_promised or hashes[row.policy_id] == row.policy_hash):
             state.leave_out(key, state.own_refusal("changed", "its owner or policy has changed since the approval"))
         elif state.plan.kind != "move" and unused + number >= settings.VERTEX_MAX_UNUSED_KEYS:
             state.leave_out(key, state.own_refusal("busy", "its owner has too many keys without a share"))

@@ -15,6 +15,7 @@ from django.db.models import Q
 from audit import services as audit
 from keys.models import ApiUser, Policy
 from keys.policies.content import content_of
+from peers.models import PlannedKey
 from peers.plans.state import PlanState
 from vertex.locks import locked_fairly
 
@@ -42,6 +43,15 @@ class Terms(msgspec.Struct, frozen=True, omit_defaults=True):
 def policy_hash(policy: Policy | None) -> str:
     """Return the hash of a policy's content. One operator can change a policy while no key has it."""
     return audit.statement_hash({"policy": content_of(policy) if policy is not None else None}).hex()
+
+
+def awaits_moved_keys(policy: Policy) -> bool:
+    """Return whether an open move was approved with this policy.
+
+    A joining vertex creates a move's keys batch by batch, over hours. Meanwhile the policy counts as in use, so it
+    takes two operators to loosen it, and the remaining keys follow its changes like those that have moved.
+    """
+    return PlannedKey.objects.filter(policy=policy, plan__kind="move", plan__ended_at=None).exists()
 
 
 def waiver_condition(callers: Sequence[str]) -> str:
