@@ -61,9 +61,9 @@ def test_search_finds_a_route_that_links_to_its_fields(page, shots):
 
 
 def test_link_to_a_source_file_shows_it(page, site):
-    page.goto(f"{site}/docs/internals/development.html")
-    page.get_by_role("link", name="Makefile").first.click()
-    expect(page.locator("article pre")).to_contain_text(".PHONY")
+    page.goto(f"{site}/CONTRIBUTING.html")
+    page.get_by_role("link", name="Debian packages").click()
+    expect(page.locator("article pre")).to_contain_text("def need(")
 
 
 def test_every_diagram_is_drawn(page, shots):
