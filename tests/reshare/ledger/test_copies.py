@@ -49,7 +49,7 @@ def test_backup_of_a_restored_share_and_an_absent_share_are_an_old_quorum(sites)
     [[warning]] = warnings_about([("deletion", str(deletion.id), deletion.statement)]).values()
     assert warning.text == (
         "An old quorum could continue to sign. 3 old shares could remain, and signing takes 2: "
-        "a was restored from a backup, and its old keystore may exist; b has a backup; c has not answered yet."
+        "a was restored from a backup, and its old keystore may exist; b has a backup; c has not responded yet."
     )
     sites.vote(rows, "abd")
     assert sites.ledgers("abd") == ["a share", "c share"], "the backups are destroyed, but not the original of a"
