@@ -1,6 +1,7 @@
 """The client never reports a call as having had no effect if it may have had one."""
 
 import json
+import re
 from functools import partial
 
 import httpx
@@ -176,7 +177,7 @@ def test_body_limit_of_a_proxy_is_named_and_no_retry_is_advised(how, run, tmp_pa
     printed = run(Cluster(a=routes, b=routes), "sign", "0211", "--file", str(tmp_path / "file"), how).stderr
     assert "status 413" in printed
     assert "→ raise the proxy's" in printed
-    assert "repeat" not in printed
+    assert not re.search("repeat|rerun|retry", printed, re.IGNORECASE)
 
 
 @pytest.mark.long

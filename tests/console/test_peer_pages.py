@@ -227,7 +227,8 @@ def test_removal_needs_the_typed_name() -> None:
 
 def test_viewer_sees_no_form_and_changes_nothing() -> None:
     peer, client = new_peer("beta"), client_of("viewer")
-    assert "Compare the fingerprint" not in visible(client.get(LIST))
+    assert "Go to the decision" in visible(client_of("operator").get(LIST))
+    assert "Go to the decision" not in visible(client.get(LIST))
     assert "Suspend" not in visible(client.get(page_of(peer)))
     forms = [(LIST, {"name": "gamma", "card": new_keys().card("gamma")})]
     forms += [(page_of(peer), {"change": change, "name": "beta"}) for change in ("suspend", "remove")]
