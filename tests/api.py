@@ -63,7 +63,7 @@ def error_of(response: Any) -> tuple[int, str]:
     errors.
     """
     body = json.loads(response.content)
-    assert set(body) - {"decision_id", "digests", "errors"} == {"err_msg", "err_type"}, body
+    assert set(body) - {"decision_id", "digests", "errors", "err_code", "retry_key"} == {"err_msg", "err_type"}, body
     assert isinstance(body["err_msg"], str)
     assert body["err_msg"]
     return response.status_code, body["err_type"]

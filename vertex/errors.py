@@ -7,7 +7,7 @@ import sys
 from collections.abc import Iterator, Mapping, Sequence
 from itertools import islice
 from math import ceil
-from typing import Any, TypeVar
+from typing import Any, Literal, TypeVar
 from uuid import UUID
 
 import structlog
@@ -47,7 +47,8 @@ class ApiError(Exception):
 
     ``http_status`` replaces the status in that table. ``decision_id`` is the operators' decision that the call needs.
     ``digests`` are message hashes (hex) for which another party may already hold a signature. ``peers`` states what
-    each peer has answered to a call through this vertex.
+    each peer has answered to a call through this vertex. ``code`` is an `ErrorCode`, or any code of a stored error. Set
+    ``retry_key`` only if the message itself says which Idempotency-Key to use; otherwise `retry_advice` adds both.
     """
 
     def __init__(
@@ -55,6 +56,8 @@ class ApiError(Exception):
         err_type: str,
         message: str,
         *,
+        code: str | None = None,
+        retry_key: Literal["same", "new"] | None = None,
         retry_after: int | None = None,
         http_status: int | None = None,
         decision_id: UUID | None = None,
@@ -64,6 +67,8 @@ class ApiError(Exception):
         super().__init__(message)
         self.err_type = err_type
         self.message = message
+        self.code = code
+        self.retry_key = retry_key
         self.decision_id = decision_id
         self.digests = list(digests)
         self.peers = list(peers)
@@ -75,13 +80,17 @@ class ApiError(Exception):
     def from_body(body: Mapping[str, Any]) -> "ApiError":
         """Return the error that has this `body`."""
         decision = UUID(body["decision_id"]) if "decision_id" in body else None
-        listed = {name: body[name] for name in ("digests", "peers") if name in body}
-        return ApiError(body["err_type"], body["err_msg"], decision_id=decision, **listed)
+        listed = {name: body[name] for name in ("retry_key", "digests", "peers") if name in body}
+        return ApiError(body["err_type"], body["err_msg"], code=body.get("err_code"), decision_id=decision, **listed)
 
     @property
     def body(self) -> dict[str, Any]:
         """JSON object that the client receives."""
         body: dict[str, Any] = {"err_msg": self.message, "err_type": self.err_type}
+        if self.code is not None:
+            body["err_code"] = str(self.code)
+        if self.retry_key is not None:
+            body["retry_key"] = self.retry_key
         if self.decision_id is not None:
             body["decision_id"] = str(self.decision_id)
         if self.digests:

@@ -20,7 +20,7 @@ from django.utils.deprecation import MiddlewareMixin
 from vertex import door, metrics
 from vertex.errors import CONSOLE, ApiError, json_error
 from vertex.requests import valid_request_id
-from vertex.retry_advice import SAME_KEY, with_advice
+from vertex.retry_advice import SAME_KEY, copy_advice, with_advice
 from vertex.throttles import address_of
 
 # The console's content security policy: no inline script or style, no eval.
@@ -113,7 +113,7 @@ def _busy(request: HttpRequest) -> HttpResponse | None:
         answer = view.busy_answer(request, ticket.refusal)
     else:
         if "HTTP_IDEMPOTENCY_KEY" in request.META:
-            ticket.refusal.message = with_advice(ticket.refusal.body, SAME_KEY)["err_msg"]
+            copy_advice(with_advice(ticket.refusal.body, SAME_KEY), ticket.refusal)
         answer = json_error(ticket.refusal)
     answer.headers["Content-Length"] = str(len(answer.content))
     return answer

@@ -25,6 +25,7 @@ from rest_framework.views import APIView
 
 from vertex.auth import IsAdmin
 from vertex.authority import decider_of
+from vertex.error_codes import ErrorCode
 from vertex.error_types import ERROR_STATUS
 from vertex.openapi_examples import examples_for
 
@@ -160,6 +161,19 @@ class ErrorSerializer(serializers.Serializer[Any]):
     err_msg = serializers.CharField(help_text="Human-readable explanation. Don't parse it, because it may change.")
     err_type = serializers.ChoiceField(
         choices=sorted(ERROR_STATUS), help_text="Machine-readable error type. See docs/reference/errors.md."
+    )
+    err_code = serializers.CharField(  # not an enum, because generated clients would reject the codes of later releases
+        required=False,
+        help_text="Machine-readable cause, for some errors. Later releases may add codes, so ignore any that you don't "
+        f"know. See docs/reference/errors.md for {', '.join(f'`{code}`' for code in ErrorCode)}.",
+    )
+    retry_key = serializers.CharField(
+        required=False,
+        help_text=with_values(
+            "Which `Idempotency-Key` to use if you retry the request.",
+            same="Keep the key, because a new one could carry out the request twice.",
+            new="Choose a new key, because this one would only return the same error.",
+        ),
     )
     decision_id = serializers.UUIDField(
         required=False,

@@ -1,36 +1,66 @@
-"""The sentence that tells a caller which Idempotency-Key to use for a retry.
+"""The advice on which Idempotency-Key to use for a retry: the field `retry_key`, and a sentence in the message.
 
-The code that raises an error can't know this. For example, a signing route replays a stored failure until it gets a new
-key, while an Ethereum payment resumes under its key, and a new one would pay again. So messages only advise the retry,
-and the sentence is added to the response.
+The code that raises an error usually can't know this. For example, a signing route replays a stored failure until it
+gets a new key, while an Ethereum payment resumes under its key, and a new one would pay again. So messages only advise
+the retry, and the advice is added to the response. It depends on an error's fields, and never on its message, which may
+quote a chain's node or a rule server.
 
-A request without a key gets no sentence, because adding a key to its retry would make that a different request.
+A request without a key gets no advice, because adding a key to its retry would make that a different request.
 """
 
 import re
 from typing import Any
+
+from vertex.error_codes import ErrorCode
+from vertex.errors import ApiError
 
 SAME_KEY = "To retry, use the same Idempotency-Key"
 NEW_KEY = "To retry, use a new Idempotency-Key"
 # Payments in a JSON-RPC array are identified by the key and their position.
 SAME_ARRAY = "To retry, send the whole array with the same Idempotency-Key"
 ONLY_THIS_PAYMENT = "With a new Idempotency-Key, send only this payment, or the rest of the array is paid again"
+# Wallets can't follow this advice, so their routes remove it from messages, including stored ones.
+ASYNC_ADVICE = ", or use Prefer: respond-async"
 
-_RETRIED_TYPES = ("not_ready", "too_many_requests", "internal_problem", "may_be_signed")
+# The errors after which the same request may succeed.
+_RETRIED_TYPES = (
+    "deletion_not_ready",
+    "executor_result",
+    "internal_problem",
+    "may_be_signed",
+    "not_ready",
+    "reshare_conflict",
+    "too_many_requests",
+)
+_RETRIED_CODES = (ErrorCode.APPROVAL_REQUIRED, ErrorCode.IN_PROGRESS)
+# Only for the reasons in a result's `failed`, which are stored as plain text.
 _RETRY_WORDS = re.compile(r"\b(retry|repeat|again|try later)\b", re.IGNORECASE)
 
 
 def lacks_advice(body: Any, *, is_replayed: bool = False) -> bool:
     """Return whether this is the body of an error that must name the Idempotency-Key, and doesn't.
 
-    A replayed error must do so whatever its words, because callers keep their key unless an error asks for a new one.
+    Every replayed error must do so, because callers keep their key unless an error asks for a new one.
     """
-    if not isinstance(body, dict) or not isinstance(message := body.get("err_msg"), str):
+    if not isinstance(body, dict) or not isinstance(body.get("err_msg"), str) or "retry_key" in body:
         return False
-    if body.get("advice") == "repeat":  # a payment's message may quote any text from the chain's node
-        return True
-    advises_retry = body.get("err_type") in _RETRIED_TYPES or _RETRY_WORDS.search(message) is not None
-    return (advises_retry or is_replayed) and "Idempotency-Key" not in message
+    if "advice" in body:
+        return bool(body["advice"] == "repeat")
+    if may_need_new_payment(body):
+        return False
+    return is_replayed or body.get("err_type") in _RETRIED_TYPES or body.get("err_code") in _RETRIED_CODES
+
+
+def may_need_new_payment(body: dict[str, Any]) -> bool:
+    """Return whether a payment's error explains when to use a new Idempotency-Key.
+
+    Such an error has no `retry_key`, because a program that just followed that field could pay twice.
+    """
+    return (
+        body.get("advice") in ("replace", "check")
+        or body.get("err_type") == "not_paid"
+        or body.get("err_code") in (ErrorCode.NONCE_TOO_LOW, ErrorCode.IDEMPOTENCY_KEY_REUSED)
+    )
 
 
 def with_advice(body: Any, advice: str) -> Any:
@@ -49,8 +79,13 @@ def with_advice(body: Any, advice: str) -> Any:
         advised = {key: add_sentence(why, advice) for key, why in failed.items() if _RETRY_WORDS.search(why)}
         return body | {"failed": failed | advised}
     if lacks_advice(body, is_replayed=is_replayed):
-        return body | {"err_msg": add_sentence(body["err_msg"], advice)}
+        return body | {"err_msg": add_sentence(body["err_msg"], advice), "retry_key": "new" if is_replayed else "same"}
     return body
+
+
+def copy_advice(body: dict[str, Any], error: ApiError) -> None:
+    """Give an error the advice that `with_advice` has added to its body."""
+    error.message, error.retry_key = body["err_msg"], body.get("retry_key")
 
 
 def add_sentence(message: str, sentence: str) -> str:

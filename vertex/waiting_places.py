@@ -6,8 +6,9 @@ from contextlib import contextmanager
 from threading import Lock
 
 from vertex.errors import ApiError
+from vertex.retry_advice import ASYNC_ADVICE
 
-_ADVICE = "retry later, or use Prefer: respond-async"
+_ADVICE = f"retry later{ASYNC_ADVICE}"
 
 
 class WaitingPlaces:

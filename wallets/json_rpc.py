@@ -9,13 +9,21 @@ from django.conf import settings
 from audit.peer_names import name_peers_in
 from vertex.error_types import ERROR_STATUS
 from vertex.errors import ApiError, as_api_error
-from vertex.retry_advice import ONLY_THIS_PAYMENT, SAME_ARRAY, SAME_KEY, add_sentence, lacks_advice
+from vertex.retry_advice import (
+    ASYNC_ADVICE,
+    ONLY_THIS_PAYMENT,
+    SAME_ARRAY,
+    SAME_KEY,
+    add_sentence,
+    lacks_advice,
+    may_need_new_payment,
+    with_advice,
+)
 from wallets.steps import Steps, run_together
 
 PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003
 # Foundry repeats a call whose error has one of these phrases, whatever its code is.
 _REPEATED_AFTER = re.compile("rate limit|rate exceeded|too many requests|request limit|header not found", re.IGNORECASE)
-ASYNC_ADVICE = ", or use Prefer: respond-async"  # advice that wallets can't follow
 Json = dict[str, Any]
 Handler = Callable[[str, list[Any]], Steps[Any]]
 
@@ -71,12 +79,11 @@ def _advised(reply: Json, *, in_array: bool) -> Json:
         return reply
     data = reply["error"]["data"]
     if lacks_advice(data):
-        advice = SAME_ARRAY if in_array else SAME_KEY
-    elif in_array and "new Idempotency-Key" in str(data.get("err_msg")):
-        advice = ONLY_THIS_PAYMENT
+        data = with_advice(data, SAME_ARRAY if in_array else SAME_KEY)
+    elif in_array and "err_msg" in data and may_need_new_payment(data):
+        data = data | {"err_msg": add_sentence(str(data["err_msg"]), ONLY_THIS_PAYMENT)}
     else:
         return reply
-    data = data | {"err_msg": add_sentence(str(data["err_msg"]), advice)}
     return reply | {"error": reply["error"] | {"message": f"{data['err_type']}: {data['err_msg']}", "data": data}}
 
 

@@ -23,6 +23,7 @@ from audit.peer_names import name_peers_in
 from keys.calls import operations, sealed_secrets
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation, ProtocolSession
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 SEALED = "sealed"  # name of the field for an encrypted secret in a result
@@ -54,7 +55,7 @@ def unfinished_error(operation_id: UUID) -> ApiError:
     present, awaits = running.values_list("round", "params__awaits").first() or (None, None)
     parties = awaits["parties"] if awaits and awaits["round"] == present else ""
     text = f"not finished in time{parties}; the request may still be in progress: see /operations/{operation_id}"
-    return ApiError("executor_result", text)
+    return ApiError("executor_result", text, code=ErrorCode.IN_PROGRESS)
 
 
 def answer_of(

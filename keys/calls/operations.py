@@ -22,6 +22,7 @@ from keys.calls import queries, wakes
 from keys.calls.call import Call
 from keys.models import Operation
 from keys.webhooks.events import operation_finished
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.outages import is_backend_down
 from vertex.postgres.rows import attach, new
@@ -69,7 +70,9 @@ def store_or_find(operation: Operation) -> Operation | None:
         found = Operation.objects.filter(caller=operation.caller, idempotency_key=operation.idempotency_key).first()
     if bytes(found.request_digest or b"") != operation.request_digest:
         raise ApiError(
-            "bad_request_params", "this Idempotency-Key was already used for a different request; choose a new one"
+            "bad_request_params",
+            "this Idempotency-Key was already used for a different request; choose a new one",
+            code=ErrorCode.IDEMPOTENCY_KEY_REUSED,
         )
     return found
 
@@ -214,7 +217,9 @@ def end_overdue(operation_id: UUID | None = None) -> int:
         overdue = overdue.filter(id=operation_id).exclude(task="")
     undone = ApiError("not_ready", "no worker of this vertex finished the request in time: retry it")
     # A call with arguments and no task, such as `agree`, has stored an order that outlasts it.
-    ordered = ApiError("executor_result", "the request did not finish in time, but is still in progress")
+    ordered = ApiError(
+        "executor_result", "the request did not finish in time, but is still in progress", code=ErrorCode.IN_PROGRESS
+    )
     finished = 0
     for operation in overdue.only("task", "arguments"):
         if finish(operation_id=operation.id, error=ordered if operation.arguments and not operation.task else undone):

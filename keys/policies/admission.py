@@ -69,6 +69,10 @@ def check_default_policy(user: ApiUser, policy: Policy | None) -> None:
         _check_beside(content, share.policy_id, share)
 
 
+class NeverSigns(ApiError):
+    """The error for rules that no request could pass together."""
+
+
 def check_new_key(user: ApiUser, scheme: str) -> None:
     """Raise ApiError if the user's default policy lets keys sign, but no key of this scheme."""
     if user.default_policy_id is None:
@@ -97,7 +101,7 @@ def _check_size(policies: Sequence[Content], holder: str) -> None:
 def _check_signs(before: Sequence[Content], after: Sequence[Content], scheme: str | None, holder: str) -> None:
     if (reason := conflict(_rules(after), scheme)) and not conflict(_rules(before), scheme):
         text = f"{holder} could never sign: {reason}. A request must pass every rule, so change or remove one of them"
-        raise ApiError("bad_request_params", text)
+        raise NeverSigns("bad_request_params", text)
 
 
 def _one_of_each_kind(shares: QuerySet[KeyShare]) -> QuerySet[KeyShare]:

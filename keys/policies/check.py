@@ -23,10 +23,11 @@ from keys.policies.approvals import NotApproved, Rejected
 from keys.policies.builtin import KINDS
 from keys.policies.claims import Approval
 from keys.policies.counts import LimitExceeded, Planned, Usage
-from keys.policies.external import NoServerApproval, ask_server
+from keys.policies.external import NoServerApproval, ServerBusy, ask_server
 from keys.policies.request import Action, GuardedCall
 from keys.policies.rule_kind import SharedReason
-from keys.policies.signed_by import SignedBy, with_signers
+from keys.policies.signed_by import SignedBy, mark_unsigned, with_signers
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 _BESIDE_CALL = ("asker", "request_signatures", "signed_by")  # in a stored permit, where older workers ignore them
@@ -79,12 +80,20 @@ class Denied(ApiError):
     """
 
     def __init__(
-        self, call: GuardedCall, rule: Rule | None, reason: str, decision: UUID | None = None, *, waits: bool = False
+        self,
+        call: GuardedCall,
+        rule: Rule | None,
+        reason: str,
+        decision: UUID | None = None,
+        *,
+        waits: bool = False,
+        code: ErrorCode | None = None,
     ) -> None:
         text = f"rule {rule.name}: {reason}" if rule is not None else reason
-        super().__init__("policy_validation_failed", text, decision_id=decision)
+        super().__init__("policy_validation_failed", text, code=code, decision_id=decision)
         self._call, self._rule, self.reason, self.waits = call, rule, str(reason), waits
         self.shared_cause = reason.cause if isinstance(reason, SharedReason) else ""
+        mark_unsigned(self, [self.shared_cause])
 
     def record(self) -> None:
         """Record this refusal as an audit event.
@@ -183,6 +192,7 @@ def check_again(permit: Permit) -> list[Binding]:
                 permit.call,
                 None,
                 "two operators must now approve this reshare: retry the request to ask for their approval",
+                code=ErrorCode.APPROVAL_REQUIRED,
             )
     return bindings
 
@@ -198,7 +208,8 @@ def ask_rule_servers(permit: Permit, *, by_worker: bool = False) -> Permit:
             try:
                 approved_until[str(rule.pk)] = ask_server(rule, permit.call, by_worker=by_worker)
             except NoServerApproval as refusal:
-                raise Denied(permit.call, rule, str(refusal)) from refusal
+                code = ErrorCode.APPROVAL_REQUIRED if isinstance(refusal, ServerBusy) else None
+                raise Denied(permit.call, rule, str(refusal), code=code) from refusal
     return replace(permit, approved_until=approved_until)
 
 
@@ -348,7 +359,12 @@ def _check_server_approvals(permit: Permit, bindings: Iterable[Binding]) -> None
     """Raise Denied if a rule server's approval has expired, or is missing because the rule was added meanwhile."""
     for _, rule, now in _each_rule_once(bindings, external=True):
         if permit.approved_until.get(str(rule.pk), 0) < now.timestamp():
-            raise Denied(permit.call, rule, "the rule server's approval is missing or has expired: retry the request")
+            raise Denied(
+                permit.call,
+                rule,
+                "the rule server's approval is missing or has expired: retry the request",
+                code=ErrorCode.APPROVAL_REQUIRED,
+            )
 
 
 def _usages(call: GuardedCall, bindings: Iterable[Binding]) -> list[Usage]:
@@ -385,7 +401,8 @@ def _operators_deny(call: GuardedCall, rule: Rule | None) -> Iterator[None]:
     try:
         yield
     except NotApproved as missing:
-        raise Denied(call, rule, str(missing), missing.decision, waits=missing.waits) from missing
+        code = None if isinstance(missing, Rejected) else ErrorCode.APPROVAL_REQUIRED
+        raise Denied(call, rule, str(missing), missing.decision, waits=missing.waits, code=code) from missing
 
 
 def _reason_now(call: GuardedCall, binding: Binding) -> str | None:

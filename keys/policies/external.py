@@ -48,6 +48,10 @@ class NoServerApproval(Exception):
     """The error for a call that a rule's server has not approved, with a reason for the caller."""
 
 
+class ServerBusy(NoServerApproval):
+    """The error for a call whose rule server was not asked, because too many other calls are waiting for it."""
+
+
 @dataclass(frozen=True)
 class _Answer:
     """A server's answer. `ahead`: the seconds by which its clock is ahead of this vertex's, or 0 if that is unknown."""
@@ -117,7 +121,7 @@ def _ask(question: RuleRequest, claims: dict[str, Any], *, by_worker: bool) -> _
             with _places.take(url):
                 return _post(url, question.token)
         except ApiError as busy:
-            raise NoServerApproval("too many calls are waiting for the rule server; retry the request later") from busy
+            raise ServerBusy("too many calls are waiting for the rule server; retry the request later") from busy
     finally:
         # Delete the question, so that the data of the call is not kept.
         RuleRequest.objects.filter(id=question.id).delete()

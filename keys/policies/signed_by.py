@@ -32,6 +32,8 @@ from keys.policies.rule_kind import BuiltIn, RuleParameters, SharedReason
 from keys.selectors import public_key_hex
 from keys.validation.fields import NameField, StrictCharField, StrictIntegerField, StrictListField
 from keys.validation.unknown_fields import RequestSerializer
+from vertex.error_codes import ErrorCode
+from vertex.errors import ApiError
 from vertex_input.signed_requests import MAX_LIFE, MAX_SIGNATURES, bound_claims
 
 MAX_KEYS = 20
@@ -139,6 +141,14 @@ class SignedBy(BuiltIn):
 def sentence_of(cause: str, scheme: str) -> str:
     """Return the sentence for a cause. It is empty for an unknown one, which a peer may send."""
     return CAUSES.get(cause, "").format(scheme=scheme)
+
+
+def mark_unsigned(error: ApiError, causes: Collection[str]) -> None:
+    """Set an error's code if any cause that its message explains is one of this rule's."""
+    if any(cause in CAUSES for cause in causes):
+        error.code = ErrorCode.REQUEST_SIGNATURES_REQUIRED
+    if "expired" in causes:
+        error.retry_key = "new"
 
 
 def with_signers(call: GuardedCall, rules: Sequence[Rule], now: datetime) -> GuardedCall:

@@ -23,6 +23,7 @@ from keystore import KeystoreError
 from mpc.hello import HELLO_ROUND
 from mpc.identity import encode_keygen_id, verify
 from relay.client import FAILURE_SLOT, Message, RelayRefused, RelayUnavailable
+from vertex.error_codes import ErrorCode
 
 log = structlog.get_logger()
 _TAG = "failure"
@@ -52,7 +53,9 @@ class FailureNotice:
         }.get(self.cause, "")
         text = f"party {encode_keygen_id(self.party)} failed ({self.cause}){proof}{why}; {remedy}"
         missing = Attendance(missing=frozenset([self.party])) if self.cause == TOO_LATE else None
-        return PartyFailed(text, "another_party_failed", missing)
+        error = PartyFailed(text, "another_party_failed", missing)
+        error.code = ErrorCode.TIMED_OUT if why else None
+        return error
 
 
 class PartyFailed(WaitEnded):

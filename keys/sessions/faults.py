@@ -5,6 +5,7 @@ from dataclasses import dataclass
 
 from mpc.errors import ParameterMismatch
 from mpc.identity import encode_keygen_id
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 # The causes that the other parties learn if this party has given up waiting for them, or was late itself.
@@ -61,6 +62,14 @@ class CallMismatch(ApiError):
         self.cause = cause
 
 
+class NothingChanged(ApiError):
+    """The error for a session that this vertex could not run. `why` is its message without the reassurance."""
+
+    def __init__(self, err_type: str, why: str) -> None:
+        super().__init__(err_type, f"{why}; nothing was changed")
+        self.why = why
+
+
 class HellosDiffer(ParameterMismatch):
     """A mismatch between signed hello messages. `groups` says which parties agree with each other."""
 
@@ -76,7 +85,9 @@ class WaitEnded(ApiError):
     """
 
     def __init__(self, message: str, cause: str, attendance: Attendance | None = None) -> None:
-        super().__init__("executor_result", message)
+        super().__init__(
+            "executor_result", message, code=ErrorCode.TIMED_OUT if cause in (TIMED_OUT, TOO_LATE) else None
+        )
         self.cause, self.attendance = cause, attendance
 
 

@@ -3,7 +3,7 @@
 import re
 
 from keys.sessions.failure_notices import PartyFailed
-from keys.sessions.faults import HellosDiffer, OldFormRefused, PartyFault, ProvenFault
+from keys.sessions.faults import HellosDiffer, NothingChanged, OldFormRefused, PartyFault, ProvenFault
 from keys.sessions.message_log import RolledBack
 from keys.sessions.runner import RefusedInRoom, TimedOut
 from keys.shares.storage import ShareUnusable
@@ -67,13 +67,11 @@ def api_error(error: Exception) -> ApiError:
     if isinstance(error, EXPECTED):
         return ApiError("executor_result", str(error))
     if isinstance(error, KeystoreUnavailable):
-        return ApiError("not_ready", "the keystore is not responding; nothing was changed")
+        return NothingChanged("not_ready", "the keystore is not responding")
     if isinstance(error, TRANSIENT_ERRORS) or is_backend_down(error):
         cause = cause_of_outage(error) or "this vertex could not use its disk"
         return ApiError("executor_result", f"{cause}; retry the request with a new room")
-    return ApiError(
-        "internal_problem", "an internal error ended the session: see the worker's log; nothing was changed"
-    )
+    return NothingChanged("internal_problem", "an internal error ended the session: see the worker's log")
 
 
 def cause_of(error: Exception) -> str:

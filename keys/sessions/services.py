@@ -378,7 +378,7 @@ def session_fail(
             **({"state": State.SETTLING} if goes_on else ended),
             sealed_seed=None,
             data_key=None,
-            error={"err_type": error.err_type, "err_msg": error.message},
+            error={name: value for name, value in error.body.items() if name in ("err_type", "err_code", "err_msg")},
         )
         session.messages.all().delete()
         handler_of(locked).fail_calls(locked, error)

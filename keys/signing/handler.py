@@ -17,6 +17,7 @@ from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, use_permits
 from keys.policies.waiting import end_if_refused
 from keys.safeguards.stopping import atomic_unless_stopped
+from keys.sessions.faults import NothingChanged
 from keys.sessions.handler import OneShotHandler, handler_of
 from keys.sessions.lease import Lease
 from keys.sessions.params import SigningItem, sign_params
@@ -111,7 +112,7 @@ class SignHandler(OneShotHandler):
         It is `may_be_signed` once this party's signature share may have been sent, because another party may then be
         able to finish the signature.
         """
-        why = error.message.removesuffix("; nothing was changed")
+        why = error.why if isinstance(error, NothingChanged) else error.message
         return may_be_signed_error(session, why) if session.round == RELEASED else error
 
     def finish(self, session: ProtocolSession, lease: Lease, result: Any) -> None:

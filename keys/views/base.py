@@ -36,7 +36,7 @@ from vertex.door import prefers_async
 from vertex.errors import RETRY_AFTER, ApiError
 from vertex.openapi import IDEMPOTENCY_KEY
 from vertex.requests import request_id
-from vertex.retry_advice import NEW_KEY, SAME_KEY, with_advice
+from vertex.retry_advice import NEW_KEY, SAME_KEY, copy_advice, with_advice
 
 M = TypeVar("M", bound=Model | dict[str, Any])
 
@@ -155,7 +155,7 @@ def perform_call(
     try:
         answer = performing.perform(call, start=start, cancel=cancel, unfinished=unfinished, answer_key=answer_key)
     except ApiError as error:  # it can be stored too, such as a room's refusal
-        error.message = _advise_new_key(call, error.body, error.status)["err_msg"]
+        copy_advice(_advise_new_key(call, error.body, error.status), error)
         raise
     if isinstance(answer, Answer):
         answer = replace(answer, body=_advise_new_key(call, answer.body, answer.status))

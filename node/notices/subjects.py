@@ -9,7 +9,7 @@ from keys.messages.formats import without_links
 from keys.names import verified_names
 from node.notices.notice import quoted
 from peers.models import Plan
-from peers.plans.causes import UNCERTAIN, PlanRefusal, worded
+from peers.plans.causes import PlanRefusal, worded
 from peers.plans.content import parse
 from peers.plans.members import Members
 from peers.plans.progress import is_uncertain, refusal_of, report_of
@@ -83,8 +83,8 @@ def refusal_of_move(move_id: str) -> PlanRefusal | None:
     state = read(Plan.objects.get(id=UUID(move_id)))
     if (refusal := report_of(state) or refusal_of(state)) is None:
         return None
-    text = without_links(worded(refusal.cause, state.members, ()).text)
-    return PlanRefusal(refusal.cause, text.removesuffix(": ask again") + UNCERTAIN if is_uncertain(state) else text)
+    plain = PlanRefusal(refusal.cause, without_links(worded(refusal.cause, state.members, ()).text))
+    return plain.as_uncertain() if is_uncertain(state) else plain
 
 
 def move_in_words(subject: str) -> str | None:

@@ -10,6 +10,7 @@ from peers.letters.plan_kinds import Cause
 from peers.models import Custodian
 from peers.plans.content import KitCustodian
 from peers.plans.members import Members
+from vertex.error_codes import ErrorCode
 
 _POLICY, _CONFLICT, _BAD, _FAILED = (
     "policy_validation_failed",
@@ -18,7 +19,8 @@ _POLICY, _CONFLICT, _BAD, _FAILED = (
     "executor_result",
 )
 IF_GONE = "If a vertex or its share is lost, reshare without that vertex, and name it in `absent`"
-UNCERTAIN = ". Others may have finished the move without this vertex"  # the client recognises these words
+# Released clients match on these words, and release 0.4.0 stored them without `PlanRefusal.uncertain`.
+UNCERTAIN = ". Others may have finished the move without this vertex"
 # The error type and the sentence for each code.
 _CODES = {
     "rejected": (_POLICY, "the operators of {vertex} rejected the request"),
@@ -80,6 +82,13 @@ _CODES = {
     ),
     "ended": (_FAILED, "{vertex} ended the request"),
 }
+_ERROR_CODES = {
+    "cancelled": ErrorCode.CANCELLED,
+    "finished": ErrorCode.DONE_ELSEWHERE,
+    "late": ErrorCode.TIMED_OUT,
+    "old_joiner": ErrorCode.SIGNED_REQUESTS_UNSUPPORTED,
+    "went_on": ErrorCode.DONE_ELSEWHERE,
+}
 
 
 class PlanRefusal(Struct, frozen=True, omit_defaults=True):
@@ -88,6 +97,7 @@ class PlanRefusal(Struct, frozen=True, omit_defaults=True):
     cause: Cause
     text: str
     is_final: bool = False  # the other vertices can't have continued without this one
+    uncertain: bool = False  # read `is_uncertain` instead
 
     @property
     def err_type(self) -> str:
@@ -95,14 +105,28 @@ class PlanRefusal(Struct, frozen=True, omit_defaults=True):
         return _CODES.get(self.cause.code, _CODES["ended"])[0]
 
     @property
+    def err_code(self) -> ErrorCode | None:
+        """The code of the error for a call that fails for this cause."""
+        return _ERROR_CODES.get(self.cause.code)
+
+    @property
     def is_done_elsewhere(self) -> bool:
         """True if another vertex reports a result that this vertex lacks."""
-        return self.cause.code in ("went_on", "finished")
+        return self.err_code == ErrorCode.DONE_ELSEWHERE
 
     @property
     def is_uncertain(self) -> bool:
-        """True if the key may have moved nevertheless. The end of its plan adds these words."""
-        return self.text.endswith(UNCERTAIN)
+        """True if the key may have moved nevertheless. The end of its plan decides this."""
+        return self.uncertain or self.text.endswith(UNCERTAIN)
+
+    @property
+    def reason(self) -> str:
+        """The sentence without the warning that `as_uncertain` adds."""
+        return self.text.removesuffix(UNCERTAIN)
+
+    def as_uncertain(self) -> "PlanRefusal":
+        """Return this refusal with a warning that the key may have moved, in place of the advice to ask again."""
+        return PlanRefusal(self.cause, self.text.removesuffix(": ask again") + UNCERTAIN, uncertain=True)
 
 
 class LetterRefused(Exception):

@@ -17,11 +17,12 @@ from peers.kits.files import stored_kits, unfinished_kits
 from peers.letters.plan_kinds import Cause, End
 from peers.models import Plan
 from peers.plans import own_part, progress
-from peers.plans.causes import IF_GONE, UNCERTAIN, PlanRefusal
+from peers.plans.causes import IF_GONE, UNCERTAIN
 from peers.plans.content import works_without
 from peers.plans.state import REASON_LENGTH, KeyState, PlanState, read
 from reshare.erasure_progress import erasures_of
 from reshare.models import Move
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 log = structlog.get_logger()
@@ -66,9 +67,9 @@ def _mark_uncertain(state: PlanState) -> None:
     """Extend the reason of each key that may have moved. It is stored, because later reshares replace the share too."""
     for key in state.in_stage("left_out"):
         if (refusal := key.refusal) is not None and not refusal.is_done_elsewhere and _may_have_moved(state, key):
-            reason = refusal.text.removesuffix(": ask again")
-            state.update(key, refusal=msgspec.to_builtins(PlanRefusal(refusal.cause, reason + UNCERTAIN)))
-            key.moved.update(refused=reason[: REASON_LENGTH - len(UNCERTAIN)] + UNCERTAIN)
+            uncertain = refusal.as_uncertain()
+            state.update(key, refusal=msgspec.to_builtins(uncertain))
+            key.moved.update(refused=uncertain.reason[: REASON_LENGTH - len(UNCERTAIN)] + UNCERTAIN)
 
 
 def _may_have_moved(state: PlanState, key: KeyState) -> bool:
@@ -123,11 +124,12 @@ def _about_unfinished(states: Sequence[PlanState]) -> str:
 def _error(state: PlanState, note: str) -> ApiError:
     report = progress.report_of(state)
     refusal = report or progress.refusal_of(state) or state.own_refusal("ended")
-    text, cause = refusal.text.removesuffix(UNCERTAIN), refusal.cause
+    text, cause, code = refusal.reason, refusal.cause, refusal.err_code
     if cause.code == "late":
         text += f" ({progress.missing_of(state)})"
     if report is None and progress.is_uncertain(state):
         text = f"this vertex can't confirm that any key has moved: {text}{UNCERTAIN}"
+        code = ErrorCode.MAY_BE_DONE_ELSEWHERE
     elif report is None:
         text = f"{_WHAT[state.plan.kind]}: {text}"
     if cause.vertex in state.content.leaving and cause.vertex != state.own and cause.code != "finished":
@@ -136,7 +138,7 @@ def _error(state: PlanState, note: str) -> ApiError:
         text += f". {IF_GONE}"
     peers = [outcome for outcome in progress.outcomes_of(state) if outcome["name"] != settings.VERTEX_NAME]
     waited = cause.code == "late" and any(outcome["outcome"] == "approval" for outcome in progress.outcomes_of(state))
-    return ApiError("policy_validation_failed" if waited else refusal.err_type, text + note, peers=peers)
+    return ApiError("policy_validation_failed" if waited else refusal.err_type, text + note, code=code, peers=peers)
 
 
 def _made(state: PlanState) -> dict[str, Any]:

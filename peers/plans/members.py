@@ -12,6 +12,7 @@ from django.conf import settings
 from keys import vertex_identity
 from peers.letters.envelope import fingerprint_of
 from peers.models import Peer
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 STRANGER = "a vertex that is no peer"
@@ -80,5 +81,5 @@ class Members:
             text = (
                 f'{field}: there is no peer "{name}". This vertex is {self.name(self.own)}, and its peers are: {known}'
             )
-            raise ApiError("bad_request_params", text)
+            raise ApiError("bad_request_params", text, code=ErrorCode.INVALID_VERTEX)
         return vertex

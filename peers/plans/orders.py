@@ -20,6 +20,7 @@ from peers.plans.quorums import check_may_be_absent
 from peers.plans.state import Heard, changing
 from peers.plans.waking import wake
 from reshare.models import Move
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 _BATCH, _MOVES = 200, 10
@@ -48,6 +49,7 @@ def plan_continue(*, plan_id: UUID, absent: Collection[str] = (), actor: str) ->
             raise ApiError(
                 "bad_request_params",
                 "absent: this vertex is also leaving. Continue from a vertex that stays in the quorum",
+                code=ErrorCode.INVALID_VERTEX,
             )
         for vertex in away:
             check_may_be_absent(members, vertex, content.old, content.new)

@@ -22,6 +22,7 @@ from peers.plans.state import Heard, PlanState, read
 from reshare.models import Move
 from reshare.orders import kept_backups
 from reshare.orders.kept_backups import Waiting
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 _MISSING = {
@@ -219,7 +220,7 @@ def unfinished_error(operation_id: UUID) -> ApiError:
     """Return the error for a synchronous call whose plan goes on."""
     state, shown = read(Plan.objects.get(operation=operation_id)), progress_of(operation_id)
     waits = "decision_id" in shown or any(peer["outcome"] == "approval" or "until" in peer for peer in shown["peers"])
-    if state.plan.kind == "refresh":  # it expires with this call, and the key then replays that failure
+    if is_refresh := state.plan.kind == "refresh":  # it expires with this call, and the key then replays that failure
         advice = "Retry once that is resolved, with a new Idempotency-Key if you use one, or use Prefer: respond-async"
     else:
         advice = (
@@ -228,6 +229,8 @@ def unfinished_error(operation_id: UUID) -> ApiError:
     return ApiError(
         "policy_validation_failed" if waits else "executor_result",
         f"not finished in time: {missing_of(state)}. {advice}",
+        code=ErrorCode.TIMED_OUT if is_refresh else ErrorCode.IN_PROGRESS,
+        retry_key="new" if is_refresh else None,
         decision_id=UUID(shown["decision_id"]) if "decision_id" in shown else None,
         peers=shown["peers"],
     )

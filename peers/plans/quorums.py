@@ -14,6 +14,7 @@ from peers.plans.causes import IF_GONE
 from peers.plans.content import old_needed
 from peers.plans.facts import keygen_id
 from peers.plans.members import Members
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 _BAD = "bad_request_params"
@@ -39,7 +40,11 @@ class Quorums:
 def active(members: Members, name: str, field: str) -> str:
     """Return the vertex that a field names. Raise `bad_request_params` if it is unknown or suspended."""
     if not members.is_active(vertex := members.named(name, field)):
-        raise ApiError(_BAD, f"{field}: the peer {members.name(vertex)} is suspended. Two operators can resume it")
+        raise ApiError(
+            _BAD,
+            f"{field}: the peer {members.name(vertex)} is suspended. Two operators can resume it",
+            code=ErrorCode.INVALID_VERTEX,
+        )
     return vertex
 
 
@@ -48,7 +53,9 @@ def new_quorum(members: Members, names: Sequence[str], threshold: int, field: st
     vertices = [active(members, name, "parties") for name in names]
     if twice := [vertex for vertex in vertices if vertices.count(vertex) > 1]:
         raise ApiError(
-            _BAD, f"parties: {members.name(twice[0])} is listed twice, but each vertex can hold only one share"
+            _BAD,
+            f"parties: {members.name(twice[0])} is listed twice, but each vertex can hold only one share",
+            code=ErrorCode.INVALID_VERTEX,
         )
     if not 2 <= len(vertices) <= settings.VERTEX_MAX_PARTIES:
         raise ApiError("bad_n_and_t_params", f"parties: list between 2 and {settings.VERTEX_MAX_PARTIES} vertices")
@@ -66,11 +73,14 @@ def proposed_callers(members: Members, names: Sequence[str] | None, changes: Seq
             _BAD,
             "callers: no vertex is joining, so all vertices keep their current callers. Change each vertex's policy "
             "instead",
+            code=ErrorCode.INVALID_VERTEX,
         )
     vertices = sorted({members.named(name, "callers") for name in names})
     if outside := [vertex for vertex in vertices if not any(vertex in change.new for change in changes)]:
         raise ApiError(
-            _BAD, f"callers: {members.name(outside[0])} will not hold a share, so it can't ask for signatures"
+            _BAD,
+            f"callers: {members.name(outside[0])} will not hold a share, so it can't ask for signatures",
+            code=ErrorCode.INVALID_VERTEX,
         )
     return vertices
 
@@ -99,9 +109,11 @@ class PartyHolders:
         """Return the change in which one vertex takes the place of another. Raise ApiError as `change` does."""
         (old, unnamed), name = self.of(share), self._members.name
         if leaving not in old and not unnamed:
-            raise ApiError(_BAD, f"from: {name(leaving)} holds no share of this key")
+            raise ApiError(_BAD, f"from: {name(leaving)} holds no share of this key", code=ErrorCode.INVALID_VERTEX)
         if joining in old and joining != leaving:
-            raise ApiError(_BAD, f"to: {name(joining)} already holds a share of this key")
+            raise ApiError(
+                _BAD, f"to: {name(joining)} already holds a share of this key", code=ErrorCode.INVALID_VERTEX
+            )
         new = tuple(sorted({*old} - {leaving} | {joining}))
         return self.change(share, new, share.threshold or 0, absent, keeps_all=True)
 
@@ -118,7 +130,11 @@ class PartyHolders:
         if strangers := [party for party in unnamed if keeps_all or party not in absent]:
             advice = "Accept the card of the vertex that holds it, then wait a few seconds. If its share is lost, "
             advice += "reshare this key, and name the party in `absent`" if keeps_all else "name the party in `absent`"
-            raise ApiError(_BAD, f"the party {strangers[0]} of this key belongs to no peer. {advice}")
+            raise ApiError(
+                _BAD,
+                f"the party {strangers[0]} of this key belongs to no peer. {advice}",
+                code=ErrorCode.INVALID_VERTEX,
+            )
         away = {self._absent(name, old, new) for name in absent if name not in unnamed}
         for vertex in set(old) - away:
             if not members.is_active(vertex):
@@ -157,8 +173,14 @@ def check_may_be_absent(members: Members, vertex: str, old: Collection[str], new
     """Raise `bad_request_params` unless a vertex is another one that leaves."""
     name = members.name(vertex)
     if vertex in new:
-        raise ApiError(_BAD, f"absent: {name} is in the new quorum, so it must take part. {_REJOIN}")
+        raise ApiError(
+            _BAD, f"absent: {name} is in the new quorum, so it must take part. {_REJOIN}", code=ErrorCode.INVALID_VERTEX
+        )
     if vertex == members.own:
-        raise ApiError(_BAD, f"absent: {name} is this vertex. Send the request to another holder of the key")
+        raise ApiError(
+            _BAD,
+            f"absent: {name} is this vertex. Send the request to another holder of the key",
+            code=ErrorCode.INVALID_VERTEX,
+        )
     if vertex not in old:
-        raise ApiError(_BAD, f"absent: {name} holds no share of this key")
+        raise ApiError(_BAD, f"absent: {name} holds no share of this key", code=ErrorCode.INVALID_VERTEX)

@@ -34,6 +34,7 @@ from peers.plans.state import PlanState
 from peers.plans.storing import conflicts_of, key_in_plan, open_moves_of, plan_store
 from peers.plans.terms import Terms, policy_hash
 from peers.plans.waking import wake
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 IN_USE = (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
@@ -71,6 +72,7 @@ def key_request(
         raise ApiError(
             "bad_request_params",
             f"parties: include this vertex ({settings.VERTEX_NAME}), or send the request to one of the listed vertices",
+            code=ErrorCode.INVALID_VERTEX,
         )
     with transaction.atomic(), audit.recorded_last():
         key = KeyInPlan(scheme, name)  # type: ignore[arg-type]
@@ -132,7 +134,11 @@ def replacement_request(
     holders = quorums.PartyHolders(members, shares)
     chosen = [share for share in shares if not every or holders.may_hold(old, share)]
     if not chosen:
-        raise ApiError("bad_request_params", f"from: {members.name(old)} holds no share of any of these keys")
+        raise ApiError(
+            "bad_request_params",
+            f"from: {members.name(old)} holds no share of any of these keys",
+            code=ErrorCode.INVALID_VERTEX,
+        )
     with transaction.atomic(), audit.recorded_last():
         errors, groups = obstacles(chosen), dict[Quorums, list[KeyInPlan]]()
         for share in (share for share in chosen if share.id not in errors):
@@ -177,7 +183,7 @@ def raise_first(errors: dict[UUID, ApiError], named: Sequence[KeyShare] = ()) ->
     """Raise the first error, if there is one. It begins with its key's name if that key is `named`."""
     for share_id, error in errors.items():
         title = next((f"{share.title}: " for share in named if share.id == share_id), "")
-        raise ApiError(error.err_type, title + error.message)
+        raise ApiError(error.err_type, title + error.message, code=error.code)
 
 
 def store_plans(

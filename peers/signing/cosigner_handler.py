@@ -89,7 +89,7 @@ class CosignerHandler(SignHandler):
 
 def _stored_error(body: dict[str, Any]) -> ApiError:
     """Return the error for a peer's call. It never frees the request's id, because another room may still sign it."""
-    error = ApiError(body["err_type"], body["err_msg"], digests=body.get("digests", ()))
+    error = ApiError(body["err_type"], body["err_msg"], code=body.get("err_code"), digests=body.get("digests", ()))
     error.retry_after = None
     return error
 

@@ -11,14 +11,16 @@ from urllib.parse import urlsplit
 from django.conf import settings
 
 from keys.models import KeyShare
-from keys.policies.signed_by import sentence_of
+from keys.policies.signed_by import mark_unsigned, sentence_of
 from keys.sessions import relays
 from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED
 from peers.letters.opening import MAX_SKEW
 from peers.signing.history import NO_LETTERBOX, Candidates, History, PeerStatus
 from peers.signing.holders import Holders
 from peers.signing.requests import Request
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
+from vertex.retry_advice import ASYNC_ADVICE
 
 _POLICY = "policy_validation_failed"
 _DID = {
@@ -62,10 +64,7 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     elif outage:
         text = f"no quorum signed in time because {outage}: retry the request. {needed}"
     elif repeatable:
-        text = (
-            "operators must approve this request: retry once they have approved it, or use Prefer: respond-async. "
-            f"{needed}"
-        )
+        text = f"operators must approve this request: retry once they have approved it{ASYNC_ADVICE}. {needed}"
     else:
         text = f"no quorum signed{' in time' if late else ''}. {needed}"
     text = f"{text}: {'; '.join(facts)}"
@@ -75,6 +74,10 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
         error = ApiError(_POLICY, text, retry_after=1 if repeatable else None)  # which frees the Idempotency-Key
     else:
         error = ApiError("executor_result", text)
+    if error.err_type != "not_ready":
+        error.code = ErrorCode.APPROVAL_REQUIRED if repeatable else ErrorCode.TIMED_OUT if late else None
+        refusals = [history.statuses[peer["name"]] for peer in peers if peer["outcome"] == "refused"]
+        mark_unsigned(error, [] if repeatable else [status.cause for status in refusals])
     error = request.own_error(error)
     error.peers, error.decision_id = list(peers), own_decision
     return error

@@ -24,6 +24,7 @@ from peers.signing.counting import initiator_ending
 from peers.signing.history import History, RequestStep
 from vertex import liveness
 from vertex.celery import TaskReference, enqueue_on_commit
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.locks import queued
 
@@ -86,7 +87,9 @@ class Request:
 
     def cancelled_error(self) -> ApiError:
         """Return the error of a cancelled request. It keeps the Idempotency-Key, so that a retry signs nothing."""
-        return self.own_error(ApiError("executor_result", f"cancelled by {self.history.cancelled_by}"))
+        return self.own_error(
+            ApiError("executor_result", f"cancelled by {self.history.cancelled_by}", code=ErrorCode.CANCELLED)
+        )
 
 
 class Changes:

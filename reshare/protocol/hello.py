@@ -14,6 +14,7 @@ from reshare.evidence import acceptor_record, preimages
 from reshare.models import Reshare
 from reshare.protocol import queries
 from reshare.rule.facts import tolerated_liars
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 # A joining party sends this in place of receipts. Older releases ignore it there, and would refuse a new field.
@@ -33,7 +34,9 @@ def check_joiners(share: KeyShare, hello: HelloComplete) -> None:
             "this key requires signed requests, but these joining parties run a release that can't verify them: "
             f"{parties}"
         )
-        raise ApiError("policy_validation_failed", f"{text}. Ask them to upgrade")
+        raise ApiError(
+            "policy_validation_failed", f"{text}. Ask them to upgrade", code=ErrorCode.SIGNED_REQUESTS_UNSUPPORTED
+        )
 
 
 def highest_k(row: Reshare) -> int:

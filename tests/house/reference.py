@@ -12,6 +12,7 @@ from relay import settings as relay
 from tests.house.test_links import CHECKOUT, PACKAGES
 from tests.monitoring import shipped
 from vertex import chain_settings, variables
+from vertex.error_codes import ErrorCode
 from vertex.error_types import ERROR_STATUS
 from vertex.rates import Rate
 from vertex_input import kinds
@@ -103,6 +104,8 @@ def errors():
     texts = {name: text for _, name, text in described("vertex/error_types.py")}
     rows = ((f"`{name}`", str(status), texts[name]) for name, status in ERROR_STATUS.items())
     yield table("Error types", ["`err_type`", "status", "meaning"], rows)
+    codes = ((f"`{ErrorCode[name]}`", text) for _, name, text in described("vertex/error_codes.py"))
+    yield table("Error codes", ["`err_code`", "meaning"], codes)
 
 
 def declared_metrics(source):

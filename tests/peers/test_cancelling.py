@@ -52,7 +52,11 @@ def new_decision(key: KeyShare) -> Decision:
 def test_cancelled_call_fails_and_keeps_its_idempotency_key(alice: Api, key: KeyShare) -> None:
     call = waiting_call(key)
     answer = cancel(alice, call, {"reason": "a typo"}).json()
-    assert answer["error"] == {"err_type": "executor_result", "err_msg": f"cancelled by the API user {alice.user.name}"}
+    assert answer["error"] == {
+        "err_type": "executor_result",
+        "err_code": "cancelled",
+        "err_msg": f"cancelled by the API user {alice.user.name}",
+    }
     assert answer == shown(alice, call) == cancel(alice, call).json()
     assert (Operation.objects.get().idempotency_key, SigningRequest.objects.count()) == (call.idempotency_key, 0)
     assert events() == [(call.caller, str(call.id), "a typo")]

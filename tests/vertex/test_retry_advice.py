@@ -25,7 +25,10 @@ OUTAGE = ApiError("not_ready", "the relay is down")
 # For each case: how signing fails, and the advice of a signing route.
 FAILURES = {
     "outage": (OUTAGE, SAME_KEY),
-    "missing approval": (ApiError("policy_validation_failed", "repeat it afterwards", retry_after=1), SAME_KEY),
+    "missing approval": (
+        ApiError("policy_validation_failed", "not yet", code="approval_required", retry_after=1),
+        SAME_KEY,
+    ),
     "lost worker": (LOST, NEW_KEY),
     "fault in a worker": (ApiError("internal_problem", "an internal error occurred"), NEW_KEY),
     "withheld signature": (may_be_signed(["00"], "beta did not finish"), NEW_KEY),
@@ -43,6 +46,7 @@ def test_signing_route_advises_a_new_key_only_if_the_same_one_replays_the_error(
     scene.local_failures = [failure]
     error = scene.api.call(SIGN, to_sign(scene), idempotency_key="k").json()
     assert error["err_msg"] == f"{failure.message}. {advice}"
+    assert error["retry_key"] == ("new" if advice == NEW_KEY else "same")
     assert scene.api.call(f"GET /operations/{Operation.objects.get().id}").json()["error"] == error
     retry = scene.api.call(SIGN, to_sign(scene), idempotency_key="k")
     if advice == NEW_KEY:
@@ -75,6 +79,7 @@ def test_payment_whose_nonce_is_taken_leaves_its_array_with_a_new_key(scene: Sce
     calls = [{"id": 1, "method": "eth_sendTransaction", "params": [payment]} for payment in payments]
     paid, refused = scene.api.call(URL, calls, idempotency_key="k").json()
     assert "new Idempotency-Key, send only this payment" in refused["error"]["message"]
+    assert (refused["error"]["data"]["err_code"], refused["error"]["data"].get("retry_key")) == ("nonce_too_low", None)
     corrected = scene.pay("new", value="0x1", nonce="0x2")
     assert [transaction.hash for transaction in scene.mined[1:]] == [paid["result"], corrected]
 

@@ -32,7 +32,10 @@ class Answer:
         """The status and `err_type` of an error answer. Reading this fails if the answer does not have the documented
         form of errors. Transit's routes add `errors`.
         """
-        assert set(self.body) - {"decision_id", "digests", "errors"} == {"err_msg", "err_type"}, self.body
+        assert set(self.body) - {"decision_id", "digests", "errors", "err_code", "retry_key"} == {
+            "err_msg",
+            "err_type",
+        }, self.body
         return self.status, self.body["err_type"]
 
 

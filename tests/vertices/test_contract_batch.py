@@ -56,7 +56,7 @@ def test_failed_request_does_not_affect_the_others(signers: Callable[[str], list
         lambda party: [sign_body(party, good), sign_body(party, bad) | {"key_id": NO_KEY}],
     )
     assert set(answers[0]) == {"Signature"}
-    assert set(answers[1]["Error"]) == {"err_msg", "err_type"}
+    assert set(answers[1]["Error"]) - {"err_code", "retry_key"} == {"err_msg", "err_type"}
     assert answers[1]["Error"]["err_type"] == "key_id_not_exists"
 
 

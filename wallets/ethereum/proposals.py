@@ -7,6 +7,7 @@ from django.conf import settings
 from transactions.chains import amount
 from transactions.ethereum import Unsigned
 from vertex.chain_settings import COIN
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from wallets.ethereum import admission, fees
 from wallets.ethereum.chain import ChainClient, before_signing, count_in, pause
@@ -68,7 +69,8 @@ def to_send(chain: ChainClient, request: TransactionRequest, rivals: Rivals) -> 
         fault = _nonce_fault(request, given, mined) or admission.block_fault(given, market)
         fault = fault or _fee_fault(given) or rivals.fault(given)
         if fault := fault or (yield from admission.gas_fault(chain, request)):
-            raise ApiError("executor_result", f"nothing was signed: {fault}")
+            code = ErrorCode.NONCE_TOO_LOW if given.nonce < mined else None
+            raise ApiError("executor_result", f"nothing was signed: {fault}", code=code)
         replacing, _ = fees.usual_bump([*rivals.held, *rivals.to_exceed(market)])
         least_price = max(market.next_base_fee + given.max_priority_fee_per_gas, replacing)
         data_fee = yield from admission.data_fee(chain, given)

@@ -14,11 +14,11 @@ from keys.views.base import ApiView, UserView, paged, valid
 from vertex.door import waiting_places
 from vertex.errors import ApiError, get_or_refuse
 from vertex.openapi import IDEMPOTENCY_KEY, refuses
+from vertex.retry_advice import ASYNC_ADVICE
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.node import NodeError
 from wallets.ethereum.payments import outcomes, replacing, states
 from wallets.ethereum.payments.versions import versions_of
-from wallets.json_rpc import ASYNC_ADVICE
 from wallets.models import Payment
 from wallets.signing import Asker
 from wallets.steps import run_alone

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from vertex_client._error_codes import derived_code
 from vertex_client.answers.common import PeerOutcome
 
 UNREACHABLE = "unreachable"
@@ -15,6 +16,8 @@ UNTRUSTED = "the vertex's certificate is not trusted"  # in the `err_msg` of suc
 class VertexError(Exception):
     """A failed call.
 
+    * `err_code`: the cause, for some errors (see docs/reference/errors.md), or None.
+    * `retry_key`: "same" or "new" if the vertex says which `idempotency_key` a retry needs, or None.
     * `status`: the HTTP status, or 0 if there was no answer.
     * `request_id`: the id by which the vertices' logs name the call. Tracebacks show it.
     * `decision_id`: the id of the decision that operators must take first.
@@ -36,10 +39,14 @@ class VertexError(Exception):
         decision_id: str | None = None,
         digests: Sequence[str] = (),
         peers: Sequence[PeerOutcome] = (),
+        err_code: str | None = None,
+        retry_key: str | None = None,
     ) -> None:
         super().__init__(f"{err_type}: {err_msg}")
         self.err_type = err_type
         self.err_msg = err_msg
+        self.err_code = err_code or derived_code(err_type, err_msg)
+        self.retry_key = retry_key
         self.status = status
         self.request_id = request_id
         if request_id:
@@ -59,8 +66,8 @@ def request_id_notes(errors: Iterable[VertexError]) -> list[str]:
 class Unreachable(VertexError):
     """A call without an answer: there was no connection, it broke, or the time ran out."""
 
-    def __init__(self, err_msg: str) -> None:
-        super().__init__(UNREACHABLE, err_msg)
+    def __init__(self, err_msg: str, *, err_code: str | None = None) -> None:
+        super().__init__(UNREACHABLE, err_msg, err_code=err_code)
 
 
 class BadAnswer(VertexError):

@@ -25,6 +25,7 @@ from typing import Any, TypeVar
 
 import httpx
 
+from vertex_client import _error_codes as codes
 from vertex_client import access as _access
 from vertex_client._effects import Effect, EffectState, current_effects
 from vertex_client.answers import PeerOutcome
@@ -108,7 +109,7 @@ def _attempts(access: Access, call: Call[T], request: httpx.Request, deadline: f
         backoff = min(LONGEST_PAUSE, backoff * 2)
     if isinstance(outcome, httpx.TransportError):
         if fault := _certificate_fault(outcome):
-            raise Unreachable(f"{where}: {_distrust(access, fault)}") from outcome
+            raise Unreachable(f"{where}: {_distrust(access, fault)}", err_code=codes.CERTIFICATE_UNTRUSTED) from outcome
         raise Unreachable(f"{where}: {_cause(outcome)}") from outcome
     return _answer(access, call, outcome)
 
@@ -242,6 +243,8 @@ def _refusal(access: Access, call: Call[Any], response: httpx.Response) -> Verte
         decision_id=body.get("decision_id"),
         digests=body.get("digests", ()),
         peers=_peers(body),
+        err_code=body.get("err_code"),
+        retry_key=body.get("retry_key"),
     )
 
 

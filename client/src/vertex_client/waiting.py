@@ -35,6 +35,8 @@ def has_ended(operation: Operation) -> bool:
             decision_id=error.decision_id,
             digests=error.digests,
             peers=error.peers,
+            err_code=error.err_code,
+            retry_key=error.retry_key,
         )
     return operation.finished_at is not None
 

@@ -13,6 +13,7 @@ from audit.names import uuids_in
 from console.toolkit.forms.fields import Number, ServiceForm, Several, Text, Tick, whole_number
 from console.toolkit.wording.labels import with_capital
 from keys.models import ApiUser, Policy
+from keys.policies.admission import NeverSigns
 from keys.validation.name_forms import has_name
 from peers.plans.members import Members
 from peers.plans.terms import MAX_KEYS_A_DAY, Terms
@@ -176,7 +177,7 @@ class TermsForm(RequestForm):
 
     def refuse(self, error: ApiError) -> None:
         """Show rules that would let the key never sign as the policy's error, or else as the owner's."""
-        if " could never sign: " in error.message:
+        if isinstance(error, NeverSigns):
             field = "policy_id" if self.cleaned_data["policy_id"] else "user_id"
             error = ApiError(error.err_type, f"{field}: {error.message}")
         super().refuse(error)

@@ -18,6 +18,7 @@ from django.db.models import F, QuerySet
 from django.db.models.functions import Now
 
 from keys.calls.operations import check_idempotency_key
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.link import LinkState
 from vertex.locks import queued
@@ -185,4 +186,8 @@ def _key_is_taken() -> ApiError:
         "retry that one unchanged with the same Idempotency-Key. Use a new Idempotency-Key only for a separate "
         "payment, or to correct one that was refused and never signed"
     )
-    return ApiError("bad_request_params", f"this Idempotency-Key was used for another payment; {advice}")
+    return ApiError(
+        "bad_request_params",
+        f"this Idempotency-Key was used for another payment; {advice}",
+        code=ErrorCode.IDEMPOTENCY_KEY_REUSED,
+    )

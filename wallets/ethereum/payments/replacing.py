@@ -11,6 +11,7 @@ from django.db.models.functions import Now
 from keys.safeguards.stopping import check_running
 from mpc.hashing import TH
 from transactions.ethereum import parse_address
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from wallets.ethereum.chain import ChainClient, before_signing
 from wallets.ethereum.node import NodeError
@@ -100,7 +101,9 @@ def _version_for_key(key: str, chosen: Payment, request: TransactionRequest, ord
             stored.save()
         elif stored.named_fees != request.named_fees:
             raise ApiError(
-                "bad_request_params", "this Idempotency-Key was already used with different fees; choose a new one"
+                "bad_request_params",
+                "this Idempotency-Key was already used with different fees; choose a new one",
+                code=ErrorCode.IDEMPOTENCY_KEY_REUSED,
             )
         return stored.version
 

@@ -6,10 +6,11 @@ from typing import Annotated
 
 import typer
 
+from vertex_client import _error_codes as codes
 from vertex_client import arguments
 from vertex_client.answers import Operation
 from vertex_client.calls import Call
-from vertex_client.cli.failures import FAILED, TIMEOUT, may_be_done_elsewhere, print_failure
+from vertex_client.cli.failures import FAILED, TIMEOUT, print_failure
 from vertex_client.cli.session import Reason, Session, one_vertex
 from vertex_client.cli.show import as_json
 from vertex_client.config import example_of
@@ -75,7 +76,8 @@ def _outcome(operation: Operation) -> tuple[str, int]:
     """Return the line and the exit code for an operation. The code is 0 only if the call has ended without effect."""
     if operation.error is not None:
         error = operation.error
-        may_have_effect = error.err_type == "may_be_signed" or may_be_done_elsewhere(error.err_msg)
+        is_elsewhere = error.err_code in (codes.DONE_ELSEWHERE, codes.MAY_BE_DONE_ELSEWHERE)
+        may_have_effect = error.err_type == "may_be_signed" or is_elsewhere
         return f"the request has ended: {error.err_msg}", FAILED if may_have_effect else 0
     if operation.finished_at is None and not operation.action.endswith("sign"):
         return (

@@ -11,6 +11,7 @@ from typing import Annotated
 
 import typer
 
+from vertex_client import _error_codes as codes
 from vertex_client.answers import Decision
 from vertex_client.arguments import printable
 from vertex_client.calls import without_none
@@ -43,7 +44,7 @@ Name = Annotated[str, typer.Argument(help="The custodian's name at this vertex")
 PublicKey = Annotated[str, typer.Argument(help="The custodian's public key, which `vertex kit show` prints")]
 STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you_have_to_be_admin")} | {
     "not_found": "check the name or id, and that the kit is finished. Kits require Vertex 0.3.0 or newer",
-    "a drill is not valid here: not a Drill": "Vertex 0.3.0 can't read dated drills: add them at a newer peer, "
+    codes.DATED_DRILLS_UNSUPPORTED: "Vertex 0.3.0 can't read dated drills: add them at a newer peer, "
     "or ask the custodians to run `vertex kit drill --undated`",
 }
 

@@ -9,6 +9,7 @@ from contextlib import contextmanager
 import typer
 from rich.console import Console
 
+from vertex_client import _error_codes as codes
 from vertex_client._effects import tracking
 from vertex_client.arguments import printable
 from vertex_client.calls import without_none
@@ -18,7 +19,6 @@ from vertex_client.errors import (
     BAD_ANSWER,
     DISAGREEMENT,
     UNREACHABLE,
-    UNTRUSTED,
     MoveRejected,
     QuorumError,
     VertexError,
@@ -87,23 +87,14 @@ PEER_STEPS = {
     "clock": "correct the clocks of both vertices",
     "suspended": "two operators can resume it: vertex-client peers resume NAME",
 }
-_ABOUT_SIGNATURES = re.compile("request is not signed|request signature|too few of the listed keys")
+_OLD_FORM = "old_multiplication_upgrade_all_signers"
 _SIGN_REQUEST = "sign the request with enough of the listed keys: add --request-key FILE for each"
-
-
-def is_done_elsewhere(message: str) -> bool:
-    """Return whether an operation's error says that other vertices have carried the request out."""
-    return "reports it as done" in message or "has gone on without this vertex" in message
-
-
-def may_be_done_elsewhere(message: str) -> bool:
-    """Return whether an operation's error says that other vertices have carried the request out, or may have."""
-    return is_done_elsewhere(message) or "Others may have finished the move" in message
 
 
 def failure_data(error: VertexError) -> dict[str, object]:
     """Return a failure as data for `--json`."""
     data: dict[str, object] = {"err_type": error.err_type, "err_msg": error.err_msg, "status": error.status}
+    data |= without_none(err_code=error.err_code, retry_key=error.retry_key)
     if error.request_id is not None:
         data["request_id"] = error.request_id
     if error.decision_id is not None:
@@ -168,16 +159,18 @@ def print_failure(
         console.print(json.dumps({"failures": {"": data}, **_recovery_data(recovery)}))
         return
     console.print(printable(_line(at, error)))
+    is_unsigned = error.err_code == codes.REQUEST_SIGNATURES_REQUIRED
     if recovery:
         steps = [*_safe_steps([error]), recovery]
     elif proxy_step := _proxy_step(error):
         steps = [proxy_step]
-    elif UNTRUSTED in error.err_msg:  # the message has the advice
+    elif error.err_code == codes.CERTIFICATE_UNTRUSTED:  # the message has the advice
         steps = []
-    elif _ABOUT_SIGNATURES.search(error.err_msg):
+    elif is_unsigned:
         steps = [_SIGN_REQUEST, *steps]
     for peer in error.peers:
-        is_explained = re.search(rf" {re.escape(peer.name)} refused \(\w+ ", error.err_msg)  # more than an error type
+        lacks_signatures = is_unsigned and peer.err_type == "policy_validation_failed"
+        is_explained = peer.outcome == "refused" and (lacks_signatures or peer.err_type == _OLD_FORM)
         step = None if is_explained else peer_steps.get(peer.outcome)
         console.print(printable(f"  {peer}: {step}" if step else f"  {peer}"))
     for step in (*steps, *also):
@@ -282,15 +275,15 @@ def print_failures(console: Console, failures: Mapping[str, VertexError], as_jso
 
 def _next_steps(failures: Mapping[str, VertexError]) -> Iterator[str]:
     """Yield the advice for the failures of a command that had no effect."""
-    unadvised = [error for error in failures.values() if UNTRUSTED not in error.err_msg]
+    unadvised = [error for error in failures.values() if error.err_code != codes.CERTIFICATE_UNTRUSTED]
     err_types = dict.fromkeys(error.err_type for error in unadvised if error.err_type in NEXT_STEPS)
-    # A vertex reports a party's silence as "not … in time". Any other error is the cause, and waiting doesn't mend it.
-    if len(err_types) > 1 or any(" in time" not in error.err_msg for error in unadvised):
+    # Any error other than a timeout is the cause, and waiting doesn't fix it.
+    if len(err_types) > 1 or any(error.err_code != codes.TIMED_OUT for error in unadvised):
         err_types.pop("executor_result", None)
-    messages = " ".join(error.err_msg for error in unadvised)
-    if _ABOUT_SIGNATURES.search(messages):
+    err_codes = {error.err_code for error in unadvised}
+    if codes.REQUEST_SIGNATURES_REQUIRED in err_codes:
         yield _SIGN_REQUEST
-    if _ABOUT_SIGNATURES.search(messages) or "requires signed requests" in messages:  # no approval would help
+    if err_codes & {codes.REQUEST_SIGNATURES_REQUIRED, codes.SIGNED_REQUESTS_UNSUPPORTED}:  # no approval would help
         err_types.pop("policy_validation_failed", None)
     advised = [error for error in unadvised if error.err_type in err_types]
     yield from dict.fromkeys(_proxy_step(error) or NEXT_STEPS[error.err_type] for error in advised)

@@ -7,6 +7,7 @@ from typing import Any, NoReturn
 
 import typer
 
+from vertex_client import _error_codes as codes
 from vertex_client import waiting
 from vertex_client.answers import Move, Operation, PeerOutcome, RequestProgress
 from vertex_client.arguments import printable
@@ -19,8 +20,6 @@ from vertex_client.cli.failures import (
     REJECTED,
     TIMEOUT,
     error_console,
-    is_done_elsewhere,
-    may_be_done_elsewhere,
     print_failure,
 )
 from vertex_client.cli.session import Session
@@ -199,11 +198,11 @@ class Follower:
 def _steps(error: VertexError) -> list[str]:
     """Return what to do after an operation has failed. The same Idempotency-Key would get the same failure."""
     look = "ask the other companies to check the current quorum with `vertex-client keys`"
-    if is_done_elsewhere(error.err_msg):
+    if error.err_code == codes.DONE_ELSEWHERE:
         return [look]
-    condition = "if you still want it" if "cancelled by" in error.err_msg else "once the cause is fixed"
+    condition = "if you still want it" if error.err_code == codes.CANCELLED else "once the cause is fixed"
     again = f"the request has ended: {condition}, send a new request, without reusing an --idempotency-key"
-    return [look, again] if may_be_done_elsewhere(error.err_msg) else [again]
+    return [look, again] if error.err_code == codes.MAY_BE_DONE_ELSEWHERE else [again]
 
 
 def _code(vertices: Iterable[PeerOutcome], moves: Sequence[Move]) -> int:

@@ -1,6 +1,5 @@
 """New keys, refreshes, reshares and moves through one vertex on the command line: their requests, and advice."""
 
-import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -8,6 +7,7 @@ from typing import Any
 
 import typer
 
+from vertex_client import _error_codes as codes
 from vertex_client import arguments
 from vertex_client.answers import Begun, Scheme
 from vertex_client.calls import Call, new_idempotency_key
@@ -33,7 +33,6 @@ ENROL_FIRST = (
     "this vertex is too old for --new-custodian: upgrade it, or enrol all custodians at each vertex first, "
     "beginning with `vertex-client custodians challenge`"
 )
-_ABOUT_VERTICES = re.compile(r"\b(parties|from|to|absent|callers):|\bno peer\b")
 
 
 @dataclass(frozen=True)
@@ -138,11 +137,13 @@ def _begin(request: Request, call: Call[Any]) -> Any:
 
 def _steps(vertex: Vertex, call: Call[Any], error: VertexError) -> list[str]:
     """Return what to do after the vertex has refused a request at once."""
-    if error.err_type == "not_found" or re.search(r"\b(room_uuid|keys)\W+This field is required", error.err_msg):
+    if error.err_type == "not_found" or error.err_code == codes.ROOM_REQUIRED:
         return [TOO_OLD]
-    if any(f'"{new["name"]}" is not enrolled' in error.err_msg for new in (call.body or {}).get("new_custodians", ())):
+    if codes.ignores_new_custodians(
+        error.err_msg, (new["name"] for new in (call.body or {}).get("new_custodians", ()))
+    ):
         return [ENROL_FIRST]
-    if error.err_type == "bad_request_params" and _ABOUT_VERTICES.search(error.err_msg):
+    if error.err_code == codes.INVALID_VERTEX:
         return _known_names(vertex)
     return [STEPS[error.err_type]] if error.err_type in STEPS else []
 

@@ -9,6 +9,7 @@ from typing import Any, TypeVar, cast
 
 import typer
 
+from vertex_client import _error_codes as codes
 from vertex_client import arguments
 from vertex_client.answers import SCHEMES, Scheme, Signature
 from vertex_client.calls import Call, new_idempotency_key
@@ -79,14 +80,14 @@ def chosen_vertex(quorum: Quorum, option: str, typed: str | None) -> ChosenVerte
 def vertex_at(session: Session, at: str | None, steps: Mapping[str, str]) -> Iterator[Vertex]:
     """Yield the client of the chosen vertex. If the `with` block fails, print the error with its step, and exit.
 
-    `steps` has the advice by an error's whole message, or by its type.
+    `steps` has the advice by an error's code, or by its type.
     """
     with session.quorum(only=at) as quorum:
         chosen = chosen_vertex(quorum, "--at", at)
         try:
             yield chosen.vertex
         except VertexError as error:
-            step = steps.get(error.err_msg) or steps.get(error.err_type)
+            step = steps.get(error.err_code or "") or steps.get(error.err_type)
             print_failure(error, [step] if step else [], session.json, at=chosen.at)
             raise typer.Exit(FAILED) from error
 
@@ -277,12 +278,12 @@ def _steps(error: VertexError, idempotency_key: str | None, *, waited: bool) -> 
 
     If the call has `waited`, its end has withdrawn its decisions, so no operator can approve them.
     """
-    which = "the same" if "same Idempotency-Key" in error.err_msg else "a new"
+    which = "the same" if error.retry_key == "same" else "a new"
     again = "rerun the command" + ("" if idempotency_key is None else f" with {which} --idempotency-key")
-    if error.err_msg.startswith("cancelled by"):
+    if error.err_code == codes.CANCELLED:
         return [f"nothing was signed: if you still want the signature, {again}"]
     needs_approval = error.decision_id or any(peer.outcome == "approval" for peer in error.peers)
-    if waited and needs_approval and "signed in time" in error.err_msg:
+    if waited and needs_approval and error.err_code == codes.TIMED_OUT:
         return ["nothing was signed: rerun the command with a longer --wait and a new --idempotency-key"]
     if needs_approval and not waited:
         own = [f"this vertex's operators must approve decision {error.decision_id}"] if error.decision_id else []
@@ -291,6 +292,6 @@ def _steps(error: VertexError, idempotency_key: str | None, *, waited: bool) -> 
         return [f"nothing was signed: once the cause is fixed, {again}"]
     if error.err_type == "not_found":
         return ["this vertex is too old for this request: upgrade it, or check its url"]
-    if re.search(r"room_uuid\W.*required", error.err_msg):
+    if error.err_code == codes.ROOM_REQUIRED:
         return ["this vertex is too old to sign with peers: upgrade it, or add the other signers to the configuration"]
     return [NEXT_STEPS[error.err_type]] if error.err_type in NEXT_STEPS else []

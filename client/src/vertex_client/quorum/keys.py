@@ -50,7 +50,10 @@ class Key:
     @property
     def failures(self) -> dict[str, VertexError]:
         """The errors of the vertices that did not list their shares, and may hold one."""
-        return {name: VertexError(each.err_type, each.err_msg) for name, each in self.unanswered.items()}
+        return {
+            name: VertexError(each.err_type, each.err_msg, err_code=each.err_code)
+            for name, each in self.unanswered.items()
+        }
 
     @property
     def names(self) -> tuple[str, ...]:

@@ -133,7 +133,10 @@ class Members:
         children = [await self._first_child(key) for key in imports] if len(imports) > 1 else []
         if None not in children and len(set(children)) == 1:  # with one chain code, each import signs the same
             imports = [max(imports, key=lambda key: (bool(key.usable), key.generation))]
-        unanswered = {name: Problem(error.err_type, error.err_msg) for name, error in listed.failures.items()}
+        unanswered = {
+            name: Problem(error.err_type, error.err_msg, err_code=error.err_code)
+            for name, error in listed.failures.items()
+        }
         return replace(only_import(imports, children), unanswered=unanswered)
 
     async def _first_child(self, key: Key) -> str | None:

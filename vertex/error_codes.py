@@ -1,0 +1,33 @@
+"""The codes that refine an error's type. `make reference` copies the comments into docs/reference/errors.md.
+
+Add a code when a program must tell errors of the same type apart, so that it doesn't have to match on their messages.
+"""
+
+from enum import StrEnum
+
+
+class ErrorCode(StrEnum):
+    """A value of `err_code`."""
+
+    #: The request needs an approval from operators or a rule server. Retry it later.
+    APPROVAL_REQUIRED = "approval_required"
+    #: The request was cancelled.
+    CANCELLED = "cancelled"
+    #: Another vertex has a result that this vertex lacks. Check the key's current quorum instead of retrying.
+    DONE_ELSEWHERE = "done_elsewhere"
+    #: The `Idempotency-Key` belongs to a different request.
+    IDEMPOTENCY_KEY_REUSED = "idempotency_key_reused"
+    #: The vertex stopped waiting, but the request may still succeed. Check its operation, and don't send another.
+    IN_PROGRESS = "in_progress"
+    #: The request names a vertex that is unknown, suspended, or can't have that role in the quorum.
+    INVALID_VERTEX = "invalid_vertex"
+    #: The other vertices may have finished the quorum change without this one. Check the key's current quorum.
+    MAY_BE_DONE_ELSEWHERE = "may_be_done_elsewhere"
+    #: A mined transaction has used the payment's nonce. Check whether it was this payment before you pay again.
+    NONCE_TOO_LOW = "nonce_too_low"
+    #: The request lacks enough valid request signatures. See docs/use/signed-requests.md.
+    REQUEST_SIGNATURES_REQUIRED = "request_signatures_required"
+    #: The key requires signed requests, but a joining vertex runs a release that can't verify them.
+    SIGNED_REQUESTS_UNSUPPORTED = "signed_requests_unsupported"
+    #: The request has ended because a party or an operator did not respond in time.
+    TIMED_OUT = "timed_out"
