@@ -140,7 +140,7 @@ FAILURES = {
         ],
     ),
     "the key is free again": (
-        error("policy_validation_failed", err_msg="To retry, use the same Idempotency-Key", decision_id="M"),
+        error("policy_validation_failed", retry_key="same", decision_id="M"),
         ["→ this vertex's operators must approve", "→ rerun the command with the same --idempotency-key"],
     ),
     "no quorum": (
