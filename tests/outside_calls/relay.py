@@ -21,6 +21,16 @@ OFF, HANGS, ROOMS_HANG, ROOMS_STAY_EMPTY, DROPS_LETTERS = OUTAGES
 # whose end they have computed from it. `_EXPIRE` does that.
 _AHEAD = 365 * 86_400
 _CLOCK = "local SIMULATED = {table.remove(ARGV, #ARGV - 1), table.remove(ARGV)}\n"
+# Redis counts relative lifetimes in real time, so these get ten more years. No simulated vertex renews its letterboxes.
+_CALL = f"""local function redis_call(...)
+              local command = {{...}}
+              for index, word in ipairs(command) do
+                local seconds = word == 'EXPIRE' and index + 2 or word == 'EX' and index + 1
+                if seconds then command[seconds] = command[seconds] + {10 * _AHEAD} end
+              end
+              return redis.call(unpack(command))
+            end
+"""
 _EXPIRE = f"""local passed = ARGV[1] - redis.call('TIME')[1]
               for _, key in ipairs(redis.call('KEYS', ARGV[2] .. '*')) do
                 local left = redis.call('PTTL', key) / 1000
@@ -55,7 +65,8 @@ class LocalRelay:
         patch.setattr("relay.signatures.asyncio", SimpleNamespace(get_running_loop=lambda: loop))
 
     def _adapted(self, script):
-        return _CLOCK + script.replace("redis.call('TIME')", "SIMULATED").replace("relay:", self._prefix)
+        script = script.replace("redis.call('TIME')", "SIMULATED").replace("redis.call(", "redis_call(")
+        return _CLOCK + _CALL + script.replace("relay:", self._prefix)
 
     def restart(self):
         self._application._service, self.outage = Service(self._settings), None

@@ -39,6 +39,17 @@ def test_payment_that_no_worker_takes_gives_its_nonce_back(installed, monkeypatc
         assert payment.request("invoice")["result"] == world.node.chain.mined[0].hash
 
 
+def test_nothing_at_the_relay_expires_by_the_real_clock(installed):
+    # A run on a busy machine would lose its letterboxes after ten minutes.
+    world, _ = installed
+    with world.running("ab"):
+        time.sleep(1)
+        command = world.vertices["a"].command
+        lives = {key: command("TTL", key) for key in command("KEYS", "relay:*")}
+    assert any(b":letterbox:" in key for key in lives)
+    assert [key for key, seconds in lives.items() if 0 <= seconds < 86_400] == []
+
+
 def test_room_expires_by_the_simulated_clock(installed):
     # With the real clock at the relay, a run's steps would depend on the machine's load.
     world, _ = installed
