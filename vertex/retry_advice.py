@@ -31,6 +31,7 @@ _RETRIED_TYPES = (
     "not_ready",
     "reshare_conflict",
     "too_many_requests",
+    "vertex_stopped",
 )
 _RETRIED_CODES = (ErrorCode.APPROVAL_REQUIRED, ErrorCode.IN_PROGRESS)
 # Only for the reasons in a result's `failed`, which are stored as plain text.

@@ -52,6 +52,7 @@ from vertex.postgres.rows import attach, now_plus
 from vertex.retry_advice import add_sentence
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
+_NEW_KEY_IDS = "The joining parties must call create to get new key ids"
 
 
 class ReshareHandler(ReplayedHandler):
@@ -206,10 +207,10 @@ class ReshareHandler(ReplayedHandler):
 
     def error(self, session: ProtocolSession, error: ApiError) -> ApiError:
         """Tell the caller if the failed attempt has used up the key ids of its joining parties."""
-        if session.operation_id and isinstance(error, WaitEnded) and "new key ids" not in error.message:
+        if session.operation_id and isinstance(error, WaitEnded) and not error.message.endswith(_NEW_KEY_IDS):
             row = Reshare.objects.filter(session=session, rid__isnull=False, moved=None).first()
             if row is not None and set(row.new_parties) - set(row.old_parties):
-                error.message = add_sentence(error.message, "The joining parties must call create to get new key ids")
+                error.message = add_sentence(error.message, _NEW_KEY_IDS)
         return error
 
     def handle_failure(self, session: ProtocolSession) -> bool:

@@ -36,6 +36,11 @@ def test_code_is_derived_from_a_released_message(err_type, message, code):
     assert VertexError(err_type, message).err_code == Problem(err_type, message).err_code == code
 
 
+def test_retry_key_is_derived_from_a_released_message():
+    message = "signing was not finished in time, and goes on: see /operations/1, or use the same Idempotency-Key"
+    assert [VertexError("may_be_signed", text).retry_key for text in (message, "a party failed")] == ["same", None]
+
+
 def test_code_from_the_vertex_wins_over_the_message():
     assert VertexError(FAILED, "cancelled by a", err_code="timed_out").err_code == "timed_out"
 

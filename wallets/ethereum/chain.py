@@ -10,8 +10,9 @@ import msgspec
 from django.db import connection
 
 from vertex.errors import ApiError
-from wallets.ethereum.node import Node, NodeError, NodeRefused, NodeUnavailable, PendingCall, node_of
+from wallets.ethereum.node import Node, NodeError, NodeFaulty, NodeRefused, NodeUnavailable, PendingCall, node_of
 from wallets.ethereum.params import MAX_NONCE, BadParams, quantity
+from wallets.ethereum.refusals import NothingSigned
 from wallets.signing import Asker
 from wallets.steps import Steps
 
@@ -104,7 +105,7 @@ def pause() -> Steps[None]:
 def count_in(question: PendingCall) -> int:
     """Return the answer to `eth_getTransactionCount`. Raise NodeError."""
     if (count := question.number()) >= MAX_NONCE // 2:
-        raise NodeUnavailable("it reports an impossible nonce")
+        raise NodeFaulty("it reports an impossible nonce")
     return count
 
 
@@ -113,22 +114,22 @@ def block_number(answer: Any) -> int:
     with suppress(BadParams):
         if (number := quantity("", answer)) <= MAX_NONCE:
             return number
-    raise NodeUnavailable("it reports an impossible block number")
+    raise NodeFaulty("it reports an impossible block number")
 
 
 def reason_of(error: NodeError) -> str:
     """Return a node's failure as a clause. The node's own words stand in quotes."""
     if isinstance(error, NodeRefused):
         return f'the node refused ("{error.message}")'
-    return str(error) if str(error).startswith("the node") else f"the node failed ({error})"
+    return str(error)
 
 
-class NodeFailed(ApiError):
+class NodeFailed(NothingSigned):
     """The error for a node that failed before anything was signed. `revert` is the data of a call that would revert."""
 
     def __init__(self, error: NodeError) -> None:
         refused = isinstance(error, NodeRefused)
-        super().__init__("executor_result" if refused else "not_ready", f"nothing was signed: {reason_of(error)}")
+        super().__init__(reason_of(error), err_type="executor_result" if refused else "not_ready")
         self.revert = error.data if isinstance(error, NodeRefused) and isinstance(error.data, str) else None
 
 

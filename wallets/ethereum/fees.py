@@ -10,7 +10,7 @@ from typing import Any
 
 from transactions.ethereum import Unsigned
 from wallets.ethereum.chain import ChainClient
-from wallets.ethereum.node import NodeRefused, NodeUnavailable
+from wallets.ethereum.node import NodeFaulty, NodeRefused
 from wallets.ethereum.params import BadParams, TransactionRequest, quantity
 
 _QUESTIONS = (("eth_getBlockByNumber", "latest", False), ("eth_gasPrice",), ("eth_maxPriorityFeePerGas",))
@@ -103,7 +103,7 @@ def _block(answer: Any) -> tuple[int | None, int]:
         base_fee = quantity("", fields["baseFeePerGas"]) if fields.get("baseFeePerGas") is not None else None
         return base_fee, quantity("", fields["gasLimit"])
     except (KeyError, BadParams) as error:
-        raise NodeUnavailable("its latest block is malformed") from error
+        raise NodeFaulty("its latest block is malformed") from error
 
 
 def with_fees(request: TransactionRequest, market: Market, above: Sequence[Unsigned] = ()) -> TransactionRequest:

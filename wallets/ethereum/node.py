@@ -36,7 +36,14 @@ class NodeError(Exception):
 
 
 class NodeUnavailable(NodeError):
-    """No usable answer. The message contains nothing that the node wrote."""
+    """No usable answer. The message is a clause about the node, and contains nothing that the node wrote."""
+
+
+class NodeFaulty(NodeUnavailable):
+    """An answer that can't be true."""
+
+    def __init__(self, fault: str) -> None:
+        super().__init__(f"the node failed ({fault})")
 
 
 class NodeRefused(NodeError):

@@ -8,12 +8,12 @@ from transactions.chains import amount
 from transactions.ethereum import Unsigned
 from vertex.chain_settings import COIN
 from vertex.error_codes import ErrorCode
-from vertex.errors import ApiError
 from wallets.ethereum import admission, fees
 from wallets.ethereum.chain import ChainClient, before_signing, count_in, pause
 from wallets.ethereum.fees import Market, Rivals
-from wallets.ethereum.node import NodeUnavailable, PendingCall
+from wallets.ethereum.node import NodeFaulty, PendingCall
 from wallets.ethereum.params import MAX_NONCE, TransactionRequest
+from wallets.ethereum.refusals import NothingSigned
 from wallets.steps import Steps
 
 MAX_PENDING = 500  # unmined transactions of an account. More are taken for an error of the node
@@ -70,7 +70,7 @@ def to_send(chain: ChainClient, request: TransactionRequest, rivals: Rivals) -> 
         fault = fault or _fee_fault(given) or rivals.fault(given)
         if fault := fault or (yield from admission.gas_fault(chain, request)):
             code = ErrorCode.NONCE_TOO_LOW if given.nonce < mined else None
-            raise ApiError("executor_result", f"nothing was signed: {fault}", code=code)
+            raise NothingSigned(fault, code=code)
         replacing, _ = fees.usual_bump([*rivals.held, *rivals.to_exceed(market)])
         least_price = max(market.next_base_fee + given.max_priority_fee_per_gas, replacing)
         data_fee = yield from admission.data_fee(chain, given)
@@ -105,14 +105,14 @@ def _filled(chain: ChainClient, request: TransactionRequest, rivals: Rivals) -> 
             else "Lower the price, or set gas yourself"
         )
         text = f"the fee could be up to {fee}, but {source} allows only {ceiling}"
-        raise ApiError("executor_result", f"nothing was signed: {text}. {advice}")
+        raise NothingSigned(f"{text}. {advice}")
     return transaction, market
 
 
 def _gas(request: TransactionRequest, question: PendingCall, market: Market) -> int:
     """Return the node's estimate with a margin, because the state may change until the transaction runs."""
     if not 0 < (estimate := question.number()) <= MAX_NONCE // 2:
-        raise NodeUnavailable("it returned an impossible gas estimate")
+        raise NodeFaulty("it returned an impossible gas estimate")
     if estimate <= _EXACT_UP_TO and not request.data:
         return estimate
     return min([estimate * 5 // 4, *(limit for limit in (market.gas_limit, _COMMON_CAP) if limit >= estimate)])

@@ -44,6 +44,11 @@ def derived_code(err_type: str, message: str) -> str | None:
     return None
 
 
+def derived_retry_key(message: str) -> str | None:
+    """Return `retry_key` for an error that has none. Releases named the key only for a signature in progress."""
+    return "same" if ", or use the same Idempotency-Key" in message else None
+
+
 def ignores_new_custodians(message: str, names: Iterable[str]) -> bool:
     """Return whether release 0.3.0 has ignored a request's `new_custodians`, which have these names."""
     return any(f'"{name}" is not enrolled' in message for name in names)

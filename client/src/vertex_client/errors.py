@@ -3,7 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from vertex_client._error_codes import derived_code
+from vertex_client._error_codes import derived_code, derived_retry_key
 from vertex_client.answers.common import PeerOutcome
 
 UNREACHABLE = "unreachable"
@@ -46,7 +46,7 @@ class VertexError(Exception):
         self.err_type = err_type
         self.err_msg = err_msg
         self.err_code = err_code or derived_code(err_type, err_msg)
-        self.retry_key = retry_key
+        self.retry_key = retry_key or derived_retry_key(err_msg)
         self.status = status
         self.request_id = request_id
         if request_id:

@@ -6,6 +6,7 @@ from uuid import UUID
 from transactions.ethereum import keccak256
 from vertex.errors import ApiError
 from wallets.ethereum.payments.versions import is_cancellation, versions_of
+from wallets.ethereum.refusals import reason_in
 from wallets.models import Payment
 
 Advice = Literal["repeat", "replace", "check", "none"]
@@ -97,8 +98,3 @@ def other_key(payment: Payment) -> PaymentError:
     text = f"nonce too low: an identical payment without this Idempotency-Key has nonce {payment.nonce} and {state}"
     advice = "Use a different nonce only if you intend to pay a second time"
     return PaymentError("executor_result", f"{text}. {advice}", payment, "check")
-
-
-def reason_in(error: ApiError) -> str:
-    """Return an error's text without the words that are false for a payment with a signed version."""
-    return error.message.removeprefix("nothing was signed: ")

@@ -26,6 +26,7 @@ from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, queries
 from wallets.ethereum.payments.rivals import means_to_replace
 from wallets.ethereum.proposals import Proposal
+from wallets.ethereum.refusals import NothingSigned
 from wallets.ethereum.requests import signed_bytes
 from wallets.history.notes import note_versions
 from wallets.models import Payment
@@ -62,7 +63,7 @@ def rivals_for(payment: Payment, request: TransactionRequest) -> list[Payment]:
     if means_to_replace(request, earlier):
         raise _overtaken()
     text = f"another payment is being signed with nonce {request.nonce}: use the next nonce, or omit the nonce"
-    raise ApiError("executor_result", f"nothing was signed: {text}")
+    raise NothingSigned(text)
 
 
 def _overtaken() -> ApiError:
@@ -159,7 +160,7 @@ def _check_funds(given: Unsigned, earlier: list[bytes], proposal: Proposal) -> N
         others = f" including earlier payments ({len(unmined)})" if unmined else ""
         needed, there = (amount(wei, [given.chain_id]) for wei in (cost, proposal.balance))
         text = f"the value and fee can total {needed}{others}, but the account has {there}"
-        raise ApiError("executor_result", f"nothing was signed: insufficient funds: {text}")
+        raise NothingSigned(f"insufficient funds: {text}")
 
 
 def collect(payment: Payment) -> Payment:

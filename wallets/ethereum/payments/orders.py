@@ -19,10 +19,10 @@ from vertex.errors import ApiError, get_or_refuse
 from vertex.retry_advice import ASYNC_ADVICE
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.payments import nonces, replacing
-from wallets.ethereum.payments.errors import reason_in
 from wallets.ethereum.payments.rivals import fee_ceiling
 from wallets.ethereum.payments.states import payments
 from wallets.ethereum.payments.versions import Versions, versions_of
+from wallets.ethereum.refusals import reason_in
 from wallets.models import Payment
 from wallets.steps import Steps
 

@@ -12,7 +12,7 @@ from keys import clock
 from mpc.group import SECP256K1
 from transactions.ethereum import Unsigned, keccak256, recover_address
 from wallets.ethereum.chain import ChainClient, NodeFailed, block_number
-from wallets.ethereum.node import NodeBusy, NodeError, NodeRefused, NodeUnavailable
+from wallets.ethereum.node import NodeBusy, NodeError, NodeFaulty, NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction, quantity
 from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.errors import Unconfirmed, not_paid
@@ -168,7 +168,7 @@ def _find_in_blocks(chain: ChainClient, payment: Payment) -> Steps[_Mined]:
         raise _NotShown("it did not return the transaction with this nonce") from error
     # Anybody can make a high s of a valid signature, and no chain takes it (EIP-2).
     if signer != payment.sender or s > SECP256K1.order // 2:
-        raise NodeUnavailable("it returned an invalid signature")
+        raise NodeFaulty("it returned an invalid signature")
     signed = found.signed(r, s, parity)
     if (mined := (yield from _if_mined(chain, found, signed))) is None:
         is_as_before = payment.mined_hash == f"0x{keccak256(signed).hex()}"

@@ -11,8 +11,9 @@ from wallets.ethereum.accounts import signer_of
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.params import BadParams, TransactionRequest
 from wallets.ethereum.payments import outcomes, replacing, sending, signing
-from wallets.ethereum.payments.errors import PaymentError, Unconfirmed, not_replaced, other_key, reason_in
+from wallets.ethereum.payments.errors import PaymentError, Unconfirmed, not_replaced, other_key
 from wallets.ethereum.payments.finding import Payer
+from wallets.ethereum.refusals import NothingSigned, reason_in
 from wallets.models import Payment
 from wallets.steps import Steps
 
@@ -74,7 +75,7 @@ def _begin(chain: ChainClient, payment: Payment, request: TransactionRequest) ->
                 f"an identical payment had nonce {request.nonce} but has released it: retry that payment without a "
                 "nonce, and with the same Idempotency-Key if it had one"
             )
-            raise ApiError("executor_result", f"nothing was signed: {text}")
+            raise NothingSigned(text)
         if (mined := (yield from outcomes.forgotten_hash(chain, payment, request))) is not None:
             return mined
         payment = yield from signing.sign_new(chain, payment, request)

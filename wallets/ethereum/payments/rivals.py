@@ -6,12 +6,12 @@ from contextlib import suppress
 from django.conf import settings
 
 from transactions.ethereum import Unsigned
-from vertex.errors import ApiError
 from wallets.ethereum.chain import ChainClient, before_signing
 from wallets.ethereum.fees import Rivals
 from wallets.ethereum.node import NodeError, NodeRefused
 from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction
 from wallets.ethereum.payments.versions import is_cancellation, pays_the_same
+from wallets.ethereum.refusals import NothingSigned
 from wallets.models import Payment
 from wallets.steps import Steps
 
@@ -40,10 +40,7 @@ def rivals_of(chain: ChainClient, request: TransactionRequest, earlier: Sequence
     Any price replaces a version that the node refuses, because its price may be the cause.
     """
     if len(earlier) >= MAX_VERSIONS * (2 if is_cancellation(request, request.sender) else 1):
-        raise ApiError(
-            "executor_result",
-            f"nothing was signed: this payment already has {len(earlier)} versions and can't be replaced by another",
-        )
+        raise NothingSigned(f"this payment already has {len(earlier)} versions and can't be replaced by another")
     is_meant = means_to_replace(request, earlier)
     held = [] if is_meant else [version for version in earlier if not version.is_rejected and version.used_at is None]
     with before_signing():

@@ -8,12 +8,13 @@ from keys import clock
 from keys.safeguards.stopping import check_running
 from vertex.errors import ApiError
 from wallets.ethereum.chain import ChainClient, reason_of
-from wallets.ethereum.node import NodeError, NodeRefused, NodeUnavailable
+from wallets.ethereum.node import NodeError, NodeFaulty, NodeRefused
 from wallets.ethereum.payments import nonces, outcomes, signing
 from wallets.ethereum.payments.errors import Advice, Unconfirmed
 from wallets.ethereum.payments.rivals import is_known
 from wallets.ethereum.payments.states import STUCK_AFTER, status_of
 from wallets.ethereum.payments.versions import pays_the_same, versions_of
+from wallets.ethereum.refusals import NothingSigned
 from wallets.history.notes import note_versions
 from wallets.models import Payment
 from wallets.steps import Steps
@@ -48,7 +49,7 @@ def _submit(chain: ChainClient, version: Payment) -> Steps[None]:
     try:
         answer = yield from chain.ask("eth_sendRawTransaction", f"0x{bytes(version.signed or b'').hex()}", part=0.6)
         if str(answer).lower() != version.hash:
-            raise NodeUnavailable("it returned a different transaction hash")
+            raise NodeFaulty("it returned a different transaction hash")
     except NodeError:  # whatever the node says, it may have the transaction
         if not (yield from is_known(chain, version)):
             raise
@@ -100,9 +101,7 @@ def _unsigned(version: Payment) -> ApiError:
     """Return the error for a version whose signature is missing."""
     if version.operation is not None:
         return Unconfirmed(version, "signing did not finish in time")
-    error = ApiError.from_body(
-        version.error or {"err_type": "not_ready", "err_msg": ("nothing was signed: retry the request")}
-    )
+    error = ApiError.from_body(version.error or NothingSigned("retry the request", err_type="not_ready").body)
     if version.is_fixed:
         return Unconfirmed(version, f"this vertex has no signature yet ({error.message})", cause=error)
     return error

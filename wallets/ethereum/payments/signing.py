@@ -22,6 +22,7 @@ from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.rivals import means_to_replace, rivals_of
 from wallets.ethereum.payments.versions import Versions, pays_the_same, versions_of
 from wallets.ethereum.proposals import Proposal
+from wallets.ethereum.refusals import NothingSigned
 from wallets.ethereum.requests import body_of
 from wallets.models import Payment
 from wallets.signing import Asker
@@ -91,7 +92,7 @@ def _gas_of_speed_up(chain: ChainClient, request: TransactionRequest, earlier: i
             if fault := (yield from admission.too_little_gas(chain, replace(request, gas=gas))):
                 if request.gas is None:
                     return None
-                raise ApiError("executor_result", f"nothing was signed: {fault}")
+                raise NothingSigned(fault)
     return gas
 
 
