@@ -111,7 +111,7 @@ def _bind_questions() -> None:
     from wallets.history.notes import has_other_version
 
     users.register_promise(standing.gets_keys)
-    changes.register_promise(terms.awaits_moved_keys)
+    changes.register_promise(terms.awaited_keys)
     callers.register(as_callers.lock_named)
     peer_names.register(PeerDirectory())
     move_keys.register(progress.plan_of_move)

@@ -13,6 +13,8 @@ class ErrorCode(StrEnum):
     APPROVAL_REQUIRED = "approval_required"
     #: The request was cancelled.
     CANCELLED = "cancelled"
+    #: The payment can no longer be sped up or cancelled, because it was mined or another one is replacing it.
+    CANNOT_REPLACE = "cannot_replace"
     #: Another vertex has a result that this vertex lacks. Check the key's current quorum instead of retrying.
     DONE_ELSEWHERE = "done_elsewhere"
     #: The `Idempotency-Key` belongs to a different request.
@@ -25,6 +27,8 @@ class ErrorCode(StrEnum):
     MAY_BE_DONE_ELSEWHERE = "may_be_done_elsewhere"
     #: A mined transaction has used the payment's nonce. Check whether it was this payment before you pay again.
     NONCE_TOO_LOW = "nonce_too_low"
+    #: The payment request was refused before it was signed. The message says what to correct.
+    NOTHING_SIGNED = "nothing_signed"
     #: The request lacks enough valid request signatures. See docs/use/signed-requests.md.
     REQUEST_SIGNATURES_REQUIRED = "request_signatures_required"
     #: The key requires signed requests, but a joining vertex runs a release that can't verify them.

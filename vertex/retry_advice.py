@@ -34,6 +34,9 @@ _RETRIED_TYPES = (
     "vertex_stopped",
 )
 _RETRIED_CODES = (ErrorCode.APPROVAL_REQUIRED, ErrorCode.IN_PROGRESS)
+# A stored error with one of these codes gets no advice, because another request would do no good or act twice.
+_FINAL_CODES = (ErrorCode.DONE_ELSEWHERE, ErrorCode.IN_PROGRESS)
+_CORRECTED_CODES = (ErrorCode.IDEMPOTENCY_KEY_REUSED, ErrorCode.NONCE_TOO_LOW, ErrorCode.NOTHING_SIGNED)
 # Only for the reasons in a result's `failed`, which are stored as plain text.
 _RETRY_WORDS = re.compile(r"\b(retry|repeat|again|try later)\b", re.IGNORECASE)
 
@@ -41,26 +44,28 @@ _RETRY_WORDS = re.compile(r"\b(retry|repeat|again|try later)\b", re.IGNORECASE)
 def lacks_advice(body: Any, *, is_replayed: bool = False) -> bool:
     """Return whether this is the body of an error that must name the Idempotency-Key, and doesn't.
 
-    Every replayed error must do so, because callers keep their key unless an error asks for a new one.
+    A replayed error must do so whatever its type, because callers keep their key unless an error asks for a new one.
     """
     if not isinstance(body, dict) or not isinstance(body.get("err_msg"), str) or "retry_key" in body:
         return False
     if "advice" in body:
         return bool(body["advice"] == "repeat")
-    if may_need_new_payment(body):
+    if may_need_new_payment(body) or body.get("err_code") == ErrorCode.CANNOT_REPLACE:
         return False
-    return is_replayed or body.get("err_type") in _RETRIED_TYPES or body.get("err_code") in _RETRIED_CODES
+    if is_replayed:
+        return body.get("err_code") not in _FINAL_CODES
+    return body.get("err_type") in _RETRIED_TYPES or body.get("err_code") in _RETRIED_CODES
 
 
 def may_need_new_payment(body: dict[str, Any]) -> bool:
-    """Return whether a payment's error explains when to use a new Idempotency-Key.
+    """Return whether a payment's caller may have to send a different request, with a new Idempotency-Key.
 
     Such an error has no `retry_key`, because a program that just followed that field could pay twice.
     """
     return (
         body.get("advice") in ("replace", "check")
         or body.get("err_type") == "not_paid"
-        or body.get("err_code") in (ErrorCode.NONCE_TOO_LOW, ErrorCode.IDEMPOTENCY_KEY_REUSED)
+        or body.get("err_code") in _CORRECTED_CODES
     )
 
 

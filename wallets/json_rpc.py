@@ -24,6 +24,8 @@ from wallets.steps import Steps, run_together
 PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003
 # Foundry repeats a call whose error has one of these phrases, whatever its code is.
 _REPEATED_AFTER = re.compile("rate limit|rate exceeded|too many requests|request limit|header not found", re.IGNORECASE)
+_RELEASED_NEW_KEY = "new Idempotency-Key"  # in errors without a code that releases have stored
+_OWN_FIELDS = ("err_type", "err_code", "err_msg", "retry_key", "advice")
 Json = dict[str, Any]
 Handler = Callable[[str, list[Any]], Steps[Any]]
 
@@ -41,6 +43,13 @@ class RpcError(Exception):
         body = name_peers_in(error).body
         text = _REPEATED_AFTER.sub(lambda found: found[0].replace(" ", "-"), body["err_msg"].replace(ASYNC_ADVICE, ""))
         return cls({"code": code, "message": f"{error.err_type}: {text}", "data": body | {"err_msg": text} | more})
+
+    @classmethod
+    def of_node(cls, code: int, message: str, data: Any) -> "RpcError":
+        """Return an error of the chain's node, without the fields that would pass it off as this vertex's."""
+        if isinstance(data, dict):
+            data = {name: value for name, value in data.items() if name not in _OWN_FIELDS}
+        return cls({"code": code, "message": message} | ({} if data is None else {"data": data}))
 
 
 def invalid(text: str, code: int = INVALID_REQUEST) -> RpcError:
@@ -80,8 +89,8 @@ def _advised(reply: Json, *, in_array: bool) -> Json:
     data = reply["error"]["data"]
     if lacks_advice(data):
         data = with_advice(data, SAME_ARRAY if in_array else SAME_KEY)
-    elif in_array and "err_msg" in data and may_need_new_payment(data):
-        data = data | {"err_msg": add_sentence(str(data["err_msg"]), ONLY_THIS_PAYMENT)}
+    elif in_array and (may_need_new_payment(data) or _RELEASED_NEW_KEY in data["err_msg"]):
+        data = data | {"err_msg": add_sentence(data["err_msg"], ONLY_THIS_PAYMENT)}
     else:
         return reply
     return reply | {"error": reply["error"] | {"message": f"{data['err_type']}: {data['err_msg']}", "data": data}}

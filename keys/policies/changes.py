@@ -18,12 +18,12 @@ from vertex.errors import ApiError, get_or_refuse
 from vertex.locks import locked_fairly
 
 Authority = Decision | str  # a taken decision, or the one actor who makes a change
-_PROMISES: list[Callable[[Policy], bool]] = []
+_PROMISES: list[Callable[[Policy], int]] = []
 
 
-def register_promise(gets_keys: Callable[[Policy], bool]) -> None:
-    """Add a function that returns whether operators have approved a policy for keys that don't exist yet."""
-    _PROMISES.append(gets_keys)
+def register_promise(count: Callable[[Policy], int]) -> None:
+    """Add a function that counts the keys that don't exist yet, but for which operators have approved a policy."""
+    _PROMISES.append(count)
 
 
 def actor_of(by: Authority, *, loosens: bool) -> str:
@@ -70,12 +70,13 @@ def count_keys(shares: QuerySet[KeyShare], kind: str, subject: str) -> int:
 
 def is_used(policy: Policy) -> bool:
     """Return whether a key or a user has this policy, or a key is about to get it."""
-    return keys_under(policy).exists() or ApiUser.objects.filter(default_policy=policy).exists() or is_promised(policy)
+    is_attached = keys_under(policy).exists() or ApiUser.objects.filter(default_policy=policy).exists()
+    return is_attached or promised_keys(policy) > 0
 
 
-def is_promised(policy: Policy) -> bool:
-    """Return whether keys that don't exist yet will get this policy without a further decision."""
-    return any(gets_keys(policy) for gets_keys in _PROMISES)
+def promised_keys(policy: Policy) -> int:
+    """Return how many keys that don't exist yet will get this policy without a further decision."""
+    return sum(count(policy) for count in _PROMISES)
 
 
 def lock_key(key_id: UUID) -> KeyShare:

@@ -17,12 +17,12 @@ from keys.policies.changes import (
     actor_of,
     change_or_propose,
     count_keys,
-    is_promised,
     is_used,
     keys_under,
     lock_policy,
     lock_rule,
     lock_rules,
+    promised_keys,
     record_change,
 )
 from keys.policies.content import callers_of, content_of
@@ -132,7 +132,7 @@ def policy_delete(*, policy_id: UUID, actor: str) -> None:
         raise ApiError("policy_in_use_by_keys", "this policy is still attached to keys: detach it first")
     if ApiUser.objects.filter(default_policy=policy).exists():
         raise ApiError("policy_in_use_by_users", "this policy is still a user's default policy: unset it there first")
-    if is_promised(policy):
+    if promised_keys(policy):
         text = "an approved quorum change will attach this policy to its keys: wait for it to end, or cancel it"
         raise ApiError("policy_in_use_by_keys", text)
     policy.delete()
@@ -197,7 +197,7 @@ class RemoveRule(DecisionKind):
         if is_used(policy):
             check_removable(policy, rule)
         statement = {"removed": rule.name, "kind": rule.kind, "parameters": rule.parameters}
-        keys = count_keys(keys_under(policy), self.name, subject)
+        keys = count_keys(keys_under(policy), self.name, subject) + promised_keys(policy)
         return Question(statement | {"keys": keys, "policy": content_of(policy)})
 
     def carry_out(self, decision: Decision) -> None:

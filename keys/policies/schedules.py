@@ -9,7 +9,16 @@ from django.db import transaction
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question, decide
 from keys.models import KeyShare, Policy
-from keys.policies.changes import Authority, actor_of, count_keys, is_used, keys_under, lock_policy, record_change
+from keys.policies.changes import (
+    Authority,
+    actor_of,
+    count_keys,
+    is_used,
+    keys_under,
+    lock_policy,
+    promised_keys,
+    record_change,
+)
 from keys.policies.content import content_of
 from vertex.errors import ApiError
 
@@ -58,9 +67,8 @@ class ChangeSchedule(DecisionKind):
         if "refresh_every_days" not in arguments:
             raise ApiError("policy_not_found", "no change to this schedule has been proposed")
         policy = lock_policy(UUID(subject))
-        return Question(
-            {**arguments, "keys": count_keys(keys_under(policy), self.name, subject), "policy": content_of(policy)}
-        )
+        keys = count_keys(keys_under(policy), self.name, subject) + promised_keys(policy)
+        return Question({**arguments, "keys": keys, "policy": content_of(policy)})
 
     def carry_out(self, decision: Decision) -> None:
         _store(lock_policy(UUID(decision.subject)), decision.arguments, decision)

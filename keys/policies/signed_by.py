@@ -39,8 +39,9 @@ from vertex_input.signed_requests import MAX_LIFE, MAX_SIGNATURES, bound_claims
 MAX_KEYS = 20
 MAX_SKEW = 300  # seconds by which a caller's clock may be ahead
 # The causes of refusals. If a request has several, the first one here is reported.
+# A peer chooses the cause that it reports, so no sentence may say which Idempotency-Key to use.
 CAUSES = {
-    "expired": "a request signature has expired: sign the request again, and use a new Idempotency-Key",
+    "expired": "a request signature has expired: sign the request again",
     "early": "a request signature is not valid yet: check the signer's clock, and that timestamps are in seconds",
     "long_lived": "a request signature is valid for more than seven days: choose an earlier exp",
     "other_request": "a request signature was made for a different request: sign exactly this one",
@@ -147,8 +148,6 @@ def mark_unsigned(error: ApiError, causes: Collection[str]) -> None:
     """Set an error's code if any cause that its message explains is one of this rule's."""
     if any(cause in CAUSES for cause in causes):
         error.code = ErrorCode.REQUEST_SIGNATURES_REQUIRED
-    if "expired" in causes:
-        error.retry_key = "new"
 
 
 def with_signers(call: GuardedCall, rules: Sequence[Rule], now: datetime) -> GuardedCall:

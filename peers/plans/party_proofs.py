@@ -131,11 +131,13 @@ def make_parties(state: PlanState) -> None:
     names = _Names(state, owner)
     hashes: dict[UUID | None, str] = {}
     shown = _shown_ids(lacking)
+    # See `awaited_keys`. Older releases don't protect such a policy, so a move's first batch still checks the hash.
+    has_begun = state.plan.kind == "move" and any(key.row.share_id for key in state.keys)
     for number, key in enumerate(lacking):
         row, about = key.row, state.content.keys[key.index]
         if row.policy_id not in hashes:
             hashes[row.policy_id] = policy_hash(lock_policy(row.policy_id) if row.policy_id else None)
-        is_promised = state.plan.kind == "move" and row.policy_id is not None  # see `awaits_moved_keys`
+        is_promised = has_begun and row.policy_id is not None
         if owner is None or not (is_promised or hashes[row.policy_id] == row.policy_hash):
             state.leave_out(key, state.own_refusal("changed", "its owner or policy has changed since the approval"))
         elif state.plan.kind != "move" and unused + number >= settings.VERTEX_MAX_UNUSED_KEYS:

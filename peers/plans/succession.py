@@ -14,7 +14,7 @@ from django.db.models import QuerySet
 from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.attaching import attach_to_keys
 from keys.policies.callers import effective_callers, judges_content, replace_callers
-from keys.policies.changes import Authority, actor_of, lock_keys, lock_rules
+from keys.policies.changes import Authority, actor_of, lock_keys, lock_rules, promised_keys
 from keys.policies.content import schedule_of
 from keys.policies.editing import policy_store
 from keys.validation.name_forms import has_name, shortened
@@ -120,7 +120,7 @@ def _only_serves(state: PlanState, policy: Policy) -> bool:
 def _is_promised(policy: Policy) -> bool:
     """Return whether a standing approval, or an approved plan, gives this policy to keys that don't exist yet."""
     waiting = PlannedKey.objects.filter(policy=policy, share=None, plan__ended_at=None)
-    return StandingApproval.objects.filter(policy=policy).exists() or waiting.exists()
+    return StandingApproval.objects.filter(policy=policy).exists() or waiting.exists() or promised_keys(policy) > 0
 
 
 def _copy(

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from uuid import UUID
 
 import msgspec
-from django.db.models import Q
+from django.db.models import Exists, OuterRef, Q
 
 from audit import services as audit
-from keys.models import ApiUser, Policy
+from keys.models import ApiUser, KeyShare, Policy
 from keys.policies.content import content_of
 from peers.models import PlannedKey
 from peers.plans.state import PlanState
@@ -45,13 +45,15 @@ def policy_hash(policy: Policy | None) -> str:
     return audit.statement_hash({"policy": content_of(policy) if policy is not None else None}).hex()
 
 
-def awaits_moved_keys(policy: Policy) -> bool:
-    """Return whether an open move was approved with this policy.
+def awaited_keys(policy: Policy) -> int:
+    """Return how many keys of open moves were approved with this policy, and have no share with it yet.
 
     A joining vertex creates a move's keys batch by batch, over hours. Meanwhile the policy counts as in use, so it
     takes two operators to loosen it, and the remaining keys follow its changes like those that have moved.
     """
-    return PlannedKey.objects.filter(policy=policy, plan__kind="move", plan__ended_at=None).exists()
+    approved = PlannedKey.objects.filter(policy=policy, plan__kind="move", plan__ended_at=None)
+    made = KeyShare.objects.filter(id=OuterRef("share"), policy=policy).exclude(state__in=KeyShare.ENDED)
+    return approved.filter(~Exists(made), done=False, refusal__isnull=True).count()
 
 
 def waiver_condition(callers: Sequence[str]) -> str:

@@ -19,6 +19,7 @@ BATCH = {"state": "done", "action": "ecdsa.batch-sign"}
 ANSWERS = {
     "cancelled": ({"state": "failed", "error": CANCELLED}, 0, "cancelled by admin"),
     "a share has left": ({"state": "failed", "error": CANCELLED | {"err_type": "may_be_signed"}}, 1, "has ended"),
+    "an order outlasts it": ({"state": "failed", "error": CANCELLED | {"err_code": "in_progress"}}, 1, "has ended"),
     "in a session": ({"peers": APPROVAL, "deadline": "2026-11-26T12:00:00Z"}, 4, "may succeed within seconds"),
     "signed": ({"state": "done", "result": SIGNED}, 1, "nothing was cancelled"),
     "a whole batch": (BATCH | {"result": [{"Error": CANCELLED}]}, 0, "0 of its 1 requests"),

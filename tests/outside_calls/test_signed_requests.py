@@ -58,7 +58,10 @@ def test_refusals_name_their_cause_to_the_caller_and_count_nothing(call):
     }
     time.sleep(2)
     for text, sent in refused.items():
-        assert text in ask(call, sent).json()["err_msg"]
+        error = ask(call, sent).json()
+        assert text in error["err_msg"]
+        is_malformed = error["err_type"] == "bad_request_params"
+        assert error.get("err_code") == (None if is_malformed else "request_signatures_required")
     assert "POST /ecdsa/sign" in Payment(call.world, call.users, "ecdsa").request(None)["error"]["message"]
     assert counts(call) == [0, 0, 0]
 

@@ -114,6 +114,6 @@ def test_holder_with_signed_by_deals_nothing_to_a_joiner_of_an_older_release(ver
     if is_old:
         monkeypatch.setattr("reshare.protocol.handler.KNOWS_SIGNED_BY", b"")
     holder, _, joiner = reshare(vertex, old, [vertex.party("d", "ed25519")], 2)
-    is_refused = "Ask them to upgrade" in str(holder.session.operation.result)
+    is_refused = (holder.session.operation.result or {}).get("err_code") == "signed_requests_unsupported"
     assert (is_refused, joiner.digest is None) == (has_rule and is_old,) * 2
     assert [party.state for party in old] == ["active"] * 2 or not is_refused

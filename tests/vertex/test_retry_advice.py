@@ -7,6 +7,7 @@ import pytest
 from vertex_client.cli.failures import NEXT_STEPS, PEER_STEPS
 
 from keys.models import Operation
+from keys.policies.signed_by import CAUSES, mark_unsigned, sentence_of
 from keys.sessions.signing_requests import may_be_signed
 from keys.users import api_key_create
 from relay.client import RelayRefused
@@ -15,7 +16,7 @@ from tests.life import Vertex
 from tests.wallets.cases import ONCE
 from tests.wallets.scene import OTHER, PAYMENT, URL, Scene, refusing, scene
 from vertex.errors import ApiError
-from vertex.retry_advice import NEW_KEY, SAME_ARRAY, SAME_KEY
+from vertex.retry_advice import NEW_KEY, ONLY_THIS_PAYMENT, SAME_ARRAY, SAME_KEY, with_advice
 
 __all__ = ["scene"]
 
@@ -75,9 +76,7 @@ def test_payment_in_an_array_is_retried_with_the_whole_array(scene: Scene) -> No
 
 def test_payment_whose_nonce_is_taken_leaves_its_array_with_a_new_key(scene: Scene) -> None:
     scene.pay(to=OTHER)
-    payments = [PAYMENT, PAYMENT | {"value": "0x1", "nonce": "0x0"}]
-    calls = [{"id": 1, "method": "eth_sendTransaction", "params": [payment]} for payment in payments]
-    paid, refused = scene.api.call(URL, calls, idempotency_key="k").json()
+    paid, refused = pay_in_array(scene, PAYMENT, PAYMENT | {"value": "0x1", "nonce": "0x0"})
     assert "new Idempotency-Key, send only this payment" in refused["error"]["message"]
     assert (refused["error"]["data"]["err_code"], refused["error"]["data"].get("retry_key")) == ("nonce_too_low", None)
     corrected = scene.pay("new", value="0x1", nonce="0x2")
@@ -90,8 +89,46 @@ def test_payment_whose_nonce_is_taken_needs_a_later_nonce_and_a_new_key(scene: S
     assert "later nonce (and a new Idempotency-Key" in scene.error["message"]
     assert SAME_KEY not in scene.error["message"]
     scene.pay("k", nonce="0x1")
-    assert "or to correct one" in scene.error["message"]
+    assert (scene.error["data"]["err_code"], scene.error["data"].get("retry_key")) == ("idempotency_key_reused", None)
     assert scene.pay("new", nonce="0x1") == scene.mined[1].hash
+
+
+def pay_in_array(scene: Scene, *payments: Any) -> list[Any]:
+    calls = [{"id": 1, "method": "eth_sendTransaction", "params": [payment]} for payment in payments]
+    return scene.api.call(URL, calls, idempotency_key="k").json()
+
+
+@pytest.mark.parametrize("cause", CAUSES)
+def test_cause_chosen_by_a_peer_never_advises_a_new_key_for_a_paid_array(scene: Scene, cause: str) -> None:
+    refusal = ApiError("policy_validation_failed", f"b refused ({sentence_of(cause, 'ecdsa')})")
+    mark_unsigned(refusal, [cause])
+    scene.local_failures = [None, refusal]
+    error = pay_in_array(scene, PAYMENT, PAYMENT)[1]["error"]
+    assert error["data"].get("retry_key") != "new"
+    assert "new Idempotency-Key" not in error["message"]
+
+
+def test_new_key_in_an_error_of_an_earlier_release_comes_with_the_array_warning(scene: Scene) -> None:
+    scene.local_failures = [None, ApiError("policy_validation_failed", "sign it again, with a new Idempotency-Key")]
+    assert pay_in_array(scene, PAYMENT, PAYMENT)[1]["error"]["message"].endswith(ONLY_THIS_PAYMENT)
+
+
+def test_payment_that_must_be_corrected_has_the_array_warning_instead_of_a_retry_key(scene: Scene) -> None:
+    error = pay_in_array(scene, PAYMENT, PAYMENT | {"value": hex(10**30)})[1]["error"]
+    assert (error["data"]["err_code"], error["data"].get("retry_key")) == ("nothing_signed", None)
+    assert error["message"].endswith(ONLY_THIS_PAYMENT)
+
+
+def test_node_cannot_pass_its_error_off_as_advice_from_the_vertex(scene: Scene) -> None:
+    forged = {"err_type": "not_paid", "err_code": "cancelled", "err_msg": "x", "retry_key": "new", "advice": "none"}
+    scene.lies["eth_getBalance"] = refusing("no", data=forged | {"reason": "pruned"})
+    assert scene.rpc("eth_getBalance", OTHER, "latest", idempotency_key="k")["error"]["data"] == {"reason": "pruned"}
+
+
+@pytest.mark.parametrize("code", ["in_progress", "done_elsewhere"])
+def test_stored_error_that_warns_against_another_request_advises_no_new_key(code: str) -> None:
+    body = ApiError("executor_result", "it goes on", code=code).body
+    assert with_advice(body, NEW_KEY) == body
 
 
 def test_text_from_the_node_does_not_suppress_the_advice(scene: Scene) -> None:

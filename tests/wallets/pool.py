@@ -47,6 +47,10 @@ NEW_ACCOUNT_GAS = 183_600
 class Refusal(Exception):
     """A node's error."""
 
+    def __init__(self, message, data="0x08c379a0"):
+        super().__init__(message)
+        self.data = data
+
 
 @dataclass
 class Signed:

@@ -159,7 +159,7 @@ class Scene(Pool):
             )
         except Refusal as refusal:
             code, message = self.errors.get(refusal.args[0], (-32000, refusal.args[0]))
-            asked.answer(error={"code": code, "message": message, "data": "0x08c379a0"})
+            asked.answer(error={"code": code, "message": message, "data": refusal.data})
         else:
             if result is BUSY:
                 asked.answer(429, error={"code": 429, "message": "compute units per second exceeded"})
@@ -173,13 +173,13 @@ def signed_elsewhere(scene: Scene, **changed: Any) -> Signed:
     return Signed(sent, signature_of(keccak256(sent.encode())))
 
 
-def refusing(message: str, *, although_done: bool = False) -> Callable[[Callable[[], Any]], Any]:
+def refusing(message: str, *, although_done: bool = False, **more: Any) -> Callable[[Callable[[], Any]], Any]:
     """Return a lie that is this error."""
 
     def lie(truth: Callable[[], Any]) -> Any:
         if although_done:
             truth()
-        raise Refusal(message)
+        raise Refusal(message, **more)
 
     return lie
 

@@ -89,8 +89,7 @@ class Methods:
             return (yield from self._chain.ask(method, *params))
         except (NodeRefused, NodeBusy) as error:  # libraries retry after a provider's own codes
             refusal = error.refusal if isinstance(error, NodeBusy) else error
-            more = {} if refusal.data is None else {"data": refusal.data}
-            raise RpcError({"code": refusal.code, "message": refusal.message} | more) from error
+            raise RpcError.of_node(refusal.code, refusal.message, refusal.data) from error
         except NodeUnavailable as error:
             raise ApiError("not_ready", reason_of(error)) from error
 

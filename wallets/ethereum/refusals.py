@@ -10,7 +10,8 @@ class NothingSigned(ApiError):
     """The error for a request that got no signature, for this reason."""
 
     def __init__(self, reason: str, *, err_type: str = "executor_result", code: ErrorCode | None = None) -> None:
-        super().__init__(err_type, _PREFIX + reason, code=code)
+        usual = ErrorCode.NOTHING_SIGNED if err_type == "executor_result" else None
+        super().__init__(err_type, _PREFIX + reason, code=code or usual)
 
 
 def reason_in(error: ApiError) -> str:

@@ -325,10 +325,12 @@ def test_parked_session_names_the_party_without_a_worker(vertex, monkeypatch, ki
     run(a)
     waiting = without_ids(unfinished_error(session_of(a).operation_id).message, parties)
     assert waiting.startswith("not finished in time; missing: b; answered: c; the request may still")
+    assert unfinished_error(session_of(a).operation_id).code == "in_progress"
     assert late() == {("b", "slow"): 1}
     ProtocolSession.objects.update(deadline=F("created_at"))
     run(a)
     run(b)
+    assert Operation.objects.filter(user=a.user).latest("created_at").result["err_code"] == "timed_out"
     assert error_of(a, parties) == "round 0: 1 message did not arrive in time; missing: b; answered: c"
     assert error_of(b, parties).startswith("round 0: this party did not respond")
     assert late() == {("b", "slow"): 1, ("b", "missing"): 1}

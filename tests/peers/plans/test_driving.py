@@ -146,7 +146,9 @@ def test_call_says_that_no_key_has_moved_only_if_that_is_certain(scene: Scene, a
         scene.reject(plan)
     else:
         scene.deliver(ender, End(plan.id, 1, scene.cause(ender, "cancelled")))
-    error = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]["err_msg"]
+    body = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]
+    assert (body.get("err_code") == "may_be_done_elsewhere") == (answer == UNKNOWN)
+    error = body["err_msg"]
     assert (error.startswith(answer), error.count("Others may")) == (True, answer == UNKNOWN)
     move = alice.call(f"GET /moves/{plan.id}").json()
     for text in (error, move["plan"]["reason"], move["keys"][0]["reason"]):

@@ -6,7 +6,7 @@ import pytest
 
 from keys.models import KeyShare, Policy
 from keys.policies import editing, schedules
-from keys.policies.changes import is_used
+from keys.policies.changes import is_used, promised_keys
 from peers.letters.plan_kinds import AttemptRoom, Start
 from peers.models import Plan
 from peers.plans import pacing
@@ -63,7 +63,9 @@ def test_one_operator_cannot_loosen_or_delete_a_promised_policy(promised, settin
         editing.policy_rule_remove(policy_id=promised.id, rule_id=promised.rules.first().id, actor=ANN),
         schedules.schedule_set(policy_id=promised.id, refresh_every_days=None, actor=ANN),
     ]
-    assert [decision and decision.state for decision in decisions] == ["proposed"] * 2
+    assert [decision and (decision.state, decision.statement["keys"]) for decision in decisions] == [
+        ("proposed", 1)
+    ] * 2
     with pytest.raises(ApiError) as refusal:
         editing.policy_delete(policy_id=promised.id, actor=ANN)
     assert refusal.value.err_type == "policy_in_use_by_keys"
@@ -77,6 +79,21 @@ def test_promise_ends_with_the_move(plan, promised):
     assert not is_used(promised)
     editing.policy_delete(policy_id=promised.id, actor=ANN)
     assert not Policy.objects.filter(name="last").exists()
+
+
+def test_policy_stays_promised_to_a_key_whose_party_is_used_up(plan):
+    plan.keys.filter(share=None).update(policy=None)
+    assert promised_keys(policy := Policy.objects.get()) == 0
+    KeyShare.objects.filter(id=plan.keys.get(index=0).share_id).update(state="discarded")
+    assert promised_keys(policy) == 1
+
+
+def test_no_key_is_made_if_an_older_process_loosened_the_policy_before_the_first(scene, admin):
+    plan = scene.waiting("move", "joining", passed_on=JUDGING)
+    admin.call(f"POST /decisions/{scene.decision(plan).id}/approve", {})
+    Policy.objects.get().rules.clear()
+    assert [key.stage for key in scene.step(plan).keys] == ["left_out"]
+    assert not KeyShare.objects.exists()
 
 
 def test_key_is_left_out_if_an_older_process_deleted_its_policy(scene, plan, promised):

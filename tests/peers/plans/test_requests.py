@@ -133,6 +133,11 @@ def test_request_that_cannot_work_is_refused_at_once_and_leaves_nothing(
     assert asked(call(alice, route, keys, GOOD[route]))
 
 
+@pytest.mark.parametrize("parties", [["a", "x"], ["a", "e"], ["a", "b", "B"], ["b", "c"]], ids=" ".join)
+def test_refusal_of_a_vertex_has_a_code(alice: Api, keys: Keys, parties: list[str]) -> None:
+    assert call(alice, KEYGEN, keys, GOOD[KEYGEN] | {"parties": parties}).json()["err_code"] == "invalid_vertex"
+
+
 def test_stopped_vertex_and_user_with_too_many_open_requests_are_refused(
     scene: Scene, alice: Api, bob: Api, keys: Keys, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -62,9 +62,8 @@ def carry_out(
         _check_in_time(versions.origin_of(payment), order)
         return
     if (newest := versions.origin_of(versions.leader)) != versions.origin_of(payment):
-        raise ApiError(
-            "executor_result", f"the payment {newest.id} is replacing this one: speed up or cancel that payment instead"
-        )
+        text = f"the payment {newest.id} is replacing this one: speed up or cancel that payment instead"
+        raise ApiError("executor_result", text, code=ErrorCode.CANNOT_REPLACE)
     if versions.rows != versions.fixed:
         raise ApiError("not_ready", "a version of this payment is being signed: retry the request")
     request = _request(versions, cancels=Order.CANCEL in (order, versions.order), **fees)
@@ -112,7 +111,8 @@ def _check_in_time(first: Payment, order: str) -> None:
     """Raise ApiError if a payment whose nonce is used was to be cancelled, and is not."""
     if order == Order.CANCEL and first.outcome != Payment.Outcome.CANCELLED:
         text = f"it is too late to cancel: transaction {first.mined_hash} has used the nonce"
-        raise ApiError("executor_result", f"{text}, and the payment's state is {first.outcome}")
+        text += f", and the payment's state is {first.outcome}"
+        raise ApiError("executor_result", text, code=ErrorCode.CANNOT_REPLACE)
 
 
 def _request(

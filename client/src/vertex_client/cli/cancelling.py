@@ -76,8 +76,8 @@ def _outcome(operation: Operation) -> tuple[str, int]:
     """Return the line and the exit code for an operation. The code is 0 only if the call has ended without effect."""
     if operation.error is not None:
         error = operation.error
-        is_elsewhere = error.err_code in (codes.DONE_ELSEWHERE, codes.MAY_BE_DONE_ELSEWHERE)
-        may_have_effect = error.err_type == "may_be_signed" or is_elsewhere
+        goes_on = error.err_code in (codes.DONE_ELSEWHERE, codes.MAY_BE_DONE_ELSEWHERE, codes.IN_PROGRESS)
+        may_have_effect = error.err_type == "may_be_signed" or goes_on
         return f"the request has ended: {error.err_msg}", FAILED if may_have_effect else 0
     if operation.finished_at is None and not operation.action.endswith("sign"):
         return (
