@@ -9,7 +9,7 @@ from enum import StrEnum
 class ErrorCode(StrEnum):
     """A value of `err_code`."""
 
-    #: The request needs an approval from operators or a rule server. Retry it later.
+    #: The request needs an approval from operators or a rule server. The message says which.
     APPROVAL_REQUIRED = "approval_required"
     #: The request was cancelled.
     CANCELLED = "cancelled"
