@@ -5,8 +5,7 @@ from collections.abc import Callable
 import structlog
 from django.db import connections
 
-from vertex.liveness import record_interruption
-from vertex.outages import is_backend_down
+from vertex.liveness import record_if_outage
 
 log = structlog.get_logger()
 
@@ -17,8 +16,7 @@ def call_safely(call: Callable[[], object]) -> object:
         return call()
     except Exception as error:
         log.exception("listen_failed")
-        if is_backend_down(error):
-            record_interruption()
+        record_if_outage(error)
         return None
     finally:
         connections.close_all()

@@ -10,6 +10,7 @@ import structlog
 from celery.signals import worker_shutting_down
 
 from vertex import redis_commands, shutdown
+from vertex.liveness import record_if_outage
 
 WAIT = 1.0  # seconds for which a worker waits for an entry; less than `redis_commands.TIMEOUT`
 log = structlog.get_logger()
@@ -64,6 +65,7 @@ class ListReader(ABC):
                     self.put_back(popped[1])
                 elif popped:
                     self.receive(popped[1], answers)
-            except Exception:
+            except Exception as error:
                 log.exception(self.failure)
+                record_if_outage(error)
                 time.sleep(WAIT)

@@ -15,7 +15,7 @@ from redis.retry import Retry
 
 from vertex import probe, redis_commands
 from vertex.errors import ApiError
-from vertex.outages import cause_of_outage
+from vertex.outages import cause_of_outage, is_backend_down
 
 log = structlog.get_logger()
 BEAT_EVERY = 0.5  # seconds between two heartbeats
@@ -72,6 +72,12 @@ def record_interruption() -> None:
     milliseconds = int(1000 * (settings.VERTEX_PEER_TIMEOUT + settings.VERTEX_SWEEP + LATE))
     with suppress(redis.RedisError):  # then the heartbeats fail too
         redis_commands.send(("SET", _name("interrupted"), 1, "PX", milliseconds))
+
+
+def record_if_outage(error: Exception) -> None:
+    """Record an interruption if this error, which may have cost a letter, comes from the database or Redis."""
+    if is_backend_down(error):
+        record_interruption()
 
 
 def was_interrupted() -> bool:

@@ -21,6 +21,7 @@ from peers.letters.letterboxes import open_letterboxes
 from peers.letters.refusals import count_refusal
 from vertex import redis_commands
 from vertex.list_reader import ListReader
+from vertex.liveness import record_if_outage
 
 MAX_WAITING = 100  # letters of one letterbox that wait for a worker
 MAX_A_MINUTE = 12_000  # letters of one letterbox; it bounds the ids that Redis must remember
@@ -123,8 +124,9 @@ class LetterReader(ListReader):
             if entry is not None:
                 relay, letter = msgspec.msgpack.decode(entry)
                 self._read(relay, letterbox.partition(" ")[0], letter)
-        except Exception:
+        except Exception as error:
             log.exception("letter_failed")
+            record_if_outage(error)
         finally:
             connections.close_all()
         with self._lock:

@@ -224,11 +224,19 @@ class CancelledSignature(Call):
         self.b = self.vertices[1]
         require_approval(self.b, self.scheme)
         body = self.signing_body() | {"signers": ["b"]}
-        self.sign = partial(self.ask, self.a, f"POST /{self.scheme}/sign", body, key=uuid4().hex)
-        operation = self.sign(prefer="respond-async").json()["operation_id"]
-        wait_until(lambda: self.b.rows(_PROPOSED))
+        if (operation := self._begin(body)) is None:
+            assert self.is_hit(self.b), "the request has failed although its only co-signer works"
+            operation = self._begin(body)
         time.sleep(1)
         ok(self.ask(self.a, f"POST /operations/{operation}/cancel", {}))
+
+    def _begin(self, body):
+        """Return the operation's id once b's operators are asked, or None if it fails before."""
+        self.sign = partial(self.ask, self.a, f"POST /{self.scheme}/sign", body, key=uuid4().hex)
+        operation = self.sign(prefer="respond-async").json()["operation_id"]
+        has_failed = partial(self.a.rows, "SELECT FROM keys_operation WHERE id = %s AND state = 'failed'", operation)
+        wait_until(lambda: self.b.rows(_PROPOSED) or has_failed())
+        return None if has_failed() else operation
 
     def check(self):
         time.sleep(1)

@@ -199,7 +199,9 @@ class Vertex:
 
 
 def _follow(url):
-    news.follow_relay(url, inboxes.inboxes_at(url)[0], threading.Event())
+    while not (addresses := call_safely(partial(inboxes.inboxes_at, url))):  # `listen` starts again after an outage
+        time.sleep(1)
+    news.follow_relay(url, addresses[0], threading.Event())
 
 
 def _beat(process):
