@@ -17,7 +17,7 @@ from tests.suites.table import CHECKOUT, FAST, SLOW_SUITES, SUITES, TESTS, suite
 SAMPLE = """
 import pytest
 def test_plain(): pass
-@pytest.mark.long
+@pytest.mark.check
 def test_check(): pass
 @pytest.mark.long
 def test_long(): pass

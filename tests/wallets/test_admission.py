@@ -36,8 +36,8 @@ BORDERS = {
     "glamsterdam": [
         ("intrinsic gas too low", {"to": SENDER, "gas": 11_999}, {"to": SENDER, "gas": 12_000}),
         ("intrinsic gas too low", {"value": 0, "gas": 14_999}, {"value": 0, "gas": 15_000}),
-        ("needs 204,600", {"gas": 21_000}, {"gas": 204_600}),
-        ("needs 21,000", {"gas": 20_999}, {"gas": 21_000}),
+        ("204,600", {"gas": 21_000}, {"gas": 204_600}),
+        ("21,000", {"gas": 20_999}, {"gas": 21_000}),
         ("intrinsic gas too low", MEMO | {"gas": 30_000}, MEMO | {"gas": 204_640}),
         ("block gas limit", CHEAP | {"gas": 30_000_001}, CHEAP | {"gas": 25_000_000}),
         ("max initcode size", deployment(131_073, **ROOMY), deployment(50_000, **ROOMY)),

@@ -298,6 +298,7 @@ DIAGNOSES: dict[str, tuple[Callable[[Asked], object], str | None]] = {
 
 
 @pytest.mark.parametrize(("script", "words"), DIAGNOSES.values(), ids=DIAGNOSES)
+@pytest.mark.django_db
 def test_doctor_asks_each_node_for_its_chain(
     server: ScriptedNode, node: Node, settings: Any, script: Callable[[Asked], object], words: str | None
 ) -> None:
@@ -307,6 +308,7 @@ def test_doctor_asks_each_node_for_its_chain(
     assert not [secret for secret in SECRETS if secret in str(faults)]
 
 
+@pytest.mark.django_db
 def test_certificate_needs_the_private_authority(
     server: ScriptedNode, node: Node, settings: Any, tmp_path: Path
 ) -> None:

@@ -89,7 +89,10 @@ def test_call_is_answered_although_the_worker_died_before_it_woke_the_view(
     ("error", "expected"),
     [
         (None, (200, MADE)),
-        (ApiError("executor_result", "m"), (400, {"err_type": "executor_result", "err_msg": f"m. {NEW_KEY}"})),
+        (
+            ApiError("executor_result", "m"),
+            (400, {"err_type": "executor_result", "err_msg": f"m. {NEW_KEY}", "retry_key": "new"}),
+        ),
     ],
 )
 def test_all_waiting_calls_receive_the_result(

@@ -232,7 +232,7 @@ def test_source_that_fails_raises_an_alarm_and_holds_back_no_other(monkeypatch):
     browser_of(person("glass", "emergency"))
     Stop.objects.create(stopped_by="admin")
     about = [sentence.split()[1:4] for name, sentence in queued() if name == "vic"]
-    assert about == [["messages", "about", "decisions"], ["messages", "about", "event"], STOPPED.split()[1:4]]
+    assert about == [["notifications", "about", "decisions"], ["notifications", "about", "event"], STOPPED.split()[1:4]]
     assert queued() == []
 
 

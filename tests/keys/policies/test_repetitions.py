@@ -171,7 +171,7 @@ def test_rules_that_refuse_judge_every_repetition(key: KeyShare) -> None:
     refusing = {
         "outside the allowed time": Rule(kind="time_window", parameters=rule("time_window").parameters),
         "allowed recipients": rule("ethereum", chain_ids=[1], recipients=["11" * 20]),
-        "server is missing": Rule(name="server", kind=Rule.EXTERNAL),
+        "approval is missing": Rule(name="server", kind=Rule.EXTERNAL),
     }
     refusing["outside the allowed time"].parameters["weekdays"] = []
     for reason, added in refusing.items():
