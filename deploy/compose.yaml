@@ -118,7 +118,7 @@ services:
     depends_on:
       postgres: { condition: service_healthy }
 
-  # Restores the database. Stop postgres, then call `docker compose run --rm restore`.
+  # Restores the database. Stop postgres, then call `docker compose --profile restore run --rm restore`.
   restore:
     <<: *server
     restart: "no"

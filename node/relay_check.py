@@ -63,6 +63,12 @@ def relay_faults() -> Iterator[tuple[str, str]]:
             yield f"{relays.name_of(url)}: {what}" if len(errors) > 1 else what, mend
 
 
+def checked_relays() -> str:
+    """Return the names of the relays if there are several, so that operators can see that a new one is in use."""
+    names = [relays.name_of(url) for url in relays.urls()]
+    return f"Checked {names[0]} (the default), {', '.join(names[1:])}." if len(names) > 1 else ""
+
+
 def _send_long_message(url: str) -> Exception | None:
     """Send a message to a room that doesn't exist. Return the error, unless it is the one about the room."""
     party = "0" * 64

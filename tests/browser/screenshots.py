@@ -90,8 +90,8 @@ def confirm_deletions(page: Page, cluster: Cluster) -> None:
         page.click(OPEN_DECISION)
         page.wait_for_selector("#live")
         reload_until(page, "button[value=confirm]")
+        reload_until(page, "h1:has-text('leaves and d joins')")
         if vertex.name == "a":
-            reload_until(page, "h1:has-text('c leaves and d joins')")
             reload_until(page, "meter[aria-label=confirmed][value='1']")
             page.fill("textarea[name=reason]", REASON)
             save(page, "confirm-deletion", "#decide")

@@ -187,3 +187,11 @@ def test_doctor_names_the_peers_that_a_relay_does_not_reach(use, db, monkeypatch
     assert lines[0].startswith(f"c can't be reached through {partial.name}: ")
     assert f"block messages to b at {partial.name}: " in lines[1]
     assert lines[2].startswith(f"{older.name} does not show")
+
+
+def test_doctor_lists_the_relays_if_there_are_several(use):
+    use({})
+    assert doctor.ADVICE["relay"]() == ""
+    use({}, {})
+    first, second = map(relays.name_of, relays.urls())
+    assert doctor.ADVICE["relay"]() == f"Checked {first} (the default), {second}."
