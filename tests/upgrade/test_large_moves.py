@@ -25,5 +25,5 @@ def test_all_keys_move_whether_the_driver_or_the_joiner_is_older(tmp_path):
         installation.upgrade("a")
         bulk_moves.move([a, b, d, c], keys)
 
-        refused = [peer["letters_refused"] for vertex in (a, b, c, d) for peer in peers.listed(vertex, "/peers")]
-        assert refused == [{}] * 12
+        listed = [peer for vertex in (a, b, c, d) for peer in peers.call(vertex, "GET /peers")["results"]]
+        assert [peer["letters_refused"] for peer in listed] == [{}] * 12
