@@ -82,10 +82,18 @@ class LostPeriod(models.Model):
             f"{moment.astimezone(UTC):%Y-%m-%d %H:%M:%S}" for moment in (self.since, self.until, self.found_at)
         )
         later = f", and perhaps later ones up to {found_at} UTC" if found_at != until else ""
-        return f"the changes from {since} to {until} UTC{later}"
+        changes = "all changes up" if self.is_everything else f"the changes from {since}"
+        return f"{changes} to {until} UTC{later}"
+
+    @property
+    def is_everything(self) -> bool:
+        """True if the database was created after the last event that the keystore knows of."""
+        return self.since > self.until
 
     @property
     def sentence(self) -> str:
+        if self.is_everything:
+            return f"The database was started empty, and lacks {self}. Restore it from a backup."
         return f"The database was restored, and lacks {self}."
 
 

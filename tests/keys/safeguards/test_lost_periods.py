@@ -1,5 +1,6 @@
 """Tests that each restore of the database is recorded once, with the period that it has lost, and is shown."""
 
+from datetime import UTC, datetime, timedelta
 from importlib import import_module
 from unittest.mock import Mock, patch
 
@@ -105,3 +106,12 @@ def test_upgrade_records_the_restores_that_an_earlier_release_has_noticed():
     stopping.stop(actor="system", reason="the database was restored: it may have older rules and decisions")
     import_module("keys.migrations.0034_lost_periods").record_earlier_restores(apps, None)
     assert list(LostPeriod.objects.values_list("since", "until")) == [(kept.time, cut.time)]
+
+
+def test_period_of_an_empty_database_does_not_run_backwards():
+    last_event = datetime(2027, 1, 3, 1, 58, tzinfo=UTC)
+    created = last_event + timedelta(minutes=1)
+    assert str(LostPeriod(since=created, until=last_event, found_at=created)).startswith(
+        "all changes up to 2027-01-03 01:58:00 UTC"
+    )
+    assert "started empty" in LostPeriod(since=created, until=last_event, found_at=created).sentence
