@@ -34,8 +34,8 @@ def download(kits: QuerySet[KitFile], *, actor: str) -> FileResponse:
     """Return some of `stored_kits` as one file, and record an event for each. Raise `not_found` if there are none."""
     if not (rows := sorted(kits, key=lambda kit: (kit.index, kit.created_at))):
         remedy = (
-            "Check that all vertices have approved the request, and that it has finished. A vertex that joined or was restored later doesn't have "
-            "the file"
+            "Check that all vertices have approved the request, and that it has finished. A vertex that joined or was "
+            "restored later doesn't have the file"
         )
         raise ApiError("not_found", f"this vertex has no file for this kit. {remedy}: download it from a peer")
     with ExitStack() as on_error:
