@@ -19,6 +19,12 @@ from transactions.ethereum import keccak256
 pytestmark = pytest.mark.long
 
 
+@pytest.fixture(scope="module")
+def example(cluster):
+    cluster.forget_failures()
+    return make_example(cluster)
+
+
 def approve_everywhere(cluster, api_key):
     """Approve the user's only move with admin tokens. `make screenshots` does it in the consoles."""
     moves = partial(call, cluster.vertex("a"), "GET /moves", token=api_key)
@@ -28,9 +34,7 @@ def approve_everywhere(cluster, api_key):
         wait_until(partial(approve_plan, vertex, move["move_id"]), f"the decision at {vertex.name}", every=0.2)
 
 
-def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, tmp_path):
-    cluster.forget_failures()
-    example = make_example(cluster)
+def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, example, tmp_path):
     shell = Shell(tmp_path, cluster, example)
     variables, sign, passwords, reshare, sign_with_d, audit = blocks_of("start/tutorial.md")
 
@@ -53,10 +57,9 @@ def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, tmp_path):
     assert "Left: c. Joined: d." in report
 
 
-def test_reshare_guide_reaches_the_timeline_with_three_blocks_and_two_confirmations(cluster, tmp_path):
+def test_reshare_guide_reaches_the_timeline_with_three_blocks_and_two_confirmations(cluster, example, tmp_path):
     packages.need("curl", "jq")
-    cluster.forget_failures()
-    shell = Shell(tmp_path, cluster, make_example(cluster))
+    shell = Shell(tmp_path, cluster, example)
 
     def confirm(rid):
         with Quorum(load(cluster=cluster.run_dir)) as quorum:
