@@ -18,7 +18,7 @@ def test_sigterm_ends_the_process_even_if_the_database_fails_at_the_same_moment(
         monkeypatch.setattr(listen, name, Mock())
     for name in ("record_interruption", "separate_inboxes", "set_reconciled", "start_heartbeat"):
         monkeypatch.setattr(listen, name, Mock())
-    monkeypatch.setattr("node.safely.record_interruption", Mock())
+    monkeypatch.setattr("node.safely.record_if_outage", Mock())
     monkeypatch.setattr(listen, "relay_urls", list)
     monkeypatch.setattr(listen, "_terminated", Event())
     handlers = {}
