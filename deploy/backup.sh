@@ -14,6 +14,9 @@ FORGET_RECOVERY='sed -i -e /^restore_command/d -e /^recovery_end_command/d -e /^
 server=(-h postgres -U vertex_backup -w)
 
 keep() {
+    # A container's first process ignores SIGTERM without a trap. Bash runs the trap only after pg_receivewal has ended,
+    # so a stopping service still receives changes for as long as PostgreSQL runs and the grace period lasts.
+    trap 'exit 0' TERM
     export PGPASSWORD; PGPASSWORD=$(</run/secrets/backup_password)
     local timeline folder errors=/tmp/errors
     until timeline=$(psql "${server[@]}" -d postgres -Atc "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"); do sleep 2; done

@@ -97,6 +97,11 @@ class Backup:
             self._child.kill()
             self._child = None
 
+    def terminate(self) -> int:
+        """Send SIGTERM, as a container engine does, and return the exit code."""
+        self._child.terminate()
+        return self._child.popen.wait(60)
+
     @property
     def log(self) -> str:
         return (self._folder / "backup.log").read_text()

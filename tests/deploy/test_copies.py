@@ -51,6 +51,13 @@ def test_copy_that_outlasts_checkpoints_restores_without_any_other_file(backup: 
     assert numbers(backup) == [1]
 
 
+def test_service_exits_cleanly_on_sigterm_while_the_database_is_down(backup: Backup) -> None:
+    backup.postgres.abandon()
+    backup.start()
+    until(lambda: "psql" in backup.log, True)
+    assert backup.terminate() == 0
+
+
 def test_copy_restores_if_the_received_changes_end_before_it(backup: Backup) -> None:
     backup.start_and_copy()
     backup.wait_for_changes()
