@@ -13,7 +13,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 from rest_framework.views import APIView
 
-from vertex.openapi import ContractSchema
+from vertex.openapi_document import ContractSchema
 
 MEDIA_TYPE = "application/vnd.oai.openapi+json"
 # Swagger UI needs inline styles and icons in data: URLs. Scripts and calls are limited to this host.

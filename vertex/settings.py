@@ -291,7 +291,7 @@ REST_FRAMEWORK = {
     "DEFAULT_CONTENT_NEGOTIATION_CLASS": "vertex.http.OneRendererNegotiation",
     "DEFAULT_METADATA_CLASS": None,
     "EXCEPTION_HANDLER": "vertex.errors.exception_handler",
-    "DEFAULT_SCHEMA_CLASS": "vertex.openapi.ContractSchema",
+    "DEFAULT_SCHEMA_CLASS": "vertex.openapi_document.ContractSchema",
     "UNAUTHENTICATED_USER": None,
 }
 SPECTACULAR_SETTINGS = {
@@ -306,7 +306,7 @@ SPECTACULAR_SETTINGS = {
     "SWAGGER_UI_SETTINGS": {"deepLinking": True, "validatorUrl": None},
     "COMPONENT_SPLIT_REQUEST": True,
     "ENUM_GENERATE_CHOICE_DESCRIPTION": False,
-    "POSTPROCESSING_HOOKS": ["drf_spectacular.hooks.postprocess_schema_enums", "vertex.openapi.complete"],
+    "POSTPROCESSING_HOOKS": ["drf_spectacular.hooks.postprocess_schema_enums", "vertex.openapi_document.complete"],
     "TAGS": [
         {"name": "ecdsa", "description": "Threshold ECDSA on secp256k1."},
         {"name": "ed25519", "description": "Threshold Ed25519 (FROST)."},

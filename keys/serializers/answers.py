@@ -207,7 +207,7 @@ class OperationAnswer(serializers.Serializer[Any]):
     status = serializers.IntegerField(
         allow_null=True, help_text="HTTP status of the result or error, or null while pending."
     )
-    # `vertex.openapi.complete` adds the schemas of `result` and `error`.
+    # `vertex.openapi_document.complete` adds the schemas of `result` and `error`.
     result = serializers.JSONField(
         allow_null=True,
         help_text="The route's response body, without secrets. Null unless the operation is `done` and you made the "

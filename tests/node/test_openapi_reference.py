@@ -16,7 +16,7 @@ from keys.views.request_check import declared
 from reshare.ledger.survival import Condition
 from tests import contract
 from transactions.effects import Kind
-from vertex import openapi
+from vertex import openapi_document
 from vertex.openapi_examples import EXAMPLES
 from wallets.ethereum.payments.states import STATES
 from wallets.models.history import OUTCOMES
@@ -151,8 +151,8 @@ def test_schemas_avoid_forms_that_client_generators_mistranslate():
 
 
 def test_schema_class_uses_no_private_method_of_drf_spectacular():
-    tree = ast.parse(Path(openapi.__file__).read_text())
+    tree = ast.parse(Path(openapi_document.__file__).read_text())
     names = {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute)} | set(
-        vars(openapi.ContractSchema)
+        vars(openapi_document.ContractSchema)
     )
     assert [name for name in names if re.match("_[a-z]", name) and hasattr(AutoSchema, name)] == []
