@@ -5,6 +5,7 @@ from datetime import timedelta
 from typing import Any
 
 from django.db.models import F, QuerySet
+from django.utils import timezone
 from django.utils.html import format_html
 
 from audit.models import Deletion
@@ -26,6 +27,7 @@ from console.toolkit.wording.parties import (
 )
 from console.toolkit.wording.summaries import Case, Summary, asker
 from console.toolkit.wording.vertices import Vertices, known_digits
+from peers.models import Peer
 from reshare.models import Reshare
 
 # The wish and the final sentence of each order. The blank is for the key.
@@ -45,6 +47,7 @@ ORDERS = {
     ),
 }
 _UNDECIDED = (Reshare.State.RUNNING, Reshare.State.VOTING)
+_VERIFIED_WITHIN = timedelta(minutes=1)  # peers are asked about a reshare's parties shortly after it begins
 
 
 def signed_names(reshares: QuerySet[Reshare]) -> dict[str, dict[str, str]]:
@@ -75,18 +78,22 @@ def load_deletions(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     deletions = Deletion.objects.filter(id__in=uuids_in([case.subject for case in cases]))
     rows = list(deletions.values("id", "attempt", "key_id", "requested_by"))
     reshares = Reshare.objects.filter(rid__in=[bytes.fromhex(row["attempt"]) for row in rows])
-    ends, keys = {}, {}
+    ends, keys, recent = {}, {}, set()
     for reshare in reshares.only("rid", "state", "began_at", "vote_by", "old_share_id", "new_share_id"):
         keys[reshare.attempt] = reshare.old_share_id or reshare.new_share_id
         if reshare.state in _UNDECIDED and reshare.began_at is not None and reshare.vote_by is not None:
             ends[reshare.attempt] = reshare.began_at + timedelta(seconds=reshare.vote_by)
+            if timezone.now() - reshare.began_at < _VERIFIED_WITHIN:
+                recent.add(reshare.attempt)
     signed = signed_names(reshares)
+    has_peers = Peer.objects.filter(suspended_at=None).exists()
     return {
         str(row["id"]): {
             "key_id": str(row["key_id"] or keys.get(row["attempt"])),
             "asked_by": row["requested_by"],
             "until": ends.get(row["attempt"]),
             "signed": signed.get(row["attempt"], {}),
+            "is_verifying": has_peers and row["attempt"] in recent,
         }
         for row in rows
     }
@@ -106,7 +113,8 @@ def deletion_summary(case: Case) -> Summary:
     old, new, names = statement.old, statement.new, with_signed(case.names, loaded.get("signed", {}))
     change = deletion_change(statement, names)
     key = key_text(case, loaded.get("key_id", statement.key.key_id))
-    warnings = stranger_warnings([party for party in new.parties if party not in old.parties], names)
+    joining = [party for party in new.parties if party not in old.parties]
+    warnings = stranger_warnings(joining, names, is_verifying=loaded.get("is_verifying", False))
     if statement.exports:
         text = "This share was exported. Its copies are not erased with it."
         warnings.append(caution(text, "Destroy them once all new shares are stored."))

@@ -8,6 +8,7 @@ from typing import Any
 import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
+from django.utils import timezone
 from pytest_django import Settings
 
 from audit.models import Decision, Deletion
@@ -15,6 +16,7 @@ from audit.services.decisions import DECISION_KINDS
 from console.toolkit.wording.summaries import Case, readings_of, summarised_kinds
 from keys.models import KeyShare, PartyName
 from node import health
+from peers.models import Peer
 from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey
 from tests.audit.console import client_of
@@ -128,7 +130,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
 def key(operators: None, vertex: Any, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> KeyShare:
     settings.VERTEX_NAME = "alpha"
     settings.VERTEX_BACKUP, settings.VERTEX_BACKUP_PUBLIC_KEY = cases.BACKUPS.values()
-    monkeypatch.setattr(health.readiness, "failing", list)
+    monkeypatch.setattr(health.readiness, "failing", dict)
     cases.learn_peers()
     return cases.new_key()
 
@@ -250,6 +252,16 @@ def test_sentence_states_the_change(
     assert visible(answer, "h1").partition(" Delete this vertex")[0].endswith(end)
     assert [text for text in texts if text not in unfolded(answer)] == []
     assert ('class="vx-stranger"' in answer.content.decode()) == (NO_PEER in end)
+
+
+@pytest.mark.parametrize(("age", "has_peers", "is_pending"), [(5, True, True), (90, True, False), (5, False, False)])
+def test_warning_about_an_unverified_joiner_says_when_peers_are_still_being_asked(key, age, has_peers, is_pending):
+    decision = cases.deletion(key, "abx", began_at=timezone.now() - timedelta(seconds=age))
+    if not has_peers:
+        Peer.objects.update(suspended_at=timezone.now())
+    text = unfolded(page_of(decision))
+    assert f"Danger: A share goes to {NO_PEER}, with the id {IDS['x']}" in text
+    assert ("reload this page" in text, "compare the id" in text) == (is_pending, True)
 
 
 def test_move_lists_its_keys_and_those_that_it_leaves_out(key: KeyShare) -> None:

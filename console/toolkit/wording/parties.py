@@ -120,13 +120,19 @@ def quorum_change(
     return Change(QUORUM, before, format_html("{}, with other holders", after) if is_hidden else after)
 
 
-def stranger_warnings(joining: Iterable[str], names: Mapping[str, str]) -> list[Risk]:
-    """Return a warning for each of these parties whose vertex is not verified."""
+def stranger_warnings(joining: Iterable[str], names: Mapping[str, str], *, is_verifying: bool = False) -> list[Risk]:
+    """Return a warning for each of these parties whose vertex is not verified.
+
+    `is_verifying` means that this vertex may still be asking its peers which of them holds the party.
+    """
+    advice = (
+        "This reshare has just begun, and peers are still being verified, so reload this page in a few seconds. If the "
+        "warning stays, call the company that should get the share, and compare the id."
+        if is_verifying
+        else "Call the company that should get it, and compare the id."
+    )
     return [
-        danger(
-            format_html("A share goes to {}, with the id {}.", vertex_label(names.get(party)), whole(party)),
-            "Call the company that should get it, and compare the id.",
-        )
+        danger(format_html("A share goes to {}, with the id {}.", vertex_label(names.get(party)), whole(party)), advice)
         for party in joining
         if not is_verified(names.get(party))
     ]
