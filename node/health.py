@@ -3,6 +3,7 @@
 import time
 from collections.abc import Callable
 from threading import Lock
+from typing import NamedTuple
 
 import structlog
 from drf_spectacular.utils import extend_schema
@@ -62,16 +63,23 @@ CHECKS: dict[str, Callable[[], bool]] = {
 _IN_REDIS = frozenset({"reconciled", "worker", "listen", "keystore"})  # checks whose results are unknown without Redis
 
 
+class Failure(NamedTuple):
+    """A failed check. Anybody can read `summary`, while `cause` goes only to the log."""
+
+    summary: str
+    cause: str
+
+
 class Readiness:
     """The results of all health checks. A process runs the checks at most once in `_CACHED_FOR` seconds."""
 
     def __init__(self) -> None:
         self._lock = Lock()
         self._checked: float | None = None
-        self._failing: dict[str, str] = {}
+        self._failing: dict[str, Failure] = {}
 
-    def failing(self) -> list[str]:
-        """Return the names of the checks that fail.
+    def failing(self) -> dict[str, Failure]:
+        """Return the checks that fail, by name.
 
         While another thread runs the checks, return their last results. So a part that hangs doesn't block all threads.
         """
@@ -81,41 +89,38 @@ class Readiness:
                     self._check()
             finally:
                 self._lock.release()
-        return list(self._failing)
+        return dict(self._failing)
 
     def passing(self) -> dict[str, bool]:
         """Return for each of `CHECKS` whether it passes."""
-        failing = {failure.partition(" ")[0] for failure in self.failing()}
+        failing = set(self.failing())
         failing |= _IN_REDIS if "redis" in failing else set()
         return {name: name not in failing for name in CHECKS}
 
     def _check(self) -> None:
-        failing: dict[str, str] = {}
+        failing: dict[str, Failure] = {}
         for name, check in CHECKS.items():
             if not (name in _IN_REDIS and "redis" in failing) and (failure := _failure(name, check)):
-                failing.update([failure])
-        for name, why in failing.items():
-            if why != self._failing.get(name):  # log a failure once, not at each probe
-                logger.warning("health_check_failed", check=name, error=why)
+                failing[name] = failure
+        for name, failure in failing.items():
+            if failure != self._failing.get(name):  # log a failure once, not at each probe
+                logger.warning("health_check_failed", check=name, error=failure.cause)
         self._failing, self._checked = failing, time.monotonic()
 
 
 readiness = Readiness()
 
 
-def _failure(name: str, check: Callable[[], bool]) -> tuple[str, str] | None:
-    """Return what callers and the log learn about a failed check, or None if it passes.
-
-    Catch all exceptions, so that the probe can't fail.
-    """
+def _failure(name: str, check: Callable[[], bool]) -> Failure | None:
+    """Run a check, and return None if it passes. Catch all exceptions, so that the probe can't fail."""
     try:
-        return None if check() else (name, "no heartbeat")
+        return None if check() else Failure(name, "no heartbeat")
     except relay_check.NoRelayWorks as error:
-        return f"{name} (too old: upgrade it)" if error.too_old else name, str(error)
+        return Failure(f"{name} (too old: upgrade it)" if error.too_old else name, str(error))
     except UnservedQueues as error:
-        return f"{name} ({error})", str(error)
+        return Failure(f"{name} ({error})", str(error))
     except Exception as error:
-        return name, f"{type(error).__name__}: {error}"
+        return Failure(name, f"{type(error).__name__}: {error}")
 
 
 class Probe(APIView):
@@ -146,8 +151,8 @@ class Ready(Probe):
         This requires a writable database and Redis, a working relay, completed reconciliation, a worker for each
         required queue, `listen`, and a keystore that responds.
         """
-        if missing := readiness.failing():
-            raise ApiError("not_ready", f"not ready: {', '.join(missing)}")
+        if failures := readiness.failing().values():
+            raise ApiError("not_ready", f"not ready: {', '.join(failure.summary for failure in failures)}")
         return Response({"status": "ready"})
 
 

@@ -34,7 +34,9 @@ def advice() -> str:
     is_on = settings.VERTEX_CORRECTED_ONLY
     _, old, unknown = _lagging()
     sentences = [
-        "The old multiplication is refused." if is_on else "Any signer can still choose the old multiplication."
+        "This vertex signs only with ECDSA's corrected multiplication, as recommended."
+        if is_on
+        else "Any signer can still choose ECDSA's old multiplication."
     ]
     if recent := _listed(set(downgraded_signers())):
         sentences.append(f"These parties downgraded to it within the last day: {recent}.")

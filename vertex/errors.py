@@ -49,6 +49,8 @@ class ApiError(Exception):
     ``digests`` are message hashes (hex) for which another party may already hold a signature. ``peers`` states what
     each peer has answered to a call through this vertex. ``code`` is an `ErrorCode`, or any code of a stored error. Set
     ``retry_key`` only if the message itself says which Idempotency-Key to use; otherwise `retry_advice` adds both.
+
+    A message about one request field begins with ``field: ``, and the console then shows it beside that form field.
     """
 
     def __init__(

@@ -30,7 +30,7 @@ _RETRY_AFTER = re.compile(rb"retry-after: (\d+)", re.IGNORECASE)
 
 
 class Busy(Refused):
-    """A refusal that says "busy", and names the seconds after which to repeat the call."""
+    """A refusal with the status 429 or 503, and the seconds after which to retry the request."""
 
     def __init__(self, call: str, status: int, answer: Any, retry_after: int) -> None:
         super().__init__(call, status, answer)
@@ -57,7 +57,7 @@ class Connection:
         self._writer.write(f"{route} HTTP/1.1\r\n{headers}\r\nContent-Length: {len(body)}\r\n\r\n{body}".encode())
         head = await self._reader.readuntil(b"\r\n\r\n")
         status, answer = int(head[9:12]), json.loads(await self._reader.readexactly(int(_LENGTH.findall(head)[0])))
-        if status != 200 and "busy" in answer["err_msg"] and (seconds := _RETRY_AFTER.search(head)):
+        if status in (429, 503) and (seconds := _RETRY_AFTER.search(head)):
             raise Busy(route, status, answer, int(seconds[1]))
         if status != 200:
             raise Refused(route, status, answer)

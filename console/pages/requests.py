@@ -20,7 +20,7 @@ from console.toolkit.forms.decision import actor_of
 from console.toolkit.forms.fields import Printable
 from console.toolkit.forms.kits import KitForm
 from console.toolkit.forms.requests import NewKeyForm, QuorumForm, RefreshForm, ReplacementForm
-from console.toolkit.forms.terms import in_console_words
+from console.toolkit.forms.terms import in_console_words, without_field
 from console.toolkit.lists.admins import BadList, ReadOnlyAdmin
 from console.toolkit.wording.labels import bold, counted, quoted
 from console.toolkit.wording.plans import KIT_COST
@@ -186,7 +186,7 @@ def _outcome(receipt: str) -> dict[str, Any]:
     if not receipt.isalnum() or (outcome := once.outcome_of(receipt)) is None:
         raise Http404
     plans = Plan.objects.filter(id__in=outcome["plans"]).order_by("created_at")
-    left_out = [(*key, reason.removeprefix("to: ").removeprefix("absent: ")) for *key, reason in outcome["left_out"]]
+    left_out = [(*key, without_field(reason)) for *key, reason in outcome["left_out"]]
     whole, number = whole_request(plans), len(outcome["plans"])
     lines = [] if whole and number > _LINES else lines_of(plans)
     return {"number": number, "lines": lines, "left_out": left_out, **whole}

@@ -8,7 +8,7 @@ from django.conf import settings
 from django.utils.html import format_html
 
 from audit.risks import Risk, caution, danger, note
-from console.toolkit.forms.terms import in_console_words
+from console.toolkit.forms.terms import in_console_words, without_field
 from console.toolkit.wording.labels import bold, counted, joined, quoted
 from console.toolkit.wording.plans import absent_text, listed, only_asks_itself
 from console.toolkit.wording.policy_change import unchecked_warnings
@@ -86,7 +86,7 @@ def terms_warnings(statement: Statement) -> Iterator[Risk]:
     """Yield the warnings about the terms on which this vertex takes its first share."""
     terms, keys = statement["terms"], len(statement["plan"]["keys"])
     for problem in terms["problems"]:
-        text = in_console_words(problem.removeprefix("callers: ").removeprefix("callers_sign_anything: "))
+        text = in_console_words(without_field(problem))
         yield caution(f"These settings can't be approved: {text}.", "Change the settings below.")
     if terms["callers_sign_anything"] and terms["callers"]:
         yield _waiver(terms["callers"])

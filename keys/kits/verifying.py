@@ -88,7 +88,9 @@ def saved_kits(options: Namespace) -> Iterator[SavedKit]:
                 missing.pop(form, None)
             yield SavedKit(place, header, not named or any(form in named for form in forms), data)
     if missing:
-        raise InputError(f"the files contain no kit for {next(iter(missing.values()))}")
+        raise InputError(
+            f"the files contain no kit for {next(iter(missing.values()))}. Check the key, and list all of its kit files"
+        )
 
 
 def checksum(kit: Kit) -> str:

@@ -179,7 +179,7 @@ def _kit(
         text = (
             f"the custodians of {owners} could recover a key that takes {quorum.old_threshold} companies to sign with"
         )
-        advice = "Raise the threshold, choose other custodians, or set accept_kit_risk"
+        advice = "Raise the threshold, choose other custodians, or use `accept_kit_risk`"
         raise ApiError(_BAD, f"{text}. All outside custodians count as one owner. {advice}")
     listed = [
         KitCustodian(bytes(custodian.key).hex(), custodian.owner, custodian.name if custodian._state.adding else "")

@@ -18,7 +18,7 @@ _POLICY, _CONFLICT, _BAD, _FAILED = (
     "bad_request_params",
     "executor_result",
 )
-IF_GONE = "If a vertex or its share is lost, reshare without that vertex, and name it in `absent`"
+IF_GONE = "If a vertex or its share is lost, reshare without that vertex, and list it as `absent`"
 # Released clients match on these words, and release 0.4.0 stored them without `PlanRefusal.uncertain`.
 UNCERTAIN = ". Others may have finished the move without this vertex"
 # The error type and the sentence for each code.

@@ -133,7 +133,7 @@ def _error(state: PlanState, note: str) -> ApiError:
     elif report is None:
         text = f"{_WHAT[state.plan.kind]}: {text}"
     if cause.vertex in state.content.leaving and cause.vertex != state.own and cause.code != "finished":
-        text += f". To continue without {state.members.name(cause.vertex)}, retry the request and name it in `absent`"
+        text += f". To continue without {state.members.name(cause.vertex)}, retry the request and list it as `absent`"
     elif cause.code == "no_key" or (cause.code == "late" and state.content.old and state.plan.opened_at is None):
         text += f". {IF_GONE}"
     peers = [outcome for outcome in progress.outcomes_of(state) if outcome["name"] != settings.VERTEX_NAME]

@@ -60,7 +60,7 @@ def new_quorum(members: Members, names: Sequence[str], threshold: int, field: st
     if not 2 <= len(vertices) <= settings.VERTEX_MAX_PARTIES:
         raise ApiError("bad_n_and_t_params", f"parties: list between 2 and {settings.VERTEX_MAX_PARTIES} vertices")
     if not 2 <= threshold <= len(vertices):
-        raise ApiError("bad_n_and_t_params", f"{field}: with {len(vertices)} parties, use 2 to {len(vertices)}")
+        raise ApiError("bad_n_and_t_params", f"{field}: with {len(vertices)} holders, use 2 to {len(vertices)}")
     return tuple(sorted(vertices))
 
 
@@ -129,7 +129,7 @@ class PartyHolders:
             raise ApiError(_BAD, "one vertex holds several shares of this key: use the room-based endpoints instead")
         if strangers := [party for party in unnamed if keeps_all or party not in absent]:
             advice = "Accept the card of the vertex that holds it, then wait a few seconds. If its share is lost, "
-            advice += "reshare this key, and name the party in `absent`" if keeps_all else "name the party in `absent`"
+            advice += "reshare this key, and list the party as `absent`" if keeps_all else "list the party as `absent`"
             raise ApiError(
                 _BAD,
                 f"the party {strangers[0]} of this key belongs to no peer. {advice}",
@@ -138,13 +138,13 @@ class PartyHolders:
         away = {self._absent(name, old, new) for name in absent if name not in unnamed}
         for vertex in set(old) - away:
             if not members.is_active(vertex):
-                advice = f"Two operators can resume it. {IF_GONE}" if vertex in new else "Name it in `absent`"
+                advice = f"Two operators can resume it. {IF_GONE}" if vertex in new else "List it as `absent`"
                 raise ApiError(_BAD, f"the peer {members.name(vertex)} is suspended. {advice}")
         self._check_knows_kits(share, {*new} - {*old})
         needed = old_needed(len(share.parties), share.threshold or 0)
         if len(old) - len(away) < needed:
-            text = f"absent: {needed} of this key's {len(share.parties)} parties must deal it and delete their shares"
-            raise ApiError("bad_n_and_t_params", f"{text}, but only {len(old) - len(away)} would take part. {_FEW}")
+            text = f"absent: {needed} of this key's {len(share.parties)} holders must take part in the reshare"
+            raise ApiError("bad_n_and_t_params", f"{text}, but only {len(old) - len(away)} would. {_FEW}")
         return Quorums(old, share.threshold or 0, new, threshold, tuple(sorted(away)), len(unnamed))
 
     @cached_property

@@ -83,7 +83,7 @@ def test_form_asks_for_the_keys_that_the_list_has_found(operator, scene):
     url = reverse("admin:keys_keyshare_kit") + "?q=cold"
     assert url in operator.get(reverse("admin:keys_keyshare_changelist") + "?q=cold").content.decode()
     form = filled(operator.get(url))
-    assert "tick the exception" in visible(operator.post(url, form | {"custodians": "safe1", "threshold": "1"}))
+    assert "use the exception" in visible(operator.post(url, form | {"custodians": "safe1", "threshold": "1"}))
     assert "no custodian of d is enrolled" in visible(operator.post(url, form, follow=True))
     assert [key.name for key in parse(Plan.objects.get().text).keys] == ["cold one"]
     assert client_of("viewer").get(url).status_code == 403

@@ -124,7 +124,7 @@ REFUSED: dict[str, tuple[str, dict[str, list[str]], str, str]] = {
     "threshold of one": ("quorum", {"threshold": ["1"]}, "threshold", "With 3 holders, use 2 to 3."),
     "present quorum": ("quorum", {"parties": ["a", "b", "c"]}, "parties", "is the current quorum"),
     "absent vertex that stays": ("quorum", {"absent": ["b"]}, "absent", "b is in the new quorum"),
-    "too many absent": ("quorum", {"parties": ["a", "d"], "absent": ["b", "c"]}, "absent", "only 1 would take part"),
+    "too many absent": ("quorum", {"parties": ["a", "d"], "absent": ["b", "c"]}, "absent", "only 1 would."),
     "joiner with a share": ("replace", {"joining": ["b"]}, "joining", "wallet 1: b already holds"),
     "no joiner": ("replace", {"joining": [], "absent": ["on"]}, "joining", "Choose a peer."),
 }
@@ -155,7 +155,7 @@ def test_suspended_peer_can_only_be_absent(operator: Client, scene: Scene) -> No
     forms = pages(share_of(scene))
     suspend("c")
     assert "“c” is no longer available" in error_at(operator.post(*forms["key"]), "parties")
-    assert "c is suspended. Name it as absent." in visible(operator.post(*forms["quorum"]))
+    assert "c is suspended. List it as absent." in visible(operator.post(*forms["quorum"]))
     operator.post(forms["quorum"][0], forms["quorum"][1] | {"absent": "c", "form_id": token_hex()})
     assert facts.quorums_of(scene.state(Plan.objects.get()))["absent"] == ["c"]
 

@@ -47,7 +47,7 @@ def test_stuck_payment_blocks_later_ones_until_it_is_replaced(scene, admin, bob,
     assert (states(admin), states(admin, f"?state={outcome}")[0]) == ([outcome, "paid"], outcome)
     shown = scene.shown(first.upper())
     assert (shown["mined_hash"], shown["is_final"], scene.order(verb, first)) == (scene.signed[2].hash, True, shown)
-    assert "too late" in scene.order("cancel", second)["err_msg"]
+    assert scene.order("cancel", second)["err_code"] == "cannot_replace"
 
 
 def test_refused_payment_is_stuck_at_once_and_a_reverted_one_is_not_paid(scene):

@@ -131,7 +131,7 @@ def test_caller_may_pay_anew_only_after_a_final_cancellation(scene, end):
     if end == "undone":
         scene.mined[:] = scene.signed[:1]
         assert (scene.pay(), scene.pay(**NOTHING)) == (scene.mined[0].hash, "executor_result")
-        assert "too late" in scene.error["message"]
+        assert scene.error["data"]["advice"] == "none"
         return
     if end == "finalized":
         scene.finalize()

@@ -21,26 +21,27 @@ from vertex.errors import ApiError
 
 OFFERED = 200  # with more users or policies, operators type a name
 _FIELD = re.compile(r"(?:\A|(?<=: ))([a-z_]+): ")
-# The API's words for what a form has a field for.
-_WORDS = {
-    "ame it in `absent`": "ame it as absent",
-    "set accept_kit_risk": "tick the exception",
+_FIELD_LABELS = {"accept_kit_risk": "the exception", "callers_sign_anything": "the permission to sign anything"}
+# `Offer.problems` are hashed into decisions' statements, so they can't be reworded at their source.
+_STORED_PROBLEMS = {
     "set callers_sign_anything": "tick the permission to sign anything",
     "Name peers in `callers`, or leave it out": "Tick peers, or untick the permission to sign anything",
-    "callers_sign_anything": "the permission to sign anything",
-    " parties, use": " holders, use",
-    " parties must deal it and delete their shares": " holders must take part",
     "would judge": "would check",
     "there are no callers": "no peer may ask",
-    "`": "",
 }
 
 
 def in_console_words(text: str) -> str:
-    """Return a service's message without the names of the API's fields."""
-    for api, console in _WORDS.items():
+    """Return a service's message with the forms' labels instead of the API's field names."""
+    for api, console in (_STORED_PROBLEMS | _FIELD_LABELS).items():
         text = text.replace(api, console)
-    return text
+    return text.replace("`", "")
+
+
+def without_field(message: str) -> str:
+    """Return a service's message without the name of the field that it begins with, if any."""
+    found = _FIELD.match(message)
+    return message if found is None else message[found.end() :]
 
 
 class RequestForm(ServiceForm):

@@ -24,6 +24,18 @@ def states() -> list[str]:
     return list(Decision.objects.order_by("created_at").values_list("state", flat=True))
 
 
+def test_refusal_has_the_approval_code_until_an_operator_rejects_the_call(key: KeyShare) -> None:
+    def code() -> str | None:
+        with pytest.raises(Denied) as refused:
+            policy_check(share=key, action="sign", fields=SIGN)
+        return refused.value.body.get("err_code")
+
+    bind(key, rule("operator_approval"))
+    assert [code(), code()] == ["approval_required"] * 2
+    decide_waiting_call(approve=False)
+    assert code() is None
+
+
 def test_approval_lets_one_call_pass_once(key: KeyShare) -> None:
     bind(key, rule("operator_approval"))
     assert [passes(key, room_uuid=UUID), passes(key)] == [False, False]

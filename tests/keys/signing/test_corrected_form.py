@@ -138,7 +138,12 @@ READY = "set VERTEX_CORRECTED_ONLY=1"
         ({"e": CORRECTED}, True, False, READY),
         ({"d": OLD, "e": CORRECTED}, True, False, "to the old form: beta\n"),
         ({}, False, True, "WRONG. this vertex refuses to sign with parties that need the old form: beta\n"),
-        ({"e": CORRECTED}, True, True, "ok\n    The old multiplication is refused.\n"),
+        (
+            {"e": CORRECTED},
+            True,
+            True,
+            "ok\n    This vertex signs only with ECDSA's corrected",
+        ),
         ({"e": CORRECTED}, None, True, "whether they have upgraded: beta."),
     ],
     ids=[

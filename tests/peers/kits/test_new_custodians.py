@@ -117,7 +117,7 @@ def test_request_brings_only_custodians_that_this_vertex_could_enrol(scene, alic
         ("name: use 1 to 64", new(4, "a b", "b")),
         ('there is no peer "z"', new(4, "dan", "z")),
         ("belongs to d, which holds no share", new(4, "dan", "d")),
-        ("set accept_kit_risk", new(4, "dan", "c")),
+        ("accept_kit_risk", new(4, "dan", "c")),
         ("incomplete or mistyped", new(4, "dan", "b") | {"public_key": eve["public_key"][:-1]}),
     ]:
         assert error in alice.call("POST /kits", body | {"new_custodians": [eve, other]}).json()["err_msg"]

@@ -50,9 +50,9 @@ def test_request_that_cannot_work_is_refused_at_once(scene, alice):
         ("listed twice", {"custodians": ["safe1", "SAFE1"]}),
         ("2 of 1 custodians", {"custodians": ["safe1"]}),
         ("belongs to d, which holds no share", {"custodians": ["safe1", "safe7"]}),
-        ("set accept_kit_risk", {"custodians": ["safe1", "safe2", "safe4"]}),
-        ("set accept_kit_risk", {"custodians": ["safe5", "safe6"]}),
-        ("set accept_kit_risk", {"custodians": ["safe1", "safe2"], "threshold": 1}),
+        ("accept_kit_risk", {"custodians": ["safe1", "safe2", "safe4"]}),
+        ("accept_kit_risk", {"custodians": ["safe5", "safe6"]}),
+        ("accept_kit_risk", {"custodians": ["safe1", "safe2"], "threshold": 1}),
         ("threshold", {"custodians": ["safe1", "safe2", "safe3"], "treshold": 3}),
     ]:
         assert error in alice.call("POST /kits", named | change).json()["err_msg"]

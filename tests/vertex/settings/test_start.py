@@ -177,6 +177,12 @@ def test_relays_certificate_from_windows_is_trusted(tmp_path, settings, encoding
     assert outbound.relay_authorities.__wrapped__("https://relay.example").endswith(certificate)
 
 
+def test_error_about_a_settings_file_names_the_line_but_not_the_path(tmp_path):
+    (tmp_path / "ca").write_bytes(b"\n\xff")
+    message = refusal(VERTEX_PRIVATE_CA=str(tmp_path / "ca"))
+    assert ("names a file whose line 2 " in message, str(tmp_path) in message) == (True, False)
+
+
 @pytest.mark.parametrize("content", [None, "", " \n", "no certificate"], ids=["missing", "empty", "blank", "text"])
 def test_private_authority_without_a_certificate_is_refused(tmp_path, content):
     if content is not None:
