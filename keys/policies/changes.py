@@ -60,12 +60,12 @@ def keys_under(policy: Policy) -> QuerySet[KeyShare]:
     return KeyShare.objects.filter(Q(policy=policy) | Q(user__default_policy=policy))
 
 
-def count_keys(shares: QuerySet[KeyShare], kind: str, subject: str) -> int:
-    """Return the number of these shares' keys, for a statement. That of the shares would change with each refresh."""
+def count_keys(shares: QuerySet[KeyShare], kind: str, subject: str, *, promised: int = 0) -> int:
+    """Return the number of these shares' keys plus `promised`, for a statement. Refreshes don't change it."""
     proposal = audit.open_proposal(kind=kind, subject=subject)
     if proposal is not None and proposal.statement["keys"] == (counted := shares.count()):
         return counted  # 0.2.0 has counted shares, and its open proposals keep their hashes
-    return shares.values("identity").distinct().count()
+    return shares.values("identity").distinct().count() + promised
 
 
 def is_used(policy: Policy) -> bool:

@@ -197,7 +197,7 @@ class RemoveRule(DecisionKind):
         if is_used(policy):
             check_removable(policy, rule)
         statement = {"removed": rule.name, "kind": rule.kind, "parameters": rule.parameters}
-        keys = count_keys(keys_under(policy), self.name, subject) + promised_keys(policy)
+        keys = count_keys(keys_under(policy), self.name, subject, promised=promised_keys(policy))
         return Question(statement | {"keys": keys, "policy": content_of(policy)})
 
     def carry_out(self, decision: Decision) -> None:

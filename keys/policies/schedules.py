@@ -67,7 +67,7 @@ class ChangeSchedule(DecisionKind):
         if "refresh_every_days" not in arguments:
             raise ApiError("policy_not_found", "no change to this schedule has been proposed")
         policy = lock_policy(UUID(subject))
-        keys = count_keys(keys_under(policy), self.name, subject) + promised_keys(policy)
+        keys = count_keys(keys_under(policy), self.name, subject, promised=promised_keys(policy))
         return Question({**arguments, "keys": keys, "policy": content_of(policy)})
 
     def carry_out(self, decision: Decision) -> None:

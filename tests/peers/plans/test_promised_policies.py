@@ -10,7 +10,7 @@ from keys.policies.changes import is_used, promised_keys
 from peers.letters.plan_kinds import AttemptRoom, Start
 from peers.models import Plan
 from peers.plans import pacing
-from tests.keys.policed import rule
+from tests.keys.policed import decide_waiting_call, rule
 from tests.peers.plans.scene import JUDGING
 from vertex.errors import ApiError
 
@@ -71,6 +71,18 @@ def test_one_operator_cannot_loosen_or_delete_a_promised_policy(promised, settin
     assert refusal.value.err_type == "policy_in_use_by_keys"
     promised.refresh_from_db()
     assert (promised.rules.count(), promised.refresh_every_days) == (2, 30)
+
+
+def test_decision_is_approved_if_the_number_of_shares_equals_that_of_keys(plan, promised, settings, new_operator):
+    settings.VERTEX_TWO_PERSON = True
+    for name in ("ann", "ben"):
+        new_operator(name, "approver")
+    share = KeyShare.objects.first()
+    for state in ("erased", "discarded"):
+        KeyShare.objects.create(user=share.user, identity=share.identity, policy=promised, state=state)
+    proposal = schedules.schedule_set(policy_id=promised.id, refresh_every_days=None, actor=ANN)
+    assert proposal.statement["keys"] == 2
+    assert decide_waiting_call(True, "operator:ben").state == "taken"
 
 
 def test_promise_ends_with_the_move(plan, promised):
