@@ -31,16 +31,21 @@ Answer = tuple[int, str, bytes]
 
 
 class FirstRelay(Proxy):
-    """The proxy in front of the first relay. `on_erasure` is called once, before it would pass a DELETED receipt on."""
+    """The proxy in front of the first relay.
+
+    `on_erasure` is called once, before it would pass on a DELETED receipt of one of `watched_parties`. Receipts for
+    the keys of earlier tests can still be in transit.
+    """
 
     def __init__(self, target_port: Callable[[str], int]) -> None:
         super().__init__(target_port, seed=0)
         self.fault, self.repaired = "", Event()
         self.on_erasure: list[Callable[[], None]] = []
+        self.watched_parties: list[bytes] = []
 
     def forward(self, method: str, path: str, headers: dict[str, str], body: bytes) -> Answer:
         with self._lock:
-            if b"DELETED" in body and self.on_erasure:
+            if b"DELETED" in body and self.on_erasure and any(party in body for party in self.watched_parties):
                 self.on_erasure.pop()()
         if not self._drops(path):
             answer = super().forward(method, path, headers, body)
@@ -129,6 +134,8 @@ def test_move_completes_although_the_leaver_and_its_relay_fail_after_the_first_e
     cluster: TwoRelays, users: Users, fault: str
 ) -> None:
     key = users.make_key()
+    [(parties,)] = cluster.sql("a", "SELECT parties FROM keys_keyshare WHERE id = %s", key["a"].key_id)
+    cluster.first.watched_parties = list(map(bytes.fromhex, parties))
     cluster.first.on_erasure.append(lambda: (cluster.signal_leaver(signal.SIGSTOP), cluster.begin_fault(fault)))
     call = users.reshare(key, "abd")
     call.decide("abc")
