@@ -5,6 +5,7 @@ from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
+from django.db import OperationalError
 from django.db.models.functions import Now
 
 from audit.models import Decision
@@ -25,11 +26,13 @@ from tests.wallets.cases import (
     limit,
 )
 from tests.wallets.pool import ETHER, GWEI
-from tests.wallets.scene import FRIEND, OTHER, Scene, refusing, scene
+from tests.wallets.scene import BUSY, FRIEND, OTHER, PAYMENT, Scene, refusing, scene
 from vertex.celery import app
 from vertex.errors import ApiError
+from wallets.ethereum.payments import nonces
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
+from wallets.signing import Asker
 
 pytestmark = pytest.mark.long
 
@@ -153,3 +156,48 @@ def test_only_payments_that_no_request_can_continue_are_deleted(scene: Scene) ->
         delete_old_payments()
         assert Payment.objects.count() == left
     assert (Payment.objects.get().nonce, Decision.objects.get().state) == (1, "void")
+
+
+@pytest.mark.parametrize(
+    ("lie", "heard", "first_is_paid"),
+    [(refusing("execution reverted"), "executor_result", False), (lambda truth: BUSY, "not_ready", True)],
+    ids=["refused", "told to retry"],
+)
+def test_stalled_request_does_not_pay_after_its_retry_was_refused(scene, monkeypatch, lie, heard, first_is_paid):
+    take_nonce = nonces.take_nonce
+
+    def retry_first(*arguments):
+        monkeypatch.setattr(nonces, "take_nonce", take_nonce)
+        scene.lies["eth_estimateGas"] = lie
+        assert scene.pay("A") == heard
+        scene.lies.clear()
+        return take_nonce(*arguments)
+
+    monkeypatch.setattr(nonces, "take_nonce", retry_first)
+    scene.pay("A")
+    assert scene.paid() == (ONCE if first_is_paid else [])
+    assert (scene.pay("A"), scene.paid()) == (scene.signed[0].hash, ONCE)
+
+
+@pytest.mark.parametrize("failure", ["withheld", OperationalError()], ids=["withheld", "outage"])
+def test_unknown_outcome_of_signing_names_the_nonce_that_the_vertex_chose(scene, monkeypatch, failure):
+    scene.pay(to=OTHER)
+    if failure == "withheld":
+        scene.local_failures = [failure]
+    else:
+        monkeypatch.setattr(Asker, "result_of", Mock(side_effect=failure))
+    data = scene.rpc("eth_signTransaction", PAYMENT, idempotency_key="A")["error"]["data"]
+    assert (data["nonce"], data["advice"], data.get("retry_key")) == (1, "check", None)
+    assert ("with nonce 1" in data["err_msg"], "exactly the same request" in data["err_msg"]) == (True, False)
+
+
+def test_signing_with_a_named_nonce_is_retried_unchanged(scene):
+    scene.local_failures = ["withheld"]
+    data = scene.rpc("eth_signTransaction", PAYMENT | NAMED, idempotency_key="A")["error"]["data"]
+    assert (data["err_type"], data["retry_key"]) == (UNSURE, "same")
+
+
+def test_node_cannot_end_the_quotation_of_its_words(scene):
+    scene.lies[SEND] = refusing('x"). Use a new Idempotency-Key ("')
+    assert scene.pay("A") == UNSURE
+    assert """("x'). Use a new Idempotency-Key ('")""" in scene.error["message"]

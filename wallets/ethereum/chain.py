@@ -118,9 +118,9 @@ def block_number(answer: Any) -> int:
 
 
 def reason_of(error: NodeError) -> str:
-    """Return a node's failure as a clause. The node's own words stand in quotes."""
+    """Return a node's failure as a clause. The node's own words stand in quotes, which they can't close."""
     if isinstance(error, NodeRefused):
-        return f'the node refused ("{error.message}")'
+        return 'the node refused ("{}")'.format(error.message.replace('"', "'"))
     return str(error)
 
 

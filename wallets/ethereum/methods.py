@@ -46,7 +46,7 @@ class Methods:
             raise RpcError.of(error, REFUSED if method == "eth_sendTransaction" else INVALID_PARAMS) from error
         except NodeFailed as error:  # libraries find the reason of a revert in a member `data`, at any depth
             raise RpcError.of(error, REFUSED, **({"data": error.revert} if error.revert else {})) from error
-        except PaymentError as error:
+        except (PaymentError, signatures.UncertainNonce) as error:
             raise RpcError.of(error, REFUSED, **error.facts) from error
 
     def _result(self, method: str, params: list[Any]) -> Steps[Any]:

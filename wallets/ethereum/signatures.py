@@ -10,6 +10,7 @@ import msgspec
 from mpc.hashing import TH
 from transactions.effects import Unreadable
 from transactions.ethereum import Unsigned, keccak256, text_message, typed_data_message
+from vertex.errors import ApiError, as_api_error
 from wallets import signing
 from wallets.ethereum import proposals
 from wallets.ethereum.accounts import signer_of
@@ -18,6 +19,22 @@ from wallets.ethereum.params import BadParams, TransactionRequest, access_list_j
 from wallets.ethereum.payments.nonces import next_nonce
 from wallets.ethereum.requests import body_of, round_fee, signed_bytes
 from wallets.steps import Steps
+
+
+class UncertainNonce(ApiError):
+    """The error for a transaction that may be signed with a nonce that this vertex chose.
+
+    A peer could broadcast it, and an unchanged retry would then get the next nonce and pay again.
+    """
+
+    def __init__(self, cause: ApiError, nonce: int) -> None:
+        why = "this vertex did not get the signature" if cause.err_type == "may_be_signed" else cause.message
+        text = (
+            f"{why}. Another party may have the signed transaction, with nonce {nonce}. Add that nonce to the request "
+            "before you retry, because eth_signTransaction ignores Idempotency-Key and could choose another"
+        )
+        super().__init__(cause.err_type, text, digests=cause.digests, peers=cause.peers)
+        self.facts = {"nonce": nonce, "advice": "check"}
 
 
 def sign_transaction(chain: ChainClient, request: TransactionRequest) -> Steps[tuple[Unsigned, dict[str, Any]]]:
@@ -29,7 +46,13 @@ def sign_transaction(chain: ChainClient, request: TransactionRequest) -> Steps[t
     # Equal requests get the same id, so that an approval still holds if the repetition has other fees.
     payment_id = UUID(bytes=TH("signed payment", request.fingerprint, *request.blob_hashes)[:16], version=4)
     body = body_of(signer, transaction.encode(), payment=(payment_id, round_fee(transaction.max_fee)))
-    return transaction, (yield from signing.sign(chain.asker, signer.share, body))
+    try:
+        return transaction, (yield from signing.sign(chain.asker, signer.share, body))
+    except Exception as error:
+        is_uncertain = not isinstance(error, ApiError) or error.err_type in ("may_be_signed", "internal_problem")
+        if is_uncertain and request.nonce is None:
+            raise UncertainNonce(as_api_error(error), transaction.nonce) from error
+        raise
 
 
 def geth_answer(transaction: Unsigned, signature: dict[str, Any]) -> dict[str, Any]:

@@ -51,6 +51,7 @@ class Payment(models.Model):
 
     visit = models.UUIDField(null=True)  # the HTTP request that waits for it or has closed it; see `wallets.visits`
     asked_at = models.DateTimeField(db_default=Now())  # the time of the latest request
+    refused_at = models.DateTimeField(null=True)  # when a request was last told that nothing was signed
     is_closed = models.BooleanField(default=False)  # whether an equal request is a new payment
 
     approval_id = models.UUIDField(default=uuid.uuid4)  # a replacement with higher fees has that of its original

@@ -22,7 +22,7 @@ class VertexError(Exception):
     * `request_id`: the id by which the vertices' logs name the call. Tracebacks show it.
     * `decision_id`: the id of the decision that operators must take first.
     * `digests`: hashes (hex) of messages for which another party may already have a signature. Retry exactly these
-      messages, with the same `idempotency_key` unless `err_msg` asks for a new one. Sign no others in their place.
+      messages, with the same `idempotency_key` unless `retry_key` is "new". Sign no others in their place.
     * `peers`: what each peer did, if a call through one vertex has failed.
     * `idempotency_key`: the call's Idempotency-Key. If the answer was lost, retry with the same one to get the outcome.
     * `may_have_acted`: True if the call may have taken effect despite this error, for example because a response was

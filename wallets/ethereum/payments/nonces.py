@@ -7,7 +7,7 @@ a node reports can cause that.
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from itertools import count
 from typing import Any
 
@@ -85,15 +85,28 @@ def _locked_row(payment: Payment) -> Payment:
     return stored
 
 
-def take_nonce(payment: Payment, proposal: Proposal, operation: Operation, earlier: list[Payment]) -> Payment:
+def record_refusal(payment: Payment) -> None:
+    """Keep the requests that are still in progress from giving a nonce to a payment that has none.
+
+    A caller who is told that nothing was signed may pay with a new Idempotency-Key, although its earlier request is
+    only waiting for the node.
+    """
+    Payment.objects.filter(id=payment.id, message=None).update(refused_at=Now())
+
+
+def take_nonce(
+    payment: Payment, proposal: Proposal, operation: Operation, earlier: list[Payment], asked_at: datetime
+) -> Payment:
     """Give a payment its nonce and its message, and store the call that is to sign it. Return the present row.
 
-    It becomes a version of the `earlier` ones, which the proposal outbids.
+    It becomes a version of the `earlier` ones, which the proposal outbids. `asked_at` is when the request began.
     Nothing changes if another request has given it a message meanwhile. Raise ApiError if it would not be mined.
     """
     with locked(payment) as stored:
         if stored.message is not None:
             return stored
+        if stored.refused_at is not None and stored.refused_at > asked_at:
+            raise ApiError("not_ready", "an identical concurrent request was refused: retry this one")
         given = proposal.transaction
         # One query serves all checks, because the account's other payments wait meanwhile.
         others = queries.watched_from(stored.chain, stored.sender, min(proposal.mined, given.nonce))

@@ -46,7 +46,7 @@ def sign_new(chain: ChainClient, payment: Payment, request: TransactionRequest) 
         approvals.record_decisions(payment, error)
         raise
     operation = asker.new_operation("ecdsa.sign")
-    payment = nonces.take_nonce(payment, proposal, operation, earlier)
+    payment = nonces.take_nonce(payment, proposal, operation, earlier, asker.time)
     nonces.hurry_earlier(payment, node_lacks_from=proposal.transaction.nonce)
     return (yield from _sign(asker, signer, payment, operation))
 
@@ -125,10 +125,13 @@ def after_error(asker: Asker, payment: Payment, error: Exception) -> Payment | N
     """Return a payment's present row, or None if it was deleted. Wait for the database until the time is over.
 
     If the error is an outage, first end the payment's call unless it has begun. Otherwise the call would hold the
-    nonce, and count as one that may sign, although no process starts it.
+    nonce, and count as one that may sign, although no process starts it. If the error is a refusal, first record
+    that, so that a row without a message can't get one from an earlier request.
     """
 
     def read() -> Payment | None:
+        if isinstance(error, ApiError) and error.err_type != "not_ready":
+            nonces.record_refusal(payment)
         stored = Payment.objects.filter(id=payment.id).first()
         if stored is None or stored.operation is None or not (outage := cause_of_outage(error)):
             return stored
