@@ -16,6 +16,7 @@ RELEASED = [
     ("moves-828711d7-forged", "cards-828711d7", 1, "in the name of a MAY BE FORGED"),
     ("moves-828711d7-restored", "cards-828711d7-restored", 1, "may still exist to sign"),
     ("moves-2-recovered", "cards-2-recovered", 1, "at b: a copy restored"),
+    ("moves-2-erasure-claims", "cards-2-erasure-claims", 0, "the holder's claim, signed by its vertex"),
 ]
 
 
