@@ -24,6 +24,7 @@ from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
 from vertex import liveness
 from vertex.door import waiting_places
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.outages import cause_of_outage, despite_outages
 
@@ -143,4 +144,4 @@ def _on_rows(work: Callable[[], T], operation: Operation, *, until: float = 0.0)
         text = (
             f"{cause}, but the request may have taken effect: check /operations/{operation.id}, or retry it unchanged"
         )
-        raise ApiError("not_ready", text) from error
+        raise ApiError("not_ready", text, code=ErrorCode.IN_PROGRESS) from error

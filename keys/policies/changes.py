@@ -63,7 +63,7 @@ def keys_under(policy: Policy) -> QuerySet[KeyShare]:
 def count_keys(shares: QuerySet[KeyShare], kind: str, subject: str, *, promised: int = 0) -> int:
     """Return the number of these shares' keys plus `promised`, for a statement. Refreshes don't change it."""
     proposal = audit.open_proposal(kind=kind, subject=subject)
-    if proposal is not None and proposal.statement["keys"] == (counted := shares.count()):
+    if not promised and proposal is not None and proposal.statement["keys"] == (counted := shares.count()):
         return counted  # 0.2.0 has counted shares, and its open proposals keep their hashes
     return shares.values("identity").distinct().count() + promised
 

@@ -17,6 +17,7 @@ from mpc.errors import Abort
 from mpc.frost.signing import FrostRequest
 from mpc.schemes import scheme_of
 from mpc.sign import Signature, SignRequest
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 
@@ -122,9 +123,8 @@ def may_be_signed(digests: Sequence[str], why: str) -> ApiError:
 def unfinished_error(operation_id: UUID, digests: Sequence[str]) -> ApiError:
     """Return the error for a pending call to sign. `digests` are those of its stored work, if it has any yet."""
     if not digests:
-        return ApiError(
-            "not_ready", f"the request is still starting and may yet be signed: see /operations/{operation_id}"
-        )
+        text = f"the request is still starting and may yet be signed: see /operations/{operation_id}"
+        return ApiError("not_ready", text, code=ErrorCode.IN_PROGRESS)
     why = f"signing did not finish in time and is still in progress: see /operations/{operation_id}"
     return may_be_signed(digests, why)
 

@@ -1,6 +1,8 @@
 """Repetitions that approvals, an Idempotency-Key or a named nonce tie to an earlier request."""
 
+import re
 from datetime import timedelta
+from functools import partial
 from unittest.mock import Mock
 from uuid import uuid4
 
@@ -9,6 +11,8 @@ from django.db import OperationalError
 from django.db.models.functions import Now
 
 from audit.models import Decision
+from keys.calls import operations
+from keys.sessions.signing_requests import unfinished_error
 from peers import revived
 from peers.letters.kinds import Decided, Settled
 from peers.models import Peer
@@ -29,6 +33,7 @@ from tests.wallets.pool import ETHER, GWEI
 from tests.wallets.scene import BUSY, FRIEND, OTHER, PAYMENT, Scene, refusing, scene
 from vertex.celery import app
 from vertex.errors import ApiError
+from wallets import signing
 from wallets.ethereum.payments import nonces
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
@@ -176,19 +181,25 @@ def test_stalled_request_does_not_pay_after_its_retry_was_refused(scene, monkeyp
     monkeypatch.setattr(nonces, "take_nonce", retry_first)
     scene.pay("A")
     assert scene.paid() == (ONCE if first_is_paid else [])
+    assert first_is_paid or "retry_key" not in scene.error["data"]
     assert (scene.pay("A"), scene.paid()) == (scene.signed[0].hash, ONCE)
 
 
-@pytest.mark.parametrize("failure", ["withheld", OperationalError()], ids=["withheld", "outage"])
+@pytest.mark.parametrize("failure", ["withheld", "outage", "bug", "still starting"])
 def test_unknown_outcome_of_signing_names_the_nonce_that_the_vertex_chose(scene, monkeypatch, failure):
     scene.pay(to=OTHER)
+    monkeypatch.setattr(Asker, "left_to_sign", 0.1)
     if failure == "withheld":
         scene.local_failures = [failure]
+    elif failure == "still starting":
+        scene.local_failures = ["slow"]
+        monkeypatch.setattr(signing, "unfinished_error", partial(unfinished_error, digests=[]))
     else:
-        monkeypatch.setattr(Asker, "result_of", Mock(side_effect=failure))
+        error = OperationalError() if failure == "outage" else KeyError()
+        monkeypatch.setattr(operations, "read_again", Mock(side_effect=error))
     data = scene.rpc("eth_signTransaction", PAYMENT, idempotency_key="A")["error"]["data"]
     assert (data["nonce"], data["advice"], data.get("retry_key")) == (1, "check", None)
-    assert ("with nonce 1" in data["err_msg"], "exactly the same request" in data["err_msg"]) == (True, False)
+    assert re.findall("with nonce 1|same request|unchanged", data["err_msg"]) == ["with nonce 1"]
 
 
 def test_signing_with_a_named_nonce_is_retried_unchanged(scene):

@@ -10,6 +10,7 @@ import msgspec
 from mpc.hashing import TH
 from transactions.effects import Unreadable
 from transactions.ethereum import Unsigned, keccak256, text_message, typed_data_message
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError, as_api_error
 from wallets import signing
 from wallets.ethereum import proposals
@@ -28,10 +29,10 @@ class UncertainNonce(ApiError):
     """
 
     def __init__(self, cause: ApiError, nonce: int) -> None:
-        why = "this vertex did not get the signature" if cause.err_type == "may_be_signed" else cause.message
         text = (
-            f"{why}. Another party may have the signed transaction, with nonce {nonce}. Add that nonce to the request "
-            "before you retry, because eth_signTransaction ignores Idempotency-Key and could choose another"
+            f"this vertex did not get the signature, but another party may have the transaction, with nonce {nonce}. "
+            "Add that nonce to the request before you retry, because eth_signTransaction ignores Idempotency-Key and "
+            "could choose another"
         )
         super().__init__(cause.err_type, text, digests=cause.digests, peers=cause.peers)
         self.facts = {"nonce": nonce, "advice": "check"}
@@ -49,10 +50,15 @@ def sign_transaction(chain: ChainClient, request: TransactionRequest) -> Steps[t
     try:
         return transaction, (yield from signing.sign(chain.asker, signer.share, body))
     except Exception as error:
-        is_uncertain = not isinstance(error, ApiError) or error.err_type in ("may_be_signed", "internal_problem")
-        if is_uncertain and request.nonce is None:
+        if request.nonce is None and _may_have_signed(error):
             raise UncertainNonce(as_api_error(error), transaction.nonce) from error
         raise
+
+
+def _may_have_signed(error: Exception) -> bool:
+    if not isinstance(error, ApiError):
+        return True
+    return error.err_type in ("may_be_signed", "internal_problem") or error.code == ErrorCode.IN_PROGRESS
 
 
 def geth_answer(transaction: Unsigned, signature: dict[str, Any]) -> dict[str, Any]:

@@ -4,6 +4,7 @@ from uuid import uuid4
 
 import pytest
 
+from audit.services.decisions import FactsChanged
 from keys.models import KeyShare, Policy
 from keys.policies import editing, schedules
 from keys.policies.changes import is_used, promised_keys
@@ -83,6 +84,18 @@ def test_decision_is_approved_if_the_number_of_shares_equals_that_of_keys(plan, 
     proposal = schedules.schedule_set(policy_id=promised.id, refresh_every_days=None, actor=ANN)
     assert proposal.statement["keys"] == 2
     assert decide_waiting_call(True, "operator:ben").state == "taken"
+
+
+def test_new_promise_changes_the_facts_of_a_pending_decision(plan, promised, settings, new_operator):
+    settings.VERTEX_TWO_PERSON = True
+    for name in ("ann", "ben"):
+        new_operator(name, "approver")
+    KeyShare.objects.filter(id=KeyShare.objects.first().id).update(policy=promised)
+    plan.keys.filter(index=4).update(policy=None)
+    schedules.schedule_set(policy_id=promised.id, refresh_every_days=None, actor=ANN)
+    plan.keys.filter(index=4).update(policy=promised)
+    with pytest.raises(FactsChanged):
+        decide_waiting_call(True, "operator:ben")
 
 
 def test_promise_ends_with_the_move(plan, promised):

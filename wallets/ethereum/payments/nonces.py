@@ -86,12 +86,12 @@ def _locked_row(payment: Payment) -> Payment:
 
 
 def record_refusal(payment: Payment) -> None:
-    """Keep the requests that are still in progress from giving a nonce to a payment that has none.
+    """Keep the requests that are still in progress from giving this payment a nonce.
 
     A caller who is told that nothing was signed may pay with a new Idempotency-Key, although its earlier request is
     only waiting for the node.
     """
-    Payment.objects.filter(id=payment.id, message=None).update(refused_at=Now())
+    Payment.objects.filter(id=payment.id).update(refused_at=Now())
 
 
 def take_nonce(
@@ -106,7 +106,8 @@ def take_nonce(
         if stored.message is not None:
             return stored
         if stored.refused_at is not None and stored.refused_at > asked_at:
-            raise ApiError("not_ready", "an identical concurrent request was refused: retry this one")
+            advice = "Unless you have since paid with another Idempotency-Key, send it again to see why"
+            raise NothingSigned(f"an identical concurrent request was refused. {advice}")
         given = proposal.transaction
         # One query serves all checks, because the account's other payments wait meanwhile.
         others = queries.watched_from(stored.chain, stored.sender, min(proposal.mined, given.nonce))

@@ -12,6 +12,7 @@ from keys.models import Operation
 from peers.signing.cancelling import end_overdue_call
 from vertex.errors import ApiError
 from vertex.outages import cause_of_outage, despite_outages
+from vertex.retry_advice import lacks_advice
 from wallets.ethereum import admission, proposals
 from wallets.ethereum.accounts import Signer, signer_of
 from wallets.ethereum.chain import ChainClient, before_signing
@@ -130,7 +131,7 @@ def after_error(asker: Asker, payment: Payment, error: Exception) -> Payment | N
     """
 
     def read() -> Payment | None:
-        if isinstance(error, ApiError) and error.err_type != "not_ready":
+        if isinstance(error, ApiError) and not lacks_advice(error.body):  # others say to keep the key
             nonces.record_refusal(payment)
         stored = Payment.objects.filter(id=payment.id).first()
         if stored is None or stored.operation is None or not (outage := cause_of_outage(error)):
