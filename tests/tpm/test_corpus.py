@@ -16,8 +16,9 @@ def test_stored_keystore_opens_with_its_root_key(tpm, tmp_path):
         chip.write(int(index, 16), stored["password"], bytes.fromhex(value))
     shares = {ref: bytes.fromhex(sealed) for ref, sealed in stored["shares"].items()}
     disk = Disk(tmp_path / "keystore", tpm.address, shares)
+    for folder in ("", "keys", "journal"):
+        (disk.path / folder).mkdir(mode=0o700)
     for name, content in stored["files"].items():
-        (disk.path / name).parent.mkdir(parents=True, exist_ok=True)
         (disk.path / name).write_bytes(bytes.fromhex(content))
 
     disk.check()
