@@ -14,9 +14,9 @@ FORGET_RECOVERY='sed -i -e /^restore_command/d -e /^recovery_end_command/d -e /^
 server=(-h postgres -U vertex_backup -w)
 
 keep() {
-    # A container's first process ignores SIGTERM without a trap. Bash runs the trap only after pg_receivewal has ended,
-    # so a stopping service still receives changes for as long as PostgreSQL runs and the grace period lasts.
-    trap 'exit 0' TERM
+    # A container's first process ignores signals without a trap, and PostgreSQL's image stops with SIGINT. Bash runs the
+    # trap only after pg_receivewal has ended, so this keeps receiving changes until PostgreSQL stops or it is killed.
+    trap 'exit 0' INT TERM
     export PGPASSWORD; PGPASSWORD=$(</run/secrets/backup_password)
     local timeline folder errors=/tmp/errors
     until timeline=$(psql "${server[@]}" -d postgres -Atc "SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)"); do sleep 2; done
@@ -117,7 +117,7 @@ restore() { # [TIME]
     done
     [[ ! -e $data ]] || mv "$data" "$data.before-$(date -u +$STAMP)"
     mv "$new" "$data"
-    echo "restored from the copy ${whole##*/} and the changes since then: start postgres now"
+    echo "restored from the copy ${whole##*/} and the changes since then: now run docker compose up -d"
 }
 
 # Recovery prefers a received file to the same file of the copy, even if it is shorter. Zeros fill the rest of both.

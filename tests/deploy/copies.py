@@ -89,7 +89,7 @@ class Backup:
 
     def start(self) -> None:
         (self._folder / "backup.log").unlink(missing_ok=True)
-        command = ["bash", self._folder / "backup.sh", "keep"]
+        command = ["env", "--default-signal=INT", "bash", self._folder / "backup.sh", "keep"]
         self._child = spawn("backup", command, log=self._folder / "backup.log", env=self._env)
 
     def stop(self) -> None:
@@ -97,9 +97,9 @@ class Backup:
             self._child.kill()
             self._child = None
 
-    def terminate(self) -> int:
-        """Send SIGTERM, as a container engine does, and return the exit code."""
-        self._child.terminate()
+    def terminate(self, number: int) -> int:
+        """Send a stop signal, as a container engine does, and return the exit code."""
+        self._child.terminate(number)
         return self._child.popen.wait(60)
 
     @property

@@ -1,6 +1,7 @@
 """Tests of deploy/backup.sh with a real PostgreSQL: its copies, their restore, and what `doctor` learns about them."""
 
 import shutil
+import signal
 import tarfile
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -51,11 +52,12 @@ def test_copy_that_outlasts_checkpoints_restores_without_any_other_file(backup: 
     assert numbers(backup) == [1]
 
 
-def test_service_exits_cleanly_on_sigterm_while_the_database_is_down(backup: Backup) -> None:
+@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM], ids=lambda number: number.name)
+def test_service_stops_cleanly_while_the_database_is_down(backup: Backup, number: int) -> None:
     backup.postgres.abandon()
     backup.start()
     until(lambda: "psql" in backup.log, True)
-    assert backup.terminate() == 0
+    assert backup.terminate(number) == 0
 
 
 def test_copy_restores_if_the_received_changes_end_before_it(backup: Backup) -> None:
