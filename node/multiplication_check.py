@@ -39,11 +39,13 @@ def advice() -> str:
         else "Any signer can still choose ECDSA's old multiplication."
     ]
     if recent := _listed(set(downgraded_signers())):
-        sentences.append(f"These parties downgraded to it within the last day: {recent}.")
+        sentences.append(f"These parties downgraded to the old one within the last day: {recent}.")
     if old:
-        sentences.append(f"At their last contact, these parties needed it: {old}.")
+        sentences.append(f"At their last contact, these parties needed the old one: {old}.")
     if unknown:
-        sentences.append(f"Sign once with these parties, or ask whether they have upgraded: {unknown}.")
+        sentences.append(
+            f"These parties haven't signed with this vertex yet, so they may still need the old one: {unknown}."
+        )
     if not (is_on or old or unknown):
         sentences.append("No holder of this vertex's keys needs it, so set VERTEX_CORRECTED_ONLY=1.")
     return " ".join(sentences)

@@ -41,7 +41,7 @@ def check_may(actor: str, permission: str) -> None:
     Also refuse the admin token if two operators must decide, because it does not show who uses it.
     """
     if actor == "admin" and settings.VERTEX_TWO_PERSON:
-        text = "two operators must decide, but the admin token doesn't identify a person: use an operator's account"
+        text = "two operators must decide, but the admin token names no person: use the console or an operator token"
         raise ApiError("policy_validation_failed", text)
     check_permission(actor, permission)
 

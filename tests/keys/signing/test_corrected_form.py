@@ -132,8 +132,8 @@ READY = "set VERTEX_CORRECTED_ONLY=1"
 @pytest.mark.parametrize(
     ("offers", "letter", "is_on", "printed"),
     [
-        ({}, None, False, f"whether they have upgraded: beta, {GAMMA} (Gamma)."),
-        ({"d": CORRECTED, "e": OLD}, None, False, f"needed it: {GAMMA} (Gamma).\n"),
+        ({}, None, False, f"may still need the old one: beta, {GAMMA} (Gamma)."),
+        ({"d": CORRECTED, "e": OLD}, None, False, f"needed the old one: {GAMMA} (Gamma).\n"),
         ({"d": CORRECTED, "e": CORRECTED}, None, False, READY),
         ({"e": CORRECTED}, True, False, READY),
         ({"d": OLD, "e": CORRECTED}, True, False, "to the old form: beta\n"),
@@ -144,7 +144,7 @@ READY = "set VERTEX_CORRECTED_ONLY=1"
             True,
             "ok\n    This vertex signs only with ECDSA's corrected",
         ),
-        ({"e": CORRECTED}, None, True, "whether they have upgraded: beta."),
+        ({"e": CORRECTED}, None, True, "may still need the old one: beta."),
     ],
     ids=[
         "unknown",
