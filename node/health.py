@@ -78,7 +78,11 @@ class Readiness:
         self._checked: float | None = None
         self._failing: dict[str, Failure] = {}
 
-    def failing(self) -> dict[str, Failure]:
+    def failing(self) -> list[str]:
+        """Return the names of the checks that fail."""
+        return list(self.failures())
+
+    def failures(self) -> dict[str, Failure]:
         """Return the checks that fail, by name.
 
         While another thread runs the checks, return their last results. So a part that hangs doesn't block all threads.
@@ -151,7 +155,7 @@ class Ready(Probe):
         This requires a writable database and Redis, a working relay, completed reconciliation, a worker for each
         required queue, `listen`, and a keystore that responds.
         """
-        if failures := readiness.failing().values():
+        if failures := readiness.failures().values():
             raise ApiError("not_ready", f"not ready: {', '.join(failure.summary for failure in failures)}")
         return Response({"status": "ready"})
 

@@ -20,7 +20,7 @@ from tests.peers.plans.scene import Scene
 @pytest.fixture
 def operator(operators: None, scene: Scene, monkeypatch: pytest.MonkeyPatch) -> Client:
     """The browser of an operator who can propose."""
-    monkeypatch.setattr(health.readiness, "failing", dict)
+    monkeypatch.setattr(health.readiness, "failing", list)
     return client_of("operator")
 
 

@@ -26,7 +26,7 @@ pytestmark = pytest.mark.check
 @pytest.fixture(autouse=True)
 def attempt(vertex: Vertex, operators: None, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> Attempt:
     settings.VERTEX_TWO_PERSON = True
-    monkeypatch.setattr(health.readiness, "failing", lambda: {"worker": health.Failure("worker", "no heartbeat")})
+    monkeypatch.setattr(health.readiness, "failing", lambda: ["worker"])
     old_quorum()
     return Attempt().run_until_stored()
 

@@ -130,7 +130,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
 def key(operators: None, vertex: Any, settings: Settings, monkeypatch: pytest.MonkeyPatch) -> KeyShare:
     settings.VERTEX_NAME = "alpha"
     settings.VERTEX_BACKUP, settings.VERTEX_BACKUP_PUBLIC_KEY = cases.BACKUPS.values()
-    monkeypatch.setattr(health.readiness, "failing", dict)
+    monkeypatch.setattr(health.readiness, "failing", list)
     cases.learn_peers()
     return cases.new_key()
 

@@ -37,7 +37,7 @@ def confirm(name, url):
     ("kind", "state", "mined"), [(SPEED_UP, "paid", "Speed-up"), (CANCEL, "cancelled", "Cancellation")]
 )
 def test_stuck_payment_raises_an_alarm_and_only_two_operators_end_it(scene, settings, monkeypatch, kind, state, mined):
-    monkeypatch.setattr(health.readiness, "failing", dict)
+    monkeypatch.setattr(health.readiness, "failing", list)
     settings.VERTEX_TWO_PERSON, scene.mines, viewer = True, False, client_of("viewer")
     scene.pay()
     scene.pay(to=OTHER, maxFeePerGas=90 * GWEI)

@@ -47,7 +47,7 @@ def test_failed_check_is_named(anonymous: Api, monkeypatch: pytest.MonkeyPatch, 
 def test_checks_that_need_redis_neither_wait_for_it_nor_hide_it(monkeypatch: pytest.MonkeyPatch) -> None:
     worker = Mock(side_effect=redis.TimeoutError())
     passing(monkeypatch, redis=Mock(side_effect=redis.TimeoutError()), worker=worker)
-    assert (list(health.readiness.failing()), health.readiness.passing()["worker"], worker.called) == (
+    assert (health.readiness.failing(), health.readiness.passing()["worker"], worker.called) == (
         ["redis"],
         False,
         False,
@@ -81,7 +81,7 @@ def test_hanging_check_blocks_only_one_probe(monkeypatch: pytest.MonkeyPatch) ->
     hangs, begun = Event(), Event()
     passing(monkeypatch)
     readiness = health.Readiness()
-    assert readiness.failing() == {}
+    assert readiness.failing() == []
 
     def hang() -> bool:
         begun.set()
@@ -92,7 +92,7 @@ def test_hanging_check_blocks_only_one_probe(monkeypatch: pytest.MonkeyPatch) ->
     blocked = Thread(target=readiness.failing)
     blocked.start()
     assert begun.wait(10)
-    assert readiness.failing() == {}
+    assert readiness.failing() == []
     assert blocked.is_alive()
     hangs.set()
     blocked.join()
@@ -101,11 +101,11 @@ def test_hanging_check_blocks_only_one_probe(monkeypatch: pytest.MonkeyPatch) ->
 def test_real_checks_find_missing_services(db: None, settings: Any) -> None:
     for name in ("reconciled", "heartbeat:worker", "heartbeat:listen"):
         liveness.connection().delete(f"{settings.VERTEX_NAME}:{name}")
-    assert list(health.Readiness().failing()) == ["relay", "reconciled", "worker", "listen"]
+    assert health.Readiness().failing() == ["relay", "reconciled", "worker", "listen"]
     liveness.set_reconciled(True)
     liveness.send_heartbeat("worker", liveness.REQUIRED_QUEUES)
     liveness.send_heartbeat("listen")
-    assert list(health.Readiness().failing()) == ["relay"]
+    assert health.Readiness().failing() == ["relay"]
 
 
 @pytest.mark.parametrize(
@@ -120,7 +120,7 @@ def test_readiness_and_doctor_name_each_queue_without_a_worker(db, workers, unse
         liveness.send_heartbeat("worker", queues.split(","))
     readiness = health.Readiness()
     assert readiness.passing()["worker"] == (not unserved)
-    summaries = [failure.summary for failure in readiness.failing().values()]
+    summaries = [failure.summary for failure in readiness.failures().values()]
     for report in (summaries, [fault.what for fault in doctor.CHECKS["processes"]()]):
         assert re.findall("sign|protocol|life|webhooks", " ".join(report)) == unserved
 

@@ -13,7 +13,7 @@ from tests.keys.messages.outbox import CONSOLE
 @pytest.fixture(autouse=True)
 def healthy(settings, monkeypatch):
     settings.VERTEX_NAME, settings.VERTEX_PUBLIC_URL = "alpha", CONSOLE.removesuffix("/console/")
-    monkeypatch.setattr(readiness, "failing", dict)
+    monkeypatch.setattr(readiness, "failing", list)
 
 
 @pytest.fixture

@@ -85,7 +85,7 @@ def _locked_row(payment: Payment) -> Payment:
     return stored
 
 
-def record_refusal(payment: Payment) -> None:
+def mark_refused(payment: Payment) -> None:
     """Keep the requests that are still in progress from giving this payment a nonce.
 
     A caller who is told that nothing was signed may pay with a new Idempotency-Key, although its earlier request is

@@ -132,7 +132,7 @@ def after_error(asker: Asker, payment: Payment, error: Exception) -> Payment | N
 
     def read() -> Payment | None:
         if isinstance(error, ApiError) and not lacks_advice(error.body):  # others say to keep the key
-            nonces.record_refusal(payment)
+            nonces.mark_refused(payment)
         stored = Payment.objects.filter(id=payment.id).first()
         if stored is None or stored.operation is None or not (outage := cause_of_outage(error)):
             return stored
