@@ -10,6 +10,9 @@ from django.conf import settings
 
 from keys.models import ApiUser
 from mpc.hashing import TH
+from vertex.errors import ApiError
+
+MAX_KEY = 200  # maximum length of an Idempotency-Key, in characters
 
 
 @dataclass(frozen=True)
@@ -29,7 +32,7 @@ class Call:
     """One call of an authenticated caller.
 
     A call with an `idempotency_key` needs a `digest`. A later call with the same caller and key gets the first call's
-    answer if the digests are equal, and is refused otherwise.
+    answer if the digests are equal, and is refused otherwise. A malformed key raises ApiError.
     """
 
     caller: str  # name in the audit log, such as `user:<id>`
@@ -43,6 +46,7 @@ class Call:
     request_id: str = ""
 
     def __post_init__(self) -> None:
+        check_idempotency_key(self.idempotency_key)
         if self.idempotency_key is not None and self.digest is None:
             raise ValueError("this call has an idempotency key but no digest: compute one with `call_digest`")
 
@@ -50,6 +54,12 @@ class Call:
     def deadline(self) -> datetime:
         """The time by which the call's work must have ended."""
         return self.time + timedelta(seconds=self.preference.seconds)
+
+
+def check_idempotency_key(name: str | None) -> None:
+    """Raise ApiError if an Idempotency-Key is malformed."""
+    if name is not None and not (0 < len(name) <= MAX_KEY and name.isascii() and name.isprintable()):
+        raise ApiError("bad_request_params", f"an Idempotency-Key must have 1 to {MAX_KEY} printable ASCII characters")
 
 
 def call_digest(

@@ -28,19 +28,11 @@ from vertex.outages import is_backend_down
 from vertex.postgres.rows import attach, new
 
 State = Operation.State
-MAX_KEY = 200  # maximum length of an Idempotency-Key, in characters
 MAX_AGAIN = 20  # maximum number of lost tasks that one periodic sweep sends again
 
 
-def check_idempotency_key(name: str | None) -> None:
-    """Raise ApiError if an Idempotency-Key is malformed."""
-    if name is not None and not (0 < len(name) <= MAX_KEY and name.isascii() and name.isprintable()):
-        raise ApiError("bad_request_params", f"an Idempotency-Key must have 1 to {MAX_KEY} printable ASCII characters")
-
-
 def new_operation(call: Call) -> Operation:
-    """Return the row for a call, without storing it. Raise ApiError if its Idempotency-Key is malformed."""
-    check_idempotency_key(call.idempotency_key)
+    """Return the row for a call, without storing it."""
     operation = new(
         Operation,
         user_id=call.user.id if call.user else None,

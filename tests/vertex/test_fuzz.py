@@ -298,5 +298,5 @@ def test_invalid_headers_cause_no_server_error(
         for value in values:
             sent = {"prefer": "respond-async", header: value}
             answer = caller.call(f"{method.upper()} {path}?a=%ff&a=%00&=", {}, **sent)
-            if "no worker of this vertex finished" not in answer.text:
+            if answer.status_code != 503 or error_of(answer) != (503, "not_ready"):
                 check_answer(answer, sent)

@@ -7,7 +7,7 @@ from drf_spectacular.utils import extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.calls.operations import check_idempotency_key
+from keys.calls.call import check_idempotency_key
 from keys.selectors import seen_by
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import ApiView, UserView, paged, valid

@@ -59,9 +59,10 @@ def test_refused_call_may_be_repeated_with_the_same_key(admin: Api, alice: Api) 
 
 
 @pytest.mark.parametrize("key", ["", "x" * 201, "a\x00b", "ключ", "tab\t"])
-def test_invalid_idempotency_keys_are_refused(admin: Api, key: str) -> None:
+def test_invalid_idempotency_keys_are_refused(admin: Api, alice: Api, key: str) -> None:
     before = row_counts()
     assert error_of(admin.call("GET /admin/create-user?name=x", idempotency_key=key)) == REFUSED
+    assert error_of(alice.call("GET /ecdsa/create", idempotency_key=key)) == REFUSED
     assert row_counts() == before
 
 

@@ -17,7 +17,7 @@ from django.db import IntegrityError, connection, transaction
 from django.db.models import F, QuerySet
 from django.db.models.functions import Now
 
-from keys.calls.operations import check_idempotency_key
+from keys.calls.call import check_idempotency_key
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.link import LinkState
