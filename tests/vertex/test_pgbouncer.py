@@ -2,7 +2,6 @@
 
 import os
 import re
-import time
 from collections.abc import Iterator
 from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
@@ -210,16 +209,16 @@ def test_switchover_is_followed_with_a_pgbouncer_on_each_host(pooled_pair: tuple
             assert lock.try_take()
 
 
-def test_new_primary_is_found_while_the_first_pgbouncer_has_no_server(
-    pooled_pair: tuple[Postgres, Replica, str],
-) -> None:
+def test_new_primary_is_found_while_the_first_pgbouncer_has_no_server(pooled_pair, monkeypatch):
+    """The connection's own timeout must end the wait. The watch would take much longer."""
+    abandoned, cut = [], watch.Watch.cut
+    monkeypatch.setattr(watch.Watch, "cut", lambda self: (abandoned.append(self), cut(self)))
     primary, replica, url = pooled_pair
     primary.stop()
     replica.promote()
     with using_database(f"{url}?connect_timeout=2"):
-        begun = time.monotonic()
         assert rows.fetch("SELECT pg_is_in_recovery()") == [(False,)]
-        assert time.monotonic() - begun < watch.STRIKES * watch.EVERY
+    assert abandoned == []
 
 
 def test_replica_does_not_hide_why_the_primary_is_unusable(pooled_pair):
