@@ -32,6 +32,7 @@ from tests.wallets.cases import (
 from tests.wallets.pool import ETHER, GWEI
 from tests.wallets.scene import BUSY, FRIEND, OTHER, PAYMENT, Scene, refusing, scene
 from vertex.celery import app
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from wallets import signing
 from wallets.ethereum.payments import nonces
@@ -185,6 +186,33 @@ def test_stalled_request_does_not_pay_after_its_retry_was_refused(scene, monkeyp
     assert (scene.pay("A"), scene.paid()) == (scene.signed[0].hash, ONCE)
 
 
+@pytest.mark.parametrize(
+    ("err_type", "code", "first_is_paid"),
+    [
+        ("executor_result", None, False),
+        ("executor_result", ErrorCode.TIMED_OUT, False),
+        ("too_many_requests", None, False),
+        ("vertex_stopped", None, False),
+        ("policy_validation_failed", None, False),
+        ("policy_validation_failed", ErrorCode.APPROVAL_REQUIRED, True),
+        ("not_ready", None, True),
+        ("internal_problem", None, True),
+    ],
+)
+def test_stalled_request_pays_only_if_the_guide_says_to_keep_the_key(scene, monkeypatch, err_type, code, first_is_paid):
+    take_nonce = nonces.take_nonce
+
+    def retry_first(*arguments):
+        monkeypatch.setattr(nonces, "take_nonce", take_nonce)
+        scene.local_failures = [ApiError(err_type, "the retry failed", code=code)]
+        assert scene.pay("A") == err_type
+        return take_nonce(*arguments)
+
+    monkeypatch.setattr(nonces, "take_nonce", retry_first)
+    scene.pay("A")
+    assert scene.paid() == (ONCE if first_is_paid else [])
+
+
 @pytest.mark.parametrize("failure", ["withheld", "outage", "bug", "still starting"])
 def test_unknown_outcome_of_signing_names_the_nonce_that_the_vertex_chose(scene, monkeypatch, failure):
     scene.pay(to=OTHER)
@@ -198,7 +226,7 @@ def test_unknown_outcome_of_signing_names_the_nonce_that_the_vertex_chose(scene,
         error = OperationalError() if failure == "outage" else KeyError()
         monkeypatch.setattr(operations, "read_again", Mock(side_effect=error))
     data = scene.rpc("eth_signTransaction", PAYMENT, idempotency_key="A")["error"]["data"]
-    assert (data["nonce"], data["advice"], data.get("retry_key")) == (1, "check", None)
+    assert (data["err_type"], data["nonce"], data["advice"], data.get("retry_key")) == (UNSURE, 1, "check", None)
     assert re.findall("with nonce 1|same request|unchanged", data["err_msg"]) == ["with nonce 1"]
 
 

@@ -25,7 +25,8 @@ from wallets.steps import Steps
 class UncertainNonce(ApiError):
     """The error for a transaction that may be signed with a nonce that this vertex chose.
 
-    A peer could broadcast it, and an unchanged retry would then get the next nonce and pay again.
+    A peer could broadcast it, and an unchanged retry would then get the next nonce and pay again. The type is
+    `may_be_signed` even after an outage, because programs retry `not_ready` unchanged.
     """
 
     def __init__(self, cause: ApiError, nonce: int) -> None:
@@ -34,7 +35,7 @@ class UncertainNonce(ApiError):
             "Add that nonce to the request before you retry, because eth_signTransaction ignores Idempotency-Key and "
             "could choose another"
         )
-        super().__init__(cause.err_type, text, digests=cause.digests, peers=cause.peers)
+        super().__init__("may_be_signed", text, digests=cause.digests, peers=cause.peers)
         self.facts = {"nonce": nonce, "advice": "check"}
 
 

@@ -10,9 +10,9 @@ from django.db.models.functions import Now
 from keys.calls import abandoned, operations
 from keys.models import Operation
 from peers.signing.cancelling import end_overdue_call
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.outages import cause_of_outage, despite_outages
-from vertex.retry_advice import lacks_advice
 from wallets.ethereum import admission, proposals
 from wallets.ethereum.accounts import Signer, signer_of
 from wallets.ethereum.chain import ChainClient, before_signing
@@ -131,7 +131,7 @@ def after_error(asker: Asker, payment: Payment, error: Exception) -> Payment | N
     """
 
     def read() -> Payment | None:
-        if isinstance(error, ApiError) and not lacks_advice(error.body):  # others say to keep the key
+        if _is_refusal(error):
             nonces.mark_refused(payment)
         stored = Payment.objects.filter(id=payment.id).first()
         if stored is None or stored.operation is None or not (outage := cause_of_outage(error)):
@@ -140,6 +140,16 @@ def after_error(asker: Asker, payment: Payment, error: Exception) -> Payment | N
         return nonces.collect(stored)
 
     return despite_outages(read, until=time.monotonic() + asker.left_to_sign)
+
+
+def _is_refusal(error: Exception) -> bool:
+    """Return whether a caller may conclude from this error that nothing was signed, and pay with another request.
+
+    This follows the table in docs/use/ethereum.md rather than `retry_key`, which only requests with a key get.
+    """
+    if not isinstance(error, ApiError):
+        return False
+    return error.err_type not in ("not_ready", "internal_problem") and error.code != ErrorCode.APPROVAL_REQUIRED
 
 
 def _check(asker: Asker, signer: Signer, payment: Payment, proposal: Proposal) -> Steps[None]:
