@@ -1,0 +1,48 @@
+"""The main flow through its real entry points: the REST API, the Celery task and the Django admin."""
+
+from audit.models import Deletion
+from keys.models import KeyShare
+from keys.sessions.services import room_messages
+from tests.audit.console import client_of
+from tests.reshare.console import submit_decision
+from vertex.celery import app
+
+
+def run_tasks(vertex, room):
+    """Run the queued Celery tasks, and report the room's new messages as `listen` does."""
+    messages = vertex.relay.rooms[room].slots
+    while vertex.tasks:
+        name, args = vertex.tasks.pop(0)
+        before = len(messages)
+        app.tasks[name].run(*args)
+        if len(messages) > before:
+            room_messages(rooms=[room])
+
+
+def test_new_shares_become_active_after_two_of_three_deletions(vertex, new_user, operators, monkeypatch):
+    monkeypatch.setattr("keys.sessions.tasks.reconciled", lambda: True)
+    users = [new_user(name) for name in "abc"]
+    parties, room = vertex.keygen("abc", 2), vertex.room(3)
+    quorum = {"room_uuid": room, "new_threshold": 3, "keygen_ids": [party.keygen_id for party in parties]}
+    vertex.tasks.clear()
+
+    for user, party in zip(users, parties, strict=True):
+        body = quorum | {"key_id": str(party.key_id)}
+        assert user.call("POST /ecdsa/reshare/existing-party", body, prefer="respond-async").status_code == 202
+    assert [name for name, _ in vertex.tasks] == ["protocol.reshare"] * 3
+    run_tasks(vertex, room)
+
+    def states():
+        deletions = [Deletion.objects.get(key_id=party.key_id).state for party in parties]
+        return deletions, {share.state for share in KeyShare.objects.filter(threshold=3)}
+
+    def confirm_in_admin(party):
+        deletion = Deletion.objects.get(key_id=party.key_id)
+        submit_decision(client_of("operator"), f"/console/audit/deletion/{deletion.pk}/change/")
+        run_tasks(vertex, room)
+
+    assert states() == (["pending", "pending", "pending"], {"quarantined"})
+    confirm_in_admin(parties[0])
+    assert states() == (["confirmed", "pending", "pending"], {"quarantined"})
+    confirm_in_admin(parties[1])
+    assert states() == (["erased", "erased", "erased"], {"active"})
