@@ -14,6 +14,7 @@ from keystore.base import (
     KeystoreClosed,
     KeystoreError,
     KeystoreUnavailable,
+    RootKeyLost,
     Tampered,
 )
 from keystore.opening import keystore
@@ -29,6 +30,7 @@ __all__ = [
     "KeystoreClosed",
     "KeystoreError",
     "KeystoreUnavailable",
+    "RootKeyLost",
     "Tampered",
     "keystore",
 ]

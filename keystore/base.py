@@ -54,6 +54,10 @@ class RootKeyError(KeystoreClosed, KeystoreUnavailable):
     """The root key can't be read from the TPM, or can't be rotated safely. This never means that a key was erased."""
 
 
+class RootKeyLost(RootKeyError):
+    """The root key is certainly gone, so only processes that have already loaded it can still open the keystore."""
+
+
 class KeyGone(KeystoreError):
     """The data key doesn't exist or was destroyed, so the data that it encrypted can't be read any more."""
 
@@ -151,6 +155,13 @@ class Keystore(Protocol):
 
     @property
     def journal(self) -> Journal: ...
+
+    def uncached_keys(self) -> Keys:
+        """Return the keys as a restarted process would find them, without relying on a cache or a replica.
+
+        Use them to vouch for a share, or to record it as missing. They are too slow for signing. Raises RootKeyLost
+        or KeystoreUnavailable if a new process couldn't open the keystore.
+        """
 
     def check_writable(self) -> None:
         """Write a test record and remove it. Raises KeystoreUnavailable if the storage is full or read-only.

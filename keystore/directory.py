@@ -87,6 +87,22 @@ class Directory:
             finally:
                 os.close(fd)
 
+    def drop_cached(self, name: str) -> None:
+        """Ask the kernel to forget its copy of a file, so that the next read comes from the disk."""
+        with _translate_os_errors, suppress(FileNotFoundError):
+            fd = self._open(name, os.O_RDONLY)
+            try:
+                os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+            finally:
+                os.close(fd)
+
+    def check_path(self) -> None:
+        """Raise KeystoreUnavailable unless the path still leads to this directory, as a new process needs it to."""
+        with _translate_os_errors, suppress(FileNotFoundError):
+            if os.path.samestat(os.stat(self._path), os.fstat(self._fd)):
+                return
+        raise KeystoreUnavailable("the keystore's directory was removed, moved or replaced")
+
     def create(self, name: str, data: bytes) -> bool:
         """Write a new file. Return False if a file of that name exists. Readers never see a partial file."""
         with _translate_os_errors:

@@ -39,6 +39,10 @@ class FileKeystore:
     def __repr__(self) -> str:
         return f"FileKeystore({self.id})"
 
+    def uncached_keys(self) -> "FileKeys":
+        root = self.root.reopened()
+        return UncachedFileKeys(root.parts["keys"], root.sealer, root)
+
     def check_writable(self) -> None:
         self.root.check_writable()
 
@@ -128,3 +132,11 @@ class FileKeys:
                 "a data key was encrypted with a different root key or master key: check the TPM and VERTEX_MASTER_KEY"
             )
         return AESGCM(sealer.unseal(ref, wrapped))
+
+
+class UncachedFileKeys(FileKeys):
+    """The data keys as they are on the disk, rather than in the kernel's page cache."""
+
+    def _data_key(self, ref: str) -> AESGCM:
+        self._directory.drop_cached(checked_ref(ref))
+        return super()._data_key(ref)

@@ -3,9 +3,18 @@
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
-from keystore.base import JournalChanged, JournalExists, KeystoreClosed
+from keystore.base import JournalChanged, JournalExists, KeystoreClosed, KeystoreUnavailable
 from keystore.directory import Directory, is_wiped
-from keystore.sealing import MasterKeys, Sealer, flat_name, journal_name, new_header, open_header, reseal_header
+from keystore.sealing import (
+    MasterKeys,
+    Sealer,
+    flat_name,
+    header_id,
+    journal_name,
+    new_header,
+    open_header,
+    reseal_header,
+)
 
 HEADER = "keystore"
 
@@ -44,6 +53,13 @@ class Root:
 
     def _header_keys(self) -> MasterKeys:
         return self.masters
+
+    def check_present(self) -> None:
+        """Raise KeystoreUnavailable unless a new process would find the header and all subdirectories."""
+        for directory in (self.directory, *self.parts.values()):
+            directory.check_path()
+        if header_id(self.directory.read(HEADER) or b"") != self.id:
+            raise KeystoreUnavailable("the keystore's header is missing or was replaced: restore it")
 
     def check_writable(self) -> None:
         for part in self.parts.values():

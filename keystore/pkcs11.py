@@ -49,6 +49,10 @@ class Pkcs11Keystore:
     def __repr__(self) -> str:
         return f"Pkcs11Keystore({self.id})"
 
+    def uncached_keys(self) -> "Pkcs11Keys":
+        self._root.check_present()
+        return self.keys
+
     def check_writable(self) -> None:
         self._root.check_writable()
 

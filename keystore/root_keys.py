@@ -5,6 +5,7 @@ destroyed (`keystore.root_rotation`), no earlier copy of the directory opens. Th
 and so does the state file, which says where the root keys are. A keystore without a state file never calls the TPM.
 """
 
+import copy
 import json
 import threading
 from collections.abc import Iterator
@@ -12,7 +13,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
-from keystore.base import KeystoreClosed, KeystoreError, KeystoreUnavailable, RootKeyError, Tampered
+from keystore.base import KeystoreClosed, KeystoreError, KeystoreUnavailable, RootKeyError, RootKeyLost, Tampered
 from keystore.directory import is_wiped
 from keystore.journal import HEADER, Root
 from keystore.sealing import MasterKeys, Sealer, header_id, key_id, open_header
@@ -83,9 +84,14 @@ class FileRoot(Root):
         if root_id == BARE:
             return None
         index = state.indices[0 if root_id == state.current else 1]
-        root = self.tpm.read(index, state.password)
+        try:
+            root = self.tpm.read(index, state.password)
+        except RootKeyError as error:
+            if index in self.tpm.defined():
+                raise
+            raise RootKeyLost(str(error)) from error
         if key_id(root).hex() != root_id:
-            raise RootKeyError(
+            raise RootKeyLost(
                 f"the TPM's index {index:#x} no longer holds this keystore's root key: "
                 "if this directory is a copy or a restored snapshot, use the original"
             )
@@ -104,6 +110,19 @@ class FileRoot(Root):
                 else:
                     return state, self.sealer
 
+    def reopened(self) -> "FileRoot":
+        """Return this root as a new process would open it, with the root key read from the TPM again."""
+        self.check_present()
+        fresh = copy.copy(self)
+        fresh._loading, fresh._roots = threading.Lock(), {}
+        try:
+            fresh.reload()
+        except RootKeyError:
+            raise
+        except KeystoreClosed as error:  # the state file is gone, or the header is damaged
+            raise RootKeyLost(f"a restarted worker could not open the keystore: {error}") from error
+        return fresh
+
     def _load(self, state: State) -> None:
         roots = {state.current: self._roots.get(state.current) or self.fetch(state, state.current)}
         if state.previous:
@@ -117,7 +136,7 @@ class FileRoot(Root):
         except KeystoreClosed:
             if not (self._roots or state.indices):
                 raise
-            raise RootKeyError(
+            raise RootKeyLost(
                 f"the keystore's root key is missing: check the TPM and the `{STATE}` file. Don't restart the workers "
                 "until this is fixed, because they may have the only copy"
             ) from None

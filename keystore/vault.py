@@ -94,6 +94,12 @@ class VaultKeystore:
         self._check_header()
         self.keys.use_marker()
 
+    def uncached_keys(self) -> "VaultKeys":
+        keys = ConfirmedVaultKeys(self._client, self._places, self.id)
+        self._check_header()
+        keys.check_marker()
+        return keys
+
     def check_writable(self) -> None:
         records = Records(self._client, self._places.kv, self._places.prefix)
         records.write(_WRITE_CHECK, NO_VERSION, b"check")  # it may exist already, after a crash or for another worker
@@ -203,20 +209,23 @@ class VaultKeys:
     def exists(self, ref: str) -> bool:
         if not self._client.get(self._key(self._prefix + checked_ref(ref))).missing:
             return True
-        self._check_marker()
+        self.check_marker()
         return False
 
     def list(self) -> list[str]:
         found = self.refs_of_any_keystore()
-        self._check_marker()
+        self.check_marker()
         return sorted(found)
 
     def refs_of_any_keystore(self) -> set[str]:
         """Return the references of all keys with this vertex's prefix, even if they belong to another keystore."""
+        return set(filter(is_ref, self._names()))
+
+    def _names(self) -> set[str]:
+        """Return the names of all keys with this vertex's prefix, without that prefix."""
         answer = self._client.list(f"{self._mount}/keys")
         names = [] if answer.missing else answer.value("keys")
-        ours = (str(name).removeprefix(self._prefix) for name in names if str(name).startswith(self._prefix))
-        return {ref for ref in ours if is_ref(ref)}
+        return {str(name).removeprefix(self._prefix) for name in names if str(name).startswith(self._prefix)}
 
     def make_marker(self) -> None:
         self._make(self._marker)
@@ -233,7 +242,7 @@ class VaultKeys:
         sealed = self._client.post(f"{self._mount}/encrypt/{self._marker}", {"plaintext": "AAAA"}).value("ciphertext")
         self._client.post(f"{self._mount}/decrypt/{self._marker}", {"ciphertext": sealed}).raise_for_status()
 
-    def _check_marker(self) -> None:
+    def check_marker(self) -> None:
         """Raise KeystoreUnavailable if the marker key is missing.
 
         Other keys may then be missing although nobody has destroyed them.
@@ -270,6 +279,29 @@ class VaultKeys:
 
     def _key(self, name: str) -> str:
         return f"{self._mount}/keys/{name}"
+
+
+class ConfirmedVaultKeys(VaultKeys):
+    """The keys in Transit, of which none counts as missing on the word of a standby that lags behind.
+
+    A client can't choose the server that answers a read. But only the active server can create a key, and standbys
+    apply its writes in order. So a list that contains a newly created probe key contains every earlier key too.
+    """
+
+    def exists(self, ref: str) -> bool:
+        return super().exists(ref) or ref in self.list()
+
+    def list(self) -> list[str]:
+        probe = f"probe-{new_ref()}"
+        self._make(self._prefix + probe)
+        try:
+            names = self._names()
+        finally:
+            self._destroy(self._prefix + probe)
+        if probe not in names:
+            raise KeystoreUnavailable("Vault answered with outdated data: point VERTEX_VAULT_URL at the active server")
+        self.check_marker()
+        return sorted(filter(is_ref, names))
 
 
 def _check_mounts(client: VaultClient, places: VaultPlaces) -> None:

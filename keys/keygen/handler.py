@@ -22,7 +22,8 @@ from keys.sessions.handler import ReplayedHandler
 from keys.sessions.lease import Lease
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
-from keys.shares.storage import ShareUnusable, share_open, share_row_from_journal, share_store
+from keys.shares.read_back import read_back
+from keys.shares.storage import ShareUnusable, share_row_from_journal, share_store
 from keystore import keystore
 from mpc.errors import Abort
 from mpc.keygen import KeygenConfig, KeygenResult, keygen, verify_preimage
@@ -84,9 +85,8 @@ class KeygenHandler(ReplayedHandler):
                 audit.record(action="share.quarantined", actor="system", subject=str(share.id), data=data)
         if result.importer is not None:
             declare_copy(share, "import", at=result.importer)
-        return issue_keygen_receipt(
-            identity=identity_open(share.identity), share=share_open(share), sid=result.sid, digest=result.digest
-        )
+        stored = read_back(share.id)
+        return issue_keygen_receipt(identity=stored.identity, share=stored.share, sid=result.sid, digest=result.digest)
 
     def accepts_receipt(self, receipt: receipts.Receipt) -> bool:
         return is_keygen_receipt(receipt)

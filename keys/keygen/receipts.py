@@ -17,8 +17,7 @@ from keys.receipts import receipts
 from keys.receipts.receipts import Bundle
 from keys.receipts.storage_proofs import is_keygen_receipt, issue_keygen_receipt, keygen_statement, own_keygen_receipt
 from keys.sessions import services as sessions
-from keys.shares.identities import identity_open
-from keys.shares.storage import share_open
+from keys.shares.read_back import read_back
 from keystore import keystore
 from mpc.errors import ProtocolError
 from mpc.keygen import KeygenStatement, verify_preimage
@@ -132,9 +131,8 @@ def resume_restored_keygen(share: KeyShare, *, sid: bytes, digest: bytes, preima
     """
     if share.state != State.QUARANTINED:
         return
-    stored = issue_keygen_receipt(
-        identity=identity_open(share.identity), share=share_open(share), sid=sid, digest=digest
-    )
+    secrets = read_back(share.id)
+    stored = issue_keygen_receipt(identity=secrets.identity, share=secrets.share, sid=sid, digest=digest)
     with transaction.atomic():
         receipts.store_statement(subject=sid, digest=digest, preimage=preimage)
         receipts.store(stored, receipts.parse(stored))

@@ -4,7 +4,7 @@ import os
 
 from keys.models import PartyIdentity
 from keys.shares.storage import ShareUnusable, associated_data
-from keystore import KeyGone, Tampered, keystore
+from keystore import KeyGone, Keys, Tampered, keystore
 from mpc.identity import Identity
 
 
@@ -28,13 +28,14 @@ def _identity_seal(identity: Identity, *, is_restored: bool = False) -> PartyIde
     )
 
 
-def identity_open(row: PartyIdentity) -> Identity:
+def identity_open(row: PartyIdentity, keys: Keys | None = None) -> Identity:
     """Decrypt a party's identity key. Raises ShareUnusable if the key was destroyed or can't be decrypted."""
     public = bytes(row.public)
     if row.sealed_secret is None or row.data_key is None:
         raise ShareUnusable("the identity key of this party was destroyed")
+    aad = associated_data("identity/1", public)
     try:
-        secret = keystore().keys.unwrap(row.data_key, bytes(row.sealed_secret), associated_data("identity/1", public))
+        secret = (keys or keystore().keys).unwrap(row.data_key, bytes(row.sealed_secret), aad)
     except (KeyGone, Tampered) as error:
         raise ShareUnusable("the identity key of this party can't be decrypted") from error
     return Identity(secret)

@@ -19,7 +19,7 @@ from keys.erasures.coverage import MADE_UNDER_TPM, is_made_under_tpm
 from keys.models import KeyShare, PartyIdentity
 from keys.models import PairState as PairRow
 from keys.shares import queries
-from keystore import JournalExists, KeyGone, Tampered, keystore
+from keystore import JournalExists, KeyGone, Keys, Tampered, keystore
 from mpc.hashing import TH
 from mpc.shares import PairState, Share
 
@@ -218,7 +218,7 @@ def share_read(key_id: uuid.UUID) -> KeyShare:
 # --- opening ------------------------------------------------------------------------------------------------------
 
 
-def share_open(share: KeyShare) -> Share:
+def share_open(share: KeyShare, keys: Keys | None = None) -> Share:
     """Decrypt a share and check that it matches its database row.
 
     Raises ShareUnusable if the share can't be decrypted or doesn't match.
@@ -227,7 +227,7 @@ def share_open(share: KeyShare) -> Share:
         raise ShareUnusable(f"no share is stored for key {share.id}")
     aad = share_aad(key_id=share.id, gid=bytes(share.gid), scheme=share.scheme)
     try:
-        plain = keystore().keys.unwrap(share.data_key, bytes(share.sealed_share), aad)
+        plain = (keys or keystore().keys).unwrap(share.data_key, bytes(share.sealed_share), aad)
         opened = Share.decode(plain)
     except (KeyGone, Tampered, ValueError) as error:
         raise ShareUnusable(f"the share of key {share.id} can't be decrypted: {error}") from error
@@ -236,15 +236,16 @@ def share_open(share: KeyShare) -> Share:
     return opened
 
 
-def pair_open(row: PairRow, *, gid: bytes) -> PairState | None:
+def pair_open(row: PairRow, *, gid: bytes, keys: Keys | None = None) -> PairState | None:
     """Decrypt the state for oblivious transfers with one other party.
 
     Return None if that party is banned or the state was destroyed.
     """
     if row.banned_at is not None or row.sealed is None or row.data_key is None:
         return None
+    aad = associated_data("pair/1", gid, bytes(row.peer))
     try:
-        plain = keystore().keys.unwrap(row.data_key, bytes(row.sealed), associated_data("pair/1", gid, bytes(row.peer)))
+        plain = (keys or keystore().keys).unwrap(row.data_key, bytes(row.sealed), aad)
     except (KeyGone, Tampered):
         return None
     return PairState.decode(plain)

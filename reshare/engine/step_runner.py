@@ -4,6 +4,7 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Any
 
+import structlog
 from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 from django.db import transaction
@@ -17,9 +18,10 @@ from keys.receipts.storage_proofs import prove_possession
 from keys.shares.copies import declare_erased
 from keys.shares.erasure import share_erase
 from keys.shares.identities import identity_open
-from keys.shares.storage import journal_entry, share_open, share_read, share_row_from_journal, share_store
+from keys.shares.read_back import read_back
+from keys.shares.storage import ShareUnusable, journal_entry, share_row_from_journal, share_store
 from keys.signals import generation_changed
-from keystore import keystore
+from keystore import KeystoreUnavailable, keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
 from reshare import webhook_events
@@ -33,9 +35,10 @@ from reshare.orders import sharing_orders
 from reshare.proofs import outcomes
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Verify
 from reshare.rule.table import EnabledTransition
-from reshare.rule.types import DeletionState, Kind, New, Old, Receipt
+from reshare.rule.types import Deadline, DeletionState, Kind, New, Old, Receipt
 from vertex.locks import check_locks_held
 
+log = structlog.get_logger()
 State = KeyShare.State
 Results = Mapping[bytes, ReshareResult]  # results of protocols that have just ended; the key is the attempt's `rid`
 
@@ -216,11 +219,22 @@ class StepRunner:
         )
 
     def _prove(self, step: Prove) -> None:
-        row = self._row(step.rid)
+        """Prepare the body of STORED. If the share can't be read back, fail the protocol instead of signing STORED."""
+        try:
+            self._body = self._stored_body(step.rid)
+        except (ShareUnusable, KeystoreUnavailable) as error:
+            is_late = (Deadline.STORE_BY, step.rid) in self._snapshot.view.overdue
+            if isinstance(error, KeystoreUnavailable) and not is_late:
+                raise
+            log.exception("new_share_unreadable", reshare=str(self._row(step.rid).id))
+            Reshare.objects.filter(id=self._row(step.rid).id).update(run=Reshare.Run.FAILED)
+            self.steps.clear()
+
+    def _stored_body(self, rid: bytes) -> dict[str, Any]:
+        row = self._row(rid)
         if row.new_share is None or row.digest is None:
             raise RuntimeError("the new share is not stored yet, so its possession can't be proved")
-        share = share_read(row.new_share.id)
-        self._body = {"proof": prove_possession(share_open(share), bytes(row.digest))}
+        return {"proof": prove_possession(read_back(row.new_share.id).share, bytes(row.digest))}
 
     def _erase(self, step: Erase) -> None:
         if self._snapshot.old_share is not None:
@@ -252,6 +266,12 @@ class StepRunner:
         receipt = step.receipt
         if receipt in self._snapshot.view.receipts:
             return
+        if receipt.kind == Kind.STORED and self._move.transition.name == "reissue":
+            try:
+                self._body = self._stored_body(receipt.rid)
+            except ShareUnusable:  # the party's other receipts must still be sent
+                log.exception("new_share_unreadable", reshare=str(self._row(receipt.rid).id))
+                return
         row = self._snapshot.rows.get(receipt.rid)  # None if a restored database lacks the attempt's row
         head = audit_heads.field_for(self._party(), self._head)
         vertex = self._own_key()
@@ -275,8 +295,6 @@ class StepRunner:
                 reported = [receipt.reported.k, receipt.reported.rid] if receipt.reported is not None else None
                 return {"mode": str(receipt.mode), "accepted": reported}
             case Kind.STORED:
-                if not self._body:
-                    self._prove(Prove(receipt.rid))
                 return self._body
             case Kind.CONFIRMED if self._move.transition.name == "confirm gone":
                 return {AUTOMATIC: True}

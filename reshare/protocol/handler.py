@@ -46,6 +46,7 @@ from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
 from reshare.protocol import kits, mismatches, queries
 from reshare.protocol.hello import KNOWS_SIGNED_BY, check_joiners, completion_receipts, highest_k, old_quorum_of
+from reshare.rule.types import Kind
 from reshare.signals import batch_finished
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, now_plus
@@ -195,6 +196,8 @@ class ReshareHandler(ReplayedHandler):
             receipts.store_statement(subject=result.rid, digest=result.digest, preimage=result.preimage)
         snapshot = advance(bytes(row.identity.public), bytes(row.gid or b""), results={result.rid: result})
         row = snapshot.rows[result.rid]
+        if snapshot.view.acceptor.has_issued(Kind.FAILED, result.rid):
+            raise Abort("this vertex could not read its new share back: check its keystore with `vertex doctor`")
         answer = row.old_share_id if row.role == Role.DEPARTING else row.new_share_id
         is_refresh = session.operation_id and answer and reshare_params(session).get("refresh")
         erasure = erasures_of([str(answer)]).get(str(answer), {}) if is_refresh else {}
