@@ -18,7 +18,8 @@ from reshare.engine.losses import wake_lost
 from reshare.orders import wake
 from reshare.orders.kept_backups import review_decisions
 from reshare.services import clean_up, restore_backup
-from reshare.tasks import reconcile_task
+from reshare.services.recover_shares import missing_shares
+from reshare.tasks import reconcile_task, recover_task
 from vertex.celery import enqueue
 from vertex.liveness import partly_reconciled, reconciled
 from wallets.ethereum.payments.retention import delete_old_payments
@@ -55,6 +56,8 @@ def clean_once() -> bool:
     if not reconciled():
         return True
     restore_backup.requeue_lost_agreements()
+    if missing_shares().exists():
+        enqueue(recover_task)
     request_declarations()
     wake_lost()
     sealed_secrets.request_renewal()

@@ -12,6 +12,7 @@ from reshare.models import Reshare
 from reshare.services.clean_up import clean_up_task
 from reshare.services.delete_share import delete_task
 from reshare.services.reconcile import reconcile, reconcile_lock
+from reshare.services.recover_shares import recover_missing
 from reshare.services.restore_backup import agreed_task, restore_task
 from vertex.liveness import reconciled
 
@@ -23,6 +24,7 @@ __all__ = [
     "delete_task",
     "journal_kit_task",
     "reconcile_task",
+    "recover_task",
     "reshare_task",
     "restore_task",
 ]
@@ -40,6 +42,12 @@ def advance_task(reshare_id: str) -> None:
     row = Reshare.objects.select_related("identity").get(id=UUID(reshare_id))
     if row.gid is not None:
         advance(bytes(row.identity.public), bytes(row.gid))
+
+
+@shared_task(name="reshare.recover")
+def recover_task() -> None:
+    """Bring back the missing shares that the keystore has again. `listen` queues this while there are any."""
+    recover_missing()
 
 
 @shared_task(name="reshare.reconcile")

@@ -192,6 +192,8 @@ def _suspended_shares(may_propose: bool) -> Iterator[Item]:
     for share in waiting.order_by("created_at")[:_SHOWN]:
         title = "Let this share act again?" if share.suspended else "Attach the old quorum's rules?"
         detail = "It was restored and can't sign yet" if share.suspended else "It can't sign without them"
+        if share.is_missing:
+            title, detail = "Recover or replace this missing share", "The keystore no longer has it"
         url = reverse("admin:keys_keyshare_change", args=[share.pk])
         yield Item(title, share.title, detail, share.created_at, url, may_propose)
 

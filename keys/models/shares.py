@@ -63,6 +63,7 @@ class KeyShare(models.Model):
     """
 
     RESTORED = "this share came from a backup, or peers hold receipts that this journal does not cover: it was restored"
+    MISSING = "the keystore no longer has this share's data key"
 
     class State(models.TextChoices):
         CREATED = "created"
@@ -75,6 +76,7 @@ class KeyShare(models.Model):
         DISCARDED = "discarded"
 
     SIGNING = (State.ACTIVE, State.RETIRING)
+    LIVING = (*SIGNING, State.QUARANTINED, State.PARKED)  # such a share signs now, or may later
     ENDED = (State.SUPERSEDED, State.ERASED, State.DISCARDED)  # such a share never signs again
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
@@ -159,6 +161,11 @@ class KeyShare(models.Model):
     def is_incoming(self) -> bool:
         """True if this share will sign once its reshare is complete."""
         return self.state == self.State.QUARANTINED and self.generation > 1
+
+    @property
+    def is_missing(self) -> bool:
+        """True if the keystore has lost this share although nobody decided to destroy it. It may be found again."""
+        return self.suspended == self.MISSING and self.state in self.LIVING
 
     @property
     def title(self) -> str:

@@ -61,7 +61,7 @@ HARMLESS = _by_kind(
         "The share waits again, and doesn't sign before it has the other parties' receipts.": "share.active",
         "The vertex finds the cause again in its keystore, its settings or the time.": """
             audit.cut database.restored key.expired settings.changed siem.removed share.key_missing
-            share.not_restored share.row_restored share.suspended share.suspension_lifted""",
+            share.found share.not_restored share.row_restored share.suspended share.suspension_lifted""",
         "The erasure is pending again, so the step is repeated.": "erasure.memory_cleared erasure.root_key_rotated",
         "The events are in the database again, and their file stays.": "audit.sealed",
         "It concerns an alarm or a notification, on which no permission depends.": """

@@ -61,6 +61,24 @@ def ban(row: PairState, *, reason: str) -> None:
         log.exception("key_of_banned_pair_left", share=str(row.share_id))
     row.sealed, row.banned_at = None, timezone.now()
     row.save(update_fields=["sealed", "data_key", "banned_at"])
+    _record_ban(row, reason)
+
+
+def record_missing_pairs(suspects: Collection[PairState]) -> None:
+    """Record a ban for each of these pair states whose key is really missing, so that operators can lift it.
+
+    A restored database may have forgotten the ban, or the keystore has lost the key. Nothing is destroyed.
+    """
+    existing = set(keystore().uncached_keys().list()) if suspects else set()
+    for row in suspects:
+        if row.data_key not in existing:
+            row.banned_at = timezone.now()
+            with transaction.atomic():
+                if PairState.objects.filter(id=row.id, banned_at=None).update(banned_at=row.banned_at):
+                    _record_ban(row, "the keystore lacks the pairwise secrets with this holder")
+
+
+def _record_ban(row: PairState, reason: str) -> None:
     data = {"peer": bytes(row.peer).hex(), "check": reason}
     audit.record(action="pair.banned", actor="system", subject=str(row.share_id), data=data)
 
@@ -70,7 +88,7 @@ def destroy_banned_pairs() -> None:
 
     Such a key still exists if the keystore did not answer at the time of the ban.
     """
-    for row in PairState.objects.filter(banned_at__isnull=False, data_key__isnull=False):
+    for row in PairState.objects.filter(banned_at__isnull=False, sealed=None, data_key__isnull=False):
         keystore().keys.destroy(str(row.data_key))
         PairState.objects.filter(id=row.id).update(data_key=None)
 
@@ -88,12 +106,13 @@ def refuse_banned(share: KeyShare, parties: Collection[bytes]) -> None:
 def refuse_banned_by_keystore(share: KeyShare, parties: Collection[bytes]) -> None:
     """Raise ApiError `reshare_conflict` if the database or the keystore shows that a party is banned.
 
-    Only workers can call this. If the share was erased, check only the database, because the share's keys in the
-    keystore are destroyed.
+    Only workers can call this. If the share is gone, check only the database, because the share's keys in the
+    keystore are gone too.
     """
     pairs = [pair for pair in queries.unlifted_pairs(share.id) if pair.peer in parties]
-    stored = share.sealed_share is not None
-    _refuse(pair for pair in pairs if pair.banned_at is not None or (stored and is_banned(pair)))
+    if share.sealed_share is not None and not share.is_missing:
+        record_missing_pairs([pair for pair in pairs if pair.banned_at is None and is_banned(pair)])
+    _refuse(pair for pair in pairs if pair.banned_at is not None)
 
 
 def banned_parties(share: KeyShare) -> tuple[bytes, ...]:
@@ -109,7 +128,8 @@ def _refuse(pairs: Iterable[PairState]) -> None:
         raise ApiError(
             "reshare_conflict",
             f"banned for a failed check: {with_peers(names)}. Leave these parties out of the quorum, or ask an "
-            "operator to lift the ban (on the key's page, or with POST /keys/{key_id}/lift-bans)",
+            "operator to lift the ban (on the key's page, or with POST /keys/{key_id}/lift-bans). A pairwise secret "
+            "that is missing from this vertex's keystore also counts as a ban",
         )
 
 

@@ -79,7 +79,10 @@ def require(share: KeyShare, action: Action, *, or_soon: bool = False) -> str:
     Raises ApiError if the share doesn't allow the action. With `or_soon`, a share that `is_incoming` passes too. That
     is only for accepting a call that will wait.
     """
-    if share.suspended and action in _SUSPENDED:
+    if share.is_missing and action in _SUSPENDED:
+        text = f"{share.MISSING}. Repair the keystore, or ask the other holders to reshare the key"
+        raise ApiError(_ERASED, text)
+    if share.suspended not in ("", share.MISSING) and action in _SUSPENDED:
         raise ApiError(_CONFLICT, f"this share is suspended until an operator decides: {share.suspended}")
     if share.received_policies and action in _SUSPENDED:
         text = "this share came with policies from its old quorum; an operator must first attach them or another policy"

@@ -19,6 +19,7 @@ from keys.receipts import audit_heads, vertex_signatures
 from keys.sessions.move_batches import one_commit, short_waits, step_aside, together
 from keystore.directory import one_flush
 from reshare.engine.lock import exclusively, those_free
+from reshare.engine.missing_shares import record_missing
 from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
@@ -74,6 +75,7 @@ def _advance(keys: list[_KeyProgress]) -> None:
         moving = keys
         while moving := _move(moving):
             _read(moving)
+        record_missing(share for key in keys for share in key.snapshot.shares_without_key())
         waiting = []
         with one_commit(keys):
             for key in keys:

@@ -160,6 +160,8 @@ def _declare_discarded(row: Reshare, snapshot: Snapshot) -> None:
     view, rid, share = snapshot.view, bytes(row.rid or b""), row.new_share
     if rid in view.new_keys or not view.acceptor.has_issued(Kind.STORED, rid):
         return
+    if share is not None and share.state in KeyShare.LIVING:
+        return  # it is only missing
     if share is None and snapshot.old_share is not None and snapshot.old_share.backed_up_at is not None:
         return  # the party's earlier vertex has stored it, in another keystore
     holding = standing().filter(key_id=row.identity_id, gid=row.new_gid, party=view.me, kind="parked").first()

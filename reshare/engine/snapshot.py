@@ -55,6 +55,11 @@ class Snapshot:
     signed: Sequence[receipts.Receipt] = ()  # the receipts of `view` with their bodies, and some that don't count
     has_losses: bool = False  # whether a party of an attempt is recorded as lost
 
+    def shares_without_key(self) -> list[KeyShare]:
+        """Return the party's old and new shares, in any state, whose data key the keystore has not found."""
+        shares = [row.new_share for rid, row in self.rows.items() if rid not in self.view.new_keys]
+        return [share for share in (*shares, None if self.view.old_key else self.old_share) if share is not None]
+
 
 def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
     """Read everything that the commit rule must know about each party and generation of shares (`gid`).

@@ -17,8 +17,6 @@ from reshare.orders import sharing_orders
 from reshare.rule.view import View
 
 log = structlog.get_logger()
-State = KeyShare.State
-_MAY_SIGN = frozenset({*KeyShare.SIGNING, State.QUARANTINED, State.PARKED})  # now or later
 
 
 def update_suspension(snapshot: Snapshot) -> None:
@@ -26,7 +24,7 @@ def update_suspension(snapshot: Snapshot) -> None:
     view = snapshot.view
     is_unagreed = view.acceptor.restored and sharing_orders.restore_agreement(view) is None
     for share in (snapshot.old_share, *(row.new_share for row in snapshot.rows.values())):
-        if share is not None and (share.suspended or is_unagreed):
+        if share is not None and (share.suspended == KeyShare.RESTORED or is_unagreed):
             _decide(share, view.me)
 
 
@@ -55,7 +53,7 @@ def _generations(share: KeyShare, party: bytes) -> Iterator[View]:
 
 
 def _suspend(share: KeyShare) -> None:
-    if not share.suspended and share.state in _MAY_SIGN:
+    if not share.suspended and share.state in KeyShare.LIVING:
         KeyShare.objects.filter(id=share.id).update(suspended=KeyShare.RESTORED)
         log.error("keystore_restored", key=str(share.id))
         audit.record(action="share.suspended", actor="system", subject=str(share.id), data={"why": KeyShare.RESTORED})

@@ -144,7 +144,7 @@ CHOICES: dict[str, AttemptDecisionKind] = {kind.name: kind for kind in (Supersed
 
 def suspended(row: Reshare) -> bool:
     """Return whether a share of this attempt is suspended until an operator decides (lifecycle.md, step 8)."""
-    return any(share is not None and bool(share.suspended) for share in (row.old_share, row.new_share))
+    return any(share is not None and share.suspended == KeyShare.RESTORED for share in (row.old_share, row.new_share))
 
 
 def statement_of(name: str, row: Reshare) -> dict[str, Any]:

@@ -65,7 +65,7 @@ class ReshareHandler(ReplayedHandler):
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[ReshareResult]:
         row = _known_row(session)
         identity, old = row.identity, row.old_share
-        may_deal = old is not None and old.state in (KeyShare.State.ACTIVE, KeyShare.State.RETIRING)
+        may_deal = old is not None and old.state in KeyShare.SIGNING and not old.is_missing
         known = old_quorum_of(old) if old is not None and not may_deal else None
         if old is not None and not may_deal and known is None:
             raise Abort(f"this party's old share is {old.state}, and no record of its quorum remains")
@@ -95,7 +95,7 @@ class ReshareHandler(ReplayedHandler):
     def begin(self, session: ProtocolSession) -> bool:
         """Store the contents of the hello message before it is sent. After a crash, the same message is sent again."""
         row = _read_row(session)
-        if row.old_share is not None and row.old_share.suspended:
+        if row.old_share is not None and row.old_share.suspended == KeyShare.RESTORED:
             raise ApiError(
                 "reshare_conflict", "this share is suspended until an operator decides whether it can be used"
             )

@@ -134,14 +134,10 @@ def accept_completed(view: View, attempt: Attempt, ballot: Ballot) -> bool:
 
 
 def erase(view: View, attempt: Attempt | None, ballot: Ballot | None) -> bool:
-    """Return whether the old share must be erased.
-
-    Also return True if its data key is gone but its state is not `erased` yet, so that the state is updated.
-    """
+    """Return whether the old share must be erased. Only the journal decides that, never a missing data key."""
     if view.old is None or v.restored(view):
         return False
-    due = v.given_up(view) or not view.old_key
-    return due and (view.old_key or view.old != Old.ERASED)
+    return v.given_up(view) and (view.old_key or view.old != Old.ERASED)
 
 
 def attest(view: View, attempt: Attempt, ballot: Ballot) -> bool:
@@ -158,7 +154,8 @@ def attest(view: View, attempt: Attempt, ballot: Ballot) -> bool:
 
 
 def waiting(view: View, attempt: Attempt) -> bool:
-    return view.new.get(attempt.rid) in _WAITING and attempt.rid in view.new_keys
+    """Return whether the new share awaits its outcome. A missing one does too, because it may be found again."""
+    return view.new.get(attempt.rid) in _WAITING
 
 
 def activate(view: View, attempt: Attempt, ballot: Ballot) -> bool:
@@ -248,17 +245,17 @@ def answer(view: View, attempt: Attempt, ballot: Ballot) -> bool:
 
 
 def retire(view: View, attempt: Attempt | None, ballot: Ballot | None) -> bool:
-    return view.old == Old.ACTIVE and v.holds_old_share(view) and bool(v.unfinished(view) or v.completed(view))
+    return view.old == Old.ACTIVE and not v.given_up(view) and bool(v.unfinished(view) or v.completed(view))
 
 
 def resume(view: View, attempt: Attempt | None, ballot: Ballot | None) -> bool:
     """Return whether the old share becomes active again, because every known attempt is aborted."""
-    return view.old == Old.RETIRING and v.holds_old_share(view) and not v.unfinished(view) and not v.completed(view)
+    return view.old == Old.RETIRING and not v.given_up(view) and not v.unfinished(view) and not v.completed(view)
 
 
 def give_up(view: View, attempt: Attempt | None, ballot: Ballot | None) -> bool:
     """Return whether the user may delete the old share. It must be active, and no attempt may be open."""
-    return view.old == Old.ACTIVE and v.holds_old_share(view) and not v.unfinished(view) and not v.completed(view)
+    return view.old == Old.ACTIVE and not v.given_up(view) and not v.unfinished(view) and not v.completed(view)
 
 
 def book(view: View, attempt: Attempt, ballot: Ballot) -> bool:
@@ -272,11 +269,6 @@ def remake_row(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     """Return whether a restored database lacks the row of a new share that is in the keystore."""
     stored = view.acceptor.has_issued(Kind.STORED, attempt.rid) and attempt.rid in view.new_keys
     return stored and view.new.get(attempt.rid) in (None, New.CREATED)
-
-
-def drop_row(view: View, attempt: Attempt, ballot: Ballot) -> bool:
-    """Return whether a restored database still has the row of a new share that is destroyed."""
-    return view.new.get(attempt.rid) in (*_WAITING, New.ACTIVE) and attempt.rid not in view.new_keys
 
 
 def reissue(view: View, attempt: Attempt | None, ballot: Ballot | None) -> bool:

@@ -175,7 +175,6 @@ TABLE: tuple[Transition, ...] = (
     Transition("retire", 1, "gid", g.retire, _old(Old.RETIRING)),
     Transition("resume", 4, "gid", g.resume, _old(Old.ACTIVE)),
     Transition("remake row", 2, "attempt", g.remake_row, _new(New.QUARANTINED)),
-    Transition("drop row", 4, "attempt", g.drop_row, _new(New.DISCARDED)),
     # Transitions of the protocol: deal the old share, and store the new one.
     Transition("deal", 1, "attempt", g.deal, deal),
     Transition("supersede", 7, "attempt", g.may_deal, deal, OrderKind.SUPERSEDE),

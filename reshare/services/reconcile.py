@@ -5,7 +5,7 @@ Where they differ, the journal is right, and a restored database is brought up t
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Set
 from contextlib import closing, contextmanager, suppress
 from itertools import islice
 from threading import Lock
@@ -15,19 +15,17 @@ import structlog
 from django.conf import settings
 from django.db import IntegrityError, connection, transaction
 from django.db.models import QuerySet
-from django.utils import timezone
 
 from audit import services as audit
 from keys.calls.sealed_secrets import ensure_box
 from keys.exports.whole_key import restore_export_marks
 from keys.keygen import receipts as keygen_receipts
-from keys.models import KeyShare, PartyIdentity
+from keys.models import KeyShare, PairState, PartyIdentity
 from keys.receipts import audit_heads
 from keys.safeguards import host_changes
 from keys.selectors import public_key_hex
 from keys.sessions.sweep import queue_woken_sessions
-from keys.shares.bans import destroy_banned_pairs
-from keys.shares.erasure import share_key_exists
+from keys.shares.bans import destroy_banned_pairs, record_missing_pairs
 from keys.shares.kits import reconcile_kits
 from keys.shares.session_keys import destroy_orphaned_keys
 from keys.shares.storage import ShareUnusable, share_row_from_journal
@@ -35,6 +33,7 @@ from keys.vertex_identity import ensure_node
 from keystore import keystore
 from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively
+from reshare.engine.missing_shares import record_erased, record_missing
 from reshare.evidence import acceptor_record, certificates, preimages
 from reshare.evidence.certificates import OutcomeCertificate
 from reshare.ledger import repair
@@ -43,6 +42,7 @@ from reshare.rule.types import Acceptor
 from reshare.services import queries
 from reshare.services.decommission import GONE, decommissioned
 from reshare.services.receive_receipts import ensure_row
+from reshare.services.recover_shares import recover_ended
 from vertex.errors import ApiError
 from vertex.liveness import set_compared, set_reconciled, set_uncompared, take_awaited
 from vertex.locks import try_database_lock
@@ -50,7 +50,6 @@ from vertex.locks import try_database_lock
 log = structlog.get_logger()
 # PostgreSQL may lose data that it has acknowledged unless all these settings are on.
 DURABLE = ("fsync", "synchronous_commit", "full_page_writes")
-LIVING = ("quarantined", "active", "retiring", "parked")
 SHARES = "share/"  # the journal entry of a share is `share/<identity>/<gid>`
 _AT_ONCE = 100  # the number of parties that are compared between two questions for waiting signatures
 
@@ -82,7 +81,7 @@ def reconcile_lock() -> Iterator[bool]:
 def reconcile() -> None:
     """Bring the database up to date with the keystore, continue interrupted work, and mark the vertex as reconciled.
 
-    Rows that only the journal knows are created again, and shares without a data key are marked as erased.
+    Rows that only the journal knows are created again, and shares without a data key are recorded as missing.
     """
     ensure_node()
     ensure_box()
@@ -98,12 +97,17 @@ def reconcile() -> None:
     over = _Over()
     for identity, gid, certificate in certificates.all_certificates(without=over.reshared):
         _restore_attempt(identity, gid, certificate)
-    _mark_erased_shares()
+    recover_ended(over.stored)
+    existing = set(keystore().keys.list())  # asking for each key would take minutes
+    record_erased(_shares_without_key(existing))
     destroy_banned_pairs()
     generations: defaultdict[bytes, list[bytes]] = defaultdict(list)
     for identity, gid in acceptor_record.all_records():
         generations[identity].append(gid)
     _compare_parties(generations, over)
+    # The commit rule has now ended the shares that a restored database wrongly listed as living.
+    record_missing(_shares_without_key(existing))
+    record_missing_pairs(_pairs_without_key(existing))
     repair.restore_outcomes()
     set_reconciled(True)
     queue_woken_sessions()
@@ -168,9 +172,9 @@ class _Over:
     """
 
     def __init__(self) -> None:
-        stored = {name.removeprefix(SHARES) for name in keystore().journal.list(SHARES)}
+        self.stored = {name.removeprefix(SHARES) for name in keystore().journal.list(SHARES)}
         living = _generations(KeyShare.objects.exclude(state__in=GONE))
-        in_use = stored | living | _generations(Reshare.objects.filter(ended_at=None))
+        in_use = self.stored | living | _generations(Reshare.objects.filter(ended_at=None))
         self.reshared = _generations(Reshare.objects.filter(ended_at__isnull=False)) - in_use
         self._deleted = _generations(KeyShare.objects.filter(state="erased")) - in_use - self.reshared
 
@@ -266,7 +270,7 @@ def _reissue_stored(record: dict[str, object]) -> None:
             digest=bytes.fromhex(str(record["digest"])),
             preimage=bytes.fromhex(extra["preimage"]),
         )
-    except ShareUnusable:  # the share's data key is gone, so `reconcile` marks the share as erased
+    except ShareUnusable:  # the share's data key is gone, so `reconcile` records the share as missing
         log.exception("keygen_not_restored", key=str(share.id))
 
 
@@ -290,21 +294,16 @@ def _restore_attempt(identity: bytes, gid: bytes, certificate: OutcomeCertificat
     certificates.restore(identity, gid)
 
 
-def _mark_erased_shares() -> None:
-    """Mark the shares as erased whose data keys are gone. List all keys first, because single queries take minutes."""
-    existing = set(keystore().keys.list())
-    living = KeyShare.objects.filter(state__in=LIVING)
+def _shares_without_key(existing: Set[str]) -> list[KeyShare]:
+    """Return the living shares whose data key is not among `existing`."""
+    living = KeyShare.objects.filter(state__in=KeyShare.LIVING)
     missing = [pk for pk, ref in living.values_list("pk", "data_key") if ref not in existing]
-    for share in living.select_related("identity").filter(pk__in=missing):
-        if not share_key_exists(share):
-            _mark_erased(share)
+    return list(living.select_related("identity").filter(pk__in=missing))
 
 
-def _mark_erased(share: KeyShare) -> None:
-    """Mark a share as erased or discarded, because its data key is gone."""
-    with transaction.atomic():
-        state = "erased" if share.state in ("active", "retiring") else "discarded"
-        KeyShare.objects.filter(id=share.id).update(
-            state=state, sealed_share=None, data_key=None, erased_at=timezone.now()
-        )
-        audit.record(action="share.key_missing", actor="system", subject=str(share.id), data={"was": share.state})
+def _pairs_without_key(existing: Set[str]) -> list[PairState]:
+    """Return the pair states of usable shares whose data key is not among `existing`, and that have no ban."""
+    in_use = PairState.objects.filter(banned_at=None, share__state__in=KeyShare.SIGNING)
+    in_use = in_use.exclude(share__suspended=KeyShare.MISSING)
+    missing = [pk for pk, ref in in_use.values_list("pk", "data_key") if ref not in existing]
+    return list(in_use.filter(pk__in=missing))

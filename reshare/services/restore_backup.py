@@ -202,6 +202,8 @@ def _check_may_return(identity: bytes, share: Share, generation: int) -> None:
         raise ApiError("share_superseded", "this share was superseded by a reshare")
     if record.deleted or destroyed or (known and known.state in (State.ERASED, State.DISCARDED)):
         raise ApiError("share_erased", "this share was erased")
+    if known and known.is_missing:
+        raise ApiError("share_erased", "this vertex has lost this share: restore the backup at a new vertex")
     if known or keystore().journal.read(journal_name(identity, share.gid)) is not None:
         raise ApiError("unique_violation", "this vertex already has this share")
 

@@ -156,7 +156,8 @@ def _check_may_reshare(share: KeyShare) -> None:
     """
     if share.state == KeyShare.State.RETIRING and not share.suspended and may_supersede(share):
         return
-    if share.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED) and has_open_attempt(share):
+    is_gone = share.is_missing or share.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED)
+    if is_gone and has_open_attempt(share):
         return
     require(share, "reshare")
 

@@ -43,6 +43,8 @@ FACTS = {
         {
             "reshare.engine.suspension:_suspend": "it only suspends",
             "keys.shares.storage:share_row_from_journal": "it suspends a share from a backup",
+            "reshare.engine.missing_shares:_record_missing": "it only suspends",
+            "reshare.services.recover_shares:_record_found": "the share stays suspended, for another reason",
         },
     ),
     "the agreement that lifts a suspension": Fact(
@@ -111,6 +113,7 @@ FACTS = {
         "Decision",
         {
             "keys.shares.bans:ban": "it only bans",
+            "keys.shares.bans:record_missing_pairs": "the same",
             "keys.shares.storage:share_row_from_journal": "it stores the new secrets of a new share",
         },
     ),

@@ -60,11 +60,12 @@ from mpc.protocol import Release
 from mpc.shares import UncheckedShare
 from mpc.sign import Signature
 from mpc.wire import decode
+from reshare.engine import missing_shares
 from reshare.ledger.kits import add_drills
 from reshare.models import Move, Reshare
 from reshare.orders import moves
 from reshare.protocol.handler import ReshareHandler
-from reshare.services import clean_up, reconcile
+from reshare.services import clean_up, reconcile, recover_shares
 from reshare.services.decommission import decommission
 from reshare.services.delete_share import delete_request
 from reshare.services.receive_receipts import Bundle, receive
@@ -420,7 +421,12 @@ def not_restored() -> Act:
 
 def key_missing() -> Act:
     share = new_share()
-    return lambda: reconcile._mark_erased(share)
+    return lambda: missing_shares._record_missing(share)
+
+
+def share_found() -> Act:
+    share = new_share()
+    return lambda: recover_shares._record_found(share, was=share.state)
 
 
 def deletion_asked() -> Act:
@@ -532,6 +538,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "share.row_restored": row_restored,
     "share.not_restored": not_restored,
     "share.key_missing": key_missing,
+    "share.found": share_found,
     "audit.head_conflict": head_conflict,
     "audit.log_replaced": replaced_log,
     "share.deletion_asked": deletion_asked,

@@ -22,7 +22,7 @@ SIZES = (
     Size(2, 2, 0, 1, TWO, 2),
     Size(2, 2, 1, 0, ONE, 2, deletions=1),
 )
-REPAIRS = frozenset({"adopt", "reissue", "remake row", "drop row"})
+REPAIRS = frozenset({"adopt", "reissue", "remake row"})
 Arrows = dict[tuple[str, str], set[str]]
 _ORDER = [transition.name for transition in TABLE]
 

@@ -32,7 +32,7 @@ SMALL: dict[str, Run] = {
     "refresh of 2-of-2, database and every step explicit, restores": Run(
         Size(2, 0, 2, 0, explicit=True, restores=1),
         False,
-        frozenset({"restore", "reissue", "remake row a", "drop row a", "retire", "resume", "park a", "activate a"}),
+        frozenset({"restore", "reissue", "remake row a", "retire", "resume", "park a", "activate a"}),
     ),
     "2-of-3 leave, every step explicit, restores": Run(
         Size(2, 3, 0, 1, explicit=True, restores=1), False, _FORWARD | {"restore", "attest a", "accept following a"}

@@ -38,7 +38,7 @@ _DATABASE_STATES = (
 # Transitions that follow from the journal alone. They happen immediately if the database is not part of the state.
 _DUE = frozenset({"reissue", "attest"})
 # Transitions that change only database rows. They are left out if the database is not part of the state.
-_ROWS = frozenset({"retire", "resume", "remake row", "drop row", "park", "book"})
+_ROWS = frozenset({"retire", "resume", "remake row", "park", "book"})
 # The model leaves these transitions out, because no other transition depends on their results.
 _UNREAD = frozenset({"book", "announce"})
 

@@ -115,6 +115,18 @@ CASES: list[tuple[str, View, set[str]]] = [
     ("accepts a completion below a promise", view(C, receipts=COMPLETE, acceptor=HIGHER), {"accept completed"}),
     ("erases after accepting", view(acceptor=ACCEPTED, receipts=COMMITTED), {"erase", "book"}),
     ("erases after accepting and a restore", view(acceptor=ACCEPTED, old=Old.ACTIVE), {"erase", "book"}),
+    ("does not erase a share because its data key seems gone", view(old_key=False), set()),
+    ("does not discard a new share because its data key seems gone", view(D, new={RID: New.QUARANTINED}), set()),
+    (
+        "finishes a decided discard whose data key is already gone",
+        view(D, receipts=ABORTED | receipts_of(Kind.ABORTED, C), new={RID: New.PARKED}),
+        {"discard unanimous"},
+    ),
+    (
+        "resumes a missing old share, which may be found again",
+        view(receipts=receipts_of(Kind.ABORTED, B, C), deletions={RID: "aborted"}, old_key=False),
+        {"resume"},
+    ),
     (
         "attests the deletion after erasing",
         view(acceptor=ACCEPTED, old=Old.ERASED, old_key=False, deletions={RID: "erased"}),

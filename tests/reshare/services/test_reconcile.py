@@ -197,15 +197,15 @@ def test_share_is_erased_if_only_the_journal_knows_the_accepted_attempt(marks: l
     assert share_key_exists(old_share("b"))
 
 
-@pytest.mark.parametrize(("state", "becomes"), [("active", "erased"), ("quarantined", "discarded")])
-def test_share_whose_key_is_missing_becomes_erased(marks: list[bool], state: str, becomes: str) -> None:
+@pytest.mark.parametrize("state", ["active", "quarantined"])
+def test_share_whose_key_is_missing_keeps_its_state_and_ciphertext(marks: list[bool], state: str) -> None:
     share = old_share("b")
     KeyShare.objects.filter(id=share.id).update(state=state)
     keystore().keys.destroy(str(share.data_key))
     reconcile.reconcile()
-    share.refresh_from_db()
-    assert (share.state, share.sealed_share, share.data_key) == (becomes, None, None)
-    assert share.erased_at is not None
+    after = old_share("b")
+    assert (after.state, after.sealed_share, after.data_key) == (state, share.sealed_share, share.data_key)
+    assert (after.is_missing, after.erased_at) == (True, None)
     assert Event.objects.latest("seq").action == "share.key_missing"
 
 
@@ -331,7 +331,7 @@ def test_lost_confirmations_are_restored_from_the_journal(marks: list[bool]) -> 
 def test_new_share_that_was_reshared_again_does_not_disturb_reconciling(marks: list[bool], state: str) -> None:
     attempt = Attempt().run_until_stored()
     attempt.confirm_and_settle("ab")
-    erased = {"sealed_share": None, "data_key": None} if state == "erased" else {}
+    erased = {"sealed_share": None, "data_key": None, "erasure": {"keys_destroyed": True}} if state == "erased" else {}
     KeyShare.objects.filter(reshares_to__rid=attempt.rid).update(state=state, **erased)
     reconcile.reconcile()
     assert marks == [True]

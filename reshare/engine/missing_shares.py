@@ -1,0 +1,60 @@
+"""Shares whose data key has left the keystore.
+
+Unless the journal shows that this was deliberate, such a share is only suspended as missing. It keeps its state and its
+ciphertext, so that `reshare.services.recover_shares` can bring it back.
+"""
+
+from collections.abc import Iterable
+
+import structlog
+from django.db import transaction
+from django.utils import timezone
+
+from audit import services as audit
+from keys.models import KeyShare
+from keys.shares.erasure import share_key_exists
+from keys.shares.storage import journal_entry
+from keystore import keystore
+from reshare.evidence import acceptor_record
+
+log = structlog.get_logger()
+State = KeyShare.State
+
+
+def record_missing(suspects: Iterable[KeyShare]) -> None:
+    """Record those of these shares as missing whose data key the authoritative keystore lacks too."""
+    shares = [share for share in suspects if share.state in KeyShare.LIVING and not share.is_missing]
+    existing = set(keystore().uncached_keys().list()) if shares else set()
+    for share in shares:
+        entry = journal_entry(share)  # a restored database may name an older key
+        if existing.isdisjoint({share.data_key, entry and entry["data_key"]}) and not is_given_up(share):
+            _record_missing(share)
+
+
+def record_erased(suspects: Iterable[KeyShare]) -> None:
+    """Mark those of these shares as erased that were deliberately erased before the database was restored."""
+    for share in suspects:
+        if is_given_up(share) and not share_key_exists(share):
+            _record_erased(share)
+
+
+def is_given_up(share: KeyShare) -> bool:
+    """Return whether the journal has the decision to erase this share."""
+    record = acceptor_record.read(bytes(share.identity.public), bytes(share.gid or b""))
+    return record.accepted is not None or record.deleted
+
+
+@transaction.atomic
+def _record_missing(share: KeyShare) -> None:
+    unmarked = KeyShare.objects.filter(id=share.id, state__in=KeyShare.LIVING).exclude(suspended=KeyShare.MISSING)
+    if unmarked.update(suspended=KeyShare.MISSING):
+        share.suspended = KeyShare.MISSING
+        log.error("share_missing", key=str(share.id))
+        audit.record(action="share.key_missing", actor="system", subject=str(share.id), data={"was": share.state})
+
+
+@transaction.atomic
+def _record_erased(share: KeyShare) -> None:
+    state = State.ERASED if share.state in KeyShare.SIGNING else State.DISCARDED
+    KeyShare.objects.filter(id=share.id).update(state=state, sealed_share=None, data_key=None, erased_at=timezone.now())
+    audit.record(action="share.key_missing", actor="system", subject=str(share.id), data={"was": share.state})

@@ -1,0 +1,93 @@
+"""The recovery of shares that were recorded as gone, but that the keystore can open again.
+
+Such a share comes back suspended, as after a restore, because the keystore may have been repaired from an older copy.
+Operators then decide whether it may act again. A share whose destruction was deliberate never comes back.
+"""
+
+import base64
+from collections.abc import Collection
+from contextlib import suppress
+
+from django.db import transaction
+from django.db.models import QuerySet
+
+from audit import services as audit
+from audit.models import Event
+from keys.models import Erasure, KeyShare, Receipt
+from keys.receipts import signed
+from keys.shares.storage import ShareUnusable, journal_entry, share_open
+from keystore import keystore
+from reshare.engine.executor import advance
+from reshare.engine.lock import exclusively
+from reshare.engine.missing_shares import is_given_up
+from reshare.evidence import acceptor_record
+from reshare.models import Reshare
+from reshare.orders import sharing_orders
+
+State = KeyShare.State
+_AT_ONCE = 100
+_NOT_ABANDONED = (*Reshare.OPEN, Reshare.State.COMPLETE, Reshare.State.CLEAN)
+
+
+def missing_shares() -> QuerySet[KeyShare]:
+    """Return this vertex's shares that are recorded as missing."""
+    return KeyShare.objects.exclude(suspended="").filter(suspended=KeyShare.MISSING, state__in=KeyShare.LIVING)
+
+
+def recover_missing() -> None:
+    """Bring back the missing shares that open again. Each call tries a random sample."""
+    for share in missing_shares().select_related("identity").order_by("?")[:_AT_ONCE]:
+        if keystore().keys.exists(str(share.data_key)):
+            _recover(share, was=share.state)
+
+
+def recover_ended(in_journal: Collection[str]) -> None:
+    """Bring back the shares that releases up to 0.5.0 marked as erased or discarded when their key seemed missing.
+
+    `in_journal` names the shares that the journal has, as `<identity>/<gid>` in hex.
+    """
+    ended = KeyShare.objects.filter(state__in=(State.ERASED, State.DISCARDED), gid__isnull=False, erasure={})
+    rows = ended.values_list("id", "identity__public", "gid")
+    found = [pk for pk, party, gid in rows if f"{bytes(party).hex()}/{bytes(gid or b'').hex()}" in in_journal]
+    for share in ended.filter(id__in=found).select_related("identity"):
+        if (entry := journal_entry(share)) is not None and not _was_destroyed_on_purpose(share):
+            was, share.state = share.state, State.ACTIVE if share.activated_at else State.QUARANTINED
+            share.data_key, share.sealed_share = entry["data_key"], base64.b64decode(entry["sealed"])
+            _recover(share, was=was)
+
+
+def _was_destroyed_on_purpose(share: KeyShare) -> bool:
+    """Return whether receipts, other records or the event log show that an ended share was meant to end."""
+    party = bytes(share.identity.public)
+    made_by = Reshare.objects.filter(new_share=share)
+    evidence = (
+        Erasure.objects.filter(share_id=share.id),
+        Receipt.objects.filter(party=party, kind=signed.DELETED, gid=share.gid),
+        Receipt.objects.filter(party=party, kind=signed.FAILED, subject__in=made_by.values("rid")),
+        made_by.exclude(state__in=_NOT_ABANDONED),
+        Reshare.objects.filter(gid=share.gid, completed_at__isnull=False),
+        Event.objects.filter(action="share.deletion_asked", subject=str(share.id)),
+    )
+    return any(rows.exists() for rows in evidence)
+
+
+def _recover(share: KeyShare, *, was: str) -> None:
+    """Store `share` as restored if it opens. `was` is the state that its row must still have."""
+    party, gid = bytes(share.identity.public), bytes(share.gid or b"")
+    with suppress(ShareUnusable), exclusively(party, gid):
+        share_open(share, keystore().uncached_keys())
+        if not is_given_up(share):
+            sharing_orders.withdraw_restore_agreement(party, gid)
+            record = acceptor_record.read(party, gid)
+            acceptor_record.replace(party, gid, expected=record, record=record._replace(restored=True))
+            _record_found(share, was=was)
+    for replaced in Reshare.objects.filter(new_share=share).values_list("gid", flat=True):
+        advance(party, bytes(replaced or b""))  # its reshare may have completed meanwhile
+
+
+@transaction.atomic
+def _record_found(share: KeyShare, *, was: str) -> None:
+    material = {"state": share.state, "sealed_share": share.sealed_share, "data_key": share.data_key, "erased_at": None}
+    unrecovered = KeyShare.objects.filter(id=share.id, state=was, suspended=share.suspended)
+    if unrecovered.update(**material, suspended=KeyShare.RESTORED):
+        audit.record(action="share.found", actor="system", subject=str(share.id), data={"was": was})
