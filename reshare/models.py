@@ -125,12 +125,16 @@ class Reshare(models.Model):
     store_by = models.PositiveIntegerField(null=True)  # seconds from `began_at` until all new shares must be stored
     vote_by = models.PositiveIntegerField(null=True)
     began_at = models.DateTimeField(null=True)
+    hello_at = models.DateTimeField(null=True)  # no later than this party's own hello, and so before every STORED
     hellos = models.BinaryField(null=True)  # the signed hello messages, from which `rid` can be computed again
     run = models.CharField(max_length=8, choices=Run.choices, blank=True, default="")
     digest = models.BinaryField(max_length=32, null=True)
     new_gid = models.BinaryField(max_length=32, null=True)
     # Orders of operators and policies that are in force: {order: {"actor", "at", "reason"}}.
     orders = models.JSONField(default=dict)
+    # The new holders that operators have waived: {party in hex: {"status", "at"}}.
+    waivers = models.JSONField(default=dict, db_default={})
+    wants_proofs = models.BooleanField(default=False, db_default=False)  # operators wait to see fresh proofs
     # Pairs of receipts in which a party contradicts itself, as [[the party's keygen id, kind, kind], …].
     conflicts = models.JSONField(default=list)
     # The keygen ids of the parties with a receipt that their vertex has not signed.
@@ -202,6 +206,56 @@ class Reshare(models.Model):
     def attempt(self) -> str:
         """The `rid` in hex. It is empty until all hello messages have arrived."""
         return bytes(self.rid).hex() if self.rid is not None else ""
+
+
+class ProofChallenge(models.Model):
+    """One party's newest request that the new holders of an attempt prove their shares (`reshare.possession`)."""
+
+    id = models.BigAutoField(primary_key=True)
+    reshare = models.ForeignKey(Reshare, on_delete=models.CASCADE, related_name="challenges", db_index=False)
+    party = models.BinaryField(max_length=32)
+    serial = models.BigIntegerField(default=-1)
+    message = models.BinaryField(null=True)
+    asked_at = models.DateTimeField(null=True)  # only for the challenge of the attempt's own party
+    answer = models.BinaryField(null=True)  # that party's signed answer to another one's challenge
+    paced_until = models.DateTimeField(null=True)  # each answer moves this on, which limits their rate
+
+    class Meta:
+        default_permissions = ()
+        constraints = [models.UniqueConstraint(fields=["reshare", "party"], name="one_challenge_per_party")]
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+
+class ShareReport(models.Model):
+    """The last news about one holder's share of the generation `gid`. All times are on this vertex's clock.
+
+    A holder has a row only once it was challenged, or has reported its share as missing.
+    """
+
+    id = models.BigAutoField(primary_key=True)
+    gid = models.BinaryField(max_length=32)
+    party = models.BinaryField(max_length=32)
+    state = models.CharField(max_length=20, default="ready")  # a `reshare.possession.messages.ShareState`
+    serial = models.BigIntegerField(default=-1)  # of the report that gave the state
+    reported_at = models.DateTimeField(null=True)
+    message = models.BinaryField(null=True)  # the signed report that last called the share missing, or found
+    missing_at = models.DateTimeField(null=True)  # when it was last reported as missing
+    proved_at = models.DateTimeField(null=True)  # the time of the last challenge that it answered since then
+    asked_since = models.DateTimeField(null=True)  # the time of the oldest challenge that it hasn't answered
+
+    class Meta:
+        default_permissions = ()
+        constraints = [models.UniqueConstraint(fields=["gid", "party"], name="one_report_per_share")]
+        indexes = [models.Index(fields=["gid"], name="report_of_missing_share", condition=Q(state="missing"))]
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+    @property
+    def is_missing(self) -> bool:
+        return self.state == "missing"
 
 
 class SharingOrder(models.Model):

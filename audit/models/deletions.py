@@ -25,6 +25,12 @@ class Deletion(models.Model):
         ERASED = "erased"
         ABORTED = "aborted"
 
+    class Held(models.TextChoices):
+        """The step that waits for the new holders to prove their shares."""
+
+        CONFIRMATION = "confirmation"  # it has had no effect yet, so operators can still reject it
+        ERASURE = "erasure"
+
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     attempt = models.CharField(max_length=64)  # id of the reshare attempt (rid) in hex
     party = models.BinaryField(max_length=32)
@@ -33,6 +39,7 @@ class Deletion(models.Model):
     gid = models.BinaryField(max_length=32)
     key_id = models.UUIDField(null=True)
     state = models.CharField(max_length=9, choices=State.choices, default=State.PENDING)
+    held = models.CharField(max_length=12, choices=Held.choices, default="", db_default="", blank=True)
     statement = models.JSONField()  # the facts shown to operators (`DeletionStatement`)
     requested_by = models.CharField(max_length=200)
     owner = models.CharField(max_length=150, null=True)  # operator who owns the API user that asked for the reshare

@@ -20,10 +20,12 @@ from audit.services.decisions import (
 from audit.services.deletions import (
     DeleteShare,
     deletion_confirm,
+    deletion_hold,
     deletion_mark,
     deletion_open,
     deletion_ready,
     deletion_reject,
+    deletion_release,
 )
 from audit.services.events import head_sign, record, record_each, recorded_last
 from audit.services.refusals import record_counted_refusals, record_refusal
@@ -41,10 +43,12 @@ __all__ = [
     "adopt_siem",
     "decide",
     "deletion_confirm",
+    "deletion_hold",
     "deletion_mark",
     "deletion_open",
     "deletion_ready",
     "deletion_reject",
+    "deletion_release",
     "head_sign",
     "last_decision",
     "open_proposal",

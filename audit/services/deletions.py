@@ -1,7 +1,6 @@
 """The deletion table, and the decision to delete an old share. The table lists all shares that a reshare replaces.
 
-`deletion_open`, `deletion_ready` and `deletion_mark` write no audit events. The `reshare` app calls them and writes the
-events.
+The functions that the `reshare` app calls to keep the table current write no audit events. That app writes them.
 """
 
 from collections.abc import Mapping
@@ -9,6 +8,7 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import Q
 from django.utils import timezone
 
 from audit import queries, signals
@@ -37,6 +37,7 @@ _MARKS: dict[str, frozenset[str]] = {
     _STATE.ABORTED: frozenset({_STATE.ERASED}),
     _STATE.ERASED: frozenset(),
 }
+_REJECTABLE = Q(state=_STATE.PENDING) | Q(state=_STATE.CONFIRMED, held=Deletion.Held.CONFIRMATION)
 
 
 def deletion_open(
@@ -85,6 +86,16 @@ def deletion_mark(*, attempt: str, party: bytes, state: str) -> bool:
     return queries.set_deletion_state(attempt=attempt, party=party, state=state, at=timezone.now(), if_in=earlier)
 
 
+def deletion_hold(*, attempt: str, party: bytes, held: str) -> None:
+    """Record which step of a deletion waits for proofs from the new holders, or with "" that none does."""
+    Deletion.objects.filter(attempt=attempt, party=party).update(held=held)
+
+
+def deletion_release(*, attempt: str, party: bytes) -> bool:
+    """Take a held confirmation, just before it takes effect. Return False if operators have rejected it meanwhile."""
+    return bool(Deletion.objects.filter(_REJECTABLE, attempt=attempt, party=party).update(held=""))
+
+
 class DeleteShare(DecisionKind):
     """The decision to delete this vertex's old share. The share is erased when enough parties have confirmed."""
 
@@ -110,7 +121,7 @@ class DeleteShare(DecisionKind):
         )
 
     def may_reject(self, subject: str) -> bool:
-        return Deletion.objects.filter(pk=UUID(subject), own=True, state=_STATE.PENDING).exists()
+        return Deletion.objects.filter(_REJECTABLE, pk=UUID(subject), own=True).exists()
 
     def lock(self, subject: str) -> None:
         Deletion.objects.select_for_update().filter(id=UUID(subject)).first()
@@ -151,10 +162,13 @@ def deletion_confirm(
 
 @transaction.atomic
 def deletion_reject(*, deletion_id: UUID, actor: str, reason: str) -> Deletion:
-    """Vote to abort the reshare. One operator is enough. Raise ApiError: not_found, already_voted."""
+    """Vote to abort the reshare, and withdraw a held confirmation. One operator is enough.
+
+    Raise ApiError: not_found, already_voted.
+    """
     deletion = _own_locked(deletion_id)
     check_permission(actor, PROPOSE)
-    if deletion.state != _STATE.PENDING:
+    if not DeleteShare().may_reject(str(deletion_id)):
         raise ApiError("already_voted", "this deletion was already decided")
     previous = deletion.state
     proposal = open_proposal(kind=DeleteShare.name, subject=str(deletion_id))
@@ -180,7 +194,7 @@ def _check_open(deletion: Deletion) -> None:
 
 def _decide(deletion: Deletion, state: str, actor: str, reason: str) -> None:
     now = timezone.now()
-    fields = {"state": state, f"{state}_at": now, "decided_by": actor, "decided_at": now, "reason": reason}
+    fields = {"state": state, f"{state}_at": now, "decided_by": actor, "decided_at": now, "reason": reason, "held": ""}
     vars(deletion).update(fields)
     queries.update_deletion_later(deletion, fields | {"exports_destroyed": deletion.exports_destroyed})
 

@@ -1,7 +1,7 @@
 """Calls and protocol sessions."""
 
 import uuid
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Any, TypedDict, cast
 
 from django.db import models
@@ -138,7 +138,8 @@ class ProtocolSession(models.Model):
     finished_at = models.DateTimeField(null=True)
     # The number of receipts that the key needs before it can change. Not stored; 0 until a worker has counted them.
     awaited = 0
-    awaits_operator = False  # whether the key's next step may be a decision at this vertex. Not stored either.
+    parks_at_once = False  # whether the key may wait for a decision or a proof instead of receipts. Not stored either.
+    outgoing: Sequence[bytes] = ()  # challenges and proofs of possession for the room. Not stored either.
     has_losses = False  # whether a party is recorded as lost, so that the room may never settle. Not stored either.
 
     class Meta:

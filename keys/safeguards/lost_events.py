@@ -62,6 +62,7 @@ HARMLESS = _by_kind(
         "The vertex finds the cause again in its keystore, its settings or the time.": """
             audit.cut database.restored key.expired settings.changed siem.removed share.key_missing
             share.found share.not_restored share.row_restored share.suspended share.suspension_lifted""",
+        "The holder is challenged again before a vote or an erasure.": "holder.share_missing holder.share_found",
         "The erasure is pending again, so the step is repeated.": "erasure.memory_cleared erasure.root_key_rotated",
         "The events are in the database again, and their file stays.": "audit.sealed",
         "It concerns an alarm or a notification, on which no permission depends.": """

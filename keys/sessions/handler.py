@@ -157,11 +157,12 @@ class ReplayedHandler(SessionHandler):
         return False
 
     def ledger_messages(self, session: ProtocolSession) -> list[bytes]:
-        """Return the entries of the ledger that the room's other parties need."""
+        """Return the ledger entries and proofs of possession that the room's other parties need."""
         return []
 
-    def receive_ledger_message(self, message: bytes) -> None:
-        """Verify and store another party's entries of the ledger."""
+    def receive_ledger_message(self, session: ProtocolSession, message: bytes) -> bool:
+        """Verify and store another party's message of that kind. Return whether the key may now change."""
+        return False
 
     def advance(self, session: ProtocolSession) -> bool:
         """Update the key according to the stored receipts. Return True if no more receipts are needed."""

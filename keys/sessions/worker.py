@@ -276,8 +276,8 @@ def _exchange(session: ProtocolSession, handler: ReplayedHandler, lease: Lease, 
 
     Raises Parked if the relay fails.
     """
-    # Receipts end a wait at the relay, but an operator's decision can't. It wakes a parked session at once.
-    wait = 0.0 if session.awaits_operator else SETTLE_WAIT
+    # Receipts end a wait at the relay, but decisions and proofs can't. They wake a parked session at once.
+    wait = 0.0 if session.parks_at_once else SETTLE_WAIT
     try:
         exchanged = exchange_receipts(session, lease, wait=wait, settled=settled)
     except (RelayRefused, RelayUnavailable) as error:
@@ -285,7 +285,7 @@ def _exchange(session: ProtocolSession, handler: ReplayedHandler, lease: Lease, 
     new = [handler.receive_statement(session, statement) for statement in exchanged.statements]
     for message in exchanged.entries:
         lease.renew()
-        handler.receive_ledger_message(message)
+        new.append(handler.receive_ledger_message(session, message))
     for notice in exchanged.notices:
         if notice.signed and handler.call_needs_receipt_of(session, notice.party):
             _fail_call(session, notice)

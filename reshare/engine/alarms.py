@@ -3,7 +3,7 @@
 Each alarm is stored in the row of its attempt, in an audit event and in the log. Prometheus counts them.
 """
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
 from enum import StrEnum
 
@@ -13,6 +13,7 @@ from prometheus_client.registry import Collector
 
 from keys.models import KeyShare
 from reshare.models import Reshare
+from reshare.possession.status import NewHolder
 from reshare.rule.facts import conflicts
 from reshare.rule.types import Attempt, Deadline
 from reshare.rule.view import View, restored
@@ -28,10 +29,19 @@ class Alarm(StrEnum):
     EQUIVOCATION = "two_faces"  # a party signed two receipts that contradict each other
     RESTORED = "restored"  # the keystore was restored from an older copy, which lacks receipts of this vertex
     UNSIGNED_RECEIPT = "unsigned_receipt"  # a receipt lacks the signature of its party's vertex
+    SHARE_MISSING = "share_missing"  # a new holder has lost its share, so the old shares must stay
+    HOLDER_SILENT = "holder_silent"  # a new holder has not answered a challenge to prove its share
 
 
 def alarms_of(
-    row: Reshare, attempt: Attempt, state: Reshare.State, view: View, now: datetime, *, is_lost: bool = False
+    row: Reshare,
+    attempt: Attempt,
+    state: Reshare.State,
+    view: View,
+    now: datetime,
+    *,
+    is_lost: bool = False,
+    holders: Sequence[NewHolder] = (),
 ) -> list[str]:
     """Return the current alarms of one reshare attempt, sorted by name. `is_lost`: all shares that remain are lost."""
     found = {Alarm.UNSIGNED_RECEIPT} if row.unsigned else set()
@@ -43,6 +53,9 @@ def alarms_of(
         found |= {Alarm.HUNG, Alarm.DELETIONS_OVERDUE}
     if state == State.COMPLETE and not is_lost and _passed(row.completed_at, settings.VERTEX_CLEAN_BY, now):
         found.add(Alarm.DELETIONS_OVERDUE)
+    for holder in holders if state in Reshare.OPEN else ():
+        if holder.is_blocking:
+            found.add(Alarm.SHARE_MISSING if holder.loss else Alarm.HOLDER_SILENT)
     pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()
     if any(attempt.rid in (pair.first.rid, pair.second.rid) for pair in pairs):
         found.add(Alarm.EQUIVOCATION)

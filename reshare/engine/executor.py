@@ -18,6 +18,7 @@ import structlog
 from keys.receipts import audit_heads, vertex_signatures
 from keys.sessions.move_batches import one_commit, short_waits, step_aside, together
 from keystore.directory import one_flush
+from reshare.engine.challenges import exchange_proofs
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.missing_shares import record_missing
 from reshare.engine.snapshot import Snapshot, take_snapshots
@@ -76,6 +77,9 @@ def _advance(keys: list[_KeyProgress]) -> None:
         while moving := _move(moving):
             _read(moving)
         record_missing(share for key in keys for share in key.snapshot.shares_without_key())
+        for key in keys:
+            with bound_request_id(key.request):
+                exchange_proofs(key.snapshot)
         waiting = []
         with one_commit(keys):
             for key in keys:

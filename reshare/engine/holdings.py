@@ -23,8 +23,9 @@ from keys.shares.erasure import session_keys_left
 from keys.shares.holdings import Generation, Source, store_declaration, store_shares, store_undeclared
 from keys.shares.storage import ShareUnusable
 from reshare.engine.alarms import Alarm
-from reshare.engine.snapshot import Snapshot, counted_receipts
+from reshare.engine.snapshot import Snapshot
 from reshare.engine.unsigned_receipts import holds_now
+from reshare.evidence.counting import counted_receipts
 from reshare.models import Reshare
 from reshare.proofs.erasures import erases_original, original_ended_by, vertices_in, with_original
 from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new_shares

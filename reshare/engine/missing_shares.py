@@ -16,6 +16,8 @@ from keys.shares.erasure import share_key_exists
 from keys.shares.storage import journal_entry
 from keystore import keystore
 from reshare.evidence import acceptor_record
+from reshare.possession.reports import record_own
+from reshare.rule.types import HolderStatus
 
 log = structlog.get_logger()
 State = KeyShare.State
@@ -29,6 +31,7 @@ def record_missing(suspects: Iterable[KeyShare]) -> None:
         entry = journal_entry(share)  # a restored database may name an older key
         if existing.isdisjoint({share.data_key, entry and entry["data_key"]}) and not is_given_up(share):
             _record_missing(share)
+            record_own(share, HolderStatus.LOST)
 
 
 def record_erased(suspects: Iterable[KeyShare]) -> None:

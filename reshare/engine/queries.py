@@ -32,6 +32,8 @@ class FoundAttempt(NamedTuple):
     now: datetime  # time of the database server
     has_orders: bool  # whether this party has a `SharingOrder` about the attempt's generation
     has_losses: bool  # whether operators have recorded a holding of its old or new generation as lost
+    held: str | None  # `Deletion.held` of this party's row
+    has_proofs: bool  # whether it has a challenge, or a report about a new share
 
 
 def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAttempt]]:
@@ -41,7 +43,10 @@ def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAt
                EXISTS (SELECT FROM reshare_sharingorder AS given
                         WHERE given.identity_id = identity.id AND given.gid = attempt.gid),
                EXISTS (SELECT FROM audit_holding AS held WHERE origin IN (attempt.gid, attempt.new_gid)
-                          AND held.lost_at IS NOT NULL AND held.ended_at IS NULL)
+                          AND held.lost_at IS NOT NULL AND held.ended_at IS NULL),
+               deletion.held,
+               EXISTS (SELECT FROM reshare_proofchallenge WHERE reshare_id = attempt.id)
+               OR EXISTS (SELECT FROM reshare_sharereport AS report WHERE report.gid = attempt.new_gid)
           FROM reshare_reshare AS attempt
           JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
           LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
@@ -144,6 +149,7 @@ def decisions_about_each(attempts: Iterable[UUID]) -> list[list[DecisionRecord]]
           JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND key_id = old_share_id
           LEFT JOIN audit_decision AS taken
             ON kind = 'deletion' AND subject = deletion.id::text AND taken.state = 'taken'
+           AND deletion.aborted_at IS DISTINCT FROM deletion.decided_at
          WHERE deletion.decided_by IS NOT NULL
            AND (taken.id IS NOT NULL OR deletion.aborted_at = deletion.decided_at
                 OR deletion.reason NOT IN (SELECT 'move ' || move_id FROM moves))

@@ -6,7 +6,7 @@ The commit rule does not use them. It decides itself which steps are allowed.
 from dataclasses import asdict, dataclass
 from typing import Any
 
-from reshare.engine.snapshot import attempt_of, held_rule_receipts
+from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
 from reshare.rule import facts as reading
 from reshare.rule.facts import Facts

@@ -3,31 +3,30 @@
 They are read from the database, the keystore with its journal, and the receipts.
 """
 
-from collections.abc import Iterable, Sequence
-from dataclasses import dataclass, replace
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
 from keys import clock
 from keys.models import KeyShare
 from keys.receipts import receipts
-from keys.receipts.storage_proofs import verify_possession
 from keys.shares.erasure import session_keys_left, share_key_exists
 from keys.shares.storage import journal_name
 from keystore import keystore
-from mpc.reshare import ReshareStatement
 from reshare.engine import queries
-from reshare.evidence import acceptor_record, other_attempts, preimages
+from reshare.evidence import acceptor_record, other_attempts
+from reshare.evidence.counting import attempt_of, converted, counted_receipts, held_rule_receipts, rule_receipts
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
+from reshare.possession.reports import check_own
+from reshare.possession.status import NewHolder, new_holders
 from reshare.rule import guards
-from reshare.rule.facts import SIGNED_BY_NEW, counts_for
+from reshare.rule.table import EnabledTransition, enabled_by_proofs
 from reshare.rule.types import (
     Attempt,
-    Ballot,
     Deadline,
     DeletionState,
-    Kind,
-    Mode,
+    HolderStatus,
     New,
     Old,
     Order,
@@ -54,6 +53,12 @@ class Snapshot:
     now: datetime  # time of the database server when the snapshot was taken
     signed: Sequence[receipts.Receipt] = ()  # the receipts of `view` with their bodies, and some that don't count
     has_losses: bool = False  # whether a party of an attempt is recorded as lost
+    # The following are by `rid`, and only for attempts in which proofs of possession matter now.
+    holders: dict[bytes, list[NewHolder]] = field(default_factory=dict)
+    own_checks: dict[bytes, HolderStatus] = field(default_factory=dict)  # results of reading the new share back
+    held: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # the moves that wait for proofs
+    stored_holds: Mapping[bytes, str] = field(default_factory=dict)  # `Deletion.held`
+    messages: dict[bytes, list[bytes]] = field(default_factory=dict)  # for the room, once `advance` has ended
 
     def shares_without_key(self) -> list[KeyShare]:
         """Return the party's old and new shares, in any state, whose data key the keystore has not found."""
@@ -111,7 +116,30 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     )
     keys_left = attests and old_share is not None and session_keys_left(old_share)
     view = replace(view, orders=_orders(view, rows, has_orders), session_keys_left=keys_left)
-    return Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
+    snapshot = Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
+    return _with_holders(snapshot, found)
+
+
+def _with_holders(snapshot: Snapshot, found: list[queries.FoundAttempt]) -> Snapshot:
+    """Add the new holders' statuses. If a vote or an accept depends on them, read this party's new share back first."""
+    view = snapshot.view
+    wanted = enabled_by_proofs(view)
+    for attempt in found:
+        row, is_wanted = attempt.row, any(move.attempt and move.attempt.rid == attempt.rid for move in wanted)
+        if is_wanted and view.me.hex() in row.new_parties:
+            snapshot.own_checks[attempt.rid] = check_own(row.new_share)
+        is_own_gone = row.new_share is not None and attempt.rid not in view.new_keys and row.state in Reshare.OPEN
+        if row.new_gid and (is_wanted or is_own_gone or attempt.has_proofs or attempt.has_losses or row.wants_proofs):
+            counted, own = counted_receipts(row, snapshot.signed), snapshot.own_checks.get(attempt.rid)
+            snapshot.holders[attempt.rid] = new_holders(
+                row, counted, snapshot.now, own=own, has_records=attempt.has_proofs or attempt.has_losses
+            )
+    view = replace(view, holders={rid: [each.evidence for each in known] for rid, known in snapshot.holders.items()})
+    held: dict[bytes, list[EnabledTransition]] = {}
+    for move in wanted:
+        if move.attempt is not None and not move.transition.when(view, move.attempt, move.ballot):
+            held.setdefault(move.attempt.rid, []).append(move)
+    return replace(snapshot, view=view, held=held, stored_holds={each.rid: each.held or "" for each in found})
 
 
 def _attempts(
@@ -160,46 +188,6 @@ def _new_state(row: Reshare) -> New | None:
     return New(state) if state in NEW_STATES else None
 
 
-def attempt_of(row: Reshare) -> Attempt:
-    """Return an attempt's database row as the commit rule's Attempt."""
-    return Attempt(
-        rid=bytes(row.rid or b""),
-        k=row.k or 0,
-        gid=bytes(row.gid or b""),
-        digest=bytes(row.digest) if row.digest is not None else None,
-        old=tuple(bytes.fromhex(party) for party in row.old_parties),
-        t=row.old_threshold or 0,
-        new=tuple(bytes.fromhex(party) for party in row.new_parties),
-        new_t=row.new_threshold,
-        d=row.deletions_required or 0,
-    )
-
-
-def held_rule_receipts(rid: bytes, row: Reshare) -> Iterable[Receipt]:
-    """Return the stored receipts that count for an attempt, converted to the commit rule's type."""
-    return rule_receipts(row, [receipt for _, receipt in receipts.find(rid)])
-
-
-def rule_receipts(row: Reshare, signed: Iterable[receipts.Receipt]) -> Iterable[Receipt]:
-    """Yield the signed receipts that count for an attempt, converted to the commit rule's type.
-
-    Their `gid`, signer and ballot must fit the attempt. A STORED receipt must also prove that its signer has the new
-    share.
-    """
-    statement = preimages.statement_of(row)
-    for receipt in signed:
-        if receipt.gid == bytes(row.gid or b"") and (found := rule_receipt(receipt, row, statement)) is not None:
-            yield found
-
-
-def counted_receipts(row: Reshare, signed: Iterable[receipts.Receipt]) -> list[receipts.Receipt]:
-    """Return the receipts that the commit rule counts for an attempt, with their bodies."""
-    about = [receipt for receipt in signed if (receipt.subject, receipt.gid) == (row.rid, row.gid)]
-    attempt, statement = attempt_of(row), preimages.statement_of(row) if about else None
-    facts = ((receipt, rule_receipt(receipt, row, statement)) for receipt in about)
-    return [receipt for receipt, fact in facts if fact is not None and counts_for(fact, attempt)]
-
-
 def _attempts_without_row(
     signed: list[receipts.Receipt], rows: dict[bytes, Reshare], issued: frozenset[Receipt]
 ) -> tuple[list[Attempt], list[Receipt]]:
@@ -217,46 +205,8 @@ def _attempts_without_row(
     counted = [receipt for other in others for receipt in held_rule_receipts(bytes(other.rid or b""), other)]
     # This vertex knows some attempts only from receipts. The commit rule needs the promises among these receipts. It
     # also needs this party's own receipts, or else the party would sign them again.
-    counted += [receipt for receipt in map(_converted, unknown) if receipt.mode is not None or receipt in issued]
+    counted += [receipt for receipt in map(converted, unknown) if receipt.mode is not None or receipt in issued]
     return [attempt_of(other) for other in others], counted
-
-
-def _converted(receipt: receipts.Receipt) -> Receipt:
-    """Convert a signed receipt to the commit rule's type."""
-    mode, reported = _promise(receipt.body) if receipt.kind == receipts.PROMISED else (None, None)
-    kind, digest = Kind(receipt.kind), receipt.digest or None
-    return Receipt(kind, receipt.party, receipt.subject, receipt.k, digest, mode, reported)
-
-
-def rule_receipt(receipt: receipts.Receipt, row: Reshare, statement: ReshareStatement | None) -> Receipt | None:
-    """Convert a signed receipt to the commit rule's type. Return None if it can't count for this attempt."""
-    converted = _converted(receipt)
-    if receipt.party.hex() not in (row.new_parties if converted.kind in SIGNED_BY_NEW else row.old_parties):
-        return None
-    if converted.kind == Kind.PROMISED:
-        # A promise to deal has the attempt's own `k`. Only a promise to continue the attempt may have a higher one.
-        if converted.mode is None or (converted.mode == Mode.DEALING and receipt.k != row.k):
-            return None
-    elif converted.kind != Kind.DELETED and receipt.k != row.k:
-        return None
-    if converted.kind == Kind.STORED:
-        share = preimages.public_share(statement, receipt.party) if statement is not None else None
-        if share is None or not verify_possession(receipt, scheme=row.scheme, public_share=share):
-            return None
-    return converted
-
-
-def _promise(body: dict[str, object]) -> tuple[Mode | None, Ballot | None]:
-    try:
-        mode = Mode(str(body.get("mode")))
-    except ValueError:
-        return None, None
-    match body.get("accepted"):
-        case None:
-            return mode, None
-        case [int(k), bytes(rid)] if len(rid) == 32:
-            return mode, Ballot(k, rid)
-    return None, None
 
 
 def _new_key_exists(identity: bytes, row: Reshare) -> bool:

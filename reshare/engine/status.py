@@ -144,7 +144,8 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         signers = expected_in(row, snapshot)
         if (unsigned := unsigned_parties(row, snapshot, signers)) != row.unsigned:
             row.unsigned = changes["unsigned"] = unsigned
-        alarms = alarms_of(row, attempt, state, snapshot.view, now, is_lost=losses.is_final)
+        holders = snapshot.holders.get(attempt.rid, ())
+        alarms = alarms_of(row, attempt, state, snapshot.view, now, is_lost=losses.is_final, holders=holders)
         if alarms != row.alarms:
             changes["alarms"] = alarms
         if steps := unlogged_steps(row, snapshot, signers):

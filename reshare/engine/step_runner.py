@@ -11,6 +11,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from audit import services as audit
+from audit.models import Deletion
 from keys.models import KeyShare, PartyIdentity
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts, vertex_signatures
@@ -32,9 +33,10 @@ from reshare.evidence import acceptor_record, certificates
 from reshare.evidence.certificates import CertificateKind
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
+from reshare.possession.messages import ANNOUNCEMENT
 from reshare.proofs import outcomes
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Verify
-from reshare.rule.table import EnabledTransition
+from reshare.rule.table import NEEDS_PROOFS, EnabledTransition
 from reshare.rule.types import Deadline, DeletionState, Kind, New, Old, Receipt
 from vertex.locks import check_locks_held
 
@@ -101,12 +103,27 @@ class StepRunner:
             action=f"reshare.{what}",
             actor="system",
             subject=str(self._row(self._rid).id) if self._rid else self._snapshot.view.gid.hex(),
-            data={"gid": self._snapshot.view.gid.hex(), "rid": self._rid.hex(), **data},
+            data={"gid": self._snapshot.view.gid.hex(), "rid": self._rid.hex(), **data, **self._evidence()},
         )
+
+    def _evidence(self) -> dict[str, Any]:
+        """Return the event data about the new holders' proofs that permitted this move, if it needed any."""
+        if self._move.transition.name not in NEEDS_PROOFS:
+            return {}
+        holders = [
+            {"holder": holder.keygen_id, "status": str(holder.status), "waived": holder.is_waived}
+            | {"proved_at": holder.proved_at.isoformat() if holder.proved_at else None}
+            for holder in self._snapshot.holders[self._rid]
+        ]
+        return {"new_holders": holders}
 
     def _journal(self, step: Journal) -> None:
         view = self._snapshot.view
         check_locks_held()
+        was_held = self._snapshot.stored_holds.get(self._rid) == Deletion.Held.CONFIRMATION
+        is_released = was_held and self._move.transition.name in NEEDS_PROOFS and self._move.transition.order
+        if is_released and not audit.deletion_release(attempt=self._rid.hex(), party=view.me):
+            raise acceptor_record.Stale
         # Withdraw an operator's earlier agreement before the journal records the restore. Otherwise, after a crash, the
         # agreement could cover a restore that the operator did not know of.
         if self._move.transition.name == "adopt":
@@ -234,7 +251,7 @@ class StepRunner:
         row = self._row(rid)
         if row.new_share is None or row.digest is None:
             raise RuntimeError("the new share is not stored yet, so its possession can't be proved")
-        return {"proof": prove_possession(read_back(row.new_share.id).share, bytes(row.digest))}
+        return {"proof": prove_possession(read_back(row.new_share.id).share, bytes(row.digest)), ANNOUNCEMENT: True}
 
     def _erase(self, step: Erase) -> None:
         if self._snapshot.old_share is not None:

@@ -23,8 +23,8 @@ from keys.models import KeyShare, Statement
 from keys.receipts import receipts
 from keys.shares.kits import read_kits
 from mpc.hashing import TH
-from reshare.engine.snapshot import attempt_of, rule_receipts
 from reshare.evidence import preimages
+from reshare.evidence.counting import attempt_of, rule_receipts
 from reshare.ledger.kits import StandingKit, with_drills
 from reshare.models import Reshare
 from reshare.rule import facts

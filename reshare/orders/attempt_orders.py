@@ -58,6 +58,9 @@ def order_deletion(*, deletion: Deletion, actor: str, previous: str, **_: Any) -
 def order_abort(*, deletion: Deletion, actor: str, previous: str, **_: Any) -> None:
     """Store an operator's decision to abort the attempt as an order. A move then no longer covers the key."""
     row = _locked(deletion)
+    if previous == Deletion.State.CONFIRMED:  # the confirmation was held
+        row.orders = {kind: row.orders[kind] for kind in row.orders.keys() - {OrderKind.CONFIRM, OrderKind.ERASE}}
+        queries.store_orders_later(row)
     add_order(row, OrderKind.ABORT, actor=actor, reason=deletion.reason)
     MovedKey.objects.filter(attempts=row).update(refused="an operator rejected the deletion of its old share")
     if row.moved_id is not None:

@@ -5,22 +5,26 @@
 * `agree` lets this party go on after a party has signed contradicting receipts, or after this keystore was restored.
   It also ends the alarm about receipts that their vertex has not signed.
 * `discard` destroys the new share of an aborted attempt.
+* `waive` lets the vote and the erasure go ahead without the proofs of some new holders. It is stored in `waivers`.
 """
 
 from abc import abstractmethod
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any, ClassVar
 from uuid import UUID
 
 from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, Question
+from keys import clock
 from keys.models import KeyShare
 from mpc.identity import decode_keygen_id
 from reshare.models import Reshare
-from reshare.orders import sharing_orders
+from reshare.orders import queries, sharing_orders, waivers
 from reshare.orders.attempt_orders import add_order
 from reshare.orders.wake import wake_worker
+from reshare.possession.status import holders_now
 from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
 
@@ -47,6 +51,10 @@ class AttemptDecisionKind(DecisionKind):
 
     def carry_out(self, decision: Decision) -> None:
         add_order(_locked(decision.subject), self.order, actor=decision.decided_by or "", reason=decision.reason)
+
+    def is_ordered(self, row: Reshare) -> bool:
+        """Return whether operators have made this decision."""
+        return str(self.order) in row.orders
 
 
 def _locked(row_id: str) -> Reshare:
@@ -139,7 +147,45 @@ class Discard(AttemptDecisionKind):
         return None
 
 
-CHOICES: dict[str, AttemptDecisionKind] = {kind.name: kind for kind in (Supersede(), Carry(), Agree(), Discard())}
+class Waive(AttemptDecisionKind):
+    name = "waive"
+    title = "Go ahead without these proofs"
+    meaning = (
+        "This vertex will stop waiting for these new holders. A silent holder then counts as having its share, so if "
+        "you are wrong, erasing the old shares can lose the key for good. A lost holder never counts. If the change "
+        "has several keys, this applies to the same vertices in all of them."
+    )
+    done = "Waived: this vertex no longer waits for these holders."
+    condition = "confirm that you have checked with these holders whether they still have their new shares"
+
+    def refusal(self, row: Reshare) -> tuple[str, str] | None:
+        if row.state not in Reshare.OPEN or row.old_share is None:
+            return "bad_request_params", "only an old holder can waive a proof, and only until the reshare has ended"
+        holders = holders_now(row)
+        if not waivers.waivable(holders):
+            return "deletion_not_ready", "no new holder is lost, or has failed to respond"
+        if waivers.shares_left(holders) < row.new_threshold:
+            return "bad_request_params", "too few new shares are left to sign: reject or supersede this change"
+        return None
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        for move_id in (
+            Reshare.objects.filter(id=UUID(subject)).exclude(moved=None).values_list("moved__move", flat=True)
+        ):
+            queries.lock_move_later(move_id)
+        return replace(super().question(subject, arguments), condition=self.condition)
+
+    def carry_out(self, decision: Decision) -> None:
+        statuses = {decode_keygen_id(each["keygen_id"]): each["status"] for each in decision.statement["holders"]}
+        waivers.store_waivers(_locked(decision.subject), statuses, clock.now())
+
+    def is_ordered(self, row: Reshare) -> bool:
+        return bool(row.waivers)
+
+
+CHOICES: dict[str, AttemptDecisionKind] = {
+    kind.name: kind for kind in (Supersede(), Carry(), Agree(), Discard(), Waive())
+}
 
 
 def suspended(row: Reshare) -> bool:
@@ -152,6 +198,11 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
 
     If the attempt changes, the hash changes too, so that an earlier answer is no longer valid.
     """
+    if name == Waive.name:  # without the attempt's state and the proofs' times, so that neither voids an approval
+        holders = [
+            {"keygen_id": each.keygen_id, "status": str(each.status)} for each in waivers.waivable(holders_now(row))
+        ]
+        return {"decision": name, "reshare": str(row.id), "rid": row.attempt, "holders": holders}
     return {
         "decision": name,
         "reshare": str(row.id),
@@ -189,7 +240,7 @@ def describe_decisions(row: Reshare) -> list[dict[str, Any]]:
                 "why_not": refusal[1] if refusal is not None else None,
                 "statement_hash": audit.statement_hash(statement_of(choice.name, row)).hex(),
                 "proposed_by": proposal.proposed_by if proposal is not None else None,
-                "ordered": str(choice.order) in row.orders,
+                "ordered": choice.is_ordered(row),
             }
         )
     return found

@@ -27,6 +27,8 @@ _PLACES = """
      WHERE begun.state IN ('voting', 'committed')
        AND (SELECT move_id FROM reshare_movedkey WHERE id = begun.moved_id) = move.id
        AND (begun.state = 'committed'
+            OR (begun.orders ? 'confirm' AND NOT begun.alarms ? 'share_missing' AND EXISTS (
+                SELECT FROM audit_deletion WHERE attempt = encode(begun.rid, 'hex') AND held = 'confirmation'))
             OR (begun.orders -> 'confirm' ->> 'at')::timestamptz > statement_timestamp() - %s * interval '1 second')
 """
 # The deletions that wait for a move's confirmation, as many as it may confirm now. Each move has at least one row.
@@ -181,7 +183,8 @@ def ready_deletions(
 ) -> tuple[list[tuple[Move, MovedKey, UUID]], set[UUID]]:
     """Return the move, the key and the id of each deletion that the approved moves of these keys may confirm now.
 
-    A move has `at_once` places. A committed reshare takes one, and so does a vote of the last `unanswered` seconds.
+    A move has `at_once` places. A committed reshare takes one, and so does a vote of the last `unanswered` seconds. So
+    does a vote that waits for a silent holder, which paces the challenges.
     Also return the ids of those moves in which operators keep exports.
     """
     rows = fetch(_READY, [at_once, unanswered, list(moved_ids)], move=Move, moved=MovedKey)
@@ -192,7 +195,8 @@ def ready_deletions(
 def keys_with_kept_exports(move_id: UUID) -> list[KeptKey]:
     """Return the keys of a move whose exports operators have kept, unless the move has left them out.
 
-    An attempt counts if it is committed, or if the move could confirm its deletion but for these exports.
+    An attempt counts if it is committed, or if the move could confirm its deletion but for these exports and no
+    new holder is known to be lost or silent.
     """
     query = f"""
         SELECT moved.share_id, facts ->> 'name', facts ->> 'public_key', kept.number,
@@ -208,6 +212,7 @@ def keys_with_kept_exports(move_id: UUID) -> list[KeptKey]:
                AND (attempt.state IN ('committed', 'complete', 'clean')
                     OR (attempt.state = 'voting' AND deletion.state = 'pending' AND ready_at IS NOT NULL
                         AND move.state = 'approved' AND refused = ''
+                        AND NOT attempt.alarms ?| ARRAY['share_missing', 'holder_silent']
                         AND began_at + vote_by * interval '1 second' > statement_timestamp()))
              ORDER BY attempt.created_at DESC LIMIT 1) AS stored ON true
          WHERE move.id = %s AND kept.number > 0 AND stored.exports_destroyed IS NOT TRUE

@@ -34,16 +34,19 @@ from mpc.quorums import Role as QuorumRole
 from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
 from reshare import webhook_events
 from reshare.account.events import quorums_of
+from reshare.engine import challenges
 from reshare.engine.executor import advance
 from reshare.engine.holdings import store_new_shares
-from reshare.engine.snapshot import attempt_of
 from reshare.engine.status import awaits_decision, missing_receipts
 from reshare.erasure_progress import erasures_of
 from reshare.evidence import other_attempts, preimages
+from reshare.evidence.counting import attempt_of
 from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
+from reshare.possession import messages
+from reshare.possession.status import FRESH
 from reshare.protocol import kits, mismatches, queries
 from reshare.protocol.hello import KNOWS_SIGNED_BY, check_joiners, completion_receipts, highest_k, old_quorum_of
 from reshare.rule.types import Kind
@@ -157,7 +160,13 @@ class ReshareHandler(ReplayedHandler):
         row = session.reshare
         with transaction.atomic():
             lease.update(later=True, sid=hello.rid)
-            limits = {"began_at": now_plus(), "store_by": hello.store_by, "vote_by": hello.vote_by}
+            filled_at = session.deadline - self.time_limit  # this party sent its hello after the room was full
+            limits = {
+                "hello_at": filled_at,
+                "began_at": now_plus(),
+                "store_by": hello.store_by,
+                "vote_by": hello.vote_by,
+            }
             begun = {"rid": hello.rid, "hellos": hello.hellos, "run": run, "state": State.RUNNING, **limits}
             is_new = queries.begin_attempt(row.id, begun | preimages.attempt_columns(hello))
             _keep_from_hellos({encoded for known in hello.receipts.values() for encoded in known})
@@ -294,10 +303,13 @@ class ReshareHandler(ReplayedHandler):
 
     def ledger_messages(self, session: ProtocolSession) -> list[bytes]:
         row = _known_row(session)
-        return [*messages_for(row), *inheritance_of(row)]
+        return [*messages_for(row), *inheritance_of(row), *session.outgoing]
 
-    def receive_ledger_message(self, message: bytes) -> None:
+    def receive_ledger_message(self, session: ProtocolSession, message: bytes) -> bool:
+        if (parsed := messages.parse(message)) is not None:
+            return challenges.receive(_read_row(session), message, parsed)
         receive_message(message)
+        return False
 
     def advance(self, session: ProtocolSession) -> bool:
         row = _known_row(session)
@@ -305,7 +317,10 @@ class ReshareHandler(ReplayedHandler):
         known = snapshot.rows.get(bytes(row.rid or b""))
         if known is not None:
             session.awaited = missing_receipts(attempt_of(known), snapshot.view)
-            session.awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
+            rid, is_aged = bytes(row.rid or b""), known.hello_at is None or snapshot.now > known.hello_at + FRESH
+            awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
+            session.parks_at_once = awaits_operator or rid in snapshot.held or (is_aged and known.state == State.VOTING)
+            session.outgoing = snapshot.messages.get(rid, ())
         session.has_losses = snapshot.has_losses
         return known is not None and known.ended_at is not None
 

@@ -9,8 +9,8 @@ from mpc.identity import encode_keygen_id
 from mpc.keygen import verify_preimage
 from mpc.reshare import HelloComplete
 from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, MAX_RECEIPTS, Description
-from reshare.engine.snapshot import attempt_of, held_rule_receipts
 from reshare.evidence import acceptor_record, preimages
+from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
 from reshare.protocol import queries
 from reshare.rule.facts import tolerated_liars

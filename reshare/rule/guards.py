@@ -61,7 +61,7 @@ def may_vote(view: View, attempt: Attempt) -> bool:
     return view.me in attempt.old and view.acceptor.vote(attempt.rid) is None
 
 
-def confirm(view: View, attempt: Attempt, ballot: Ballot) -> bool:
+def may_confirm(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     return (
         may_vote(view, attempt)
         and attempt.digest is not None
@@ -70,8 +70,12 @@ def confirm(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     )
 
 
+def confirm(view: View, attempt: Attempt, ballot: Ballot) -> bool:
+    return may_confirm(view, attempt, ballot) and v.permits_vote(view.holders.get(attempt.rid, ()), attempt)
+
+
 def confirm_gone(view: View, attempt: Attempt, ballot: Ballot) -> bool:
-    return confirm(view, attempt, ballot) and v.given_up(view) and not view.old_key and not v.on_hold(view)
+    return may_confirm(view, attempt, ballot) and v.given_up(view) and not view.old_key and not v.on_hold(view)
 
 
 def may_abort(view: View, attempt: Attempt, ballot: Ballot) -> bool:
@@ -93,8 +97,16 @@ def abort_late(view: View, attempt: Attempt, ballot: Ballot) -> bool:
 # Guards for accepting a ballot and erasing the old share (lifecycle.md, step 5)
 
 
+def new_shares_suffice(view: View, attempt: Attempt) -> bool:
+    return v.survives(view.holders.get(attempt.rid, ()), attempt)
+
+
 def may_accept(view: View, attempt: Attempt, ballot: Ballot) -> bool:
-    """Return whether this party may accept the ballot, after which it must erase its old share."""
+    """Return whether this party may accept the ballot, after which it must erase its old share.
+
+    Another party's DELETED is no evidence that the new shares exist. It may come from an older release, or from a party
+    whose share was already gone.
+    """
     accepted = view.acceptor.accepted
     return (
         view.me in attempt.old
@@ -102,6 +114,7 @@ def may_accept(view: View, attempt: Attempt, ballot: Ballot) -> bool:
         and v.acceptable(view, ballot)
         and v.promised_nothing_higher(view, ballot)
         and (accepted is None or accepted < ballot)
+        and new_shares_suffice(view, attempt)
     )
 
 

@@ -9,13 +9,26 @@ steps that are left.
 """
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Any, NamedTuple
 
 from reshare.rule import guards as g
 from reshare.rule import view as v
 from reshare.rule.facts import counts_for
 from reshare.rule.steps import Database, Drop, Erase, Journal, Prove, Seal, Send, Step, Verify
-from reshare.rule.types import Attempt, Ballot, DeletionState, Kind, Mode, New, Old, OrderKind, Receipt
+from reshare.rule.types import (
+    Attempt,
+    Ballot,
+    DeletionState,
+    Holder,
+    HolderStatus,
+    Kind,
+    Mode,
+    New,
+    Old,
+    OrderKind,
+    Receipt,
+)
 from reshare.rule.view import View
 
 Guard = Callable[[View, Any, Any], bool]
@@ -208,6 +221,11 @@ TABLE: tuple[Transition, ...] = (
 )
 
 
+# The transitions whose guards need evidence that the new shares still exist.
+NEEDS_PROOFS = frozenset({"confirm", "accept confirmed", "accept following", "accept gone", "accept ordered"})
+_NEEDING_PROOFS = tuple(transition for transition in TABLE if transition.name in NEEDS_PROOFS)
+
+
 def _subjects(view: View) -> dict[str, list[tuple[Attempt | None, Ballot | None]]]:
     return {
         "gid": [(None, None)],
@@ -230,3 +248,9 @@ def enabled(view: View, table: tuple[Transition, ...] = TABLE) -> Iterator[Enabl
                 continue
             if transition.when(view, attempt, ballot):
                 yield EnabledTransition(transition, attempt, ballot, transition.steps(view, attempt, ballot))
+
+
+def enabled_by_proofs(view: View) -> list[EnabledTransition]:
+    """Return the votes and accepts that may happen if every new holder proves its share."""
+    proved = {attempt.rid: [Holder(HolderStatus.PROVED)] * len(attempt.new) for attempt in view.attempts}
+    return list(enabled(replace(view, holders=proved), _NEEDING_PROOFS))

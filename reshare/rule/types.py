@@ -162,6 +162,29 @@ class Run(StrEnum):
     FAILED = "failed"
 
 
+class HolderStatus(StrEnum):
+    """What this party knows about a new holder's share. `reshare.possession.status` has the evidence for each."""
+
+    LOST = "lost"
+    PROVED = "proved"
+    NOT_CHECKED = "not_checked"
+    SILENT = "silent"
+
+
+class Holder(NamedTuple):
+    """A party of the new quorum. `is_waived` is True if this vertex's operators go ahead despite its status."""
+
+    status: HolderStatus
+    is_waived: bool = False
+
+    @property
+    def passes(self) -> bool:
+        """Whether its share counts towards the new threshold. A lost one never does."""
+        if self.status == HolderStatus.SILENT:
+            return self.is_waived
+        return self.status != HolderStatus.LOST
+
+
 class Deadline(StrEnum):
     """Time limits from the configuration. They start when this party has finished the hello round."""
 

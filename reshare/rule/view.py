@@ -1,6 +1,6 @@
 """Everything that one party knows about one generation of shares, and conditions that several transitions use."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from mpc.wire import MAX_K, MAX_K_STEP
@@ -12,6 +12,7 @@ from reshare.rule.types import (
     Ballot,
     Deadline,
     DeletionState,
+    Holder,
     Kind,
     New,
     Old,
@@ -52,6 +53,7 @@ class View:
     overdue: frozenset[tuple[Deadline, bytes]] = frozenset()
     orders: frozenset[Order] = frozenset()
     session_keys_left: bool = False  # whether a session key that could reveal the old share still exists
+    holders: Mapping[bytes, Sequence[Holder]] = field(default_factory=dict)  # an attempt without them can't proceed
     facts: Facts = _UNREAD
 
     def __post_init__(self) -> None:
@@ -90,6 +92,19 @@ def acceptable(view: View, ballot: Ballot) -> bool:
     """
     own = any(attempt.ballot == ballot for attempt in view.attempts)
     return committed(view, ballot.rid) and (own or ballot in view.facts.carriable)
+
+
+def survives(holders: Sequence[Holder], attempt: Attempt) -> bool:
+    """Return whether enough of these new holders pass to sign."""
+    return sum(1 for holder in holders if holder.passes) >= attempt.new_t
+
+
+def permits_vote(holders: Sequence[Holder], attempt: Attempt) -> bool:
+    """Return whether each new holder passes or is waived, and the key survives.
+
+    The second condition matters because a party of an older release erases its share on the votes alone.
+    """
+    return all(holder.passes or holder.is_waived for holder in holders) and survives(holders, attempt)
 
 
 def ballots(view: View, attempt: Attempt) -> Iterator[Ballot]:

@@ -9,7 +9,7 @@ from collections.abc import Collection
 from contextlib import suppress
 
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 
 from audit import services as audit
 from audit.models import Event
@@ -21,8 +21,10 @@ from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively
 from reshare.engine.missing_shares import is_given_up
 from reshare.evidence import acceptor_record
-from reshare.models import Reshare
+from reshare.models import Reshare, ShareReport
 from reshare.orders import sharing_orders
+from reshare.possession.messages import ShareState
+from reshare.possession.reports import check_own, record_own
 
 State = KeyShare.State
 _AT_ONCE = 100
@@ -30,15 +32,22 @@ _NOT_ABANDONED = (*Reshare.OPEN, Reshare.State.COMPLETE, Reshare.State.CLEAN)
 
 
 def missing_shares() -> QuerySet[KeyShare]:
-    """Return this vertex's shares that are recorded as missing."""
-    return KeyShare.objects.exclude(suspended="").filter(suspended=KeyShare.MISSING, state__in=KeyShare.LIVING)
+    """Return this vertex's shares that are suspended as missing, or that it has reported as missing."""
+    suspended = KeyShare.objects.exclude(suspended="").filter(suspended=KeyShare.MISSING)
+    reports = ShareReport.objects.filter(state=ShareState.MISSING)
+    own = reports.filter(gid=OuterRef("gid"), party=OuterRef("identity__public"))
+    reported = KeyShare.objects.filter(Exists(own), gid__in=reports.values("gid"))
+    ids = suspended.values("id").union(reported.values("id"))
+    return KeyShare.objects.filter(id__in=ids, state__in=KeyShare.LIVING)
 
 
 def recover_missing() -> None:
-    """Bring back the missing shares that open again. Each call tries a random sample."""
+    """Bring back the missing shares that open again, and tell their other holders. Each call tries a random sample."""
     for share in missing_shares().select_related("identity").order_by("?")[:_AT_ONCE]:
-        if keystore().keys.exists(str(share.data_key)):
+        if share.is_missing and keystore().keys.exists(str(share.data_key)):
             _recover(share, was=share.state)
+            share.refresh_from_db(fields=["suspended"])
+        record_own(share, check_own(share))
 
 
 def recover_ended(in_journal: Collection[str]) -> None:

@@ -113,6 +113,7 @@ class Attempt:
                 deletions_required=self.hello.d,
                 store_by=120,
                 vote_by=600_000,
+                hello_at=clock.now(),
                 began_at=clock.now(),
                 hellos=self.hello.hellos,
             )

@@ -209,6 +209,8 @@ SENTENCES: dict[str, str] = {
     "share.active": "{subject} was generated and can sign",
     "share.deletion_asked": "{actor} asked to delete the share of {subject}",
     "share.exported": "{actor} got a backup of the share of {subject} ({export_type})",
+    "holder.share_missing": "A holder has reported that its share of {subject} is missing",
+    "holder.share_found": "A holder has reported that it has its share of {subject} again",
     "share.found": "The keystore has the share of {subject} again, which stays suspended until operators decide",
     "share.key_missing": "The keystore no longer has the share of {subject}",
     "share.not_restored": "The keystore has a share that could not be restored to the database: {subject}",

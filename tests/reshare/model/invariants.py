@@ -12,7 +12,7 @@ from typing import NamedTuple
 from reshare.rule.facts import conflicts, count
 from reshare.rule.table import Transition, enabled
 from reshare.rule.types import Ballot, Kind
-from tests.reshare.model.knowledge import Knowledge
+from tests.reshare.model.knowledge import LOST, Knowledge
 from tests.reshare.model.world import Local, State, World
 
 _RESCUE = frozenset(
@@ -37,13 +37,14 @@ class Sent(NamedTuple):
 class Fate(NamedTuple):
     """The state of one party's old share and new shares.
 
-    `stored`, `destroyed` and `active` are bit masks of new shares. Bit i stands for the share of attempt i.
+    `stored`, `destroyed`, `active` and `lost` are bit masks of new shares. Bit i stands for the share of attempt i.
     """
 
     old_key: bool
     stored: int
     destroyed: int
     active: int
+    lost: int
     erased_for: bytes | None
     user_deleted: bool
 
@@ -65,13 +66,15 @@ class Judge:
         if found is None:
             local = self.world.locals[identifier]
             stored = frozenset(r.rid for r in local.sent | local.acceptor.issued if r.kind == Kind.STORED)
+            lost = frozenset(r.rid for r in local.sent if r.kind == LOST)
             accepted = local.acceptor.accepted
             erased = accepted is not None and not local.old_key and not local.acceptor.deleted
             found = self._fates[identifier] = Fate(
                 local.old_key,
                 self.mask(stored & local.new_keys),
-                self.mask(stored - local.new_keys),
+                self.mask(stored - local.new_keys - lost),
                 self.mask(local.active),
+                self.mask(lost),
                 accepted.rid if accepted is not None and erased else None,
                 local.acceptor.deleted,
             )
@@ -125,9 +128,12 @@ class Judge:
         olds = sum(fate.old_key for fate in fates) + world.size.liar
         stored, destroyed, active = self.all, 0, 0
         for fate in joint:
-            stored &= fate.stored
+            stored &= fate.stored | fate.lost
             destroyed |= fate.destroyed
             active |= fate.active
+        for bit in (1 << index for index in range(len(world.rids))):
+            if len([fate for fate in joint if fate.stored & bit]) < world.size.new_t:
+                stored &= ~bit
         if olds < world.size.t and not stored:
             return "I1"
         complete = self.mask(sent.complete)
@@ -195,8 +201,9 @@ class Judge:
             r._replace(party=proof) for proof, party in senders for r in party.sent if only in (None, r.rid)
         )
         facts = count([each for each in self.world.attempts if only in (None, each.rid)], received)
+        lost = tuple(r.rid for _, party in senders for r in party.sent if r.kind == LOST)
         certified = frozenset(p.acceptor.accepted.rid for p in parties if p.acceptor.accepted is not None)
-        return Knowledge(facts._replace(committed=facts.committed | certified), frozenset())
+        return Knowledge(facts._replace(committed=facts.committed | certified), frozenset(), lost)
 
     def _act(
         self,

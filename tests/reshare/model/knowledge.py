@@ -15,11 +15,15 @@ from reshare.rule.facts import Facts
 from reshare.rule.types import Attempt, Ballot, Kind, Mode, Receipt
 
 ME = b"me"
+# Not receipts, but marks among a party's sent receipts: it has lost a new share, or has accepted an attempt.
+LOST, ACCEPTED = MARKS = ("LOST", "ACCEPTED")
 
 
 class Knowledge(NamedTuple):
     facts: Facts
     through: frozenset[bytes]  # attempts in which enough old parties have dealt
+    lost: tuple[bytes, ...] = ()  # the attempt of each new share that its holder has lost
+    accepted: frozenset[bytes] = frozenset()  # attempts that any party has accepted; only in sizes with losses
 
 
 Receipts = frozenset[Receipt]
@@ -68,7 +72,9 @@ class PossibleKnowledge:
         found = [_together(votes[0], self._deleted(parts[1]), everything)]
         found += [_together(votes[0], self._none, promises) for promises in bounded]
         found += [_together(fewer, self._deleted(parts[1]), everything) for fewer in votes[1:]]
-        return tuple(Knowledge(facts, through) for facts in dict.fromkeys(found))
+        lost = tuple(sorted(r.rid for sent in parts[0] for r in sent if r.kind == LOST))
+        accepted = frozenset(r.rid for sent in parts[0] for r in sent if r.kind == ACCEPTED)
+        return tuple(Knowledge(facts, through, lost, accepted) for facts in dict.fromkeys(found))
 
     def _named(self, sent: tuple[Receipts, ...], part: int) -> Receipts:
         parties = zip(self._names, sent, strict=False)

@@ -15,7 +15,7 @@ from reshare.rule.facts import promises_needed
 from reshare.rule.steps import Database, Erase, Send
 from reshare.rule.table import TABLE, Transition
 from reshare.rule.types import Ballot, Kind, Old, Run
-from tests.reshare.model.sizes import ACCEPTED_BOTH, DEALT_A, DEALT_B, EQUAL, ONE, TWO, WITH_LIAR
+from tests.reshare.model.sizes import ACCEPTED_BOTH, DEALT_A, DEALT_B, EQUAL, LOSING, ONE, TWO, WITH_LIAR
 from tests.reshare.model.world import Size
 
 REFRESH_22 = Size(2, 0, 2, 0)
@@ -142,13 +142,26 @@ def _any_attempt(receipt: Any, attempt: Any) -> bool:
 
 
 _promise, _confirm, _deletion, _may_accept = table.promise, table.confirm, view.deletion_receipt, guards.may_accept
-_propose = guards.propose
+_propose, _suffice = guards.propose, guards.new_shares_suffice
 
 _PROMISED_BY_P = Patch(
     facts, "may_carry", lambda ballot, received, known: len({r.party for r in received}) >= promises_needed(known)
 )
 
+_UNCHECKED = Patch(guards, "new_shares_suffice", lambda seen, attempt: True)
+_TRUSTS_DELETED = Patch(
+    guards, "new_shares_suffice", lambda seen, attempt: attempt.rid in seen.facts.deleting or _suffice(seen, attempt)
+)
+
 MUTANTS = (
+    *(Mutant(f"accepting without proofs: {name}", size, (_UNCHECKED,), "I1") for name, size in LOSING.items()),
+    Mutant("trusting another party's DELETED", LOSING["2-of-3, a leaver that doesn't check"], (_TRUSTS_DELETED,), "I1"),
+    Mutant(
+        "counting a waived lost holder",
+        LOSING["2-of-3"],
+        (Patch(view, "survives", lambda holders, attempt: all(each.passes or each.is_waived for each in holders)),),
+        "I1",
+    ),
     Mutant(
         "n - t deletions complete",
         LEAVE_23,

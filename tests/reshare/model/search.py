@@ -223,8 +223,8 @@ class Lattice:
         size, judge = self.world.size, self.judge
         fates = [judge.fate(identifier) for identifier in range(len(self.world.locals))]
         index = {rid: number for number, rid in enumerate(self.world.rids)}
-        old_key, stored, destroyed, active = (
-            np.array([fate[field] for fate in fates], dtype=np.int64)[ids] for field in range(4)
+        old_key, stored, destroyed, active, lost = (
+            np.array([fate[field] for fate in fates], dtype=np.int64)[ids] for field in range(5)
         )
         erased_for = np.array([1 << index[f.erased_for] if f.erased_for is not None else 0 for f in fates])[ids]
         case, rows = self._cases(ids, (0, 1))
@@ -234,7 +234,9 @@ class Lattice:
         )
         olds = old_key.sum(axis=1) + size.liar
         joint = slice(size.leaving, self._width)
-        kept = np.bitwise_and.reduce(stored[:, joint], axis=1, initial=judge.all)
+        kept = np.bitwise_and.reduce((stored | lost)[:, joint], axis=1, initial=judge.all)
+        for bit in index.values():
+            kept[(stored[:, joint] >> bit & 1).sum(axis=1) < size.new_t] &= ~(1 << bit)
         live = np.bitwise_or.reduce(active[:, joint], axis=1)
         dead = np.bitwise_or.reduce(destroyed[:, joint], axis=1)
         broken = (olds < size.t) & (kept == 0)

@@ -28,7 +28,19 @@ _FORWARD = frozenset({"store a", "confirm a", "accept confirmed a", "erase", "ac
 _CARRIED = _FORWARD | {"propose a", "answer a"}
 _BOTH = _FORWARD | {"supersede b", "activate b", "discard superseded a", "discard superseded b"}
 
+# Sizes in which a new holder loses its stored share. Without the accept guard, the key is lost at each of them.
+LOSING = {
+    "2-of-3": Size(2, 3, 0, 1, ONE, 2, losses=1),
+    "refresh of 2-of-3, two losses": Size(2, 0, 3, 0, losses=2),
+    "2-of-2, two attempts": Size(2, 2, 0, 1, TWO, 3, losses=1),
+    "2-of-3, two attempts": Size(2, 3, 0, 1, TWO, 2, losses=1),
+    "2-of-3, a share deleted by its user": Size(2, 3, 0, 1, ONE, 2, deletions=1, losses=1),
+    "2-of-3, a leaver that doesn't check": Size(2, 3, 0, 1, ONE, 2, losses=1, unchecking=1),
+}
+
 SMALL: dict[str, Run] = {
+    **{f"a new share is lost: {name}": Run(size, False, _FORWARD | {"lose a"}) for name, size in LOSING.items()},
+    "a spare new share is lost, always finishes": Run(Size(2, 3, 0, 2, ONE, 2, losses=1), True, _CARRIED | {"lose a"}),
     "refresh of 2-of-2, database and every step explicit, restores": Run(
         Size(2, 0, 2, 0, explicit=True, restores=1),
         False,

@@ -41,6 +41,11 @@ def test_invariants_hold_in_every_state(name: str) -> None:
     assert "adopt" not in found.possible_moves
 
 
+def test_parties_that_do_not_check_can_lose_the_key_if_they_suffice_to_complete() -> None:
+    """This is the limit that the threat model states."""
+    assert search(Size(2, 3, 0, 1, losses=1, unchecking=2)).violated == "I1"
+
+
 def deletions_required(stated: int | None) -> int | None:
     """Return how many deletions a 2-of-3 refresh requires if one party requests `stated`, or None if it fails."""
     made, hellos = key("ABC", 2, "ed25519"), {}

@@ -13,6 +13,8 @@ The model needs few states, and they still cover every case:
 * **Orders, time limits and ends of the protocol** may come at any moment, so the View always has all of them.
 * **The database** is not in the state, unless `explicit` is set. Its rows may be in any state at any time, which covers
   any number of restores.
+* **Losses.** With `losses`, a new holder may lose its stored share until the attempt's first accept. Evidence is
+  instant, and operators waive each lost holder for the vote. A silent holder would only forbid moves.
 * **Parties** of one role are interchangeable, so a state is a sorted tuple.
 """
 
@@ -22,9 +24,24 @@ from typing import NamedTuple
 from reshare.rule.facts import Facts
 from reshare.rule.steps import Database, Drop, Erase, Journal, Seal, Send, Step
 from reshare.rule.table import TABLE, EnabledTransition, Transition, enabled
-from reshare.rule.types import Acceptor, Attempt, Ballot, Deadline, Kind, Mode, New, Old, Order, OrderKind, Receipt, Run
+from reshare.rule.types import (
+    Acceptor,
+    Attempt,
+    Ballot,
+    Deadline,
+    Holder,
+    HolderStatus,
+    Kind,
+    Mode,
+    New,
+    Old,
+    Order,
+    OrderKind,
+    Receipt,
+    Run,
+)
 from reshare.rule.view import View
-from tests.reshare.model.knowledge import ME, Knowledge, PossibleKnowledge, split_receipts
+from tests.reshare.model.knowledge import ACCEPTED, LOST, MARKS, ME, Knowledge, PossibleKnowledge, split_receipts
 
 GID = b"gid"
 DIGEST = b"digest of "
@@ -62,6 +79,12 @@ class Size(NamedTuple):
     explicit: bool = False
     restores: int = 0
     forgetful: bool = False  # a deliberate mistake: a restore loses the acceptor record as well
+    losses: int = 0  # maximum number of new shares that their holders may lose
+    unchecking: int = 0  # leaving parties of an older release, which never check the new holders
+
+    @property
+    def new_t(self) -> int:
+        return max(1, self.staying + self.joining - 1)
 
     @property
     def n(self) -> int:
@@ -104,6 +127,7 @@ class Local(NamedTuple):
     sent: frozenset[Receipt]
     db: Db | None
     restores: int = 0
+    checks: bool = True
 
 
 State = tuple[int, ...]
@@ -129,8 +153,7 @@ class World:
         old = tuple(name for name, role in zip(names, roles, strict=True) if role < 2) + liar
         new = tuple(name for name, role in zip(names, roles, strict=True) if role > 0)
         self.attempts = tuple(
-            Attempt(rid, k, GID, DIGEST + rid, old, size.t, new, max(1, len(new) - 1), size.d)
-            for k, rid in size.attempts
+            Attempt(rid, k, GID, DIGEST + rid, old, size.t, new, size.new_t, size.d) for k, rid in size.attempts
         )
         self.mine = tuple(
             tuple(a._replace(old=self._proof(old, role < 2), new=self._proof(new, role > 0)) for a in self.attempts)
@@ -159,7 +182,8 @@ class World:
             lies=self.lies,
             reordered=size.explicit,
         )
-        self.start: State = tuple(self.intern(self._fresh(role)) for role in roles)
+        fresh = (self._fresh(role)._replace(checks=index >= size.unchecking) for index, role in enumerate(roles))
+        self.start: State = tuple(map(self.intern, fresh))
         self.groups = (0, size.leaving, size.leaving + size.staying, len(roles))
         every = [OrderKind.CONFIRM, OrderKind.ABORT, OrderKind.ERASE, OrderKind.SUPERSEDE, OrderKind.CARRY]
         # With a dishonest party, it is unsafe to destroy an aborted attempt's new shares, so leave out the order DROP.
@@ -242,6 +266,8 @@ class World:
     # The moves that a party can make
 
     def views(self, local: Local, known: Knowledge) -> Iterator[View]:
+        holders = {rid: self._holders(known.lost.count(rid) if local.checks else 0) for rid in self.rids}
+        sent = frozenset(receipt for receipt in local.sent if receipt.kind not in MARKS)
         for old, new, run in _DATABASE_STATES:
             rows = (
                 dict.fromkeys(self.rids, new) if local.db is None else dict(zip(self.rids, local.db.new, strict=True))
@@ -259,19 +285,26 @@ class World:
                 old_key=local.old_key,
                 new={rid: row for rid, row in rows.items() if row is not None},
                 new_keys=local.new_keys,
-                receipts=frozenset() if self.size.forgetful else local.sent,
+                receipts=frozenset() if self.size.forgetful else sent,
                 runs=runs,
                 overdue=self.overdue,
                 orders=self.orders,
+                holders=holders,
                 facts=known.facts,
             )
         if self.size.deletions and local.role < 2 and local.db is None:
             # The view of a party that has no receipts about any attempt.
             yield View(ME, GID, (), local.acceptor, Old.ACTIVE, local.old_key, facts=Facts(), orders=self.orders)
 
+    def _holders(self, lost: int) -> list[Holder]:
+        left = self.size.staying + self.size.joining - lost
+        return [Holder(HolderStatus.PROVED)] * left + [Holder(HolderStatus.LOST, is_waived=True)] * lost
+
     def apply(self, local: Local, step: Step) -> Local:
         match step:
             case Journal(record):
+                if self.size.losses and record.accepted is not None:
+                    local = local._replace(sent=local.sent | {Receipt(ACCEPTED, ME, record.accepted.rid, 0)})
                 return local._replace(acceptor=record._replace(certificate=()))
             case Database(old, new, _):
                 active = local.active | {new[0]} if new is not None and new[1] == New.ACTIVE else local.active
@@ -336,6 +369,9 @@ class World:
                             after.setdefault(self.intern(result), _label(move))
             for result in self._restored(local):
                 after.setdefault(self.intern(result), "restore")
+            for rid in self._losable(local, known):
+                lost = local._replace(new_keys=local.new_keys - {rid}, sent=local.sent | {Receipt(LOST, ME, rid, 0)})
+                after.setdefault(self.intern(lost), f"lose {rid.decode()}")
             after.pop(identifier, None)
             found = self._moves[key] = tuple((name, result) for result, name in after.items())
         return found
@@ -352,6 +388,12 @@ class World:
         promised none."""
         promised = local.acceptor.promised
         return promised is None or promised.k <= self.size.highest
+
+    def _losable(self, local: Local, known: Knowledge) -> list[bytes]:
+        """Return the attempts whose stored new share this party may lose now."""
+        if len(known.lost) >= self.size.losses:
+            return []
+        return [rid for rid in sorted(local.new_keys - known.accepted) if local.acceptor.has_issued(Kind.STORED, rid)]
 
     def _restored(self, local: Local) -> Iterator[Local]:
         """Yield the party's state after its database was restored to a time before the first attempt."""

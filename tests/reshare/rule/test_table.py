@@ -1,16 +1,34 @@
 """Tests of the transition table: the transitions that a party may make, and the order of their steps."""
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
 
 from mpc.wire import MAX_K, MAX_K_STEP
 from reshare.rule.steps import Database, Erase, Journal, Prove, Seal, Send, Verify
-from reshare.rule.table import TABLE, EnabledTransition, enabled
-from reshare.rule.types import Acceptor, Ballot, Deadline, DeletionState, Kind, New, Old, Order, OrderKind, Receipt, Run
+from reshare.rule.table import NEEDS_PROOFS, TABLE, EnabledTransition, enabled, enabled_by_proofs
+from reshare.rule.types import (
+    Acceptor,
+    Ballot,
+    Deadline,
+    DeletionState,
+    Holder,
+    HolderStatus,
+    Kind,
+    New,
+    Old,
+    Order,
+    OrderKind,
+    Receipt,
+    Run,
+)
 from reshare.rule.view import View
 from tests.reshare.rule.test_facts import ATTEMPT, DIGEST, OTHER, RID, A, B, C, D, carry_promise, receipts_of
 
+PROVED, UNCHECKED = Holder(HolderStatus.PROVED), Holder(HolderStatus.NOT_CHECKED)
+SILENT, LOST = Holder(HolderStatus.SILENT), Holder(HolderStatus.LOST)
+WAIVED_SILENT, WAIVED_LOST = SILENT._replace(is_waived=True), LOST._replace(is_waived=True)
 STORED = receipts_of(Kind.STORED, A, B, D)
 COMMITTED = STORED | receipts_of(Kind.CONFIRMED, A, B)
 ABORTED = STORED | receipts_of(Kind.ABORTED, A, B)
@@ -38,6 +56,7 @@ def view(me: bytes = A, receipts: set[Receipt] | frozenset[Receipt] = frozenset(
         "old": Old.RETIRING if me in ATTEMPT.old else None,
         "old_key": me in ATTEMPT.old,
         "deletions": {RID: DeletionState.PENDING},
+        "holders": dict.fromkeys((RID, OTHER), [PROVED] * 3),
     }
     return View(me, ATTEMPT.gid, receipts=frozenset(receipts), **{**known, **changes})
 
@@ -247,6 +266,43 @@ def with_journal(seen: View) -> View:
 def test_only_the_expected_transitions_are_enabled(seen: View, expected: set[str]) -> None:
     found = set(names(seen if "adopt" in expected else with_journal(seen)))
     assert found - {"reissue"} == expected
+
+
+# The holders of a new 2-of-3 quorum, and whether they permit the vote and the accept.
+EVIDENCE = {
+    "all proved": ([PROVED, PROVED, PROVED], True, True),
+    "older releases": ([PROVED, UNCHECKED, UNCHECKED], True, True),
+    "one silent": ([PROVED, PROVED, SILENT], False, True),
+    "one lost": ([PROVED, PROVED, LOST], False, True),
+    "two silent": ([PROVED, SILENT, SILENT], False, False),
+    "two silent, one waived": ([PROVED, WAIVED_SILENT, SILENT], False, True),
+    "two silent and waived": ([PROVED, WAIVED_SILENT, WAIVED_SILENT], True, True),
+    "one lost and waived": ([PROVED, PROVED, WAIVED_LOST], True, True),
+    "two lost and waived": ([PROVED, WAIVED_LOST, WAIVED_LOST], False, False),
+    "no evidence": ([], False, False),
+}
+
+
+@pytest.mark.parametrize(("holders", "votes", "accepts"), EVIDENCE.values(), ids=EVIDENCE)
+def test_votes_and_accepts_wait_for_the_new_holders(holders: list[Holder], votes: bool, accepts: bool) -> None:
+    waiting = {
+        "confirm": {"receipts": STORED, "orders": orders(OrderKind.CONFIRM)},
+        "accept confirmed": {"receipts": COMMITTED, "acceptor": CONFIRMED},
+        "accept following": {"me": C, "receipts": COMMITTED | receipts_of(Kind.DELETED, A)},
+        "accept gone": {"me": C, "receipts": COMMITTED, "acceptor": Acceptor(deleted=True), **GONE},
+        "accept ordered": {"me": C, "receipts": COMMITTED, "orders": orders(OrderKind.ERASE)},
+    }
+    assert waiting.keys() == NEEDS_PROOFS
+    for name, known in waiting.items():
+        seen = view(holders={RID: holders}, **known)
+        assert (name in names(seen)) is (votes if name == "confirm" else accepts), name
+        assert name in [found.transition.name for found in enabled_by_proofs(seen)]
+
+
+@pytest.mark.parametrize(("seen", "expected"), [case[1:] for case in CASES], ids=[case[0] for case in CASES])
+def test_lost_holders_delay_no_other_transition(seen: View, expected: set[str]) -> None:
+    seen = replace(seen if "adopt" in expected else with_journal(seen), holders={RID: [LOST] * 3})
+    assert set(names(seen)) - {"reissue"} == expected - NEEDS_PROOFS
 
 
 STEPS: list[tuple[str, View, str, list[type]]] = [

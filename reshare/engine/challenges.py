@@ -1,0 +1,161 @@
+"""When a party asks the new holders for proofs of possession, and when it answers theirs.
+
+A challenge stays in the room until its holders return, so it is rarely repeated. That matters because a room holds a
+limited number of messages, and a reshare can be held for days.
+"""
+
+import os
+from collections.abc import Sequence
+from datetime import datetime, timedelta
+
+from django.db import transaction
+
+from audit import services as audit
+from audit.models import Deletion
+from keys.shares.identities import identity_open
+from keys.shares.storage import ShareUnusable
+from reshare.engine.snapshot import Snapshot
+from reshare.evidence.counting import attempt_of, counted_receipts
+from reshare.models import ProofChallenge, Reshare, ShareReport
+from reshare.orders.wake import wake_worker
+from reshare.possession import messages, reports
+from reshare.possession.messages import Challenge, Report
+from reshare.possession.status import Loss, NewHolder, new_holders
+from reshare.rule.table import EnabledTransition
+from reshare.rule.types import Holder, HolderStatus, Kind
+from reshare.rule.view import permits_vote, survives
+
+REQUEST_PAUSE = timedelta(seconds=20)  # between the challenges that operators request by opening a page
+# An unanswered challenge is repeated after pauses that double, because a crash can lose it or its answer.
+FIRST_RETRY, LAST_RETRY = timedelta(seconds=30), timedelta(hours=6)
+ANSWER_EVERY, ANSWER_BURST = timedelta(seconds=10), 5  # the limit on answers to one party
+
+
+def receive(row: Reshare, encoded: bytes, message: Challenge | Report) -> bool:
+    """Store a challenge or report from an attempt's room. Return whether it was news."""
+    me = bytes(row.identity.public)
+    if isinstance(message, Report):
+        return reports.receive_answer(row, message, encoded)
+    is_party = message.party != me and message.party.hex() in (*row.old_parties, *row.new_parties)
+    if not is_party or message.digest != bytes(row.digest or b"") or me.hex() not in row.new_parties:
+        return False
+    ProofChallenge.objects.get_or_create(reshare=row, party=message.party)
+    older = ProofChallenge.objects.filter(reshare=row, party=message.party, serial__lt=message.serial)
+    return bool(older.update(serial=message.serial, message=encoded, answer=None))
+
+
+def exchange_proofs(snapshot: Snapshot) -> None:
+    """Answer the challenges that are due, and ask for the proofs that are needed. Call this outside of transactions.
+
+    This updates `snapshot.holders`, and puts what each attempt's room must have into `snapshot.messages`.
+    """
+    for rid, row in snapshot.rows.items():
+        _mark_held(row, snapshot)
+        if rid in snapshot.holders:
+            _exchange(row, snapshot)
+
+
+def _mark_held(row: Reshare, snapshot: Snapshot) -> None:
+    rid = bytes(row.rid or b"")
+    held = Deletion.Held.ERASURE if rid in snapshot.held else ""
+    if any(move.transition.order for move in snapshot.held.get(rid, ())):
+        held = Deletion.Held.CONFIRMATION
+    if held != snapshot.stored_holds.get(rid, ""):
+        audit.deletion_hold(attempt=row.attempt, party=snapshot.view.me, held=held)
+
+
+def _exchange(row: Reshare, snapshot: Snapshot) -> None:
+    rid, me, now = bytes(row.rid or b""), snapshot.view.me, snapshot.now
+    challenges = {bytes(challenge.party): challenge for challenge in row.challenges.all()}
+    own = challenges.pop(me, None)
+    has_news = _vouch(row, snapshot, [each for each in challenges.values() if _may_answer(each, now)])
+    receipts = counted_receipts(row, snapshot.signed)
+    holders = snapshot.holders[rid] = new_holders(row, receipts, now, own=snapshot.own_checks.get(rid))
+    if row.session_id is not None and _is_challenge_due(row, own, holders, snapshot.held.get(rid, ()), now):
+        own, has_news = _ask(row, own, holders, now), True
+    if row.wants_proofs:
+        Reshare.objects.filter(id=row.id).update(wants_proofs=False)
+    unasked = ShareReport.objects.filter(gid=row.new_gid, party=me).values_list("message", flat=True)
+    outgoing = [own.message if own else None, *unasked, *(each.answer for each in challenges.values())]
+    snapshot.messages[rid] = [bytes(message) for message in outgoing if message]
+    if has_news and row.session_id is not None:
+        wake_worker(row)  # this worker may be running another attempt's session
+
+
+def _may_answer(challenge: ProofChallenge, now: datetime) -> bool:
+    is_open = challenge.message is not None and challenge.answer is None
+    return is_open and (challenge.paced_until or now) <= now + ANSWER_EVERY * (ANSWER_BURST - 1)
+
+
+def _vouch(row: Reshare, snapshot: Snapshot, due: Sequence[ProofChallenge]) -> bool:
+    """Check this party's new share if there is a reason to, and answer these challenges. Return whether it signed."""
+    rid, share, now = bytes(row.rid or b""), row.new_share, snapshot.now
+    has_stored = any(
+        (receipt.kind, receipt.party, receipt.rid) == (Kind.STORED, snapshot.view.me, rid)
+        for receipt in snapshot.view.receipts
+    )
+    if share is None or not has_stored or row.state not in Reshare.OPEN:
+        return False
+    is_in_doubt = any(holder.here and (holder.loss or holder.asked_since) for holder in snapshot.holders[rid])
+    if rid not in snapshot.own_checks and not (due or row.wants_proofs or is_in_doubt):
+        return False
+    status = snapshot.own_checks[rid] = snapshot.own_checks.get(rid) or reports.check_own(share)
+    has_news = reports.record_own(share, status)
+    for challenge in due if status != HolderStatus.SILENT else ():
+        challenge.answer = reports.answer(share, bytes(row.digest or b""), bytes(challenge.message or b""))
+        paced_until = max(challenge.paced_until or now, now) + ANSWER_EVERY
+        unchanged = ProofChallenge.objects.filter(id=challenge.id, serial=challenge.serial)
+        unchanged.update(answer=challenge.answer, paced_until=paced_until)
+        has_news |= challenge.answer is not None
+    return has_news
+
+
+def _is_challenge_due(
+    row: Reshare,
+    last: ProofChallenge | None,
+    holders: Sequence[NewHolder],
+    held: Sequence[EnabledTransition],
+    now: datetime,
+) -> bool:
+    others = [holder for holder in holders if holder.answers_challenges and not holder.here]
+    if not others or not (held or row.wants_proofs):
+        return False
+    if last is None or last.asked_at is None or (row.wants_proofs and now > last.asked_at + REQUEST_PAUSE):
+        return True
+    if not held:
+        return False
+    # Ask at once if fresh proofs from the holders that have answered would suffice.
+    hoped = [
+        Holder(HolderStatus.PROVED) if each in others and _would_prove(each) else each.evidence for each in holders
+    ]
+    guard = permits_vote if all(move.transition.name == "confirm" for move in held) else survives
+    attempt = attempt_of(row)
+    if guard(hoped, attempt) and not guard([holder.evidence for holder in holders], attempt):
+        return True
+    unanswered = [holder.asked_since for holder in others if holder.asked_since is not None]
+    if not unanswered:
+        return False
+    return now > last.asked_at + min(max(last.asked_at - min(unanswered), FIRST_RETRY), LAST_RETRY)
+
+
+def _would_prove(holder: NewHolder) -> bool:
+    return holder.asked_since is None and holder.loss in (None, Loss.UNPROVED)
+
+
+def _ask(
+    row: Reshare, last: ProofChallenge | None, holders: Sequence[NewHolder], now: datetime
+) -> ProofChallenge | None:
+    """Store a new challenge of this party, and return it. A party whose identity key is lost can't ask."""
+    me, asked_at = bytes(row.identity.public), reports.microseconds(now)
+    serial = max(asked_at, last.serial + 1 if last else 0)
+    try:
+        identity = identity_open(row.identity)
+    except ShareUnusable:
+        return last
+    message = messages.sign(identity, Challenge(me, bytes(row.digest or b""), serial, asked_at, os.urandom(32)))
+    asked = [holder.party for holder in holders if holder.answers_challenges and not holder.here]
+    with transaction.atomic():
+        fields = {"serial": serial, "message": message, "asked_at": now}
+        challenge, _ = ProofChallenge.objects.update_or_create(reshare=row, party=me, defaults=fields)
+        reports.record_asked(bytes(row.new_gid or b""), asked, now)
+    return challenge

@@ -1,0 +1,92 @@
+"""The signed messages by which parties ask for proofs of possession, and give them. This needs no Django.
+
+A message is ``msgpack(["possession", payload, signature])``. Earlier releases take it for a malformed ledger entry,
+and ignore it.
+"""
+
+import os
+from enum import StrEnum
+from typing import Annotated, Final, Literal
+
+import msgspec
+
+from mpc.group import Point
+from mpc.hashing import TH
+from mpc.identity import Identity, verify
+from mpc.proofs import prove_share, verify_share
+from mpc.schemes import group_of
+from mpc.shares import Share
+
+TAG: Final = "possession"
+ANNOUNCEMENT = "proofs"  # a field in the body of STORED, which is true if the holder answers challenges
+MAX_BYTES = 1_024
+_Id = Annotated[bytes, msgspec.Meta(min_length=32, max_length=32)]
+_Number = Annotated[int, msgspec.Meta(ge=0, lt=1 << 57)]
+
+
+class ShareState(StrEnum):
+    """A holder's word about its share. Only `MISSING` blocks a reshare, and the other problems are warnings."""
+
+    READY = "ready"
+    STOPPED = "stopped"
+    SUSPENDED = "suspended"
+    RULES_NOT_ATTACHED = "rules_not_attached"
+    MISSING = "missing"
+
+
+class Challenge(msgspec.Struct, frozen=True, array_like=True, tag="challenge"):
+    """A party's request that all new holders of the attempt with this `digest` prove their shares.
+
+    Each answer repeats the signed challenge, so the asker gets its own `asked_at` back and needs to remember nothing.
+    """
+
+    party: _Id
+    digest: _Id
+    serial: _Number  # orders the party's challenges
+    asked_at: _Number  # Unix microseconds on the asker's clock
+    nonce: _Id
+
+
+class Report(msgspec.Struct, frozen=True, array_like=True, tag="report"):
+    """A holder's word about its share of the generation `gid`. An answer to a challenge also has a proof."""
+
+    party: _Id
+    gid: _Id
+    serial: _Number  # orders the party's reports
+    state: ShareState
+    challenge: bytes = b""
+    proof: bytes = b""
+
+
+def sign(identity: Identity, message: Challenge | Report) -> bytes:
+    """Return the encoded message, signed by its party."""
+    payload = msgspec.msgpack.encode(message)
+    return msgspec.msgpack.encode((TAG, payload, identity.sign(TAG, payload)))
+
+
+def parse(encoded: bytes) -> Challenge | Report | None:
+    """Return the message, or None unless it is well formed and signed by the party that it names."""
+    if len(encoded) > MAX_BYTES:
+        return None
+    try:
+        _, payload, signature = msgspec.msgpack.decode(encoded, type=tuple[Literal["possession"], bytes, bytes])
+        message: Challenge | Report = msgspec.msgpack.decode(payload, type=Challenge | Report)
+    except (msgspec.MsgspecError, UnicodeError, RecursionError):
+        return None
+    return message if verify(message.party, TAG, (payload,), signature) else None
+
+
+def prove(share: Share, digest: bytes, challenge: bytes, state: ShareState) -> bytes:
+    """Return a Schnorr proof of the share that is valid only for this attempt, signed challenge and state."""
+    context = _context(digest, challenge, state)
+    return prove_share(share.group, share.scalar, share.identity, context, lambda _, size: os.urandom(size))
+
+
+def has_valid_proof(report: Report, *, scheme: str, public_share: Point, digest: bytes) -> bool:
+    """Return whether a report proves its party's share in answer to the challenge that it repeats."""
+    context = _context(digest, report.challenge, report.state)
+    return verify_share(group_of(scheme), public_share, report.party, context, report.proof)
+
+
+def _context(digest: bytes, challenge: bytes, state: ShareState) -> bytes:
+    return TH("held", digest, challenge, state.encode())

@@ -1,0 +1,153 @@
+"""The only writers of `ShareReport`: for the reports of other holders, and for this vertex's own shares."""
+
+from collections.abc import Iterable
+from contextlib import suppress
+from datetime import UTC, datetime, timedelta
+
+import structlog
+from django.db import transaction
+from django.forms.models import model_to_dict
+
+from audit import services as audit
+from keys import clock
+from keys.models import KeyShare
+from keys.queries import is_stopped
+from keys.shares.identities import identity_open
+from keys.shares.read_back import read_back
+from keys.shares.storage import ShareUnusable
+from keystore import KeystoreUnavailable
+from mpc.identity import encode_keygen_id
+from reshare.evidence import preimages
+from reshare.models import Reshare, ShareReport
+from reshare.possession import messages
+from reshare.possession.messages import Challenge, Report, ShareState
+from reshare.rule.types import HolderStatus
+
+log = structlog.get_logger()
+_EPOCH, _MICROSECOND = datetime.fromtimestamp(0, UTC), timedelta(microseconds=1)
+
+
+def microseconds(time: datetime) -> int:
+    """Return a time in Unix microseconds."""
+    return (time - _EPOCH) // _MICROSECOND
+
+
+@transaction.atomic
+def record_asked(gid: bytes, parties: Iterable[bytes], now: datetime) -> None:
+    """Record that these holders were challenged, unless an earlier challenge is still unanswered."""
+    for party in sorted(parties):
+        known = _locked(gid, party)
+        known.asked_since = known.asked_since or now
+        known.save(update_fields=["asked_since"])
+
+
+def receive_answer(row: Reshare, report: Report, encoded: bytes) -> bool:
+    """Store a report from an attempt's room, with its proof if it answers this party. Return whether it was news."""
+    statement, me = preimages.statement_of(row), bytes(row.identity.public)
+    if statement is None or report.gid != statement.gid_new or report.party not in {*statement.new_identities} - {me}:
+        return False
+    challenge = messages.parse(report.challenge)
+    if not isinstance(challenge, Challenge) or (challenge.party, challenge.digest) != (me, statement.digest):
+        return store(report, encoded)
+    public_share = statement.public_shares[statement.new_identities.index(report.party)]
+    if report.state != ShareState.MISSING and not messages.has_valid_proof(
+        report, scheme=row.scheme, public_share=public_share, digest=statement.digest
+    ):
+        return False
+    return store(report, encoded, asked_at=_EPOCH + challenge.asked_at * _MICROSECOND)
+
+
+@transaction.atomic
+def store(report: Report, encoded: bytes | None, *, asked_at: datetime | None = None) -> bool:
+    """Store a holder's report unless a later one is known. Return whether anything changed.
+
+    The caller must have verified the signature, and that the party holds a share of the generation. `asked_at` is the
+    time of this vertex's challenge that the report answers, with a verified proof unless it says "missing".
+    """
+    known, now = _locked(report.gid, report.party), clock.now()
+    before = model_to_dict(known)
+    # An answer to a later challenge is newer whatever its serial, because the holder's clock may have been set back.
+    is_later = asked_at is not None and known.reported_at is not None and asked_at > known.reported_at
+    if report.serial > known.serial or is_later:
+        was_missing = known.is_missing
+        known.serial, known.reported_at, known.state = report.serial, now, report.state
+        if known.is_missing != was_missing:
+            known.message = encoded
+            _record_change(known, now)
+    if asked_at is not None:
+        if report.state != ShareState.MISSING and not known.is_missing:
+            known.proved_at = max(asked_at, min(known.proved_at or asked_at, now))
+        if known.asked_since is not None and known.asked_since <= asked_at:
+            known.asked_since = None
+    if is_changed := model_to_dict(known) != before:
+        known.save()
+    return is_changed
+
+
+def _record_change(known: ShareReport, now: datetime) -> None:
+    subject, data = bytes(known.gid).hex(), {"holder": encode_keygen_id(bytes(known.party))}
+    if known.is_missing:
+        known.missing_at, known.proved_at = now, None
+        log.error("holder_lost_share", gid=subject, **data)
+        audit.record(action="holder.share_missing", actor="system", subject=subject, data=data)
+    else:
+        audit.record(action="holder.share_found", actor="system", subject=subject, data=data)
+
+
+def _locked(gid: bytes, party: bytes) -> ShareReport:
+    return ShareReport.objects.select_for_update().get_or_create(gid=gid, party=party)[0]
+
+
+# This vertex's own shares. Only workers can call these functions.
+
+
+def check_own(share: KeyShare | None) -> HolderStatus:
+    """Read a share back from storage. Return PROVED, LOST, or SILENT if the keystore can't tell."""
+    if share is None or share.is_missing:
+        return HolderStatus.LOST
+    try:
+        read_back(share.id)
+    except ShareUnusable:
+        return HolderStatus.LOST
+    except KeystoreUnavailable:
+        log.exception("share_not_checked", key=str(share.id))
+        return HolderStatus.SILENT
+    return HolderStatus.PROVED
+
+
+def record_own(share: KeyShare, status: HolderStatus) -> bool:
+    """Store the result of `check_own`. Return whether there is a new signed report for the other holders."""
+    gid, me, now = bytes(share.gid or b""), bytes(share.identity.public), clock.now()
+    if status == HolderStatus.SILENT:
+        record_asked(gid, [me], now)
+        return False
+    known = ShareReport.objects.filter(gid=gid, party=me).first() or ShareReport()
+    state = ShareState.MISSING if status == HolderStatus.LOST else _state_of(share)
+    report, encoded = Report(me, gid, max(microseconds(now), known.serial + 1), state), None
+    if known.is_missing != (state == ShareState.MISSING):
+        with suppress(ShareUnusable):  # without its identity key, the party can only fall silent
+            encoded = messages.sign(identity_open(share.identity), report)
+    store(report, encoded, asked_at=now)
+    return encoded is not None
+
+
+def answer(share: KeyShare, digest: bytes, challenge: bytes) -> bytes | None:
+    """Return the signed answer to a challenge, or None if this party can't give one now. Call `record_own` first."""
+    known = ShareReport.objects.get(gid=share.gid, party=share.identity.public)
+    about = bytes(share.identity.public), bytes(share.gid or b""), known.serial, ShareState(known.state), challenge
+    try:
+        if known.is_missing:
+            return messages.sign(identity_open(share.identity), Report(*about))
+        secrets = read_back(share.id)
+    except (ShareUnusable, KeystoreUnavailable):
+        return None
+    proof = messages.prove(secrets.share, digest, challenge, ShareState(known.state))
+    return messages.sign(secrets.identity, Report(*about, proof))
+
+
+def _state_of(share: KeyShare) -> ShareState:
+    if share.suspended:
+        return ShareState.SUSPENDED
+    if share.received_policies:
+        return ShareState.RULES_NOT_ATTACHED
+    return ShareState.STOPPED if is_stopped() else ShareState.READY

@@ -1,0 +1,184 @@
+"""The status of each holder of a reshare's new quorum. The commit rule, the console and the API all use this one.
+
+The first matching row applies:
+
+| status | evidence |
+| --- | --- |
+| lost | this party's own unreadable share, a signed "missing" with no later proof, or a loss that operators recorded |
+| proved | a proof that is at most `FRESH` old |
+| not checked | its STORED doesn't announce proofs, or this party took no part in the attempt's room |
+| silent | anything else, including an unreachable keystore |
+
+A proof's age runs from this party's own hello or challenge, because a relay can delay any message.
+"""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+from enum import StrEnum
+
+from audit.holdings import standing
+from audit.losses import lost_among
+from keys import clock
+from keys.models import KeyShare
+from keys.receipts.receipts import find
+from keys.receipts.signed import FAILED, PROMISED, STORED, Receipt
+from mpc.identity import encode_keygen_id
+from reshare.evidence.counting import counted_receipts
+from reshare.models import Reshare, ShareReport
+from reshare.possession.messages import ANNOUNCEMENT, ShareState
+from reshare.rule.types import Holder, HolderStatus, Mode
+
+FRESH = timedelta(minutes=2)
+PATIENCE = timedelta(seconds=15)  # after this, a holder that hasn't answered a challenge counts as not responding
+
+
+class Loss(StrEnum):
+    """The evidence that a holder's share is lost."""
+
+    MISSING = "missing"  # the holder says so
+    UNPROVED = "unproved"  # it has withdrawn that, but has not proved its share since
+    RECORDED = "recorded"  # by this vertex's operators
+
+
+@dataclass(frozen=True)
+class NewHolder:
+    """A party of the new quorum, as one party of the reshare sees it."""
+
+    party: bytes
+    here: bool
+    status: HolderStatus
+    is_waived: bool
+    loss: Loss | None
+    proved_at: datetime | None
+    asked_since: datetime | None  # the time of the oldest challenge that it hasn't answered
+    is_unresponsive: bool  # silent although it was asked, or because it can't be asked
+    answers_challenges: bool
+    warning: ShareState | None  # why it couldn't sign at its last report, although it had its share
+
+    @property
+    def keygen_id(self) -> str:
+        return encode_keygen_id(self.party)
+
+    @property
+    def evidence(self) -> Holder:
+        """This holder as the commit rule sees it."""
+        return Holder(self.status, self.is_waived)
+
+    @property
+    def is_blocking(self) -> bool:
+        """Whether a vote would wait for this holder even after a new challenge."""
+        return not self.is_waived and (self.status == HolderStatus.LOST or self.is_unresponsive)
+
+
+def new_holders(
+    row: Reshare,
+    receipts: Sequence[Receipt],
+    now: datetime,
+    *,
+    own: HolderStatus | None = None,
+    has_records: bool = True,
+) -> list[NewHolder]:
+    """Return the status of each new holder. `receipts` are those that count for the attempt.
+
+    `own` is the result of a worker's check of this party's own share just now, which overrides older evidence.
+    `has_records` is False if the caller knows that there is no report and no recorded loss, which saves two queries.
+    """
+    if row.new_gid is None:
+        return []
+    reports, recorded = dict[bytes, ShareReport](), set[bytes]()
+    if has_records:
+        reports = {bytes(report.party): report for report in ShareReport.objects.filter(gid=row.new_gid)}
+        recorded = lost_among(list(standing().filter(origin__in=[row.gid, row.new_gid], gid=row.new_gid)))
+    me = bytes(row.identity.public)
+    if own is not None:
+        reports[me] = _as_checked(reports.get(me) or ShareReport(), own, now)
+    return [
+        _holder(row, party, reports.get(party) or ShareReport(), receipts, recorded, now)
+        for party in map(bytes.fromhex, row.new_parties)
+    ]
+
+
+def holders_now(row: Reshare) -> list[NewHolder]:
+    """Return the status of each new holder from the database alone, so that `web` can call this."""
+    signed = [receipt for _, receipt in find(bytes(row.rid))] if row.rid is not None else []
+    return new_holders(row, counted_receipts(row, signed), clock.now())
+
+
+def _as_checked(report: ShareReport, own: HolderStatus, now: datetime) -> ShareReport:
+    if own == HolderStatus.PROVED:
+        return ShareReport(proved_at=now, state=ShareState.READY if report.is_missing else report.state)
+    if own == HolderStatus.LOST:
+        return ShareReport(missing_at=now, state=ShareState.MISSING)
+    report.asked_since = report.asked_since or now
+    return report
+
+
+def _holder(
+    row: Reshare,
+    party: bytes,
+    report: ShareReport,
+    receipts: Sequence[Receipt],
+    recorded: Collection[bytes],
+    now: datetime,
+) -> NewHolder:
+    here = party == bytes(row.identity.public)
+    stored = [receipt for receipt in receipts if (receipt.kind, receipt.party) == (STORED, party)]
+    is_older_release = bool(stored) and not any(receipt.body.get(ANNOUNCEMENT) is True for receipt in stored)
+    proved_at = report.proved_at or (row.hello_at if stored and report.missing_at is None else None)
+    loss = Loss.RECORDED if party in recorded else _reported_loss(report)
+    if (
+        here
+        and row.new_share is not None
+        and (row.new_share.is_missing or row.new_share.state == KeyShare.State.DISCARDED)
+    ):
+        loss = Loss.MISSING
+
+    if loss is not None:
+        status = HolderStatus.LOST
+    elif here and report.asked_since is not None:  # its own keystore has not answered
+        status = HolderStatus.SILENT
+    elif proved_at is not None and proved_at <= now <= proved_at + FRESH:
+        status = HolderStatus.PROVED
+    elif not here and (is_older_release or not _took_part(row, receipts)):
+        status = HolderStatus.NOT_CHECKED
+    else:
+        status = HolderStatus.SILENT
+
+    is_overdue = report.asked_since is not None and now > report.asked_since + PATIENCE
+    has_no_room = not here and row.session_id is None  # as after a restore of the database
+    return NewHolder(
+        party=party,
+        here=here,
+        status=status,
+        is_waived=_is_waived(row, party, status, proved_at) and (loss is not None or not here),
+        loss=loss,
+        proved_at=proved_at,
+        asked_since=report.asked_since,
+        is_unresponsive=status == HolderStatus.SILENT and (is_overdue or has_no_room),
+        answers_challenges=not is_older_release,
+        warning=None if report.state in (ShareState.READY, ShareState.MISSING) else ShareState(report.state),
+    )
+
+
+def _reported_loss(report: ShareReport) -> Loss | None:
+    if report.is_missing:
+        return Loss.MISSING
+    return Loss.UNPROVED if report.missing_at is not None and report.proved_at is None else None
+
+
+def _took_part(row: Reshare, receipts: Sequence[Receipt]) -> bool:
+    """Return whether this party was in the room. Its receipts show that even if a restored database doesn't."""
+    own = (receipt for receipt in receipts if receipt.party == bytes(row.identity.public))
+    return row.session_id is not None or any(
+        receipt.kind in (STORED, FAILED) or (receipt.kind == PROMISED and receipt.body.get("mode") == Mode.DEALING)
+        for receipt in own
+    )
+
+
+def _is_waived(row: Reshare, party: bytes, status: HolderStatus, proved_at: datetime | None) -> bool:
+    """Return whether a waiver applies. It covers only the status that operators saw, and ends with the next proof."""
+    waiver = row.waivers.get(party.hex())
+    if waiver is None or waiver["status"] != status:
+        return False
+    return proved_at is None or proved_at <= datetime.fromisoformat(waiver["at"])

@@ -1,0 +1,6 @@
+"""Fixtures of the tests of the ledger."""
+
+from tests.api import worker
+from tests.reshare.ledger.sites import databases, sites
+
+__all__ = ["databases", "sites", "worker"]

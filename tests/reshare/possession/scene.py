@@ -1,0 +1,52 @@
+"""Helpers that age the evidence of a pending reshare, and show what a vertex of `Sites` knows about the new holders."""
+
+from datetime import timedelta
+
+from django.db.models import F
+
+from audit.models import Deletion
+from keystore import keystore
+from reshare.models import ProofChallenge, Reshare, ShareReport
+from reshare.possession.status import holders_now
+from tests.reshare.ledger.sites import NAMES
+
+_TIMES = {
+    Reshare: ("hello_at",),
+    ProofChallenge: ("asked_at", "paced_until"),
+    ShareReport: ("reported_at", "missing_at", "proved_at", "asked_since"),
+}
+
+
+def age_here(by=timedelta(minutes=3)):
+    """Make the present vertex's evidence older. The time inside a signed challenge stays, so its answer is fresh."""
+    for model, fields in _TIMES.items():
+        model.objects.update(**{field: F(field) - by for field in fields})
+
+
+def age(sites, by=timedelta(minutes=3)):
+    for name in NAMES:
+        sites.become(name)
+        age_here(by)
+
+
+def row_at(sites, rows, name):
+    sites.become(name)
+    return Reshare.objects.get(id=rows[name])
+
+
+def deletion_at(sites, rows, name):
+    return Deletion.objects.get(attempt=row_at(sites, rows, name).attempt, own=True)
+
+
+def statuses(sites, rows, name):
+    """Return the status of each new holder as this vertex sees it, by the holder's vertex."""
+    return {sites.owners[holder.party]: holder.status for holder in holders_now(row_at(sites, rows, name))}
+
+
+def old_states(sites, rows, names):
+    return [row_at(sites, rows, name).old_share.state for name in names]
+
+
+def lose_new_share(sites, rows, name):
+    share = row_at(sites, rows, name).new_share
+    keystore().keys.destroy(share.data_key)
