@@ -5,7 +5,7 @@ from typing import Any
 from celery.signals import worker_ready
 
 from keys.sessions import signature_queue
-from peers import erasures, ledger, revived
+from peers import erasures, ledger, missing_shares, revived
 from peers.letters.arrivals import LetterReader
 from peers.letters.kinds import Answer, Decided, Invitation, LedgerEvidence, Parties, Reply, Settled, WhichParties
 from peers.letters.opening import ReceivedLetter, open_letter
@@ -42,6 +42,7 @@ def _handle(received: ReceivedLetter) -> None:
             awaited.settle(peer, content.decisions, is_receipt=content.is_receipt)
             revived.record_answer(received, content)
         case WhichParties(cursor=erasures.CURSOR):
+            missing_shares.receive(content)
             erasures.receive(received, content)
         case Parties(cursor=erasures.CURSOR):
             erasures.record_answer(peer, content)

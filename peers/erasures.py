@@ -60,7 +60,7 @@ def claims_task() -> None:
 def receive(received: ReceivedLetter, letter: WhichParties) -> None:
     """Store a peer's claims about its own shares of generations that this vertex knows, and defer all others."""
     peer, digits = received.peer, digits_of(received.peer.identity_key)
-    holders = _holders({bytes.fromhex(claim.gid) for claim in letter.erasures})
+    holders = holders_of({bytes.fromhex(claim.gid) for claim in letter.erasures})
     accepted, deferred = [], []
     for claim in letter.erasures:
         is_holder = holders[bytes.fromhex(claim.gid)].get(claim.party) == peer.name
@@ -90,7 +90,7 @@ def _queue_changes(peers: dict[str, Peer]) -> None:
     erasures = list(_unannounced().select_for_update(skip_locked=True)[:MAX_LISTED])
     shares = KeyShare.objects.filter(id__in=[row.share_id for row in erasures if row.share_id]).values_list("id", "gid")
     gids = {share_id: bytes(gid) for share_id, gid in shares if gid}
-    holders = _holders(set(gids.values()), with_adjacent=True)
+    holders = holders_of(set(gids.values()), with_adjacent=True)
     QueuedClaim.objects.bulk_create(
         QueuedClaim(peer_id=peers[name].id, share_id=share_id)
         for share_id, gid in gids.items()
@@ -101,7 +101,7 @@ def _queue_changes(peers: dict[str, Peer]) -> None:
     )
 
 
-def _holders(gids: Collection[bytes], *, with_adjacent: bool = False) -> dict[bytes, dict[str, str | None]]:
+def holders_of(gids: Collection[bytes], *, with_adjacent: bool = False) -> dict[bytes, dict[str, str | None]]:
     """Return the parties (hex) of each generation, with their peers' names where those are known.
 
     `with_adjacent` adds the other parties of the reshares that were to replace it, and of an unused one's reshare.

@@ -9,7 +9,7 @@ from audit.queries import make_holdings_due
 from keys.models import ProtocolSession
 from keys.policies.changes import keys_under
 from keys.sessions.services import UNSTARTED, session_fail
-from peers import erasures, ledger, revived
+from peers import erasures, ledger, missing_shares, revived
 from peers.letters.letterboxes import request_letterboxes
 from peers.letters.refusals import store_refusals
 from peers.models import AwaitedDecision, Peer
@@ -37,6 +37,7 @@ def sweep() -> None:
         revived.sweep()
         parties.sweep()
         erasures.sweep()
+        missing_shares.sweep()
         unfinished.forgive()
         store_refusals()
     ledger.sweep(has_peers=bool(letterboxes))

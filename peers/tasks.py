@@ -6,6 +6,7 @@ from peers.generations import generation_changed_task
 from peers.kits.handler import kit_task
 from peers.ledger import ledger_task
 from peers.letters.letterboxes import letterboxes_task
+from peers.missing_shares import missing_shares_task
 from peers.parties.exchange import which_parties_task
 from peers.plans.steps import step_task
 from peers.schedule.starting import scheduled_refreshes_task
@@ -21,6 +22,7 @@ __all__ = [
     "kit_task",
     "ledger_task",
     "letterboxes_task",
+    "missing_shares_task",
     "scheduled_refreshes_task",
     "settle_task",
     "step_task",

@@ -244,6 +244,7 @@ class ShareReport(models.Model):
     missing_at = models.DateTimeField(null=True)  # when it was last reported as missing
     proved_at = models.DateTimeField(null=True)  # the time of the last challenge that it answered since then
     asked_since = models.DateTimeField(null=True)  # the time of the oldest challenge that it hasn't answered
+    due_at = models.DateTimeField(null=True, db_index=True)  # for an own share: when `message` next goes to the peers
 
     class Meta:
         default_permissions = ()

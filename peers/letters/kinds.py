@@ -130,6 +130,7 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     ledger: Digests = {}
     drill_days: Digests = {}  # as in `LedgerEvidence`
     erasures: Annotated[list[Claim], Meta(max_length=MAX_LISTED)] = []  # see `peers.erasures`; 0.4.0 ignores them
+    share_reports: Annotated[list[bytes], Meta(max_length=MAX_LISTED)] = []  # see `peers.missing_shares`
 
 
 class Parties(Letter, frozen=True, tag="parties"):

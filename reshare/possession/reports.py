@@ -127,7 +127,10 @@ def record_own(share: KeyShare, status: HolderStatus) -> bool:
     if known.is_missing != (state == ShareState.MISSING):
         with suppress(ShareUnusable):  # without its identity key, the party can only fall silent
             encoded = messages.sign(identity_open(share.identity), report)
-    store(report, encoded, asked_at=now)
+    with transaction.atomic():
+        store(report, encoded, asked_at=now)
+        if encoded is not None:
+            ShareReport.objects.filter(gid=gid, party=me).update(due_at=now)
     return encoded is not None
 
 

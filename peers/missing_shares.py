@@ -1,0 +1,69 @@
+"""The letters by which a vertex tells a key's other holders that its share is missing, or was found again.
+
+They reach holders that share no open room with it. A report is repeated without waiting for an acknowledgement, so it
+also reaches a peer whose database was restored. Releases up to 0.5.0 ignore it.
+"""
+
+from collections import defaultdict
+from datetime import datetime, timedelta
+from uuid import uuid4
+
+from celery import shared_task
+from django.db.models import Q
+from django.db.models.functions import Now
+
+from keys import clock
+from keys.models import KeyShare, PartyIdentity
+from peers import erasures
+from peers.letters.kinds import MAX_LISTED, WhichParties
+from peers.letters.sending import send_if_possible
+from peers.models import Peer
+from reshare.models import Reshare, ShareReport
+from reshare.possession import messages, reports
+from vertex.celery import enqueue
+
+FIRST_PAUSE, LAST_PAUSE = timedelta(seconds=30), timedelta(hours=1)
+FOUND_FOR = timedelta(days=30)  # how long a share that was found again is still reported
+
+
+def sweep() -> None:
+    """Have a worker send the reports that are due."""
+    if ShareReport.objects.filter(due_at__lte=Now()).exists():
+        enqueue(missing_shares_task, expires=60)
+
+
+@shared_task(name="peers.missing_shares")
+def missing_shares_task() -> None:
+    """Send a batch of this vertex's reports to the peers that hold or held the same keys."""
+    now = clock.now()
+    due = list(ShareReport.objects.filter(due_at__lte=now).order_by("due_at")[:MAX_LISTED])
+    gids = {bytes(report.gid) for report in due}
+    living = KeyShare.objects.filter(gid__in=gids, state__in=KeyShare.LIVING).values_list("gid", flat=True)
+    in_use, holders = {bytes(gid or b"") for gid in living}, erasures.holders_of(gids, with_adjacent=True)
+    by_peer = defaultdict[str | None, list[bytes]](list)
+    for report in due:
+        due_at = _next_time(report, now) if bytes(report.gid) in in_use else None
+        ShareReport.objects.filter(id=report.id, due_at=report.due_at).update(due_at=due_at)
+        for name in set(holders[bytes(report.gid)].values()) if due_at and report.message else ():
+            by_peer[name].append(bytes(report.message or b""))
+    for peer in Peer.objects.filter(name__in=by_peer.keys() - {None}):
+        # With this cursor, every release answers the letter without acting on it.
+        send_if_possible(peer.name, WhichParties(uuid4(), {}, erasures.CURSOR, share_reports=by_peer[peer.name]))
+
+
+def _next_time(report: ShareReport, now: datetime) -> datetime | None:
+    if not report.is_missing and now > (report.reported_at or now) + FOUND_FOR:
+        return None
+    return now + min(max((now - (report.missing_at or now)) / 4, FIRST_PAUSE), LAST_PAUSE)
+
+
+def receive(letter: WhichParties) -> None:
+    """Store the valid reports about shares of generations that this vertex holds, or is asked to vote for."""
+    for encoded in letter.share_reports:
+        report = messages.parse(encoded)
+        if not isinstance(report, messages.Report) or PartyIdentity.objects.filter(public=report.party).exists():
+            continue
+        holds = Q(gid=report.gid, parties__contains=[report.party.hex()])
+        awaits = Q(new_gid=report.gid, new_parties__contains=[report.party.hex()])
+        if KeyShare.objects.filter(holds).exists() or Reshare.objects.filter(awaits).exists():
+            reports.store(report, encoded)
