@@ -10,6 +10,7 @@ from keys.models import Scheme
 from keys.party_lists import MAX_PARTIES
 from keys.serializers import help_texts
 from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
+from keys.serializers.people import DecisionSerializer
 from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, IdListField, IdListMixin, QuorumField, RoomSerializer
 from keys.validation.fields import (
     MAX_NAME,
@@ -99,6 +100,16 @@ class VoteSerializer(RequestSerializer):
     statement_hash = HexField(required=False, allow_null=True, help_text=help_texts.SEEN_HASH)
 
 
+class WaiverSerializer(DecisionSerializer):
+    """An operator's approval of a waiver."""
+
+    checked_with_holders = StrictBooleanField(
+        required=False,
+        default=False,
+        help_text="Must be true. It states that you have asked the holders whether they still have their new shares.",
+    )
+
+
 class MoveVoteSerializer(VoteSerializer):
     """An operator's approval of a move."""
 
@@ -171,6 +182,8 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
             two_faces="A party signed contradictory receipts.",
             restored="The keystore lacks receipts that its own party signed.",
             unsigned_receipt="A receipt lacks the signature of its party's vertex.",
+            share_missing="A new holder has lost its share, so the deletions are held.",
+            holder_silent="A new holder has not answered a request to prove its share.",
         ),
     )
 
@@ -207,6 +220,7 @@ class DecisionAnswer(serializers.Serializer[Any]):
             carry="Propose this committed reshare again.",
             agree="Continue despite suspicious receipts or a restored keystore.",
             discard="Destroy the unused new share of an aborted reshare.",
+            waive="Go ahead without the proofs of the new holders that are lost or not responding.",
         ),
     )
     open = serializers.BooleanField(help_text="Whether operators can choose this option now.")

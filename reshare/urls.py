@@ -5,7 +5,6 @@ from django.urls import path
 from keys.urls import SCHEMES
 from reshare import move_views, restoring_views, views
 from reshare.ledger import views as ledger
-from reshare.orders.decisions import CHOICES
 
 
 def _routes(scheme: str) -> list[object]:
@@ -39,6 +38,10 @@ urlpatterns = [
     path("reshares/<str:name>", views.ReshareView.as_view()),
     path("reshares/<str:name>/confirm-deletion", views.ConfirmDeletion.as_view()),
     path("reshares/<str:name>/abort", views.AbortView.as_view()),
-    *(path(f"reshares/<str:name>/{name}", views.Decide.as_view(decision=name)) for name in CHOICES),
+    *(
+        path(f"reshares/<str:name>/{name}", views.Decide.as_view(decision=name))
+        for name in ("supersede", "carry", "agree", "discard")
+    ),
+    path("reshares/<str:name>/waive", views.WaiveView.as_view()),
     path("reshares/<str:name>/receipts", views.Receipts.as_view()),
 ]

@@ -32,12 +32,14 @@ from keys.views.base import (
 from keys.views.decisions import check_exports_destroyed
 from reshare import selectors
 from reshare.orders import attempt_orders
+from reshare.orders.decisions import Waive
 from reshare.serializers import (
     JoiningSerializer,
     ReshareAnswer,
     ReshareListAnswer,
     ReshareSerializer,
     VoteSerializer,
+    WaiverSerializer,
 )
 from reshare.services import delete_share, start_reshare
 from reshare.services.receive_receipts import bundle_of, receive
@@ -177,7 +179,7 @@ class AbortView(OperatorDecision):
     @refuses(*_OF_A_VOTE)
     @extend_schema(request=VoteSerializer, parameters=[NAME], responses={200: ReshareAnswer})
     def post(self, request: Request, name: str) -> Response:
-        """Vote to abort a reshare."""
+        """Vote to abort a reshare. This also withdraws a confirmation that is held for the new holders' proofs."""
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         attempt_orders.abort(row=row, answer=operator_answer(request, valid(VoteSerializer, request.data)))
         row.refresh_from_db()
@@ -206,6 +208,26 @@ class Decide(OperatorDecision):
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         fields = valid(DecisionSerializer, request.data)
         audit.decide(kind=self.decision, subject=str(row.id), answer=operator_answer(request, fields))
+        row.refresh_from_db()
+        return Response(selectors.reshare_detail(row))
+
+
+class WaiveView(OperatorDecision):
+    """POST /reshares/{id}/waive"""
+
+    @refuses(*_OF_A_VOTE)
+    @extend_schema(request=WaiverSerializer, parameters=[NAME], responses={200: ReshareAnswer})
+    def post(self, request: Request, name: str) -> Response:
+        """Go ahead without the proofs of the new holders that are lost or not responding.
+
+        A silent holder then counts as having its share, so a mistake can lose the key. A lost holder never counts. The
+        waiver binds only this vertex, and covers the same vertices in all keys of a move. If two operators must
+        decide, this call only proposes it.
+        """
+        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
+        fields = valid(WaiverSerializer, request.data)
+        answer = operator_answer(request, fields, acknowledged=fields["checked_with_holders"])
+        audit.decide(kind=Waive.name, subject=str(row.id), answer=answer)
         row.refresh_from_db()
         return Response(selectors.reshare_detail(row))
 

@@ -122,6 +122,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /reshares/{name}/carry": "carry",
         "POST /reshares/{name}/discard": "discard",
         "POST /reshares/{name}/supersede": "supersede",
+        "POST /reshares/{name}/waive": "waive",
         "POST /decisions/{decision_id}/approve": "any",
         "POST /approvals/{approval_id}/approve": "any",
     },

@@ -54,5 +54,5 @@ def test_every_kind_of_event_has_one_class() -> None:
     assert (recorded | SENTENCES.keys()) - classed == set(), (
         "give these kinds a class in keys/safeguards/lost_events.py"
     )
-    assert classed - recorded == set(), "the source doesn't record these kinds"
+    assert classed - recorded == {"reshare.drop_row"}, "only earlier releases record this kind"
     assert STOPPING.keys() & HARMLESS.keys() == set()
