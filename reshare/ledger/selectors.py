@@ -25,7 +25,8 @@ from mpc.kit.header import OUTSIDE
 from mpc.shares import chain_code_hash
 from reshare.ledger.kits import StandingKit, with_drills
 from reshare.ledger.survival import Survival, survival_of
-from reshare.models import Reshare
+from reshare.models import Reshare, ShareReport
+from reshare.possession.messages import ShareState
 
 MAX_GENERATIONS = 50  # whose erasures one response lists
 
@@ -40,6 +41,7 @@ class KeyLedger(NamedTuple):
     kits: list[StandingKit]
     reported: dict[str, ReportedName]  # the names that a peer reports for the other parties
     earlier_parties: set[bytes]  # those of this vertex from before it joined the key again
+    reports: Sequence[ShareReport] = ()  # those that call a share of the generation of `share` missing
 
     @property
     def survival(self) -> Survival | None:
@@ -51,7 +53,18 @@ class KeyLedger(NamedTuple):
         by_kit = any(
             standing_kit.protects and standing_kit.kit.header.chain_code_hash == code for standing_kit in self.kits
         )
-        return survival_of(share, self.present, self.names, by_kit=by_kit)
+        return survival_of(share, self.present, self.names, by_kit=by_kit, missing=self.missing)
+
+    @property
+    def missing(self) -> set[bytes]:
+        """The parties whose present share is missing by their own report, and was not restored from a backup since."""
+        restored = [row for row in self.present if row.kind == Holding.Kind.RESTORED and not row.dispute]
+        found = {bytes(self.share.identity.public)} if self.share.is_missing else set()
+        for report in self.reports:
+            since = (row.since for row in restored if bytes(row.party) == bytes(report.party))
+            if not any(report.missing_at is not None and time > report.missing_at for time in since):
+                found.add(bytes(report.party))
+        return found
 
     @property
     def present(self) -> list[Holding]:
@@ -81,6 +94,9 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
     own = defaultdict(set)
     for key_id, party in earlier:
         own[later[key_id]].add(bytes(party))
+    reports = defaultdict(list)
+    for report in ShareReport.objects.filter(state=ShareState.MISSING, gid__in=[share.gid for share in shares]):
+        reports[bytes(report.gid)].append(report)
     return [
         KeyLedger(
             share=share,
@@ -90,9 +106,19 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
             kits=kits[bytes(share.public_key or b"")],
             reported=reported,
             earlier_parties=own[share.identity_id],
+            reports=reports[bytes(share.gid or b"")],
         )
         for share in shares
     ]
+
+
+def ledgers_with_missing_shares() -> list[KeyLedger]:
+    """Return the ledgers of the keys in use of which this vertex or another holder reports a share as missing."""
+    reported = ShareReport.objects.filter(state=ShareState.MISSING).values("gid")
+    shares = KeyShare.objects.filter(Q(gid__in=reported) | Q(suspended=KeyShare.MISSING), state__in=KeyShare.SIGNING)
+    found = list(shares.select_related("identity").defer("sealed_share").order_by("created_at"))
+    ledgers = ledgers_of(found) if found else []
+    return [ledger for ledger in ledgers if (survival := ledger.survival) and survival.missing]
 
 
 def rejoined_keys() -> dict[UUID, UUID]:

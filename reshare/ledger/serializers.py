@@ -105,6 +105,10 @@ class SurvivalAnswer(serializers.Serializer[Any]):
     recorded_lost = serializers.IntegerField(
         help_text="Number of the key's vertices that operators have recorded as lost."
     )
+    missing = serializers.IntegerField(
+        help_text="Number of the key's vertices, besides those in `recorded_lost`, that report their current "
+        "share as missing. It includes this vertex. Such a share is not erased, but the key can't rely on it."
+    )
     condition = serializers.CharField(
         help_text=with_values(
             "What the key can do now.",

@@ -1,4 +1,4 @@
-"""The losses that a key survives, and what it can still do after those that operators have recorded."""
+"""The losses that a key survives, and what it can still do after those that were recorded or reported."""
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Set
@@ -27,7 +27,8 @@ class Survival(NamedTuple):
     """The number of further vertices that a key may lose, whichever they are: `by_shares`, and `lost_vertices` in all.
 
     `backups` counts the parties whose present share has a backup. Fewer than t of them help only their own vertices.
-    In `parties` and `recorded_lost`, the parties that are known to be at one vertex count once.
+    In `parties`, `recorded_lost` and `missing`, the parties that are known to be at one vertex count once. `missing`
+    counts the vertices that report a share as missing, unless they are in `recorded_lost`.
     """
 
     parties: int
@@ -38,6 +39,7 @@ class Survival(NamedTuple):
     recorded_lost: int
     condition: Condition
     after_next_loss: Condition
+    missing: int = 0
 
 
 @dataclass(frozen=True)
@@ -61,10 +63,18 @@ class _Quorum:
         return Condition.NEEDS_RECOVERY if is_recoverable else Condition.LOST
 
 
-def survival_of(share: KeyShare, rows: Collection[Holding], names: Mapping[str, str], *, by_kit: bool) -> Survival:
+def survival_of(
+    share: KeyShare,
+    rows: Collection[Holding],
+    names: Mapping[str, str],
+    *,
+    by_kit: bool,
+    missing: Set[bytes] = frozenset(),
+) -> Survival:
     """Return the survival of a present share's key.
 
-    `rows` are the holdings of the share's generation, and `names` the verified names by keygen id.
+    `rows` are the holdings of the share's generation, and `names` the verified names by keygen id. `missing` are
+    the parties that report their share as missing.
     """
     parties, threshold = set(map(bytes.fromhex, share.parties)), share.threshold or 0
     usable = [row for row in rows if row.lost_at is None and row.stated_at is None and not row.dispute]
@@ -74,7 +84,8 @@ def survival_of(share: KeyShare, rows: Collection[Holding], names: Mapping[str, 
     left, vertices = parties - lost_among(rows), defaultdict[str | bytes, set[bytes]](set)
     for party in parties:
         vertices[names.get(encode_keygen_id(party), party)] |= {party} & left
-    remaining = [held for held in vertices.values() if held]
+    not_lost = [held for held in vertices.values() if held]
+    left, remaining = left - missing, [held - missing for held in not_lost if held - missing]
     with_backups = _tolerated((held - backed_up for held in remaining), len(left | backed_up) - threshold)
     after = (quorum.condition(left - held) for held in remaining)
     return Survival(
@@ -83,9 +94,10 @@ def survival_of(share: KeyShare, rows: Collection[Holding], names: Mapping[str, 
         backups=len(backed_up),
         by_kit=by_kit,
         lost_vertices=len(remaining) if by_kit else with_backups,
-        recorded_lost=len(vertices) - len(remaining),
+        recorded_lost=len(vertices) - len(not_lost),
         condition=quorum.condition(left),
         after_next_loss=max(after, key=list(Condition).index, default=quorum.condition(left)),
+        missing=sum(1 for held in not_lost if held & missing),
     )
 
 

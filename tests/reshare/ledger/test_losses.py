@@ -73,6 +73,17 @@ def test_survival_after_losses(case):
     assert "lost" not in (with_kit.condition, with_kit.after_next_loss)
 
 
+@pytest.mark.parametrize(
+    ("missing", "expected"),
+    [("", (1, 0, 1, "works")), ("g", (1, 0, 1, "works")), ("b", (1, 1, 0, "signs_only")), ("abg", (1, 2, 0, "lost"))],
+)
+def test_missing_shares_are_unavailable_and_count_once(missing, expected):
+    share = KeyShare(scheme="ecdsa", threshold=2, parties=hexes("abgd"))
+    rows = [Holding(party=PARTIES["g"], kind=KINDS["lost"], dispute="", lost_at=timezone.now())]
+    found = survival_of(share, rows, {}, by_kit=False, missing={PARTIES[name] for name in missing})
+    assert (found.recorded_lost, found.missing, found.by_shares, found.condition) == expected
+
+
 def test_two_operators_record_a_present_holder_as_lost_and_as_found(operators, admin, settings):
     key, viewer, settings.VERTEX_TWO_PERSON = new_key("<i>Hot</i>"), client_of("viewer"), True
     learn_peers()

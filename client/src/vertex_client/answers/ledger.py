@@ -70,7 +70,8 @@ class Survival:
     """The number of further `lost_vertices` that a key survives. `backups` counts the present shares with a backup.
 
     `condition` is `works`, `needs_reshare`, `signs_only`, `needs_recovery` or `lost`, and None at a vertex of 0.3.0.
-    `after_next_loss` is the worst condition after the loss of one more vertex.
+    `after_next_loss` is the worst condition after the loss of one more vertex. `missing` counts the vertices that
+    report their share as missing, besides those in `recorded_lost`.
     """
 
     parties: int
@@ -81,6 +82,7 @@ class Survival:
     recorded_lost: int = 0
     condition: str | None = None
     after_next_loss: str | None = None
+    missing: int = field(default=0, kw_only=True)
 
 
 @dataclass(frozen=True)
