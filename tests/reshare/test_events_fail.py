@@ -64,6 +64,8 @@ from reshare.engine import missing_shares
 from reshare.ledger.kits import add_drills
 from reshare.models import Move, Reshare
 from reshare.orders import moves
+from reshare.possession import reports
+from reshare.possession.messages import Report, ShareState
 from reshare.protocol.handler import ReshareHandler
 from reshare.services import clean_up, reconcile, recover_shares
 from reshare.services.decommission import decommission
@@ -424,6 +426,14 @@ def key_missing() -> Act:
     return lambda: missing_shares._record_missing(share)
 
 
+def reported(*states: ShareState) -> Act:
+    """Store a holder's reports with these states, and return the call that stores the last one."""
+    *earlier, last = (Report(public("a"), bytes(32), serial, state) for serial, state in enumerate(states))
+    for report in earlier:
+        reports.store(report, None)
+    return lambda: reports.store(last, None)
+
+
 def share_found() -> Act:
     share = new_share()
     return lambda: recover_shares._record_found(share, was=share.state)
@@ -539,6 +549,8 @@ CALLS: dict[str, Callable[[], Act]] = {
     "share.not_restored": not_restored,
     "share.key_missing": key_missing,
     "share.found": share_found,
+    "holder.share_missing": lambda: reported(ShareState.MISSING),
+    "holder.share_found": lambda: reported(ShareState.MISSING, ShareState.READY),
     "audit.head_conflict": head_conflict,
     "audit.log_replaced": replaced_log,
     "share.deletion_asked": deletion_asked,

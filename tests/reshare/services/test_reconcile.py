@@ -24,6 +24,7 @@ from reshare.rule.types import Acceptor
 from reshare.rule.view import EMPTY
 from reshare.services import reconcile
 from reshare.services.reconcile import NotDurable, check_durability
+from tests.decided import decide
 from tests.life import Party, Vertex, in_parallel, start_blocked
 from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public, take_snapshot
 from tests.reshare.requests import reshare
@@ -126,6 +127,10 @@ def test_rows_of_new_shares_are_restored_from_the_journal(marks: list[bool]) -> 
     assert Event.objects.filter(action="share.row_restored").count() == 3
     attempt.settle()
     attempt.confirm_and_settle("ab")
+    assert old_states() == ["retiring"] * 3, "the room was lost with the database, so nobody can be asked for a proof"
+    for name in "ab":
+        assert decide("waive", attempt.row(name).id, "admin", acknowledged=True)
+    attempt.settle()
     assert old_states() == ["erased"] * 3
     check_invariants(attempt)
 
@@ -206,7 +211,7 @@ def test_share_whose_key_is_missing_keeps_its_state_and_ciphertext(marks: list[b
     after = old_share("b")
     assert (after.state, after.sealed_share, after.data_key) == (state, share.sealed_share, share.data_key)
     assert (after.is_missing, after.erased_at) == (True, None)
-    assert Event.objects.latest("seq").action == "share.key_missing"
+    assert Event.objects.get(action="share.key_missing").subject == str(share.id)
 
 
 def test_nothing_is_erased_if_the_keystore_is_unavailable(marks: list[bool], monkeypatch: pytest.MonkeyPatch) -> None:
