@@ -71,8 +71,9 @@ def _exchange(row: Reshare, snapshot: Snapshot) -> None:
     has_news = _vouch(row, snapshot, [each for each in challenges.values() if _may_answer(each, now)])
     receipts = counted_receipts(row, snapshot.signed)
     holders = snapshot.holders[rid] = new_holders(row, receipts, now, own=snapshot.own_checks.get(rid))
-    if row.session_id is not None and _is_challenge_due(row, own, holders, snapshot.held.get(rid, ()), now):
-        own, has_news = _ask(row, own, holders, now), True
+    is_due = row.session_id is not None and _is_challenge_due(row, own, holders, snapshot.held.get(rid, ()), now)
+    if is_due and (asked := _ask(row, own, holders, now)) is not None:
+        own, has_news = asked, True
     if row.wants_proofs:
         Reshare.objects.filter(id=row.id).update(wants_proofs=False)
     unasked = ShareReport.objects.filter(gid=row.new_gid, party=me).values_list("message", flat=True)
@@ -145,13 +146,13 @@ def _would_prove(holder: NewHolder) -> bool:
 def _ask(
     row: Reshare, last: ProofChallenge | None, holders: Sequence[NewHolder], now: datetime
 ) -> ProofChallenge | None:
-    """Store a new challenge of this party, and return it. A party whose identity key is lost can't ask."""
+    """Store a new challenge of this party, and return it. Return None if its identity key is lost."""
     me, asked_at = bytes(row.identity.public), reports.microseconds(now)
     serial = max(asked_at, last.serial + 1 if last else 0)
     try:
         identity = identity_open(row.identity)
     except ShareUnusable:
-        return last
+        return None
     message = messages.sign(identity, Challenge(me, bytes(row.digest or b""), serial, asked_at, os.urandom(32)))
     asked = [holder.party for holder in holders if holder.answers_challenges and not holder.here]
     with transaction.atomic():
