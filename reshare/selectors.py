@@ -25,6 +25,7 @@ from reshare.account.timeline import timeline_of
 from reshare.engine.recovery_options import options_for
 from reshare.models import Move, Reshare
 from reshare.orders import decisions
+from reshare.possession.selectors import held_step, holder_data, open_holders, vote_deadline
 from reshare.rule.types import VOTES, Kind
 from vertex.errors import ApiError
 
@@ -147,6 +148,9 @@ def reshare_detail(row: Reshare, account: Account | None = None) -> dict[str, An
         **quorums_of(row),
         **steps,
         "old_holders": list(map(_old_holder, account.old_holders)),
+        "new_holders": list(map(holder_data, open_holders(row))),
+        "held": held_step(row),
+        "vote_deadline": vote_deadline(row),
         "timeline": [
             {"time": time, "step": step, "keygen_id": party.keygen_id if party else None}
             for time, step, party in timeline_of(account)

@@ -30,6 +30,7 @@ from reshare.account.serializers import OldHolderAnswer, TimelineEntryAnswer
 from reshare.engine.alarms import Alarm
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import CHOICES
+from reshare.possession.serializers import NewHolderAnswer
 from reshare.services.move_keys import MAX_KEYS, Stage
 from vertex.openapi import BackupsDecisionSerializer, ErrorSerializer, PeerOutcomeSerializer, with_values
 
@@ -248,6 +249,24 @@ class ReshareAnswer(ReshareLineAnswer):
     )
     parties = PartyAnswer(many=True, help_text="The receipts that this vertex has from each old and new party.")
     old_holders = OldHolderAnswer(many=True, help_text="How each old holder voted, and what happened to its share.")
+    new_holders = NewHolderAnswer(
+        many=True,
+        help_text="Whether each new holder still has its share. Empty until the shares are computed, and after the "
+        "reshare has completed or been given up. The key's ledger reports later losses in `survives`.",
+    )
+    held = serializers.CharField(
+        allow_null=True,
+        help_text=with_values(
+            "This vertex's step that waits for `new_holders` to prove their shares, or null. It continues by itself.",
+            confirmation="The deletion is confirmed, but the vertex has not voted. Operators can still abort.",
+            erasure="The vertex keeps its old share until enough new shares are proved.",
+        ),
+    )
+    vote_deadline = serializers.DateTimeField(
+        allow_null=True,
+        help_text="When the old holders that have not voted, even with a held confirmation, vote to abort. Null once "
+        "the reshare is committed or has ended.",
+    )
     timeline = TimelineEntryAnswer(many=True, help_text="The steps so far, the earliest first.")
     party_names = PartyNames()
     stored = serializers.IntegerField(help_text="Number of parties that have stored their new share.")
@@ -478,6 +497,8 @@ class MoveAnswer(MoveLineAnswer):
     backups_decision = BackupsDecisionSerializer(
         allow_null=True, help_text="The pending decision to declare old backups destroyed, if any."
     )
+    held_keys = serializers.IntegerField(help_text="Number of keys that wait for a lost or unresponsive new holder.")
+    held_for = serializers.ListField(child=serializers.CharField(), help_text="The vertices of those holders.")
     keys = MovedKeyAnswer(many=True, help_text="The progress of each key.")
     party_names = PartyNames()
 

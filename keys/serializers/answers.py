@@ -121,6 +121,7 @@ class KeyDetailAnswer(KeyAnswer):
         help_text="Bitcoin's output descriptors (BIP380): the first for receiving, the second for change.",
     )
     bans = BansAnswer(help_text="Parties banned for sending invalid protocol messages.")
+    missing = serializers.BooleanField(help_text="Whether the keystore has lost this share, so that it can't sign.")
     restored = SuspensionAnswer(
         allow_null=True, help_text="Set while a restored share waits for `POST /keys/{key_id}/agree`."
     )

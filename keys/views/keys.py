@@ -57,6 +57,7 @@ def _detail(share: KeyShare) -> dict[str, Any]:
     row = selectors.with_metadata(KeyShare.objects.filter(id=share.id)).get()
     answer = selectors.key_metadata(row) | {
         "bans": bans.describe_bans(share),
+        "missing": share.is_missing,
         "restored": reactivation.pending_reactivation(share),
         "received_policies": share.received_policies,
         **wallet_facts(share),

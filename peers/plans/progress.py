@@ -22,6 +22,7 @@ from peers.plans.state import Heard, PlanState, read
 from reshare.models import Move
 from reshare.orders import kept_backups
 from reshare.orders.kept_backups import Waiting
+from reshare.possession.selectors import held_keys
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
@@ -148,6 +149,8 @@ def missing_of(state: PlanState) -> str:
         elif "until" in shown:
             text = "the operators of {name} must confirm by {until} that their old backups are destroyed"
             missing.append(text.format(**shown))
+    if state.plan.move_id is not None and (held := held_keys(state.plan.move_id)).vertices:
+        missing.append(f"the old shares are kept until the new shares at {', '.join(held.vertices)} are proved")
     return "; ".join(missing) or "the protocol has not finished"
 
 

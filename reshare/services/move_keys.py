@@ -30,6 +30,7 @@ from reshare.orders.kept_backups import waiting_decision
 from reshare.orders.kits import NAMED_BY_DEALERS, kit_facts, verified_kits
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
+from reshare.possession.selectors import held_keys
 from reshare.services import queries
 from vertex.errors import ApiError
 from vertex_input.repeated_rules import RepeatedRules
@@ -283,7 +284,8 @@ def move_detail(move: Move) -> dict[str, Any]:
     waiting = waiting_decision(move.id) if any(key["facts"]["exports"] for key in keys) else None
     backups = waiting.to_data() if waiting is not None else None
     progress = {"stages": stages, "keys": keys, "party_names": names, "plan": plan, "backups_decision": backups}
-    return move_lines([move])[0] | progress
+    held = held_keys(move.id)
+    return move_lines([move])[0] | progress | {"held_keys": held.number, "held_for": held.vertices}
 
 
 def register(reader: PlanReader) -> None:
