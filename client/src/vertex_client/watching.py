@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 from vertex_client import arguments, waiting
 from vertex_client.access import Access
 from vertex_client.answers import Move, Operation, PartProgress, PeerOutcome
-from vertex_client.answers.common import backups_step
+from vertex_client.answers.common import backups_step, held_step
 from vertex_client.errors import StillPending, VertexError
 from vertex_client.exchange import Exchange, Pause, exchange
 from vertex_client.routes.keys import KeyRoutes
@@ -98,6 +98,8 @@ def _missing(going: Sequence[Move], vertices: Sequence[PeerOutcome], decision_id
     steps += [backups_step("this vertex's", *each) for each in own.items()]
     others = (each for each in vertices if each.decision_id not in own)
     steps += [backups_step(f"{each.name}'s", each.decision_id, each.until) for each in others if each.until]
+    if held := [move for move in going if move.held_for]:
+        steps.append(held_step(sum(move.held_keys for move in held), {name for move in held for name in move.held_for}))
     if names := sorted({name for move in going for name in _awaited(move)}):
         steps.append(f"the deletion of old shares at {', '.join(names)}")
     return "; ".join(steps)
@@ -105,7 +107,10 @@ def _missing(going: Sequence[Move], vertices: Sequence[PeerOutcome], decision_id
 
 def _awaited(move: Move) -> set[str]:
     """Return the vertices for whose deletions a move waits."""
-    names = {name for key in move.keys if key.stage in ("stored", "committed") for name in key.waits_for}
+    keys = [key for key in move.keys if key.stage in ("stored", "committed")]
+    if move.held_for and move.held_keys >= len(keys):  # the old holders are not the ones that lag
+        return set()
+    names = {name for key in keys for name in key.waits_for}
     if absent := set(move.plan.absent if move.plan is not None else ()):
         names &= set(move.vertices)  # one that was absent from the start has a placeholder instead of a name
     return names - absent

@@ -1,5 +1,6 @@
 """Types that all answers share."""
 
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Generic, Literal, TypeVar
@@ -37,6 +38,11 @@ def backups_step(whose: str, decision_id: str | None, until: datetime | str) -> 
     end = until if isinstance(until, datetime) else datetime.fromisoformat(until.replace("Z", "+00:00"))
     when = f"{end.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
     return f"the statement that {whose} old backups are destroyed (decision {decision_id}, until {when})"
+
+
+def held_step(keys: int, vertices: Iterable[str]) -> str:
+    """Return the proofs for which some keys of a move are held, as a step that is missing."""
+    return f"proof of the new shares at {', '.join(sorted(vertices))} ({keys} {'key' if keys == 1 else 'keys'} held)"
 
 
 @dataclass(frozen=True)

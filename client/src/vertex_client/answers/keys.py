@@ -174,6 +174,7 @@ class KeyShare:
     xpub: str | None = field(default=None, compare=False)
     zpub: str | None = field(default=None, compare=False)
     descriptors: tuple[str, ...] | None = field(default=None, compare=False)
+    missing: bool = field(default=False, kw_only=True)  # whether the keystore has lost the share, so that it can't sign
 
 
 @dataclass(frozen=True)

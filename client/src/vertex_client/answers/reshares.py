@@ -38,6 +38,29 @@ class OldHolder:
 
 
 @dataclass(frozen=True)
+class NewHolder:
+    """A holder of the new quorum, as one vertex sees it. The OpenAPI document describes the values.
+
+    `silent` only means that there is no recent proof. It is a problem if the holder is also `unresponsive`.
+    """
+
+    keygen_id: str
+    here: bool
+    status: Literal["proved", "silent", "lost", "not_checked"] | str
+    loss: str | None = None
+    waived: bool = False
+    proved_at: datetime | None = None
+    asked_since: datetime | None = None
+    unresponsive: bool = False
+    warning: str | None = None
+
+    @property
+    def is_blocking(self) -> bool:
+        """True if the holder is lost or doesn't respond, and the vertex's operators have not waived it."""
+        return not self.waived and (self.status == "lost" or self.unresponsive)
+
+
+@dataclass(frozen=True)
 class TimelineEntry:
     """A step of a reshare. `keygen_id` is None if the step concerns the whole reshare."""
 
@@ -90,7 +113,12 @@ class DecisionOption:
 
 @dataclass(frozen=True)
 class Reshare(ReshareLine):
-    """A reshare as one vertex knows it: both quorums, the progress of each party, and the steps that are missing."""
+    """A reshare as one vertex knows it: both quorums, the progress of each party, and the steps that are missing.
+
+    * `new_holders`: empty unless the reshare is open, and for vertices before 0.6.0.
+    * `held`: the vertex's step that waits for their proofs. A held `confirmation` has not voted yet.
+    * `vote_deadline`: the time at which the old holders that have not voted abort the reshare.
+    """
 
     k: int | None
     gid: str | None
@@ -117,6 +145,9 @@ class Reshare(ReshareLine):
     party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
     old_holders: tuple[OldHolder, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.5.0
     timeline: tuple[TimelineEntry, ...] = field(default=(), kw_only=True)
+    new_holders: tuple[NewHolder, ...] = field(default=(), kw_only=True)
+    held: Literal["confirmation", "erasure"] | str | None = field(default=None, kw_only=True)
+    vote_deadline: datetime | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)
@@ -203,6 +234,7 @@ class Move(MoveLine):
     """A move with the progress of each key. `stages` counts the keys in each stage. A move with rooms has no `plan`.
 
     `backups_decision` waits at this vertex. Approve it with `exports_destroyed`.
+    `held_keys` wait for new holders that are lost or don't respond, and `held_for` names their vertices.
     """
 
     stages: dict[str, int] = field()
@@ -210,6 +242,8 @@ class Move(MoveLine):
     party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
     plan: Plan | None = field(default=None, kw_only=True)
     backups_decision: BackupsDecision | None = field(default=None, kw_only=True)
+    held_keys: int = field(default=0, kw_only=True)
+    held_for: tuple[str, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True)

@@ -61,6 +61,7 @@ COMMANDS: tuple[Callable[..., None], ...] = (
     reshares.status,
     reshares.confirm,
     reshares.abort,
+    reshares.waive,
     reshares.carry,
     peers.card,
 )

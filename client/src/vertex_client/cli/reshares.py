@@ -6,6 +6,7 @@ from typing import Annotated
 import typer
 
 from vertex_client.answers import Reshare
+from vertex_client.arguments import printable
 from vertex_client.cli import plans
 from vertex_client.cli.failures import ENDED, FAILED, error_console, print_failures
 from vertex_client.cli.session import (
@@ -26,7 +27,15 @@ from vertex_client.cli.session import (
     split_names,
     typed_id,
 )
-from vertex_client.cli.show import as_json, follow_progress, move_text, progress_data, progress_table
+from vertex_client.cli.show import (
+    as_json,
+    follow_progress,
+    holder_text,
+    move_text,
+    open_waiver,
+    progress_data,
+    progress_table,
+)
 from vertex_client.cli.through import chosen_key, chosen_keys
 from vertex_client.errors import QuorumError
 from vertex_client.quorum import MoveProgress, Progress, Quorum, Reshared
@@ -34,6 +43,10 @@ from vertex_client.quorum.together import Answers
 
 POLL = 0.2  # seconds between two requests for the progress
 CAST_WITHIN = 5.0  # seconds to wait until an accepted vote appears in the progress
+WAIVER_RISK = (
+    "A silent holder then counts as having its share. If it doesn't, erasing the old shares can lose the key for good. "
+    "In a move, this covers the same vertices in all keys."
+)
 
 
 def refresh(
@@ -213,6 +226,36 @@ def abort(
         _report_votes(session, quorum, rid, answered)
 
 
+def waive(
+    context: typer.Context,
+    rid: Rid,
+    at: Annotated[list[str], typer.Argument(help="The vertices that are to stop waiting")],
+    reason: Reason = None,
+    checked_with_holders: Annotated[
+        bool,
+        typer.Option("--checked-with-holders", help="Declare that you have asked the holders about their new shares"),
+    ] = False,
+    yes: Yes = False,
+) -> None:
+    """Stop waiting for new holders that are lost or not responding (admin). A mistake can lose the key."""
+    session: Session = context.obj
+    with session.quorum() as quorum:
+        at = split_names(quorum, at)
+        if yes and not checked_with_holders:
+            raise ValueError(
+                "ask the holders whether they still have their new shares, then add --checked-with-holders"
+            )
+        hashes = {} if yes else _ask_to_waive(quorum.progress(rid, as_admin=True), at)
+        answered = quorum.waive(rid, at, checked_with_holders=True, reason=reason, statement_hashes=hashes)
+        for name, view in () if session.json else answered.answers.items():
+            is_proposed = (option := open_waiver(view)) is not None and option.proposed_by is not None
+            session.line(f"{name}: {'another operator must approve it in the console' if is_proposed else 'waived'}")
+        _print(session, _progress_after(quorum, rid, answered))
+        if answered.failures:
+            print_failures(error_console(), answered.failures, session.json)
+            raise typer.Exit(FAILED)
+
+
 def carry(context: typer.Context, rid: Rid) -> None:
     """Copy a reshare's receipts from each vertex to all the others."""
     session: Session = context.obj
@@ -260,6 +303,26 @@ def _ask(session: Session, quorum: Quorum, rid: str, question: str, yes: bool) -
     typer.confirm(question, abort=True)
 
 
+def _ask_to_waive(progress: Progress, at: list[str]) -> dict[str, str]:
+    """Show whom each vertex would waive, and ask for a confirmation. Return the hashes of what was shown, by vertex."""
+    names, hashes = {party.keygen_id: party.name for party in progress.parties}, {}
+    for name in at:
+        if (view := progress.views.get(name)) is None:
+            raise ValueError(
+                f"nothing was waived, because {name} did not show this reshare: run `vertex-client status`"
+            )
+        if (option := open_waiver(view)) is None:
+            reasons = (each.why_not for each in view.decisions if each.decision == "waive")
+            raise ValueError(printable(f"{name} can't waive a proof: {next(reasons, 'its release has no waivers')}"))
+        hashes[name] = option.statement_hash
+        for holder in view.new_holders:
+            if holder.is_blocking and (holder.loss or not holder.here):
+                typer.echo(f"{name} stops waiting for {names[holder.keygen_id]}: {holder_text(holder)}", err=True)
+    typer.echo(WAIVER_RISK, err=True)
+    typer.confirm("Have you checked with these holders, and do you want to go ahead?", abort=True, err=True)
+    return hashes
+
+
 def _progress_after(quorum: Quorum, rid: str, answered: Answers[Reshare]) -> Progress:
     """Return the progress after a vote. A failed reading must not make an accepted vote look like a failure."""
     try:
@@ -281,7 +344,7 @@ def _report_votes(session: Session, quorum: Quorum, rid: str, answered: Answers[
         time.sleep(POLL)
     if not session.json and answered.answers:
         session.line(f"{', '.join(answered.answers)}: accepted")
-        if uncast := [each.name for each in missing if each.vertex not in now.failures]:
+        if uncast := [each.name for each in missing if each.vertex not in (*now.failures, *now.held)]:
             session.line(
                 f"{', '.join(uncast)}: vote not cast yet; another operator may have to approve it in the console"
             )

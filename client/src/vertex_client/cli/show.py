@@ -11,12 +11,18 @@ from rich.live import Live
 from rich.table import Table
 from rich.text import Text
 
+from vertex_client.answers import DecisionOption, NewHolder, Reshare
 from vertex_client.answers.common import backups_step
 from vertex_client.arguments import printable
 from vertex_client.quorum import Key, MoveProgress, PartyProgress, Progress
 
 NO_SUCH_STEP = Text("·", style="dim")
 STYLES = {"clean": "bold green", "complete": "bold green", "aborted": "bold red", "failed": "bold red"}
+_LOSSES = {
+    "missing": "share missing",
+    "unproved": "reported its share as missing, and has not proved it since",
+    "recorded": "recorded as lost",
+}
 
 
 def as_json(value: Any) -> str:
@@ -64,6 +70,9 @@ def progress_data(progress: Progress) -> dict[str, Any]:
         "confirmed": progress.confirmed,
         "deleted": progress.deleted,
         "waits": progress.waiting_for,
+        "held": progress.held,
+        "vote_deadline": progress.vote_deadline,
+        "new_holders": {party.name: holder for party in progress.parties if (holder := progress.holder_of(party))},
         "parties": [
             asdict(party) | {"name": party.name, "position": progress.position_of(party)} for party in progress.parties
         ],
@@ -76,9 +85,11 @@ def progress_table(progress: Progress, *, refresh: bool = False) -> Group:
     table = Table("", "", "stored", "voted", "erased", "knows", box=None, header_style="dim")
     for party in progress.parties:
         voted = _voted(party, progress.position_of(party))
+        if party.vote is None and progress.held.get(party.vertex or "") == "confirmation":
+            voted = Text("held", style="yellow")
         cells = [_mark(party.stored), voted, _mark(party.deleted), _mark(party.knows)]
         table.add_row(Text(party.name, style="bold"), Text(party.role, style="dim"), *cells)
-    return Group(_headline(progress), table, *_more(progress, refresh))
+    return Group(_headline(progress), table, *_holders(progress), *_more(progress, refresh), *_holds(progress))
 
 
 def _headline(progress: Progress) -> Text:
@@ -96,12 +107,56 @@ def _count(done: int, needed: int | None) -> str:
     return f"{done} of {needed}" if done <= needed else f"{done} ({needed} needed)"
 
 
+def holder_text(holder: NewHolder) -> str:
+    """Return a new holder's status and its last proof."""
+    words = []
+    if holder.status == "lost":
+        words.append(_LOSSES.get(holder.loss or "", "share lost"))
+    elif holder.unresponsive:
+        words.append(f"not responding since {utc(holder.asked_since)} UTC" if holder.asked_since else "can't be asked")
+    elif holder.status == "not_checked":
+        words.append("not checked")
+    words.append(f"last proved its share at {utc(holder.proved_at)} UTC" if holder.proved_at else "no proof")
+    words += ["waived"] if holder.waived else []
+    words += [f"can't sign yet ({holder.warning.replace('_', ' ')})"] if holder.warning else []
+    return printable("; ".join(words))
+
+
+def _holders(progress: Progress) -> Iterator[Text]:
+    for party in progress.parties:
+        if holder := progress.holder_of(party):
+            yield Text(f"new holder {party.name}: {holder_text(holder)}", style="red" if holder.is_blocking else "dim")
+
+
+def _holds(progress: Progress) -> Iterator[Text]:
+    """Yield what is held, and what operators can do if a holder is the cause."""
+    for name, step in progress.held.items():
+        effect = "it has not voted yet" if step == "confirmation" else "it keeps its old share"
+        yield Text(printable(f"{name}: {step} held until the new shares are proved, so {effect}"), style="yellow")
+    if not (progress.held and progress.blocking):
+        return
+    deadline = f". Otherwise it is aborted at {utc(time)} UTC" if (time := progress.vote_deadline) else ""
+    yield Text(f"  to wait: do nothing, and the reshare continues once the shares are proved{deadline}")
+    rejecting = [name for name, step in progress.held.items() if step == "confirmation"]
+    waiving = [name for name in progress.held if open_waiver(progress.views[name])]
+    for action, command, names in (("reject", "abort", rejecting), ("stop waiting", "waive", waiving)):
+        if names:
+            yield Text(f"  to {action}: vertex-client {command} {progress.rid} {' '.join(names)}")
+    if not rejecting:
+        yield Text("  to replace this reshare: supersede it in the console")
+
+
+def open_waiver(view: Reshare) -> DecisionOption | None:
+    """Return the `waive` decision of a vertex, if its operators can choose it now."""
+    return next((option for option in view.decisions if option.decision == "waive" and option.open), None)
+
+
 def _more(progress: Progress, refresh: bool) -> Iterator[Text]:
     for name, error in progress.failures.items():
         yield Text(f"{name}: {error}", style="red")
     if progress.lost:
         yield Text("finished: the remaining shares are recorded as lost", style="yellow")
-    elif refresh and progress.state == "voting" and progress.waiting_for:
+    elif refresh and progress.state == "voting" and progress.waiting_for and not (progress.held or progress.blocking):
         yield Text("waiting for the vertices, which confirm a refresh automatically unless the key's policy forbids it")
     elif progress.waiting_for:
         yield Text(f"waiting for {progress.waiting_for}", style="yellow")
@@ -122,7 +177,9 @@ def move_text(progress: MoveProgress) -> str:
     if progress.undecided:
         return f"waiting for the operators of {', '.join(progress.undecided)}"
     counts = ", ".join(f"{number} {stage}" for stage, number in sorted(progress.stages.items()))
-    if progress.waits_for:
+    if progress.held_for:
+        counts += printable(f"; held until the new shares at {', '.join(progress.held_for)} are proved")
+    elif progress.waits_for:
         counts += f"; waiting for deletions at {', '.join(progress.waits_for)}"
     statements = [
         "waiting for " + backups_step(f"{name}'s", each.decision_id, each.until)

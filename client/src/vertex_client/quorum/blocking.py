@@ -111,6 +111,7 @@ class Quorum:
     move = _iterates(AsyncQuorum.move)
     proof = _iterates(AsyncQuorum.proof)
     confirm = _waits(AsyncQuorum.confirm)
+    waive = _waits(AsyncQuorum.waive)
     abort = _waits(AsyncQuorum.abort)
     unfinished_reshares = _waits(AsyncQuorum.unfinished_reshares)
     progress = _waits(AsyncQuorum.progress)

@@ -156,6 +156,26 @@ class Changing(Members):
         """Vote against a reshare at these vertices (admin)."""
         return await self.call_each(at, lambda name, vertex: vertex.abort(rid, reason=reason))
 
+    async def waive(
+        self,
+        rid: str,
+        at: Sequence[str],
+        *,
+        checked_with_holders: bool,
+        reason: str | None = None,
+        statement_hashes: Mapping[str, str] | None = None,
+    ) -> Answers[Reshare]:
+        """Have these vertices stop waiting for the new holders that are lost or don't respond (admin).
+
+        A mistake can lose the key: see `Vertex.waive`. `statement_hashes` are by vertex."""
+        hashes = statement_hashes or {}
+        return await self.call_each(
+            at,
+            lambda name, vertex: vertex.waive(
+                rid, checked_with_holders=checked_with_holders, reason=reason, statement_hash=hashes.get(name)
+            ),
+        )
+
     async def progress(self, rid: str, *, as_admin: bool = False) -> Progress:
         """Return the progress of a reshare. Raises QuorumError if no vertex knows the reshare.
 

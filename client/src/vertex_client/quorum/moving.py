@@ -35,6 +35,7 @@ class MoveProgress:
     * `waits_for`: for each vertex, the number of keys that wait for the deletion of its old share.
     * `failures`: the reasons why keys were refused or have failed, by public key.
     * `backups_decisions`: by vertex, the decisions in which operators must state that old backups are destroyed.
+    * `held_for`: the new holders that are lost or don't respond, so that old shares are kept.
     """
 
     undecided: Sequence[str]
@@ -42,6 +43,7 @@ class MoveProgress:
     waits_for: Mapping[str, int]
     failures: Mapping[str, str]
     backups_decisions: Mapping[str, Sequence[BackupsDecision]] = field(default_factory=dict)
+    held_for: Sequence[str] = ()
 
     @property
     def ended(self) -> bool:
@@ -205,12 +207,14 @@ class Moving(Changing):
             for key in _newest(moves)
             if key.stage == "refused" and key.public_key in stored
         }
-        decisions = defaultdict[str, list[BackupsDecision]](list)
+        decisions, held_for = defaultdict[str, list[BackupsDecision]](list), set[str]()
         for name, moves in found.answers.items():
-            for move in moves:
-                if move.backups_decision is not None and any(key.public_key in stored for key in move.keys):
+            for move in (move for move in moves if any(key.public_key in stored for key in move.keys)):
+                held_for.update(move.held_for)
+                if move.backups_decision is not None:
                     decisions[name].append(move.backups_decision)
-        return replace(progress, failures={**left_out, **progress.failures}, backups_decisions=dict(decisions))
+        failures = {**left_out, **progress.failures}
+        return replace(progress, failures=failures, backups_decisions=dict(decisions), held_for=sorted(held_for))
 
     async def _moves(self, vertex: AsyncVertex, *, with_plans: bool = False) -> AsyncIterator[Move]:
         """Yield the moves that a vertex's operators have not rejected, the oldest first.

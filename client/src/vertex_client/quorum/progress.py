@@ -5,9 +5,10 @@ One vertex's report of a party's step is enough, because the vertex has verified
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from typing import Literal
 
-from vertex_client.answers import PartyView, Reshare
+from vertex_client.answers import NewHolder, PartyView, Reshare
 from vertex_client.arguments import printable
 from vertex_client.errors import VertexError
 
@@ -91,6 +92,32 @@ class Progress:
         known = {holder.position for holder in holders if holder.keygen_id == party.keygen_id}
         return next((position for position in _POSITIONS if position in known), party.vote)
 
+    def holder_of(self, party: PartyProgress) -> NewHolder | None:
+        """Return the worst that a vertex knows about a new holder, or else its latest proof. None after the end."""
+        holders = (holder for view in self._open_views.values() for holder in view.new_holders)
+        return max((holder for holder in holders if holder.keygen_id == party.keygen_id), key=_concern, default=None)
+
+    @property
+    def _open_views(self) -> Mapping[str, Reshare]:
+        """The views, unless the reshare has an outcome of which some vertices may not have heard yet."""
+        return self.views if self.state in ("running", "voting", "committed") else {}
+
+    @property
+    def held(self) -> dict[str, str]:
+        """The step that waits for the new holders' proofs, `confirmation` or `erasure`, by vertex."""
+        return {name: view.held for name, view in self._open_views.items() if view.held}
+
+    @property
+    def blocking(self) -> list[PartyProgress]:
+        """The new holders that are lost or don't respond, unless each vertex that sees this has waived them."""
+        return [party for party in self.parties if (holder := self.holder_of(party)) and holder.is_blocking]
+
+    @property
+    def vote_deadline(self) -> datetime | None:
+        """The time at which the first old holder that has not voted aborts the reshare. None if the vote is over."""
+        deadlines = [view.vote_deadline for view in self.views.values() if view.vote_deadline]
+        return min(deadlines, default=None) if self.state in ("running", "voting") else None
+
     @property
     def deleted(self) -> int:
         """The number of erased old shares."""
@@ -139,10 +166,16 @@ class Progress:
             return next((view.waiting for view in self.views.values() if view.waiting), "the protocol to finish")
         if unstored := [party.name for party in self.parties if party.stored is False]:
             return f"{', '.join(unstored)} to store the new share"
-        undecided = [party.name for party in self.parties if party.deleted is False and party.vote is None]
-        missing = max(0, (self.deletions_required or 0) - self.confirmed)
+        if self.blocking:
+            return f"{', '.join(party.name for party in self.blocking)} to prove the new share"
+        held = [name for name, step in self.held.items() if step == "confirmation"]
+        unvoted = [party for party in self.parties if party.deleted is False and party.vote is None]
+        undecided = [party.name for party in unvoted if party.vertex not in held]
+        missing = max(0, (self.deletions_required or 0) - self.confirmed - (len(unvoted) - len(undecided)))
         if missing and self.state == "voting":
             return f"{missing} more of {', '.join(undecided)} to confirm the deletion of the old share"
+        if self.held:
+            return "the new holders to prove their shares"
         if left := [party.name for party in self.parties if party.deleted is False]:
             return f"{', '.join(left)} to erase the old share"
         return "every new party to learn that it is complete"
@@ -150,7 +183,15 @@ class Progress:
 
 def _visible(progress: Progress) -> tuple[object, ...]:
     known = (progress.state, progress.complete, progress.clean, progress.waiting_for)
-    return (progress.parties, progress.failures.keys(), *known)
+    holders = [
+        (each.loss, each.unresponsive, each.waived) for each in filter(None, map(progress.holder_of, progress.parties))
+    ]
+    return (progress.parties, progress.failures.keys(), progress.held, holders, *known)
+
+
+def _concern(holder: NewHolder) -> tuple[bool, bool, bool, float]:
+    proved_at = holder.proved_at.timestamp() if holder.proved_at else 0.0
+    return holder.is_blocking, holder.status == "lost", holder.unresponsive, proved_at
 
 
 def _rank(state: str) -> int:

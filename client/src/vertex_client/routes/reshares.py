@@ -159,6 +159,22 @@ class ReshareRoutes:
         return _vote(reshare_id, decision, reason=reason, statement_hash=statement_hash)
 
     @Route
+    def waive(
+        self,
+        reshare_id: str,
+        *,
+        checked_with_holders: bool,
+        reason: str | None = None,
+        statement_hash: str | None = None,
+    ) -> Call[Reshare]:
+        """Stop waiting for the new holders that are lost or don't respond (admin). A mistake can lose the key.
+
+        `checked_with_holders` must be True. It states that you have asked them whether they still have their shares."""
+        return _vote(
+            reshare_id, "waive", checked_with_holders=checked_with_holders, reason=reason, statement_hash=statement_hash
+        )
+
+    @Route
     def reshare_receipts(self, reshare_id: str) -> Call[Receipts]:
         """Return the vertex's receipts about a reshare."""
         return Call("GET", path("reshares", reshare_id, "receipts"), read(Receipts), idempotent=True)
