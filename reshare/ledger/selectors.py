@@ -112,12 +112,15 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
     ]
 
 
-def ledgers_with_missing_shares() -> list[KeyLedger]:
-    """Return the ledgers of the keys in use of which this vertex or another holder reports a share as missing."""
+def ledgers_with_missing_shares(
+    key_ids: Collection[UUID] | None = None, user: ApiUser | None = None
+) -> list[KeyLedger]:
+    """Return the ledgers of the keys in use of which a holder reports a share as missing. The default is all keys."""
     reported = ShareReport.objects.filter(state=ShareState.MISSING).values("gid")
     shares = KeyShare.objects.filter(Q(gid__in=reported) | Q(suspended=KeyShare.MISSING), state__in=KeyShare.SIGNING)
+    shares = shares if key_ids is None else shares.filter(identity__in=key_ids)
     found = list(shares.select_related("identity").defer("sealed_share").order_by("created_at"))
-    ledgers = ledgers_of(found) if found else []
+    ledgers = ledgers_of(found, user) if found else []
     return [ledger for ledger in ledgers if (survival := ledger.survival) and survival.missing]
 
 

@@ -15,7 +15,18 @@ from mpc.kit.header import Header, certified
 from mpc.reshare import ReshareStatement, verify_preimage
 from mpc.schemes import scheme_of
 from reshare.proofs import outcomes
-from reshare.proofs.lines import BadProof, Held, KeyLine, Mismatch, MoveLine, ReshareLine, Start, is_evidence
+from reshare.proofs.lines import (
+    BadProof,
+    Held,
+    HolderClaims,
+    KeyLine,
+    Mismatch,
+    MissingShares,
+    MoveLine,
+    ReshareLine,
+    Start,
+    is_evidence,
+)
 from reshare.proofs.outcomes import DecisionRecord, PublicDecision
 
 
@@ -95,6 +106,8 @@ class KeyEvidence:
     lists_reshares: bool = False  # false if only releases up to 0.3.0 wrote it
     is_excerpt: bool = True  # it has only filtered proofs of 0.3.0, which lack the reshares that their ledgers name
     erasures: list[Claim] | None = None  # None if only releases up to 0.4.0 wrote it
+    missing: list[tuple[Start, MissingShares]] = field(default_factory=list)  # each with its writer
+    holders: list[tuple[Start, str, HolderClaims]] = field(default_factory=list)  # each with its writer and rid
 
     def add_kits(self, certificates: Iterable[bytes]) -> None:
         """Verify and add recovery kits. Raise BadProof."""
@@ -130,13 +143,15 @@ class Evidence:
     lacks_ledger: bool = False
 
     def add_key(self, line: KeyLine, start: Start | None = None) -> None:
-        """Verify and add a key's line, of the proof that begins with `start`. Raise ValueError."""
+        """Verify and add a key's line from the proof with this `start`. Raise ValueError."""
         key = self.keys.setdefault(line.public_key, KeyEvidence(line.public_key, line.name))
         key.names = {bytes.fromhex(party): name for party, name in line.names.items()} | key.names
         key.declarations.update(declarations.parse(bytes.fromhex(encoded)) for encoded in line.declarations)
         key.held += line.held
         if line.erasures is not None:
             key.erasures = [*(key.erasures or ()), *line.erasures]
+        if start is not None and line.missing is not None:
+            key.missing.append((start, line.missing))
         key.add_kits(map(bytes.fromhex, line.kits))
         key.writers.update(bytes.fromhex(party) for party, name in line.names.items() if start and name == start.vertex)
         key.is_excerpt &= line.reshares is None and start is not None and start.is_filtered
@@ -151,10 +166,12 @@ class Evidence:
             self._key(moved.public_key).named_reshares.update([moved.rid] if moved.rid else ())
         self.moves.append(line)
 
-    def add_reshare(self, line: ReshareLine) -> None:
-        """Verify and add an attempt's line. Raise ValueError or ProtocolError."""
+    def add_reshare(self, line: ReshareLine, start: Start | None = None) -> None:
+        """Verify and add an attempt's line from the proof with this `start`. Raise ValueError or ProtocolError."""
         key = self._key(line.public_key)
         key.unsigned_decisions |= dict.fromkeys(line.unsigned_decisions, line.rid)
+        if start is not None and line.new_holders is not None:
+            key.holders.append((start, line.rid, line.new_holders))
         if line.preimage is None:
             if line.receipts or line.decisions:
                 raise BadProof("the signed description of the reshare (preimage) is missing")

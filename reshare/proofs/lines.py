@@ -80,6 +80,48 @@ class Held(Struct, frozen=True):
     threshold: Annotated[int, Meta(ge=1)] | None = None
 
 
+class MissingShares(Struct, frozen=True):
+    """The parties that report their share of the present generation as missing, with their names if these are known.
+
+    The other fields are those of `reshare.ledger.survival.Survival`.
+    """
+
+    gid: Id
+    holders: dict[Id, str]
+    by_shares: int
+    lost_vertices: int
+    condition: str
+
+
+class HolderState(Struct, frozen=True):
+    """A `reshare.possession.status.NewHolder` at the time when the proof was written."""
+
+    party: Id
+    status: str
+    loss: str | None
+    is_waived: bool
+    proved_at: Time | None
+    asked_since: Time | None
+    is_unresponsive: bool
+    warning: str | None
+
+
+class Waiver(Struct, frozen=True):
+    """The last decision of the writer's operators not to wait for a new holder with this status."""
+
+    party: Id
+    status: str
+    time: Time
+
+
+class HolderClaims(Struct, frozen=True):
+    """An attempt's waivers. While it is open, also its new holders and the writer's step that waits for them."""
+
+    holders: list[HolderState]
+    held: str | None
+    waivers: list[Waiver]
+
+
 class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
     """A key, the names of its parties, its ledger, and the `rid` of each of its attempts in this proof.
 
@@ -94,6 +136,7 @@ class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
     kits: list[Hex] = []  # certificates
     reshares: list[Id] | None = None
     erasures: list[Claim] | None = None  # releases up to 0.4.0 neither write nor read them
+    missing: MissingShares | None = None  # releases up to 0.5.0 neither write nor read this
 
 
 class ReshareLine(_Line, frozen=True, tag="reshare"):
@@ -112,6 +155,7 @@ class ReshareLine(_Line, frozen=True, tag="reshare"):
     decisions: dict[Id, list[DecisionRecord]] = {}
     unsigned_decisions: list[DecisionRecord] = []
     unsigned: list[Id] = []
+    new_holders: HolderClaims | None = None  # releases up to 0.5.0 neither write nor read this
 
     @property
     def is_given_up(self) -> bool:

@@ -67,7 +67,7 @@ class _Reader:
             case KeyLine():
                 self._evidence.add_key(line, self._evidence.starts[-1])
             case ReshareLine():
-                self._evidence.add_reshare(line)
+                self._evidence.add_reshare(line, self._evidence.starts[-1])
             case MoveLine():
                 self._evidence.add_move(line)
             case End():

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from reshare.proofs.card_report import CardReport, Source, distinct
 from reshare.proofs.erasure_report import erasure_blocks
 from reshare.proofs.evidence import Evidence
+from reshare.proofs.holder_report import holder_blocks, holder_warnings
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.lines import MoveLine
 from reshare.proofs.outcomes import DecisionRecord
@@ -71,7 +72,10 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
     verdict = _verdict(evidence, keys, len(unsettled))
     if kits and not unsettled:
         verdict += ", but a recovery kit stands"
+    if any(key.key.missing for key in keys):
+        verdict += ". Current shares are reported as MISSING"
     warnings = [*unsettled, *(f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.remarks())))]
+    warnings += dict.fromkeys(text for key in keys for text in holder_warnings(key))
     if has_losses:
         warnings.append(_LOSS)
     if kits:
@@ -136,6 +140,7 @@ def _claims(evidence: Evidence, keys: Sequence[KeyReport]) -> Iterator[Block]:
         decided = [f"Reshare {rid[:12]}: {_unsigned(decision)}" for decision, rid in key.key.unsigned_decisions.items()]
         if undealt or decided:
             yield Block(f"Key {key.title}", (*undealt, *decided))
+        yield from holder_blocks(key)
         yield from erasure_blocks(key)
 
 

@@ -82,3 +82,15 @@ def decision_text(decided: PublicDecision, record: DecisionRecord | None) -> str
     by = f"{decided.by} ({' and '.join(people)})" if people else decided.by
     time = when(record.time if record else datetime.fromtimestamp(decided.time, UTC))
     return f"{by} {'approved' if decided.approved else 'rejected'} {_ABOUT[decided.about]}, {time}"
+
+
+def survival_text(condition: str, *, by_shares: int, in_all: int) -> str:
+    """Return how many further losses of vertices a key survives, given the fields of its `Survival`."""
+    if condition == "lost":
+        return "Too few shares and backups remain, so the key is lost unless a share is found."
+    if condition == "needs_recovery":
+        return "The key can't sign until a share is found, or is recovered from backups or a kit."
+    text = f"The key survives {in_all or 'no'} further loss{'es' if in_all > 1 else ''}"
+    if in_all > by_shares:
+        text += f" with backups or a kit, and {by_shares or 'none'} with shares alone"
+    return f"{text}. Too few holders are left to reshare it." if condition == "signs_only" else f"{text}."

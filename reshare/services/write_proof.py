@@ -3,6 +3,7 @@
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from functools import cached_property
 from typing import cast
 from uuid import UUID
@@ -27,8 +28,10 @@ from mpc.identity import decode_keygen_id, encode_keygen_id
 from reshare.engine.queries import decisions_about_each
 from reshare.evidence.preimages import verified_statement
 from reshare.ledger.entries import GenerationEvidence
+from reshare.ledger.selectors import KeyLedger, ledgers_with_missing_shares
 from reshare.models import Move, MovedKey, Reshare, SharingOrder
 from reshare.orders.kits import header_in
+from reshare.possession.selectors import held_step, open_holders
 from reshare.proofs import lines
 from reshare.proofs.evidence import PartyStatements
 from reshare.proofs.lines import MAX_RESHARES, EndedCard, Held, KeyLine, MovedLine, MoveLine, RequestReason, ReshareLine
@@ -65,6 +68,8 @@ def proof_of(scope: Scope) -> str:
     for holding in holdings:
         keys[public_keys[holding.key_id]].holdings.append(holding)
     _add_erasures(keys, public_keys)
+    for key_ledger in ledgers_with_missing_shares(list(public_keys), scope.user):
+        keys[public_keys[key_ledger.share.identity_id]].missing = _missing(key_ledger)
     names = _names({party for key in keys.values() for party in key.parties}, moved, ledger)
     cards = [EndedCard(card.name, card.digits, card.ended_at, card.replaced_by) for card in former_cards()]
     start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text, cards)
@@ -132,6 +137,7 @@ class _KeyParts:
     attempts: list[Reshare] = field(default_factory=list)
     holdings: list[Holding] = field(default_factory=list)
     erasures: list[Claim] = field(default_factory=list)
+    missing: lines.MissingShares | None = None
 
     @cached_property
     def _covered(self) -> list[Holding]:
@@ -156,6 +162,7 @@ class _KeyParts:
             kits=self.kits,
             reshares=list(dict.fromkeys(row.attempt for row in self.attempts)),
             erasures=self.erasures,
+            missing=self.missing,
         )
 
 
@@ -184,6 +191,35 @@ def _names(parties: set[str], moved: Sequence[MovedKey], holdings: Sequence[Hold
 def _held(row: Holding) -> Held:
     party, gid, kind = bytes(row.party).hex(), bytes(row.gid).hex(), cast("lines.Kind", row.kind)
     return Held(party, gid, kind, row.is_old, row.since, row.lost_at, row.threshold)
+
+
+def _missing(ledger: KeyLedger) -> lines.MissingShares | None:
+    if (survival := ledger.survival) is None:
+        return None
+    holders = {party.hex(): ledger.names.get(encode_keygen_id(party), "") for party in sorted(ledger.missing)}
+    gid = bytes(ledger.share.gid or b"").hex()
+    return lines.MissingShares(gid, holders, survival.by_shares, survival.lost_vertices, survival.condition)
+
+
+def _new_holders(row: Reshare) -> lines.HolderClaims | None:
+    holders = [
+        lines.HolderState(
+            party=holder.party.hex(),
+            status=holder.status,
+            loss=holder.loss,
+            is_waived=holder.is_waived,
+            proved_at=holder.proved_at,
+            asked_since=holder.asked_since,
+            is_unresponsive=holder.is_unresponsive,
+            warning=holder.warning,
+        )
+        for holder in open_holders(row)
+    ]
+    waivers = [
+        lines.Waiver(party, waiver["status"], datetime.fromisoformat(waiver["at"]))
+        for party, waiver in sorted(row.waivers.items())
+    ]
+    return lines.HolderClaims(holders, held_step(row), waivers) if holders or waivers else None
 
 
 def _reshares(rows: Sequence[Reshare]) -> Iterator[ReshareLine]:
@@ -222,6 +258,7 @@ def _reshare(
         decisions={party.hex(): signed} if signed else {},
         unsigned_decisions=[record for record in records if record not in signed and record.about == "deletion"],
         unsigned=sorted(decode_keygen_id(flagged).hex() for flagged in unsigned),
+        new_holders=_new_holders(row),
     )
 
 
