@@ -30,12 +30,15 @@ from node.copies_check import wrong_copies
 from node.server_checks import has_servers, nodes_without_finality, refused_certificates, wrong_nodes
 from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
+from reshare.engine.alarms import missing_shares
 from reshare.services.reconcile import NotDurable, check_durability
 from vertex import liveness
 from vertex.postgres.prepared import ReadOnly
 from vertex.version import VERSION
+from vertex_input.characters import escaped
 
 EXPIRES_SOON = timedelta(days=30)
+NAMED_SHARES = 20  # a lost keystore can have had thousands
 _SERVERS = (
     ("database", (OperationalError, psycopg.OperationalError), "DATABASE_URL"),
     ("redis", (redis.RedisError,), "REDIS_URL"),
@@ -182,6 +185,18 @@ def _processes() -> Iterator[Fault]:
         )
 
 
+def _shares() -> Iterator[Fault]:
+    shares = missing_shares().defer("sealed_share").order_by("created_at")
+    if not (number := shares.count()):
+        return
+    names = ", ".join(f"{escaped(share.title)} ({share.id})" for share in shares[:NAMED_SHARES])
+    more = f" and {number - NAMED_SHARES} more" if number > NAMED_SHARES else ""
+    yield Fault(
+        f"{number} share{pluralize(number, ' is,s are')} missing from the keystore and can't sign: {names}{more}",
+        "repair the keystore, or ask the other holders to reshare these keys: docs/run/keystore.md",
+    )
+
+
 def _erasures() -> Iterator[Fault]:
     yield from (Fault(notice.problem, notice.remedy) for notice in notices() if notice.is_alarm)
 
@@ -294,6 +309,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "relay": _relay,
     "clocks": _clocks,
     "processes": _processes,
+    "shares": _shares,
     "erasures": _erasures,
     "address": _address,
     "certificates": _certificates,

@@ -43,6 +43,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("database", work.reshares),
     ("database", work.refreshes),
     ("database", ledger.holdings),
+    ("database", ledger.missing_shares),
     ("database", ledger.erasures),
     ("database", work.decisions),
     ("database", work.unmined),

@@ -8,6 +8,8 @@ from audit.holdings import old_quorums, totals
 from audit.models import Holding, Kit
 from keys.erasures import alarms, snapshots
 from node.gauges.families import age, gauge, gauges
+from reshare.ledger.selectors import ledgers_with_missing_shares
+from reshare.ledger.survival import Condition
 from vertex import metrics
 
 _LABELS = ["holder", "kind", "state"]
@@ -29,6 +31,18 @@ def holdings() -> Iterator[Metric]:
         numbers.add_metric(labels, number)
         ages.add_metric(labels, age(oldest))
     yield from (numbers, ages)
+
+
+def missing_shares() -> Iterator[Metric]:
+    """Yield the gauge of the keys whose present share is missing at any holder."""
+    counts = dict.fromkeys(("cannot_sign", "0", "1", "2+"), 0)
+    for survival in filter(None, (ledger.survival for ledger in ledgers_with_missing_shares())):
+        if survival.condition in (Condition.NEEDS_RECOVERY, Condition.LOST):
+            counts["cannot_sign"] += 1
+        else:
+            counts["2+" if survival.lost_vertices >= 2 else str(survival.lost_vertices)] += 1
+    meaning = "Keys with a current share missing at any holder, by the further losses that they survive"
+    yield gauges("vertex_keys_with_missing_shares", meaning, "survives", counts)
 
 
 def erasures() -> Iterator[Metric]:

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from uuid import UUID
 
 import structlog
 from django.db.models import QuerySet
@@ -12,12 +13,16 @@ from audit.holdings import disputed, old_quorums
 from audit.holdings import standing as standing_holdings
 from audit.names import uuids_in
 from keys.models import KeyShare, Message, Stop
+from mpc.identity import encode_keygen_id
 from node.health import readiness
 from node.notices.notice import Notice, quoted
 from node.notices.subjects import companies, holders_concerned, key_of_payment, listed
 from peers.alarms import downgraded_signers
+from reshare.engine.alarms import missing_shares, suspended_shares
 from reshare.ledger.kits import lapsing_kits
+from reshare.ledger.selectors import ledgers_with_missing_shares
 from reshare.models import Reshare
+from reshare.proofs.words import survival_text
 from vertex import metrics
 from wallets.ethereum.payments.states import unmined
 from wallets.models import Payment
@@ -40,10 +45,19 @@ ALARMS = {
     "downgraded": ("a signer downgraded from the corrected multiplication to the old one", 0),
     "failing": ("signatures are failing", 1),
     "suspended": ("shares are suspended and won't sign until operators decide", 0),
+    "share_missing": ("a new holder has lost its share, so a quorum change is held", 0),
+    "holder_silent": ("a new holder has not proved its share, so a quorum change is held", 5),
+    "own_missing": ("shares are missing from this vertex's keystore and can't sign", 0),
+    "current_missing": ("a holder reports that its current share is missing", 0),
 }
 
 
-_ADVICE = {"deletions_overdue": " Ask the holders to start their vertices, or record the shares as lost."}
+_ADVICE = {
+    "deletions_overdue": " Ask the holders to start their vertices, or record the shares as lost.",
+    "share_missing": " Keep the old shares' backups. Ask the holder to repair its keystore, or reject the change.",
+    "holder_silent": " Ask the holder to start its vertex. The change then continues by itself.",
+    "own_missing": " Repair the keystore, or ask the other holders to reshare these keys.",
+}
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,14 +68,27 @@ class AlarmNotice(Notice):
     about: str
 
     def text(self) -> str:
+        advice = _ADVICE.get(self.alarm, "")
         try:
-            keys, holders = _concerned(self.alarm, self.about)
+            if self.alarm == "current_missing":
+                keys, holders, advice = _loss(UUID(self.about.partition(":")[0]))
+            else:
+                keys, holders = _concerned(self.alarm, self.about)
         except Exception:  # an alarm without names is better than none
             structlog.get_logger().exception("notice_failed", topic=self.topic)
             keys = holders = ""
         names = ", ".join(filter(None, (keys and f"key {keys}", holders and f"at {holders}")))
         sentence = f"{self.sentence} ({names})" if names else self.sentence
-        return f"{sentence}.{_ADVICE.get(self.alarm, '')}"
+        return f"{sentence}.{advice}"
+
+
+def _loss(key_id: UUID) -> tuple[str, str, str]:
+    """Return a key's name, the companies that miss their shares, and the losses that it survives, in words."""
+    for ledger in ledgers_with_missing_shares([key_id]):
+        if survival := ledger.survival:
+            text = survival_text(survival.condition, by_shares=survival.by_shares, in_all=survival.lost_vertices)
+            return quoted(ledger.share.title), companies(map(encode_keygen_id, ledger.missing)), f" {text}"
+    return "", "", ""
 
 
 def _concerned(alarm: str, about: str) -> tuple[str, str]:
@@ -71,7 +98,9 @@ def _concerned(alarm: str, about: str) -> tuple[str, str]:
         newest = KeyShare.objects.filter(identity__in=rows.values("key_id")).order_by("-created_at")[:1]
         return _titles(newest), companies(row.keygen_id for row in rows)
     if alarm == "suspended":
-        return _titles(_suspended()), ""
+        return _titles(suspended_shares()), ""
+    if alarm == "own_missing":
+        return _titles(missing_shares()), ""
     if alarm == "downgraded":
         return "", quoted(about)
     if alarm == "stuck" and (payment := Payment.objects.filter(id__in=uuids_in([about])).first()):
@@ -83,10 +112,6 @@ def _concerned(alarm: str, about: str) -> tuple[str, str]:
 
 def _titles(shares: QuerySet[KeyShare]) -> str:
     return listed(share.title for share in shares.defer("sealed_share"))
-
-
-def _suspended() -> QuerySet[KeyShare]:
-    return KeyShare.objects.exclude(suspended="").filter(erased_at=None)
 
 
 class Alarms:
@@ -143,8 +168,13 @@ def _standing() -> Iterator[tuple[str, str, str]]:
         yield "old_quorum", quorum.gid, "audit/deletion/"
     for gid in disputed().values_list("gid", flat=True).distinct():
         yield "disputed", bytes(gid).hex(), "audit/deletion/"
-    if _suspended().exists():
+    if suspended_shares().exists():
         yield "suspended", "", ""
+    if missing_shares().exists():
+        yield "own_missing", "", ""
+    for ledger in ledgers_with_missing_shares():  # each further missing share is a new alarm
+        about = f"{ledger.share.identity_id}:{len(ledger.missing)}"
+        yield "current_missing", about, f"keys/keyshare/{ledger.share.id}/change/"
     yield from (("downgraded", signer, "") for signer in downgraded_signers())
     yield from (("stuck", str(status.id), f"payments/{status.id}/") for status in unmined() if status.state == "stuck")
 

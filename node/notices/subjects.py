@@ -16,6 +16,7 @@ from peers.plans.progress import is_uncertain, refusal_of, report_of
 from peers.plans.state import read
 from reshare.account.selectors import account_of
 from reshare.models import MovedKey, Reshare
+from reshare.possession.selectors import open_holders
 from reshare.selectors import progress
 from vertex.errors import ApiError
 from wallets.ethereum.accounts import signer_of
@@ -44,6 +45,7 @@ def holders_concerned(reshare: Reshare, trouble: str) -> str:
     parties = progress(account_of(reshare))["parties"]
     unerased = [party for party in parties if party["deleted"] is False]
     unstored = [party["keygen_id"] for party in parties if party["stored"] is False]
+    blocking = [holder for holder in open_holders(reshare) if holder.is_blocking]
     by_trouble = {
         "failed": [party["keygen_id"] for party in parties if party["failed"]],
         "aborted": [party["keygen_id"] for party in parties if party["vote"] == "aborted"],
@@ -51,6 +53,8 @@ def holders_concerned(reshare: Reshare, trouble: str) -> str:
         "hung": unstored or [party["keygen_id"] for party in unerased if not party["vote"]],
         "two_faces": [party for party, *_ in reshare.conflicts],
         "unsigned_receipt": reshare.unsigned,
+        "share_missing": [holder.keygen_id for holder in blocking if holder.loss],
+        "holder_silent": [holder.keygen_id for holder in blocking if not holder.loss],
     }
     return companies(by_trouble.get(trouble, ()))
 

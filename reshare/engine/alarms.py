@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 
 from django.conf import settings
+from django.db.models import QuerySet
 from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
@@ -69,15 +70,27 @@ def _passed(since: datetime | None, seconds: int, now: datetime) -> bool:
     return since is not None and now > since + timedelta(seconds=seconds)
 
 
+def suspended_shares() -> QuerySet[KeyShare]:
+    """Return the shares that wait for an operator's decision. No decision can bring back a missing share."""
+    return KeyShare.objects.exclude(suspended__in=("", KeyShare.MISSING)).filter(erased_at=None)
+
+
+def missing_shares() -> QuerySet[KeyShare]:
+    """Return this vertex's shares for which `KeyShare.is_missing` is true."""
+    return KeyShare.objects.filter(suspended=KeyShare.MISSING, state__in=KeyShare.LIVING)
+
+
 class AlarmCollector(Collector):
     """Prometheus metrics, read from the database at each scrape.
 
-    `vertex_alarms` counts the attempts with each alarm, `vertex_suspended_shares` the suspended shares.
+    `vertex_alarms` counts the attempts with each alarm, `vertex_suspended_shares` the suspended shares, and
+    `vertex_own_missing_shares` those that the keystore has lost.
     """
 
     def describe(self) -> Iterator[GaugeMetricFamily]:
         yield _alarms()
         yield _suspended()
+        yield _missing()
 
     def collect(self) -> Iterator[GaugeMetricFamily]:
         named = list(Reshare.objects.exclude(alarms=[]).values_list("alarms", flat=True))
@@ -86,8 +99,11 @@ class AlarmCollector(Collector):
             alarms.add_metric([alarm], sum(1 for raised in named if alarm in raised))
         yield alarms
         suspended = _suspended()
-        suspended.add_metric([], KeyShare.objects.exclude(suspended="").filter(erased_at=None).count())
+        suspended.add_metric([], suspended_shares().count())
         yield suspended
+        missing = _missing()
+        missing.add_metric([], missing_shares().count())
+        yield missing
 
 
 def _alarms() -> GaugeMetricFamily:
@@ -96,3 +112,7 @@ def _alarms() -> GaugeMetricFamily:
 
 def _suspended() -> GaugeMetricFamily:
     return GaugeMetricFamily("vertex_suspended_shares", "Shares waiting for an operator's decision")
+
+
+def _missing() -> GaugeMetricFamily:
+    return GaugeMetricFamily("vertex_own_missing_shares", "This vertex's shares that are missing from its keystore")
