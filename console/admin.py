@@ -3,11 +3,14 @@
 from django.contrib import admin
 from django.contrib.auth.models import Group
 
+from audit import names
+from audit.services import DeleteShare
 from console.pages.addresses import NamedAddressAdmin
 from console.pages.backups import BackupPage
 from console.pages.custodians import CustodianAdmin
 from console.pages.decisions import PAGES, DecisionAdmin
-from console.pages.deletions import DeletionAdmin
+from console.pages.deletions import DeletionAdmin, DeletionPage
+from console.pages.holds import OldBackupsPage
 from console.pages.kit_decision import KitPage
 from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
 from console.pages.moves import MoveAdmin
@@ -24,9 +27,11 @@ from console.pages.stopping import StopAdmin
 from console.pages.terms import TermsPage
 from console.pages.webhooks import WebhookDeliveryAdmin, WebhookEndpointAdmin
 from console.summaries import register_summarisers
+from console.toolkit.wording.events import generation_names
 from keys.exports.backup_decision import ShareBackup
 from peers.kits.decision import MakeKit
 from peers.plans.decisions import NewKey, PlannedMove
+from reshare.orders.backups_decision import BackupsDestroyed
 
 __all__ = [
     "ApiKeyAdmin",
@@ -54,7 +59,9 @@ __all__ = [
 ]
 
 register_summarisers()
+names.register(generation_names)
 PAGES.update({NewKey.name: TermsPage, PlannedMove.name: TermsPage, MakeKit.name: KitPage, ShareBackup.name: BackupPage})
+PAGES.update({DeleteShare.name: DeletionPage, BackupsDestroyed.name: OldBackupsPage})
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

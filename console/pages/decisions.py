@@ -135,7 +135,11 @@ class DecisionPage:
             return "Rejected."
         decision = decide(kind=kind, subject=self.subject, answer=answer, arguments=self.arguments)
         proposed = "Proposed: another operator must approve what you were shown."
-        return proposed if decision.state == State.PROPOSED else self.decision_kind.done
+        return proposed if decision.state == State.PROPOSED else self.done()
+
+    def done(self) -> str:
+        """Return the message after the decision is taken."""
+        return self.decision_kind.done
 
     def context(self) -> dict[str, Any]:
         """Return the variables for the template `console/parts/decision.html`."""

@@ -25,6 +25,7 @@ from audit.services import DeleteShare
 from audit.statement import DeletionStatement
 from console.pages import ledger
 from console.pages.decisions import DecisionPage
+from console.pages.holds import ask_on_opening, hold_of
 from console.pages.receipts import urls as receipt_urls
 from console.summaries.reshares import deletion_change, party_names, with_signed
 from console.summaries.words import key_text
@@ -56,6 +57,22 @@ _HEADINGS = {
     OldShare.LOST: "is recorded as lost",
     OldShare.DISPUTED: "may still exist",
 }
+
+
+class DeletionPage(DecisionPage):
+    """The decision about an old share. A confirmation takes effect only once the new holders have proved theirs."""
+
+    def done(self) -> str:
+        return (
+            "Confirmed: the share is kept until the new holders have proved their shares and enough old holders have "
+            "confirmed. Only then is it erased."
+        )
+
+    def context(self) -> dict[str, Any]:
+        context = super().context()
+        if Deletion.objects.filter(pk=self.subject, held=Deletion.Held.CONFIRMATION).exists():
+            context["closed"] = "the confirmation is held until the new holders have proved their shares"
+        return context
 
 
 @admin.register(Deletion)
@@ -100,7 +117,8 @@ class DeletionAdmin(ExportingAdmin):
     def state_badge(self, row: Any) -> SafeString:
         if row.remaining and row.state == Deletion.State.ERASED:
             return badge(*REMAINING[row.remaining])
-        return format_html("{} {}", badge(row.state), badge(*REMAINING[row.remaining]) if row.remaining else "")
+        state = badge(f"{row.held} held", "warn") if row.held else badge(row.state)
+        return format_html("{} {}", state, badge(*REMAINING[row.remaining]) if row.remaining else "")
 
     def get_urls(self) -> list[URLPattern]:
         return [*receipt_urls(), *super().get_urls()]
@@ -145,11 +163,12 @@ class DeletionAdmin(ExportingAdmin):
             raise PermissionDenied
         if deletion is None:
             raise Http404
-        page = DecisionPage(request, kind=DeleteShare.name, subject=str(deletion.pk)) if deletion.own else None
+        page = DeletionPage(request, kind=DeleteShare.name, subject=str(deletion.pk)) if deletion.own else None
         if page is None and request.method == "POST":
             raise PermissionDenied
         if page is not None and (answer := page.handle_post()) is not None:
             return answer
+        ask_on_opening(request, Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)))
         context = {
             **self.admin_site.each_context(request),
             **_content(deletion, page),
@@ -192,12 +211,15 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     is_abandoned = reshare is not None and reshare.state in (Reshare.State.ABORTED, Reshare.State.SUPERSEDED)
     if reshare is not None and is_abandoned:
         change = as_sentence(f"This change was {reshare.state}")
-    stated = format_html("{} The old share of {} at {} {}{}.", change, key, holder, _HEADINGS[share], cause)
+    fate = "is kept until the new holders have proved their shares" if deletion.held else _HEADINGS[share]
+    stated = format_html("{} The old share of {} at {} {}{}.", change, key, holder, fate, cause)
+    is_running = reshare is not None and reshare.state in Reshare.OPEN
+    is_held = deletion.held == Deletion.Held.CONFIRMATION
     return {
         **(page.context() if page is not None and (proposal is not None or not is_abandoned) else {}),
         "asked_by": asker(deletion.requested_by, names),
         "heading": reading.heading if asks else stated,
-        "state": badge(*OLD_SHARES[share]),
+        "state": badge("held", "warn") if deletion.held else badge(*OLD_SHARES[share]),
         "stakes": reading.stakes if asks else "",
         "warnings": reading.page_warnings(),
         "is_ready": asks and deletion.ready_at and not has_ended,
@@ -209,17 +231,31 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         "reshare": reshare,
         "statement": statement,
         "texts": texts,
+        "hold": hold_of(texts.new, _own(deletion)) if texts else None,
+        "asks": asks,
         "is_open": is_open,
+        "is_running": is_running,
+        # The browser replaces the whole page when this changes, so it must stay the same while there is a form.
+        "phase": f"{is_running} {'form' if is_open or is_held else share + deletion.held}",
         "refreshes": not is_open and not has_ended,
-        "reject_warning": _reject_warning(statement) if asks else "",
+        "reject_warning": _reject_warning(statement, reshare, is_held=is_held) if asks or is_held else "",
         "past": deletion if deletion.decided_by else None,
     }
 
 
-def _reject_warning(statement: DeletionStatement) -> str:
+def _own(deletion: Deletion) -> Deletion | None:
+    return deletion if deletion.own else Deletion.objects.filter(attempt=deletion.attempt, own=True).first()
+
+
+def _reject_warning(statement: DeletionStatement, reshare: Reshare | None, *, is_held: bool) -> str:
     """Return what an operator must know before rejecting."""
     required = statement.deletions_required
+    withdraws = "Rejecting withdraws the held confirmation. " if is_held else ""
+    provided = ", provided that enough new holders prove their shares"
+    if reshare is not None and reshare.state == Reshare.State.COMMITTED:
+        return f"{withdraws}Enough holders have already confirmed, so the old share is still erased{provided}."
     if required >= len(statement.old.parties):
-        return "This change needs every old holder, so rejecting it aborts it."
+        return f"{withdraws}This change needs every old holder, so rejecting it aborts it."
     others = "one other holder confirms" if required == 1 else f"{required} other holders confirm"
-    return f"Rejecting is a vote, not a veto. If {others}, this vertex is outvoted and its old share is erased too."
+    outvoted = f"If {others}, this vertex is outvoted and its old share is erased too{provided}."
+    return f"{withdraws}A rejection is a vote, not a veto. {outvoted}"

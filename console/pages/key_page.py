@@ -53,7 +53,7 @@ from reshare.ledger.decisions import HOLDER
 from reshare.ledger.losses import LOST
 from reshare.ledger.prospects import named_absent
 from reshare.ledger.survival import Condition
-from reshare.models import Reshare
+from reshare.models import Reshare, ShareReport
 
 _MEANING = {
     "created": "The key has been created here, but its holders have not generated it yet.",
@@ -141,12 +141,15 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
     )
     rules, holders = spending.rules_of(share), [party.name for party in parties if party.verified]
     by_name = sorted(parties, key=lambda party: (not party.here, not party.verified, party.name.lower()))
-    nodes = [(party.name or None, party.tone(ledger["lost"]), plain_name(party.keygen_id, names)) for party in by_name]
+    missing = _missing(share) - ledger["lost"]
+    lost = missing | ledger["lost"]
+    nodes = [(party.name or None, party.tone(lost), plain_name(party.keygen_id, names)) for party in by_name]
     context = {
         "title": share.title,
         "original": share,
         "share": share,
-        "meaning": _MEANING[share.state],
+        "meaning": "" if share.is_missing else _MEANING[share.state],
+        "missing": missing,
         "public_key": public_key_hex(share.scheme, share.public_key),
         "parties": by_name,
         "unverified": [party for party in parties if not party.verified],
@@ -194,10 +197,13 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
 def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
     """Yield the warnings that follow from the variables of a key's page, whichever tab has the details."""
     ledger, names, signers, requests = page["ledger"], page["names"], page["signers"], page["signed_requests"]
-    if (found := ledger["losses"]) and (found.recorded_lost or found.condition != Condition.WORKS):
+    missing = format_html("Share missing: {}. ", parties_text(page["missing"], names)) if page["missing"] else ""
+    if (found := ledger["losses"]) and (missing or found.recorded_lost or found.condition != Condition.WORKS):
         lost = format_html("Recorded as lost: {}. ", parties_text(ledger["lost"], names)) if ledger["lost"] else ""
         risk = loss_warning(found)
-        yield risk._replace(text=format_html("{}{}", lost, risk.text))
+        yield risk._replace(text=format_html("{}{}{}", missing, lost, risk.text))
+    elif missing:
+        yield danger(missing, "Ask that vertex's operators to repair its keystore.")
     if page["absent"]:
         text = "A quorum change marked {} as absent, but this page still counts that share."
         advice = link("#losses", "If that vertex is gone for good, record it as lost")
@@ -238,6 +244,15 @@ def parties_of(share: KeyShare, banned: Collection[str]) -> list[PartyRow]:
         PartyRow(n, keygen_id, names.get(keygen_id, ""), keygen_id == here, keygen_id in banned)
         for n, keygen_id in enumerate(ids, 1)
     ]
+
+
+def _missing(share: KeyShare) -> set[str]:
+    """Return the keygen ids of the holders whose share of this generation is reported as missing."""
+    if share.gid is None or share.state in KeyShare.ENDED:
+        return set()
+    reported = {bytes(report.party) for report in ShareReport.objects.filter(gid=share.gid) if report.is_missing}
+    own = {selectors.keygen_id(share)} if share.is_missing else set()
+    return own | {encode_keygen_id(party) for party in reported if party.hex() in share.parties}
 
 
 def _absent(share: KeyShare, parties: Collection[str]) -> set[str]:

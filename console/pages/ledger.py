@@ -33,8 +33,9 @@ from reshare.ledger.kits import NOTICE, lapsing_kits, shares_with_kits
 from reshare.ledger.losses import FOUND, LOST
 from reshare.ledger.selectors import KeyLedger, kits_of, ledgers_of, ledgers_of_keys, rejoined_keys
 from reshare.ledger.survival import Condition, Survival
-from reshare.models import Reshare
+from reshare.models import Reshare, ShareReport
 from reshare.orders.decisions import Discard
+from reshare.possession.messages import ShareState
 
 PAGE = "keys"  # the query's parameter for the page of keys
 _SHOWN, _READ = 10, 1_000  # keys
@@ -256,10 +257,12 @@ def losses() -> list[Loss]:
     """
     lost = holdings.standing().filter(kind__in=SHARES, is_old=False).exclude(lost_at=None)
     worst: Any = lost.values("gid").annotate(parties=Count("party", distinct=True)).order_by("-parties", "gid")
-    shares = KeyShare.objects.filter(gid__in=worst.values("gid")[:_READ], state__in=KeyShare.SIGNING)
+    present = KeyShare.objects.filter(state__in=KeyShare.SIGNING)
+    reported = ShareReport.objects.filter(state=ShareState.MISSING, gid__in=present.values("gid")).values("gid")
+    shares = present.filter(gid__in=worst.values("gid")[:_READ].union(reported[:_READ]))
     groups = defaultdict[Survival, dict[bytes, KeyShare]](dict)
     for ledger in ledgers_of(list(shares.defer("sealed_share").order_by("created_at"))):
-        if (found := ledger.survival) is not None and found.recorded_lost:
+        if (found := ledger.survival) is not None and (found.recorded_lost or found.missing):
             groups[found].setdefault(bytes(ledger.share.gid or b""), ledger.share)
     worst_first = sorted(
         groups, key=lambda survival: (-list(Condition).index(survival.condition), survival.lost_vertices)
@@ -267,7 +270,7 @@ def losses() -> list[Loss]:
     return [
         Loss(
             [*groups[survival].values()],
-            survival.recorded_lost,
+            survival.recorded_lost + survival.missing,
             state_of(survival),
             further_losses(survival),
             tone_of(survival),

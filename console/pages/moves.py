@@ -21,6 +21,7 @@ from audit.peer_names import keygen_ids_in
 from audit.services.people import PROPOSE
 from console.pages import plans
 from console.pages.decisions import decision_url
+from console.pages.holds import move_hold
 from console.pages.ledger import remain_of
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin
@@ -113,6 +114,7 @@ class MoveAdmin(GrowingAdmin):
         plan = Plan.objects.filter(move=move).defer("rules").first()
         if request.method != "POST":
             live = _live(move, read(plan) if plan is not None else None)
+            live["held"] = move_hold(move)
             if plan is not None and live["phase"] not in _UNKNOWN_RESULT:
                 live |= plans.whole_request(parts_of(plan))
             if "whole" in live and live["whole"].remaining:

@@ -70,6 +70,8 @@ ALARMS = {
         "this vertex's keystore was restored from an older copy, or someone with a backup is signing in its name"
     ),
     "unsigned_receipt": "a receipt was not signed by its holder's vertex",
+    "share_missing": "a new holder has lost its share, so keep the old shares and their backups",
+    "holder_silent": "a new holder is not responding, so the old shares are not erased yet",
 }
 SHOWN_FOR = timedelta(days=30)  # the other holders need not ever let this vertex join again
 
@@ -99,7 +101,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "title": "Overview",
         "steps": first_steps(),
         "decisions": decisions,
-        "late": [*_ledger_alarms(), *_late()],
+        "late": [*_ledger_alarms(), *_held(), *_late()],
         "requests": open_request_lines(_SHOWN),
         "reshares": _running(),
         "outvoted": _outvoted(),
@@ -179,7 +181,7 @@ def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:
     readings = readings_of([Case(DeleteShare.name, str(deletion.pk), deletion.statement) for deletion in deletions])
     for deletion, reading in zip(deletions, readings, strict=True):
         detail, since, url = (
-            "All new shares are stored",
+            "Waiting for a confirmation",
             deletion.ready_at or deletion.created_at,
             _deletion_url(deletion.pk),
         )
@@ -206,6 +208,17 @@ def _ledger_alarms() -> list[Item]:
     url = reverse("admin:audit_deletion_changelist")
     erasures = [(capfirst(notice.problem), notice.remedy, notice.since) for notice in notices()]
     return [Item(title, "", advice, since, url) for title, advice, since in (*ledger.alarms(), *erasures)]
+
+
+def _held() -> Iterator[Item]:
+    """Yield this vertex's confirmations and erasures that wait for proofs from the new holders."""
+    unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)
+    deletions = list(unerased.exclude(held="").order_by("created_at")[:_SHOWN])
+    names = names_of(str(deletion.key_id) for deletion in deletions) if deletions else {}
+    for deletion in deletions:
+        title, key = f"An old share's {deletion.held} is held:", names.get(str(deletion.key_id), "")
+        since = deletion.confirmed_at or deletion.created_at
+        yield Item(title, key, "Waiting for the new holders to prove their shares", since, _deletion_url(deletion.pk))
 
 
 def _late() -> list[Item]:

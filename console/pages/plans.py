@@ -79,8 +79,8 @@ def lines_of(plans: QuerySet[Plan]) -> list[dict[str, Any]]:
             and voting.filter(moved__move=plan.move).exists()
         ):
             missing = (
-                "New shares are stored and waiting for the old holders to confirm. See “Shares being replaced” on "
-                "the overview."
+                "The new shares are waiting for the old holders to confirm and for the new holders' proofs. See "
+                "“Shares being replaced” on the overview."
             )
         if not missing and waiting_keys(state):
             missing = _KIT_WAITS

@@ -21,6 +21,7 @@ from audit.models import Deletion
 from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import links
+from console.pages.holds import hold_of
 from console.pages.ledger import remain_of
 from console.pages.report import report_page
 from console.summaries.reshares import signed_names, with_signed
@@ -180,6 +181,7 @@ class ReshareAdmin(GrowingAdmin):
             **_headings(row, detail, names),
             **_rings(texts),
             "texts": texts,
+            "hold": hold_of(texts.new, deletion),
             "row": row,
             "remains": row.state not in Reshare.OPEN and remain_of([row.identity_id]),
             "over": row.state in Reshare.OVER or row.lost_at is not None,
@@ -257,5 +259,7 @@ def _rings(texts: AccountTexts) -> dict[str, Ring]:
             old.append((name, tone, f"{title}: old share {state}"))
         if party.new_share is not None:
             state, tone = ("not in use", "gone") if is_unused else _NEW_SHARES[party.new_share]
+            if loss := texts.new.losses.get(party.keygen_id):
+                state, tone = loss.removeprefix("share "), "bad"
             new.append((name, tone, f"{title}: new share {state}"))
     return {"old_ring": ring(reshare.old_threshold, old), "new_ring": ring(reshare.new_threshold, new)}

@@ -140,7 +140,7 @@ class KeyShareAdmin(GrowingAdmin):
 
     @display(description="state", ordering="state")
     def state_badge(self, share: KeyShare) -> SafeString:
-        marks = [share.state, *(["suspended"] if share.suspended else [])]
+        marks = ["missing"] if share.is_missing else [share.state, *(["suspended"] if share.suspended else [])]
         marks += ["exported whole"] if share.exported_at else []
         return format_html_join(" ", "{}", ((badge(mark),) for mark in marks))
 

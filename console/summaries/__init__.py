@@ -24,6 +24,7 @@ def register_summarisers() -> None:
     register("deletion", reshares.deletion_summary, load=reshares.load_deletions)
     for name in reshares.ORDERS:
         register(name, reshares.order_summary, load=reshares.load_reshares)
+    register("waive", reshares.waiver_summary, load=reshares.load_reshares)
     register("move", moves.move_summary, load=moves.load_moves)
     register("move", plans.planned_move_summary, load=plans.load_plans, having="plan")
     register("backups_destroyed", moves.backups_summary, load=moves.load_deadlines)

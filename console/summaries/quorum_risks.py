@@ -24,7 +24,7 @@ UNUSUAL = {
     "keys_with_exported_copies": (
         "keys with backups",
         note(
-            "Your shares have backups", "Keep them. You will be asked to destroy them once the new shares are stored."
+            "Your shares have backups", "Keep them. You will be asked to destroy them once the new shares are proved."
         ),
     ),
     "keys_that_a_policy_refuses_to_move": (

@@ -10,11 +10,11 @@ from django.utils.html import format_html
 
 from audit.models import Deletion
 from audit.names import names_of, uuids_in
-from audit.risks import caution, danger
+from audit.risks import Risk, caution, danger, note
 from audit.statement import DeletionStatement
 from console.summaries.words import key_text
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import Fact, Text, as_sentence, facts, joined, whole
+from console.toolkit.wording.labels import Fact, Text, as_sentence, counted, facts, joined, whole
 from console.toolkit.wording.parties import (
     change_of,
     is_verified,
@@ -29,6 +29,8 @@ from console.toolkit.wording.summaries import Case, Summary, asker
 from console.toolkit.wording.vertices import Vertices, known_digits
 from peers.models import Peer
 from reshare.models import Reshare
+from reshare.possession.status import holders_now
+from reshare.rule.types import HolderStatus
 
 # The wish and the final sentence of each order. The blank is for the key.
 ORDERS = {
@@ -117,7 +119,7 @@ def deletion_summary(case: Case) -> Summary:
     warnings = stranger_warnings(joining, names, is_verifying=loaded.get("is_verifying", False))
     if statement.exports:
         text = "This share was exported. Its copies are not erased with it."
-        warnings.append(caution(text, "Destroy them once all new shares are stored."))
+        warnings.append(caution(text, "Keep them until the deletion's page tells you to destroy them."))
     return Summary(
         format_html("delete this vertex's old share of {}: {}", key, change),
         "An erased share can't be recovered.",
@@ -193,3 +195,36 @@ def order_summary(case: Case) -> Summary:
         warnings.append(danger(text, "Ask that company whether it has sent them."))
     changes, ids = [quorum_change(old, new, loaded["thresholds"], names)], party_ids([*old, *new], names)
     return Summary(wish, final, warnings, ids=ids, replaces=["two_faces", "restored", "unsigned"], changes=changes)
+
+
+def waiver_summary(case: Case) -> Summary:
+    """Return the summary of the decision to go ahead without the proofs of some new holders."""
+    loaded, holders = case.loaded, case.statement["holders"]
+    old, new, names = loaded["old"], loaded["new"], with_signed(case.names, loaded["signed"])
+    who = parties_text((holder["keygen_id"] for holder in holders), names)
+    states = {HolderStatus.LOST: "lost its share", HolderStatus.SILENT: "not responding"}
+    return Summary(
+        format_html("go ahead with the change of {} without a proof from {}", key_text(case, loaded["key_id"]), who),
+        "The old shares can then be erased, which can't be undone.",
+        facts=[(states[holder["status"]], party_label(holder["keygen_id"], names)) for holder in holders],
+        ids=party_ids([*old, *new], names),
+        replaces=["holders"],
+        advice=_waiver_advice(case) if case.is_open else (),
+        changes=[quorum_change(old, new, loaded["thresholds"], names)],
+    )
+
+
+def _waiver_advice(case: Case) -> Iterator[Risk]:
+    """Yield how many holders would pass without the operators' word, and how many keys the waiver covers."""
+    row = Reshare.objects.select_related("identity", "moved").get(id=case.subject)
+    holders, needed = holders_now(row), row.new_threshold
+    passing = sum(1 for holder in holders if not (holder.is_blocking or holder.is_waived))
+    text = f"Only {passing} of the {len(holders)} new holders would pass without a waiver"
+    advice = "Ask each waived holder's operators to check that its new share is there."
+    if passing < needed:
+        yield danger(f"{text}, but signing takes {needed}. If you are wrong, the key is lost for good.", advice)
+    elif passing < len(holders) - needed + 1:
+        yield caution(f"{text}, so the waived ones alone are a quorum that nobody has checked.", advice)
+    if row.moved is not None:
+        keys = Reshare.objects.filter(moved__move=row.moved.move_id, state__in=Reshare.OPEN).count()
+        yield note(f"This waiver covers {counted(keys, 'key')}: all that this quorum change has in progress.", "")

@@ -6,14 +6,14 @@ events were archived.
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import datetime
 
-from audit.models import Holding
+from audit.models import Deletion, Holding
 from keys.erasures.facts import Claim
 from keys.erasures.selectors import claims_about
 from keys.models import Receipt as StoredReceipt
-from keys.receipts.signed import DELETED, FAILED, STORED, Receipt, parse_unverified
+from keys.receipts.signed import CONFIRMED, DELETED, FAILED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
 from mpc.identity import encode_keygen_id
 from reshare.account.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
@@ -47,6 +47,7 @@ class Participant:
     old_share: OldShare | None = None
     has_copies: bool = False  # whether the ledger lists a backup or another copy of its old share
     claim: Claim | None = None  # about memory and snapshots, once its old share is erased
+    is_held: bool = False  # its operators have confirmed, but its vote waits for proofs from the new holders
 
     @property
     def role(self) -> str:
@@ -137,11 +138,16 @@ def account_of(row: Reshare) -> Account:
             participants.append(Participant(*common))
             continue
         conduct = conduct_of(party, receipts, records=records if here else (), unsigned=unsigned)
+        is_held = False
+        if here and conduct.vote == Vote.CONFIRMED and not received[party].keys() & {CONFIRMED, DELETED}:
+            is_held = Deletion.objects.filter(attempt=row.attempt, party=party).exclude(held="").exists()
+            if is_held or row.state == State.SUPERSEDED:  # the confirmation has not become a vote
+                conduct = replace(conduct, vote=Vote.NONE)
         held = [holding for holding in holdings if bytes(holding.party) == party]
         has_copies = any(holding.kind != Holding.Kind.SHARE and holding.ended_at is None for holding in held)
         old_share = _old_share(row, conduct, held)
         claim = claims.get(party.hex()) if old_share in ERASED else None
-        participants.append(Participant(*common, conduct, old_share, has_copies, claim))
+        participants.append(Participant(*common, conduct, old_share, has_copies, claim, is_held))
     return Account(row, participants, receipts)
 
 

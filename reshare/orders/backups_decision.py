@@ -27,9 +27,10 @@ class BackupsDestroyed(DecisionKind):
     name = kept_backups.KIND
     title = "State that the old backups are destroyed"
     meaning = (
-        "All new shares of these keys are stored, so you should now destroy the backups of this vertex's old shares. "
-        "Remember tapes, snapshots, mailboxes and the original keystore of any restored share. This vertex will then "
-        "sign a statement that they are destroyed, and confirm the deletion of its remaining old shares."
+        "Destroy the backups of this vertex's old shares only while the console shows that the new holders have passed "
+        "the check of their shares. Remember tapes, snapshots, mailboxes and the original keystore of any restored "
+        "share. This vertex will then sign a statement that they are destroyed, and confirm the deletion of its "
+        "remaining old shares."
     )
     done = "Destruction recorded. Back up the new shares once the quorum change is complete."
     reject_title = "Keep the backups"

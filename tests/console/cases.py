@@ -30,7 +30,7 @@ from keys.safeguards import stopping
 from mpc.identity import encode_keygen_id
 from peers.models import Peer, PeerParty
 from reshare.engine.deletions import open_row
-from reshare.models import Move, MovedKey, Reshare
+from reshare.models import Move, MovedKey, Reshare, ShareReport
 from reshare.services import move_keys
 from tests.keys.policies.test_ethereum import dynamic
 from tests.peers.made import new_keys, new_own_card, new_peer
@@ -177,6 +177,11 @@ def _discard(key: KeyShare) -> Decision:
     return asked("discard", reshare(key, state="aborted", new_share=parked).id)
 
 
+def _waive(key: KeyShare) -> Decision:
+    ShareReport.objects.create(gid=b"\x33" * 32, party=PARTIES["d"], state="missing")
+    return asked("waive", reshare(key, new_gid=b"\x33" * 32).id)
+
+
 def _remove_passkeys(key: KeyShare) -> Decision:
     viewer = Operator.objects.get(username="viewer")
     Passkey.objects.create(operator=viewer, name="laptop", credential=b"c")
@@ -217,6 +222,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "carry": lambda key: asked("carry", reshare(key, state="committed").id),
     "agree": lambda key: asked("agree", reshare(key, conflicts=[[IDS["b"], "A", "B"]]).id),
     "discard": _discard,
+    "waive": _waive,
     "policy_of_key": lambda key: asked(
         "policy_of_key", changed(key, policy=policy("Old")).id, policy_id=str(policy("Limits").id)
     ),

@@ -67,6 +67,11 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "can't be recovered",
         QUORUMS,
     ),
+    "waive": (
+        f"{OPERATOR} go ahead with the change of {KEY} without a proof from delta.",
+        "can't be undone",
+        [*QUORUMS, "Lost its share delta"],
+    ),
     "policy_of_key": (f"{OPERATOR} give {KEY} the policy “Limits” instead of “Old”.", "valid", [LIMIT]),
     "policy_of_user": (
         f"{OPERATOR} give the API user treasury (1 key) the default policy “Limits”.",

@@ -26,38 +26,44 @@ document.addEventListener("click", async (event) => {
     setTimeout(() => id.classList.remove("vx-copied"), 1200);
 });
 
-// An element with data-refresh="<seconds>" is fetched again while the page is visible. The header tells the server that
-// no person asked for it. The element with role="status" speaks the new text of [data-status].
-async function refresh(part) {
-    if (document.hidden || part.contains(document.activeElement)) return part;
+// Each element with data-refresh="<seconds>" is fetched again while the page is visible. The header tells the server
+// that no person asked for it. If the page's data-phase has changed, the element that has it is replaced as a whole.
+async function refresh() {
+    if (document.hidden) return;
     const answer = await fetch(location.href, { headers: { "X-Vertex-Refresh": "1" }, redirect: "error" });
     if (!answer.ok) throw new Error(answer.statusText);
     document.getElementById("stale")?.remove();
-    const fetched = new DOMParser().parseFromString(await answer.text(), "text/html").getElementById(part.id);
-    if (!fetched || fetched.innerHTML === part.innerHTML) return part;
+    const page = new DOMParser().parseFromString(await answer.text(), "text/html");
+    const whole = document.querySelector("[data-phase]");
+    if (whole && whole.dataset.phase !== page.getElementById(whole.id)?.dataset.phase) return replacePart(whole, page);
+    for (const part of document.querySelectorAll("[data-refresh]")) {
+        if (!part.contains(document.activeElement)) replacePart(part, page);
+    }
+}
+// The element with role="status" speaks the new text of [data-status].
+function replacePart(part, page) {
+    const fetched = page.getElementById(part.id);
+    if (!fetched || fetched.outerHTML === part.outerHTML) return;
     const spoken = document.getElementById("spoken");
     const before = part.querySelector("[data-status]")?.textContent;
     const now = fetched.querySelector("[data-status]")?.textContent;
     if (spoken && now && now !== before) spoken.textContent = now;
     part.replaceWith(fetched);
-    return fetched;
 }
-document.addEventListener("DOMContentLoaded", () => {
-    let part = document.querySelector("[data-refresh]");
+function refreshLater() {
+    const part = document.querySelector("[data-refresh]");
     if (!part) return;
-    const again = async () => {
-        part = await refresh(part).catch(() => {
-            if (!document.getElementById("stale")) {
-                const note = Object.assign(document.createElement("p"), { id: "stale", className: "vx-note vx-warn" });
-                note.textContent = `Not updated since ${new Date().toLocaleTimeString()}. Reload the page, or sign in again.`;
-                part.before(note);
-            }
-            return part;
+    setTimeout(async () => {
+        await refresh().catch(() => {
+            if (document.getElementById("stale")) return;
+            const note = Object.assign(document.createElement("p"), { id: "stale", className: "vx-note vx-warn" });
+            note.textContent = `Not updated since ${new Date().toLocaleTimeString()}. Reload the page, or sign in again.`;
+            part.before(note);
         });
-        if (part.dataset.refresh) setTimeout(again, part.dataset.refresh * 1000);
-    };
-    setTimeout(again, part.dataset.refresh * 1000);
-});
+        refreshLater();
+    }, part.dataset.refresh * 1000);
+}
+document.addEventListener("DOMContentLoaded", refreshLater);
 
 // The style sheet shows one panel of a page with tabs. This marks its tab.
 function markTab() {

@@ -4,7 +4,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from django.db.models import Case, Value, When
+from django.db.models import Case, Q, Value, When
 from django.urls import reverse
 from django.utils.html import format_html, format_html_join
 
@@ -19,10 +19,11 @@ from reshare.models import Move, Reshare
 from reshare.services.move_keys import UNSIGNED
 
 _TONES = {"moved": "good", "refused": "bad", "moving": "busy", "stored": "busy", "committed": "busy"}
-_LOST, _UNPROVEN = "lost", "may still exist"
+_LOST, _UNPROVEN, _HELD = "lost", "may still exist", "held"
 _LEDGER = (
     Deletion.State.ERASED,
     Deletion.State.CONFIRMED,
+    _HELD,
     Deletion.State.PENDING,
     Deletion.State.ABORTED,
     _LOST,
@@ -56,7 +57,10 @@ class MovedKeys:
         self._reshares = {row.attempt: row for row in attempts.select_related("identity").defer("hellos")}
         self._ledger: defaultdict[str, dict[str, str]] = defaultdict(dict)
         shown = Case(
-            When(remaining(_LOST), Value(_LOST)), When(remaining("unproven"), Value(_UNPROVEN)), default="state"
+            When(remaining(_LOST), Value(_LOST)),
+            When(remaining("unproven"), Value(_UNPROVEN)),
+            When(~Q(held=""), Value(_HELD)),
+            default="state",
         )
         for rid, party, state in Deletion.objects.filter(attempt__in=rids).values_list("attempt", "keygen_id", shown):
             self._ledger[rid][party] = state

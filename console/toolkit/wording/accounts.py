@@ -3,12 +3,14 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
+from functools import cached_property
 from typing import NamedTuple
 
 from django.utils import timezone
 from django.utils.html import format_html
 
 from console.toolkit.wording.labels import Text, badge, bold, counted, joined
+from console.toolkit.wording.new_holders import NewHolderTexts
 from console.toolkit.wording.parties import change_of, is_verified, keygen_ids, parties_text, vertex_label
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
@@ -51,7 +53,7 @@ _SHARE_NOTES = {
 _STEPS = {
     Step.STARTED: "Started: {change}",
     Step.FAILED: "{holder} could not store its new share",
-    Step.PENDING: "All new shares are stored. The deletions need {confirmations}",
+    Step.PENDING: "Every new holder stored its share. The deletions need {confirmations}",
     Step.CONFIRMED: "{holder} confirmed the deletion of its old share",
     Step.REJECTED: "{holder} rejected the change",
     Step.ABORTED: "{holder} voted to abort",
@@ -74,6 +76,7 @@ class HolderRow(NamedTuple):
     vote_note: Text
     old_share: Text
     share_note: Text
+    new_share: Text
 
     @property
     def erasure_note(self) -> str:
@@ -102,9 +105,19 @@ class AccountTexts:
     def required(self) -> int:
         return self.account.reshare.deletions_required or 0
 
+    @cached_property
+    def new(self) -> NewHolderTexts:
+        """The texts about the new holders' proofs."""
+        return NewHolderTexts(self.account, self.names)
+
+    @property
+    def stored(self) -> list[str]:
+        """The holders that have stored their new shares, and are not known to have lost them since."""
+        return [party for party in self.account.stored if party not in self.new.losses]
+
     def summary(self) -> str:
         """Return the counts in one line."""
-        stored, erased = counted(len(self.account.stored), "new share"), counted(len(self.account.erased), "old share")
+        stored, erased = counted(len(self.stored), "new share"), counted(len(self.account.erased), "old share")
         return f"{stored} stored, {len(self.account.confirmed)} confirmed, {erased} erased."
 
     def rows(self) -> Iterator[HolderRow]:
@@ -116,8 +129,11 @@ class AccountTexts:
 
         for party in sorted(self.account.participants, key=order):
             vote = badge(*_VOTES[party.vote]) if party.vote else ""
+            vote = badge("held", "warn") if party.is_held else vote
             share = badge(*OLD_SHARES[party.old_share]) if party.old_share else ""
-            yield HolderRow(party, _ROLES[party.role], vote, _vote_note(party), share, self.share_note(party))
+            new = badge(party.new_share) if party.new_share else ""
+            new = badge(loss, "bad") if (loss := self.new.losses.get(party.keygen_id)) else new
+            yield HolderRow(party, _ROLES[party.role], vote, _vote_note(party), share, self.share_note(party), new)
 
     def share_note(self, party: Participant) -> Text:
         """Return why an old share is in its state, such as "because a and b confirmed"."""
@@ -206,6 +222,8 @@ def _vote_note(party: Participant) -> Text:
     """Return who decided on a holder's vote. Only this vertex's operators are known by name."""
     if party.conduct is None:
         return ""
+    if party.is_held:
+        return "no vote is cast until the new holders have proved their shares"
     if (decision := party.conduct.decision) is None:
         return _VOTE_NOTES.get(party.conduct.vote, "")
     record = party.conduct.decisions[decision]

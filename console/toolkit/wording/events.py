@@ -5,7 +5,7 @@ All other names in braces stand for values in the event's `data`.
 """
 
 import re
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from string import Formatter
 from typing import Any
 
@@ -23,6 +23,7 @@ from console.toolkit.wording.parties import change_of, quorum_text
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_in
+from keys.models import KeyShare
 
 _RESHARE = {
     # Changes of the attempt's state
@@ -209,8 +210,8 @@ SENTENCES: dict[str, str] = {
     "share.active": "{subject} was generated and can sign",
     "share.deletion_asked": "{actor} asked to delete the share of {subject}",
     "share.exported": "{actor} got a backup of the share of {subject} ({export_type})",
-    "holder.share_missing": "A holder has reported that its share of {subject} is missing",
-    "holder.share_found": "A holder has reported that it has its share of {subject} again",
+    "holder.share_missing": "{holder} reported that its share of {subject} is missing",
+    "holder.share_found": "{holder} reported that it has its share of {subject} again",
     "share.found": "The keystore has the share of {subject} again, which stays suspended until operators decide",
     "share.key_missing": "The keystore no longer has the share of {subject}",
     "share.not_restored": "The keystore has a share that could not be restored to the database: {subject}",
@@ -241,6 +242,7 @@ _ERASURE_CAUSES = {
     "ordered": ". It had voted against, but its operators then ordered the erasure",
     "followed": ". It followed the other holders without confirming",
 }
+_GID = re.compile("[0-9a-f]{64}")
 _TAG = re.compile("<[^>]*>")
 _WAITS = "The rule “{rule}” required approval for a call ({action}) by {actor} with {subject}"
 _WAITS_BY_NO_RULE = "This vertex required approval for a call ({action}) by {actor} with {subject}"
@@ -250,6 +252,13 @@ def ids_of(event: Event) -> set[str]:
     """Return all texts in an event that could be ids, so that their names can be looked up."""
     texts = (value for value in event.data.values() if isinstance(value, str))
     return {event.subject, event.actor, *texts, *parties_in(event.subject, event.data)}
+
+
+def generation_names(ids: Collection[str]) -> dict[str, str]:
+    """Return the key's name for those ids that are the `gid` of a share here."""
+    gids = [bytes.fromhex(text) for text in ids if _GID.fullmatch(text)]
+    shares = KeyShare.objects.filter(gid__in=gids).only("gid", "name", "scheme", "created_at")
+    return {bytes(share.gid or b"").hex(): share.title for share in shares}
 
 
 def names_for(events: Iterable[Event]) -> dict[str, str]:

@@ -55,6 +55,8 @@ TONES = {
     "refused": "bad",
     "stuck": "bad",
     "blocked": "warn",
+    "held": "warn",
+    "missing": "bad",
     "reverted": "bad",
     "open": "good",
 }

@@ -40,9 +40,10 @@ def survival_note(ledger: KeyLedger) -> tuple[str, str] | None:
     """Return sentences about the lost vertices that a key survives, and their tone."""
     if (found := ledger.survival) is None:
         return None
-    if found.recorded_lost:
-        lost = f"{found.recorded_lost} of its {found.parties} vertices {pluralize(found.recorded_lost, 'is,are')}"
-        return f"{lost} recorded as lost. This key {state_of(found)}. {further_losses(found)}", tone_of(found)
+    counts = {"is recorded as lost,are recorded as lost": found.recorded_lost}
+    counts["has a missing share,have missing shares"] = found.missing
+    if losses := [f"{n} of its {found.parties} vertices {pluralize(n, words)}." for words, n in counts.items() if n]:
+        return f"{' '.join(losses)} This key {state_of(found)}. {further_losses(found)}", tone_of(found)
     text, tone = _without_losses(found, has_kits=bool(ledger.kits))
     if found.condition != Condition.WORKS:
         return f"This key {state_of(found)}. {text}", "bad"

@@ -1,0 +1,171 @@
+"""The console shows each new holder's last proof, and what operators can do about a held reshare."""
+
+import re
+from datetime import timedelta
+
+import pytest
+from django.urls import reverse
+
+from audit.models import Deletion, Event
+from console.pages.decisions import decision_url
+from console.toolkit.wording.events import names_for, sentence
+from keys import clock
+from keys.accounts.sessions import REFRESH
+from keys.models import Stop
+from mpc.identity import decode_keygen_id
+from reshare.models import Reshare
+from reshare.possession import reports
+from reshare.possession.messages import Report, ShareState
+from reshare.services.reconcile import reconcile
+from tests.console.pages import buttons, visible
+from tests.reshare.account.pages import counts, deletion_url, element, plain, reshare_url
+from tests.reshare.console import submit_decision
+from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
+
+pytestmark = pytest.mark.check
+
+
+def deal(sites, old="ab", new="ad"):
+    rows = sites.deal(new)
+    for name in {*old, *new}:
+        sites.become(name)
+        sites._learn_parties()
+    return rows
+
+
+@pytest.fixture
+def rows(sites):
+    """A pending reshare of a 2-of-2 key from a and b to a and d. The old share of a has a backup."""
+    sites.generate("ab")
+    sites.back_up("a")
+    return deal(sites)
+
+
+def url():
+    return deletion_url(Deletion.objects.get(own=True))
+
+
+def look(sites, name="a", address=url):
+    """Return a page as its automatic update fetches it."""
+    return sites.console(name).get(address(), headers={REFRESH: "1"})
+
+
+def proofs(sites, page):
+    found = re.findall(r'data-new-holder="(\w+)".*?</td>(.*?)</tr>', page.text, re.DOTALL)
+    return {sites.owners[decode_keygen_id(party)]: plain(cell) for party, cell in found}
+
+
+def hold(sites):
+    """Let a confirm on the page while d is offline. Return the page that follows the confirmation."""
+    age(sites)
+    sites.down.add("d")
+    page = submit_decision(sites.console("a"), url(), acknowledged="on")
+    sites.run()
+    age(sites, timedelta(seconds=20))
+    sites.run()
+    return page
+
+
+def test_only_opening_the_page_asks_for_the_proofs_that_allow_destroying_copies(sites, rows):
+    age(sites, timedelta(hours=3))
+    page = look(sites)
+    assert proofs(sites, page)["d"] == "last proved 3 hours ago, will be asked again"
+    assert not Reshare.objects.get().wants_proofs
+
+    page = sites.console("a").get(url())
+    assert proofs(sites, page)["d"].startswith("being asked now")
+    assert element(page, 'id="copies"', "p").startswith("Don't destroy these copies yet")
+    assert "All new shares are stored" not in visible(page)
+    assert re.findall(r'id="(\w+)"[^>]* data-refresh', page.text) == ["notes", "holders"]  # never the form
+
+    sites.become("d")
+    Stop.objects.create(id=1, stopped_by="admin", reason="", stopped_at=clock.now())
+    sites.run()
+    page = look(sites)
+    assert re.match(r"proved its share \d+ seconds? ago stopped", proofs(sites, page)["d"])
+    assert element(page, 'id="copies"', "p").startswith("Destroy these copies")
+    assert "All new shares are stored, yours too" in visible(page)
+
+
+def test_held_confirmation_is_no_vote_and_can_be_rejected(sites, rows):
+    assert "the share is kept until the new holders have proved" in hold(sites).text
+    for page in (look(sites, address=lambda: reshare_url(Reshare.objects.get())), look(sites)):
+        assert proofs(sites, page)["d"].startswith("not responding since ")
+        held = element(page, 'id="held"', "div")
+        for text in ("no response from d.", "continues by itself", "votes to abort", "Reject", "Waive", "supersede"):
+            assert text in held
+        assert counts(page) == (0, 0, 0)
+    assert buttons(page) == {"reject"}
+    assert element(page, 'id="reject-warning"', "p").startswith("Rejecting withdraws the held confirmation.")
+    overview = visible(page.client.get("/console/"))
+    assert ("confirmation is held" in overview, "new holder is not responding" in overview) == (True, True)
+
+    submit_decision(page.client, url(), decision="reject")
+    sites.down.clear()
+    sites.run()
+    assert (counts(look(sites)), old_states(sites, rows, "ab")) == ((0, 1, 0), ["retiring"] * 2)
+
+
+def test_waiver_page_names_the_holder_and_the_risk(sites, rows):
+    hold(sites)
+    client, waiver = sites.console("a"), decision_url("waive", str(rows["a"]))
+    assert f'href="{waiver}"' in client.get(url()).text
+    page = client.get(waiver)
+    assert visible(page, "h1").endswith("without a proof from d?")
+    assert "Only 1 of the 2 new holders would pass without a waiver" in visible(page)
+    submit_decision(client, waiver, acknowledged="on")
+    assert "waived" in proofs(sites, look(sites))["d"]
+    sites.run()
+    assert old_states(sites, rows, "ab") == ["erased"] * 2
+
+
+def test_lost_share_is_never_shown_as_stored_and_the_page_says_how_to_start_again(sites, rows):
+    lose_new_share(sites, rows, "d")
+    sites.run()
+    page = look(sites)
+    assert proofs(sites, page)["d"] == "share missing"
+    assert "New shares stored 1 of 2" in visible(page)
+    assert "All new shares are stored" not in visible(page)
+    assert "The new share is lost at d." in element(page, 'id="copies"', "p")
+    held = element(page, 'id="held"', "div")
+    assert re.search("Reject the change here.*other old holders to reject.*call create again", held)
+    assert "Waive" not in held
+
+
+def test_held_erasure_has_no_deadline_and_cannot_be_rejected(sites):
+    sites.generate("abc")
+    rows = deal(sites, "abc")
+    sites.vote(rows, "b")
+    sites.down = set("abd")
+    sites.vote(rows, "c")
+    age(sites)
+    sites.down = {"d"}
+    sites.run()
+    page = look(sites, "b")
+    held = element(page, 'id="held"', "div")
+    assert held.startswith("The erasure of this vertex's old share is held.")
+    assert ("votes to abort" in held, buttons(page)) == (False, set())
+
+
+def test_key_page_names_the_holder_whose_present_share_is_missing(sites):
+    sites.generate("abc")
+    rows = deal(sites, "abc", "abd")
+    sites.vote(rows, "ab")
+    sites.become("a")
+    sites._learn_parties()
+    lose_new_share(sites, rows, "d")
+    reconcile()
+    sites.run_tasks()
+    client = sites.console("d")
+    assert "missing" in visible(client.get(reverse("admin:keys_keyshare_changelist")), "tbody")
+
+    party = sites.at("d").identity
+    share = row_at(sites, rows, "a").new_share
+    reports.store(Report(party, bytes(share.gid), 2**62, ShareState.MISSING), None)
+    client = sites.console("a")
+    text = visible(client.get(reverse("admin:keys_keyshare_change", args=[share.pk])))
+    assert "Share missing: d." in text
+    assert "1 of its 3 vertices has a missing share." in text
+    assert "has lost 1 vertex" in visible(client.get("/console/"))
+    event = Event.objects.get(action="holder.share_missing")
+    assert plain(sentence(event, names_for([event]))) == f"d reported that its share of {share.title} is missing"
