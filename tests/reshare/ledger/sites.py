@@ -84,15 +84,17 @@ def use_database(name, pool):
 
 @dataclass
 class Sites:
-    """The vertices, and one Ed25519 key. A parameter `names` has one letter for each vertex."""
+    """The vertices, and one key. A parameter `names` has one letter for each vertex."""
 
     vertex: Vertex
     databases: dict
     folder: object
     holders: str = ""
     threshold: int = 2
+    scheme: str = "ed25519"
     down: set = field(default_factory=set)
     keystores: dict = field(default_factory=dict)
+    keystore_kinds: dict = field(default_factory=dict)  # of the vertices that don't use files
     key_ids: dict = field(default_factory=dict)  # of each vertex's last `Key`
     owners: dict = field(default_factory=dict)  # the vertex of each party
     cards: dict = field(default_factory=dict)
@@ -102,6 +104,7 @@ class Sites:
     def become(self, name):
         use_database(*self.databases[name])
         settings.VERTEX_NAME, settings.VERTEX_KEYSTORE = name, self.keystores[name]
+        settings.VERTEX_KEYSTORE_KIND = self.keystore_kinds.get(name, "files")
         opening._read_settings.cache_clear()
         self.vertex.tasks = self.tasks[name]
 
@@ -132,7 +135,7 @@ class Sites:
 
     def new_party(self, name):
         self.become(name)
-        party = self.vertex.party(name, "ed25519")
+        party = self.vertex.party(name, self.scheme)
         self.key_ids[name], self.owners[party.identity] = party.share.identity_id, name
         return party
 
@@ -179,14 +182,15 @@ class Sites:
         self.holders, self.threshold = names, threshold
         assert [self.at(name).state for name in names] == ["active"] * len(names)
 
-    def run(self):
-        """Run the tasks of the vertices that are up, and the newest room's sessions until it gets no new message."""
-        before, (newest, room) = None, list(self.vertex.relay.rooms.items())[-1]
-        while before != (before := len(room.slots)):
+    def run(self, rooms=1):
+        """Run the tasks of the vertices that are up, and the newest rooms' sessions until they get no new message."""
+        before, newest = None, dict(list(self.vertex.relay.rooms.items())[-rooms:])
+        while before != (before := sum(len(room.slots) for room in newest.values())):
             for name in sorted(set(NAMES) - self.down):
                 self.become(name)
-                services.room_full(url=RELAY, room=newest, filled=room.filled, size=room.size)
-                for session in ProtocolSession.objects.filter(room=newest, finished_at=None):
+                for room_id, room in newest.items():
+                    services.room_full(url=RELAY, room=room_id, filled=room.filled, size=room.size)
+                for session in ProtocolSession.objects.filter(room__in=newest, finished_at=None):
                     services.wake(session)
                 while worker.run_next_session("protocol"):
                     pass
@@ -283,7 +287,7 @@ class Sites:
     def delete_share(self, name):
         party = self.at(name)
         about = {"user": party.user, "operation": self.vertex.operation(party), "key_id": party.key_id}
-        with_approval(lambda: delete_request(**about, scheme="ed25519"))
+        with_approval(lambda: delete_request(**about, scheme=self.scheme))
         self.run_tasks()
 
     def restore_share(self, name, backup):
@@ -304,13 +308,16 @@ class Sites:
             cursor.execute(" UNION ALL ".join(map(each.format, tables.difference(WRITTEN_BY_MIGRATE))))
             return {table: rows for table, rows in cursor.fetchall() if rows}
 
-    def restore_database(self, name, copy):
+    def load_database(self, name, copy):
         self.become(name)
         self.vertex.tasks.clear()
         empty_tables()
         with transaction.atomic(), connection.cursor() as cursor:
             for table, rows in copy.items():
                 cursor.execute(f"INSERT INTO {table} SELECT * FROM unnest(%s::text[]::{table}[])", [rows])
+
+    def restore_database(self, name, copy):
+        self.load_database(name, copy)
         reconcile()
         Stop.objects.all().delete()
 

@@ -1,0 +1,129 @@
+"""A move paces its challenges, needs one waiver for all its keys, and keeps backups while a holder is in doubt."""
+
+from datetime import timedelta
+
+import pytest
+
+from audit.models import Decision, Deletion
+from reshare.models import Move, ProofChallenge, Reshare
+from reshare.orders import kept_backups
+from reshare.orders.waivers import request_proofs
+from reshare.possession import messages
+from tests.decided import decide
+from tests.reshare.possession.moves import approve_move, confirm_moves, places
+from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
+
+pytestmark = pytest.mark.check
+
+
+def generate(sites, names, count):
+    """Generate 2-of-2 keys, whose reshares complete after one confirmation. Return each one's parties by vertex."""
+    keys = []
+    for _ in range(count):
+        sites.generate(names)
+        keys.append({name: sites.at(name) for name in names})
+    return keys
+
+
+def move(sites, keys):
+    """Approve a move of these keys at a, and deal new shares to the same vertices. Return each key's rows."""
+    names, dealt = "".join(keys[0]), []
+    approve_move(sites, "a", keys, names, names)
+    for parties in keys:
+        for name, party in parties.items():
+            sites.become(name)
+            sites.key_ids[name] = party.share.identity_id
+        sites.holders = names
+        dealt.append(sites.deal(names))
+    return dealt
+
+
+def hold(sites, count):
+    """Move keys of a and b, and let a confirm them until b counts as not responding. Return each key's rows."""
+    with places(0):
+        dealt = move(sites, generate(sites, "ab", count))
+    age(sites)
+    sites.down.add("b")
+    confirm_moves(sites, "a")
+    sites.run(count)
+    age(sites, timedelta(seconds=20))
+    sites.run(count)
+    return dealt
+
+
+def states_at_a(sites, dealt):
+    return [state for rows in dealt for state in old_states(sites, rows, "a")]
+
+
+def test_prompt_move_sends_no_challenge(sites):
+    dealt = move(sites, generate(sites, "ab", 2))
+    assert states_at_a(sites, dealt) == ["erased"] * 2
+    bodies = [body for room in sites.vertex.relay.rooms.values() for body in room.slots.values()]
+    assert not any(map(messages.parse, bodies))
+
+
+def test_one_waiver_covers_all_keys_of_a_move(sites):
+    with places(2):
+        dealt = hold(sites, 3)
+        assert states_at_a(sites, dealt) == ["retiring"] * 3
+        held = Reshare.objects.filter(orders__has_key="confirm").first()
+        assert decide("waive", held.id, "admin", acknowledged=True)
+        sites.run(3)
+    assert states_at_a(sites, dealt) == ["erased"] * 3, "also the key that had not been challenged yet"
+
+
+def test_held_move_challenges_few_keys_and_blocks_no_other_move(sites):
+    with places(2):
+        dealt = hold(sites, 3)
+        sites.become("a")
+        for row in Reshare.objects.filter(orders__has_key="confirm"):  # so old that only the hold takes the place
+            row.orders["confirm"]["at"] = (row.created_at - timedelta(days=1)).isoformat()
+            row.save(update_fields=["orders"])
+        confirm_moves(sites, "a")
+        sites.run(3)
+        sites.become("a")
+        assert ProofChallenge.objects.count() == Deletion.objects.filter(held="confirmation").count() == 2
+        assert states_at_a(sites, move(sites, generate(sites, "ac", 1))) == ["erased"]
+        assert states_at_a(sites, dealt) == ["retiring"] * 3
+        sites.down.clear()
+        sites.run(5)
+    assert states_at_a(sites, dealt) == ["erased"] * 3
+
+
+def is_asked_to_destroy_backups(sites):
+    sites.become("a")
+    is_open = Decision.objects.filter(kind=kept_backups.KIND, state="proposed").exists()
+    assert is_open == (kept_backups.waiting_decision(Move.objects.get().id) is not None)
+    return is_open
+
+
+@pytest.fixture
+def backed_up(sites):
+    """The rows of a moved key whose new shares are stored, and whose old share at a has a backup."""
+    keys = generate(sites, "ab", 1)
+    sites.back_up("a")
+    [rows] = move(sites, keys)
+    assert is_asked_to_destroy_backups(sites)
+    return rows
+
+
+def test_operators_are_not_asked_to_destroy_backups_while_a_holder_has_lost_its_share(sites, backed_up):
+    lose_new_share(sites, backed_up, "b")
+    sites.run()
+    assert row_at(sites, backed_up, "a").alarms == ["share_missing"]
+    assert not is_asked_to_destroy_backups(sites)
+
+
+def test_operators_are_not_asked_to_destroy_backups_until_a_silent_holder_returns(sites, backed_up):
+    age(sites)
+    sites.down.add("b")
+    sites.become("a")
+    request_proofs(Reshare.objects.all())
+    sites.run()
+    age(sites, timedelta(seconds=20))
+    sites.run()
+    assert row_at(sites, backed_up, "a").alarms == ["holder_silent"]
+    assert not is_asked_to_destroy_backups(sites)
+    sites.down.clear()
+    sites.run()
+    assert is_asked_to_destroy_backups(sites)
