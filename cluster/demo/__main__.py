@@ -13,6 +13,7 @@ from rich.console import Console
 
 from cluster.cluster import Cluster, lock_run_dir
 from cluster.demo.peers import through_one_vertex
+from cluster.demo.refusal import refused_erasure
 from cluster.demo.report import cards_of, verify_report
 from cluster.demo.reshare import reshare_and_confirm
 from cluster.demo.rooms import with_rooms
@@ -55,6 +56,7 @@ def _show(story: Story, run_dir: Path, *, everything: bool, keep: bool) -> None:
             cluster = stack.enter_context(Cluster(parties, run_dir, say=lambda line: show(line.strip())))
         reshare_and_confirm(story, cluster)
         if everything:
+            refused_erasure(story, cluster)
             move_id = through_one_vertex(story, cluster)
             cards = cards_of(cluster)  # before B is destroyed
             with_rooms(story, cluster)

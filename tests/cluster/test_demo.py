@@ -148,6 +148,7 @@ def test_demo_with_all_steps_succeeds(tmp_path: Path) -> None:
     assert printed.endswith("Every step succeeded.\n")
     assert re.search(r"\b[1-9]\d* calls, 0 failed", printed), printed
     assert re.search(r"An auditor verifies.*Left: c\. Joined: d\..*all their old shares are erased", printed, re.DOTALL)
+    assert re.search(r"D reports its share as missing.*the erasure is refused.*A, C signed", printed, re.DOTALL)
     through_one = ("replaces C with D", "Treasury")
     assert printed.index("existing-party") < min(map(printed.index, through_one))
     with_room = ("Using a room", "under a taproot key", "neither quorum can sign", "4 of 5 erased", "events: A ")
