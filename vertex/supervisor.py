@@ -1,7 +1,7 @@
 """`vertex worker`: run a Celery worker, and replace it with a new process on request.
 
 A worker requests this after erasing a share, because only exiting clears its memory. The old worker stops once its
-replacement is ready, so no request fails. The supervisor itself never opens the keystore.
+replacement is ready, so no request fails. SIGHUP requests a replacement too. The supervisor never opens the keystore.
 
 Overwriting freed memory needs glibc, and misses stacks and live objects. A successor reloads the installed code and the
 `_FILE` settings, so those files must stay readable. If it fails to start, the old worker continues and tries again
@@ -17,6 +17,7 @@ import subprocess
 import sys
 import time
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 
 from server.core_dumps import forbid_core_dumps
 
@@ -83,8 +84,13 @@ class Supervisor:
         """Supervise until no worker is left, and return the last one's exit status."""
         for number in (signal.SIGTERM, signal.SIGINT):
             signal.signal(number, self._request_stop)
+        # Workers inherit the mask. A closing terminal signals them too, which would end or restart Celery.
+        signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGHUP])
         self._workers, status = [Worker(self._command)], 0
         while self._workers:
+            if signal.SIGHUP in signal.sigpending():
+                signal.sigwait([signal.SIGHUP])
+                self._workers[-1].wants_successor = True
             for worker in select.select([each for each in self._workers if each.fileno() >= 0], [], [], _POLL)[0]:
                 worker.receive()
             for worker in [each for each in self._workers if each.process.poll() is not None]:
@@ -93,7 +99,7 @@ class Supervisor:
                 if self._is_stopping or worker.stopped_at is None:
                     status = worker.process.returncode
                 if worker.process.returncode and self._workers:
-                    sys.stderr.write(f"Worker {worker.process.pid} exited with status {worker.process.returncode}.\n")
+                    _log(f"Worker {worker.process.pid} exited with status {worker.process.returncode}.")
             self._act()
         return status if status >= 0 else 128 - status
 
@@ -112,7 +118,7 @@ class Supervisor:
                 old.stop(REPLACEMENT_GRACE)
             case [old, successor] if successor.is_ready:
                 old.stop(REPLACEMENT_GRACE)
-            case [worker] if worker.wants_successor:
+            case [worker] if worker.is_ready and worker.wants_successor:
                 worker.wants_successor = False  # it asks again later if the successor fails
                 self._start_worker()
 
@@ -120,7 +126,13 @@ class Supervisor:
         try:
             self._workers.append(Worker(self._command))
         except OSError as error:
-            sys.stderr.write(f"The replacement worker could not be started: {error}\n")
+            _log(f"The replacement worker could not be started: {error}")
+
+
+def _log(line: str) -> None:
+    """Write to standard error if possible. Failing here would end the worker, which may have the only root key."""
+    with suppress(OSError):
+        os.write(2, f"{line}\n".encode(errors="replace"))
 
 
 def main(arguments: list[str], prog: str) -> int:

@@ -1,6 +1,7 @@
 """Tests of `vertex worker`, with a program in place of Celery that runs the statements which a test sends it."""
 
 import os
+import select
 import signal
 import socket
 
@@ -122,6 +123,45 @@ def test_successor_that_dies_while_the_old_worker_stops_is_replaced(overlap, nex
     assert old.gets_sigterm()
     new.run("os._exit(3)")
     assert next_worker().is_left_alone()
+
+
+@pytest.mark.parametrize(
+    "target", ["os.kill(os.getppid(), 1)", "[os.kill(pid, 1) for pid in (os.getppid(), os.getpid())]"]
+)
+def test_sighup_asks_for_a_successor_and_ends_no_worker(next_worker, target):
+    old = next_worker()
+    old.run("signal.signal(signal.SIGHUP, lambda *_: os._exit(1))")  # Celery's handler would restart it
+    old.say(supervisor.READY)
+    assert old.run(target)
+    new = next_worker()
+    assert old.is_left_alone()
+    new.say(supervisor.READY)
+    assert old.gets_sigterm()
+
+
+def test_sighup_waits_for_a_starting_worker(listener, next_worker):
+    old = next_worker()
+    old.run("os.kill(os.getppid(), signal.SIGHUP)")
+    assert select.select([listener], [], [], 0.5)[0] == []
+    old.say(supervisor.READY)
+    assert next_worker().is_left_alone()
+
+
+@pytest.mark.parametrize("log", ["os.pipe()[1]", "os.open('/dev/full', os.O_WRONLY)"], ids=["closed pipe", "full disk"])
+def test_supervisor_survives_a_failed_log_write(listener, tmp_path, log):
+    program = f"import os; os.dup2({log}, 2); os.closerange(3, 99)\n{SUPERVISOR}"
+    command = python("-S", "-c", program, "600", WORKER, str(listener.getsockname()[1]))
+    parent = spawn("supervisor", command, log=tmp_path / "log", env={}, cwd=settings.BASE_DIR)
+    try:
+        with listener.accept()[0] as connection:
+            old = FakeWorker(connection)
+            for message in (supervisor.READY + supervisor.REPLACE, supervisor.REPLACE):
+                old.say(message)
+                with listener.accept()[0] as successor:
+                    FakeWorker(successor).run("os._exit(3)")
+        assert parent.popen.wait(30) in (0, 3)
+    finally:
+        parent.kill()
 
 
 @pytest.mark.parametrize("grace", [0])
