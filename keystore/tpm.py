@@ -8,6 +8,7 @@ import os
 import re
 import secrets
 import subprocess
+from pathlib import Path
 
 from keystore.base import RootKeyError
 from keystore.directory import Directory
@@ -17,6 +18,8 @@ BLANK = bytes(KEY)
 TIMEOUT = 30.0  # seconds for one program
 # The tools replace any missing part of an address with a default, which could be another TPM.
 _ADDRESS = re.compile(r"device:/.+|swtpm:path=/.+|swtpm:host=[^,]+,port=\d+")
+# Without the kernel's resource manager, each lost response leaks one of the TPM's few sessions.
+_RAW_DEVICE = re.compile(r"tpm\d+")
 _OWNER_INDICES = range(0x0100_0000, 0x0140_0000)
 # Only the password gives access. With `no_da` and without a PCR policy, lockouts and kernel updates lose nothing.
 _ATTRIBUTES = "authread|authwrite|no_da|writeall"
@@ -60,8 +63,7 @@ class Tpm:
             raise RootKeyError(f"the TPM did not store what was written to index {index:#x}: check the TPM")
 
     def _run(self, tool: str, *arguments: str, password: str = "", data: bytes = b"") -> bytes:
-        if not _ADDRESS.fullmatch(self._address):
-            raise RootKeyError("set VERTEX_TPM to the TPM's full address, such as device:/dev/tpmrm0")
+        _check_address(self._address)
         command = [f"tpm2_{tool}", f"--tcti={self._address}", *arguments]
         # The program inherits the lock. If this process is killed, a late write can't overtake the next rotation.
         with self._directory.locked("tpm", TIMEOUT) as lock, open(_memory_file(), "wb", buffering=0) as file:
@@ -91,6 +93,17 @@ class Tpm:
         raise RootKeyError(
             f"{command[0]} {arguments[0]} failed ({reason}): check that VERTEX_TPM names this keystore's TPM, "
             "and that the TPM was not cleared"
+        )
+
+
+def _check_address(address: str) -> None:
+    if not _ADDRESS.fullmatch(address):
+        raise RootKeyError("set VERTEX_TPM to the TPM's full address, such as device:/dev/tpmrm0")
+    kind, _, path = address.partition(":")
+    if kind == "device" and _RAW_DEVICE.fullmatch(Path(path).resolve().name):
+        raise RootKeyError(
+            "VERTEX_TPM names a raw TPM device, which can run out of sessions: "
+            "use its resource manager, such as device:/dev/tpmrm0"
         )
 
 

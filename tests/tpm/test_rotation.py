@@ -73,6 +73,19 @@ def test_incomplete_address_starts_no_tool(tmp_path, monkeypatch, address):
         rotate(Disk(tmp_path / "keystore", address).open())
 
 
+@pytest.mark.parametrize("device", ["tpm0", "tpm12", "link"])
+def test_device_without_a_resource_manager_starts_no_tool(tmp_path, monkeypatch, device):
+    monkeypatch.setattr(subprocess, "run", Mock(side_effect=AssertionError))
+    (tmp_path / "link").symlink_to("tpm0")
+    with pytest.raises(RootKeyError, match="tpmrm0"):
+        rotate(Disk(tmp_path / "keystore", f"device:{tmp_path / device}").open())
+
+
+def test_device_with_a_resource_manager_is_accepted(tmp_path, monkeypatch):
+    monkeypatch.setattr(subprocess, "run", Mock(return_value=Mock(returncode=0, stdout=b"")))
+    assert Disk(tmp_path / "keystore", f"device:{tmp_path}/tpmrm0").open().root.tpm.defined() == set()
+
+
 def test_readers_and_writers_never_fail_during_rotations(bare):
     reader, writer, store = bare.open(), bare.open(), bare.open()
     with (
