@@ -57,20 +57,27 @@ class Rotation:
         if not self.state.indices:
             indices, inode = self._tpm.choose_unused(), self._root.directory.inode()
             self._store(State(indices=indices, password=os.urandom(KEY).hex(), inode=inode))
-        for index in set(self.state.indices) - self._tpm.defined():
-            self._tpm.define(index, self.state.password)
-        # Reuse a planned key that has reached the TPM. If this is a snapshot, the original may depend on that key.
-        if not self._spare_holds(self.state.planned) and use_tpm:
-            root = os.urandom(KEY)
-            self._store(replace(self.state, planned=key_id(root).hex()))
-            self._tpm.write(self.state.indices[1], self.state.password, root)
+        if use_tpm:
+            for index in set(self.state.indices) - self._tpm.defined():
+                self._tpm.define(index, self.state.password)
+            # Reuse a planned key that has reached the TPM. If this is a snapshot, the original may depend on that key.
+            if not self._has_planned_key():
+                root = os.urandom(KEY)
+                self._store(replace(self.state, planned=key_id(root).hex()))
+                self._tpm.write(self.state.indices[1], self.state.password, root)
+        else:
+            self._blank_spare(self.state.planned)
         old = self.state
         current, prefix = (old.planned, old.prefix or os.urandom(4).hex()) if use_tpm else (BARE, "")
         new = replace(old, current=current, previous=old.current, planned="", indices=old.indices[::-1])
         self._store(replace(new, prefix=prefix, note=note))
 
-    def complete(self) -> None:
-        """Seal all data keys and the header under the current key, verify them, and destroy the previous key."""
+    def complete(self) -> bool:
+        """Seal all data keys and the header under the current key, verify them, and destroy the previous key.
+
+        Return False if that key was kept: the TPM is now off, and its other index holds an unknown value. A copy of
+        this keystore may have written that value, and then needs both keys until it has finished its rotation.
+        """
         self._check_allowed()
         self.check_root_key()
         self._root.wait_for_writers(self.state.previous, WRITER_WAIT)
@@ -80,8 +87,10 @@ class Rotation:
         list(self._root.reseal())
         self._verify()
         self._check_allowed()  # again, because resealing can take hours
-        if self.state.previous != BARE and self._spare_holds(self.state.previous):
-            self._tpm.write(self.state.indices[1], self.state.password, BLANK)
+        if not self.state.is_on and self._id_in(self.state.indices[0]):
+            return False
+        self._blank_spare(self.state.previous)
+        return True
 
     def end(self) -> None:
         """Forget the previous key. If the TPM is now off, also remove the indices and the state file."""
@@ -90,9 +99,8 @@ class Rotation:
         self._check_allowed()
         self._store(replace(self.state, previous=""))
         if not self.state.is_on:
-            indices = self._tpm.defined().intersection(self.state.indices)
-            if all(self._tpm.read(index, self.state.password) == BLANK for index in indices):  # no copy uses them
-                for index in indices:
+            if not any(map(self._id_in, self.state.indices)):  # otherwise a copy may use them
+                for index in self._tpm.defined().intersection(self.state.indices):
                     self._tpm.undefine(index)
             self._root.directory.destroy(STATE)
         self.state, _ = self._root.reload()
@@ -113,16 +121,25 @@ class Rotation:
                     if directory.read(ref) is not None:  # an erasure removes the name before it overwrites the file
                         raise RootKeyError("it is blank: repair it, or remove it to give up its key") from None
 
-    def _spare_holds(self, root_id: str) -> bool:
-        """Return True if the second index holds this root key, and False if it is blank. Otherwise raise."""
-        index = self.state.indices[1]
-        found = self._tpm.read(index, self.state.password)
-        if found != BLANK and key_id(found).hex() != root_id:
+    def _id_in(self, index: int) -> str:
+        """Return the id of the value in an index, or empty text if the index is blank or doesn't exist."""
+        found = self._tpm.read(index, self.state.password) if index in self._tpm.defined() else BLANK
+        return "" if found == BLANK else key_id(found).hex()
+
+    def _has_planned_key(self) -> bool:
+        """Return True if the spare index holds the planned key, and False if it is blank. Otherwise raise."""
+        found = self._id_in(index := self.state.indices[1])
+        if found not in ("", self.state.planned):
             raise RootKeyError(
-                f"the TPM's index {index:#x} holds an unknown root key: "
-                "look for a copy or a restored snapshot of this keystore that uses the same TPM"
+                f"the TPM's index {index:#x} holds an unknown root key: look for a copy or a restored snapshot of this "
+                "keystore that uses the same TPM. If there is none, run `vertex keystore_tpm off` and then `on`"
             )
-        return found != BLANK
+        return bool(found)
+
+    def _blank_spare(self, root_id: str) -> None:
+        """Destroy this root key if the spare index holds it. Leave any other value alone."""
+        if root_id and self._id_in(self.state.indices[1]) == root_id:
+            self._tpm.write(self.state.indices[1], self.state.password, BLANK)
 
     def _check_allowed(self) -> None:
         if not (self._root.directory.is_in_place() and self._root.parts["keys"].is_in_place()):

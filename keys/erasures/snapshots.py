@@ -134,8 +134,8 @@ def _rotate(rotation: Rotation, *, use_tpm: bool) -> None:
 
 def _finish(rotation: Rotation) -> None:
     _refuse_old_release()
-    rotation.complete()
-    _record(rotation.state)
+    is_destroyed = rotation.complete()
+    _record(rotation.state, is_destroyed=is_destroyed)
     rotation.end()
 
 
@@ -144,8 +144,8 @@ def _refuse_old_release() -> None:
         raise KeystoreError(advice)
 
 
-def _record(state: State) -> None:
-    """Record that a rotation has destroyed the previous root key. After a crash, this is repeated."""
+def _record(state: State, *, is_destroyed: bool) -> None:
+    """Record a rotation, and its erasures if the previous root key `is_destroyed`. After a crash, this is repeated."""
     note = Note(**state.note)
     earlier = _unrotated().filter(created_at__lt=datetime.fromtimestamp(note.turned_on_at, UTC))
     _withdraw_protection(earlier if settings.VERTEX_TPM_UNCOPIED else _unrotated())
@@ -153,10 +153,11 @@ def _record(state: State) -> None:
         with transaction.atomic():
             audit.record(action="keystore.tpm_enabled", actor="system", subject=settings.VERTEX_NAME, data={})
         return
-    noted = _unrotated().filter(id__lte=int(note.last_id), epoch__lte=int(note.last_epoch)).order_by("id")
-    _record_rotated(list(noted[:BATCH]))  # a rotation without erasures has an event too
-    while batch := list(noted[:BATCH]):
-        _record_rotated(batch)
+    if is_destroyed:
+        noted = _unrotated().filter(id__lte=int(note.last_id), epoch__lte=int(note.last_epoch)).order_by("id")
+        _record_rotated(list(noted[:BATCH]))  # a rotation without erasures has an event too
+        while batch := list(noted[:BATCH]):
+            _record_rotated(batch)
     with transaction.atomic():
         record_erasure(Erasure.Cause.ROOT_KEY)
         if not state.is_on:

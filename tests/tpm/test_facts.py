@@ -187,6 +187,17 @@ def test_turning_off_settles_pending_facts_also_after_a_database_restore():
         assert states(noted, without_epoch) == ["done", "not_covered"]
 
 
+def test_turning_off_beside_a_stray_value_claims_no_rotation_and_names_the_indices():
+    turn("on")
+    share, state = erased(), keystore().root.state()
+    keystore().root.tpm.write(state.indices[1], state.password, b"\xff" * 32)
+    output = turn("off")
+    assert all(words in output for words in ("the TPM is off", *map(hex, state.indices)))
+    assert states(share) == ["not_covered"]
+    assert not Event.objects.filter(action="erasure.root_key_rotated").exists()
+    assert Event.objects.filter(action="keystore.tpm_disabled").count() == 1
+
+
 def test_withdrawn_declaration_claims_nothing(settings):
     turn("on")
     share, settings.VERTEX_TPM_UNCOPIED = erased(), False

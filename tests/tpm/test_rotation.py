@@ -6,7 +6,7 @@ import os
 import shutil
 import signal
 import subprocess
-from contextlib import closing
+from contextlib import closing, suppress
 from dataclasses import replace
 from unittest.mock import Mock
 
@@ -26,6 +26,7 @@ from tests.tpm.swtpm import Swtpm, rotate
 from tests.upgrade.checkout import export
 
 NEW_MASTER = bytes([77]) * 32
+STRAY = b"\xff" * 32
 
 
 def begin(store):
@@ -221,11 +222,38 @@ def test_stale_block_snapshot_changes_nothing_in_the_tpm(disk, monkeypatch, befo
     stale = disk.copy().open()
     for step in after:
         step(store)
-    expected = contents(store), stale.root.state()
-    with pytest.raises(RootKeyError):
+    expected = contents(store)
+    with suppress(RootKeyError):
         rotate(stale, use_tpm=use_tpm)
-    assert (contents(store), stale.root.state()) == expected
+    assert contents(store) == expected
     disk.check()
+
+
+@pytest.mark.parametrize("is_rotating", [False, True], ids=["idle", "instead of the previous key"])
+def test_stray_value_in_the_spare_index_stops_rotations_but_not_turning_off(disk, is_rotating):
+    store = disk.open()
+    if is_rotating:
+        begin(store)
+    state = store.root.state()
+    store.root.tpm.write(state.indices[1], state.password, STRAY)
+    if is_rotating:
+        rotate(store)
+    before = contents(store)
+    with pytest.raises(RootKeyError, match="keystore_tpm off"):
+        rotate(store)
+    rotate(store, use_tpm=False)
+    replace(disk, address="").check()
+    assert {index: store.root.tpm.read(index, state.password) for index in state.indices} == before
+    rotate(store)
+    disk.check()
+
+
+def test_removed_spare_index_does_not_stop_turning_off(disk, tpm):
+    store = disk.open()
+    store.root.tpm.undefine(store.root.state().indices[1])
+    rotate(store, use_tpm=False)
+    replace(disk, address="").check()
+    assert store.root.tpm.defined() == set()
 
 
 @pytest.mark.parametrize("fault", ["absent", "cleared", "foreign", "unset", "without tools"])

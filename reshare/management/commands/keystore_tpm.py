@@ -26,6 +26,10 @@ The root key in a TPM is EXPERIMENTAL: it was tested only with a simulated TPM.
 * Existing shares stay readable in earlier snapshots, so refresh them afterwards."""
 OFF_WARNING = "Without the TPM, every later snapshot keeps this vertex's shares readable, even after they are erased."
 MOVED_WARNING = "Every other copy of this keystore becomes unreadable, including the original."
+LEFT = (
+    "The TPM's indices {indices} were left unchanged, because a copy of this keystore may use them. They can keep "
+    "earlier snapshots readable, so remove them with tpm2_nvundefine once you are sure that no copy is in use."
+)
 UNDECLARED = "No share counts as covered yet. If no snapshot includes the TPM's state, set VERTEX_TPM_UNCOPIED=1."
 
 
@@ -55,10 +59,14 @@ class Command(BaseCommand):
             if options["moved"]:
                 self.stdout.write(MOVED_WARNING)
             _confirm(options["confirm"])
+            indices = store.root.state().indices
             snapshots.switch(use_tpm=use_tpm, is_moved=options["moved"])
+            left = store.root.tpm.defined().intersection(indices) if indices and not use_tpm else set()
         except KeystoreError as error:
             raise CommandError(f"not finished; fix this and run the command again: {error}") from error
         self.stdout.write(f"keystore {store.id}: the TPM is {options['mode']}")
+        if left:
+            self.stdout.write(LEFT.format(indices=" and ".join(map(hex, sorted(left)))))
         if use_tpm and not settings.VERTEX_TPM_UNCOPIED:
             self.stdout.write(UNDECLARED)
 
