@@ -1,8 +1,11 @@
 """The rotation of the root key. Turning the TPM on or off is a rotation from or to the bare master key.
 
-A rotation is `begin`, `complete` and `end`. After a crash, it resumes at `complete` if the state names a previous key,
-and otherwise begins again. Losing a live share is worse than keeping an old one, so anything unexpected raises a
-KeystoreError and leaves both root keys in the TPM.
+A rotation is `plan` (except when turning off), `begin`, `complete` and `end`. After a crash, it resumes at `complete`
+if the state names a previous key, and otherwise starts again. Losing a live share is worse than keeping an old one, so
+anything unexpected raises a KeystoreError and leaves both root keys in the TPM.
+
+Reading a write back doesn't show that it is durable, because a virtual TPM may keep it in its host's page cache. So
+callers must wait between `plan` and `begin`, and call `destroy_retired_key` regularly.
 """
 
 import os
@@ -18,6 +21,8 @@ from keystore.sealing import KEY, Sealer, key_id, open_header
 from keystore.tpm import BLANK
 
 WRITER_WAIT = 30.0  # seconds
+# The file with the id of the root key that was destroyed last. Earlier releases reject new fields in the state file.
+_RETIRED = "retired-root-key"
 
 
 @contextmanager
@@ -48,25 +53,31 @@ class Rotation:
         if self.state.indices:
             self._store(replace(self.state, inode=self._root.directory.inode()))
 
-    def begin(self, note: dict[str, float], *, use_tpm: bool = True) -> None:
-        """Make a new root key current, or the bare master key. The previous key still opens its data keys."""
-        self._check_allowed()
-        if self.state.previous or not (use_tpm or self.state.is_on):
-            raise RootKeyError("a rotation can't begin: the last one is unfinished, or the TPM is already off")
-        self.check_root_key()
+    def plan(self) -> str:
+        """Write a new root key to the spare index, unless the planned one is there. Return its id."""
+        self._prepare()
         if not self.state.indices:
             indices, inode = self._tpm.choose_unused(), self._root.directory.inode()
             self._store(State(indices=indices, password=os.urandom(KEY).hex(), inode=inode))
+        for index in set(self.state.indices) - self._tpm.defined():
+            self._tpm.define(index, self.state.password)
+        # Reuse a planned key that has reached the TPM. If this is a snapshot, the original may depend on that key.
+        if not self._has_planned_key():
+            root = os.urandom(KEY)
+            self._store(replace(self.state, planned=key_id(root).hex()))
+            self._tpm.write(self.state.indices[1], self.state.password, root)
+        return self.state.planned
+
+    def begin(self, note: dict[str, float], *, use_tpm: bool = True) -> None:
+        """Make the planned root key current, or the bare master key. The previous key still opens its data keys."""
+        self._prepare()
         if use_tpm:
-            for index in set(self.state.indices) - self._tpm.defined():
-                self._tpm.define(index, self.state.password)
-            # Reuse a planned key that has reached the TPM. If this is a snapshot, the original may depend on that key.
-            if not self._has_planned_key():
-                root = os.urandom(KEY)
-                self._store(replace(self.state, planned=key_id(root).hex()))
-                self._tpm.write(self.state.indices[1], self.state.password, root)
-        else:
+            if not (self.state.planned and self._has_planned_key()):
+                raise RootKeyError("a rotation can't begin, because the TPM doesn't have the new root key")
+        elif self.state.is_on:
             self._blank_spare(self.state.planned)
+        else:
+            raise RootKeyError("the TPM is already off")
         old = self.state
         current, prefix = (old.planned, old.prefix or os.urandom(4).hex()) if use_tpm else (BARE, "")
         new = replace(old, current=current, previous=old.current, planned="", indices=old.indices[::-1])
@@ -97,13 +108,21 @@ class Rotation:
         if not self.state.indices:
             return
         self._check_allowed()
+        if self.state.is_on and self.state.previous:
+            self._root.directory.replace(_RETIRED, self.state.previous.encode())
         self._store(replace(self.state, previous=""))
         if not self.state.is_on:
             if not any(map(self._id_in, self.state.indices)):  # otherwise a copy may use them
                 for index in self._tpm.defined().intersection(self.state.indices):
                     self._tpm.undefine(index)
+            self._root.directory.destroy(_RETIRED)
             self._root.directory.destroy(STATE)
         self.state, _ = self._root.reload()
+
+    def destroy_retired_key(self) -> None:
+        """Destroy the last rotation's previous key again, if a power cut of the TPM has brought it back."""
+        if self.state.is_on and not self.state.previous:
+            self._blank_spare((self._root.directory.read(_RETIRED) or b"").decode(errors="replace"))
 
     def _verify(self) -> None:
         """Check that everything durably opens with only the current root key, as the TPM has it now."""
@@ -140,6 +159,14 @@ class Rotation:
         """Destroy this root key if the spare index holds it. Leave any other value alone."""
         if root_id and self._id_in(self.state.indices[1]) == root_id:
             self._tpm.write(self.state.indices[1], self.state.password, BLANK)
+
+    def _prepare(self) -> None:
+        """Check that a rotation may start, and clear the spare index of the last one's key."""
+        self._check_allowed()
+        if self.state.previous:
+            raise RootKeyError("a rotation can't begin, because the last one is unfinished")
+        self.check_root_key()
+        self.destroy_retired_key()
 
     def _check_allowed(self) -> None:
         if not (self._root.directory.is_in_place() and self._root.parts["keys"].is_in_place()):

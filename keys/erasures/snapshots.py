@@ -3,9 +3,9 @@
 `keystore.root_rotation` has the mechanism. This module decides when it runs, and which erasures it covers.
 """
 
-import time
 from dataclasses import asdict, dataclass
 from datetime import UTC, datetime
+from time import sleep
 from typing import Any
 
 import structlog
@@ -28,6 +28,8 @@ from vertex import redis_commands
 log = structlog.get_logger()
 CHECK_EVERY = 60.0  # seconds
 RETRY_AFTER = 300.0  # seconds; longer, because an attempt may read every data key
+FLUSH_WAIT = 180.0  # seconds for which a new root key stays unused, so that a virtual TPM's host can flush it
+_PLAN_KEPT_FOR = 3600  # seconds
 COMMAND_WAIT = 60.0  # seconds for which a command waits for another rotation
 
 
@@ -64,11 +66,11 @@ def run() -> None:
             pause = RETRY_AFTER
         finally:
             connections.close_all()
-        time.sleep(min(pause, settings.VERTEX_ROTATE_ROOT_KEY_EVERY))
+        sleep(min(pause, settings.VERTEX_ROTATE_ROOT_KEY_EVERY))
 
 
 def advance() -> None:
-    """Resume a rotation, begin one that is due, or check the TPM. A KeystoreError also becomes the `rotation_fault`."""
+    """Resume a rotation, or plan or begin one that is due. A KeystoreError also becomes the `rotation_fault`."""
     try:
         store = file_keystore()
         state, _ = store.root.reload()  # unlike `state`, this notices a lost state file
@@ -78,10 +80,11 @@ def advance() -> None:
                     return
                 if rotation.state.previous:
                     _finish(rotation)
-                elif _is_due(rotation.state):
-                    _rotate(rotation, use_tpm=True)
-                else:
+                elif not _is_due(rotation.state):
                     rotation.check_root_key()
+                    rotation.destroy_retired_key()
+                elif not _plan(rotation):
+                    _rotate(rotation, use_tpm=True)
         else:
             _withdraw_protection(_unrotated())  # a restored database may still wait for a rotation
     except KeystoreError as error:
@@ -91,7 +94,10 @@ def advance() -> None:
 
 
 def switch(*, use_tpm: bool, is_moved: bool = False) -> None:
-    """Turn the TPM on or off. If it is on already, rotate now. Raises KeystoreError, and can then be repeated."""
+    """Turn the TPM on or off. If it is on already, rotate. Raises KeystoreError, and can then be repeated.
+
+    With `use_tpm`, this takes at least `flush_wait` seconds.
+    """
     with rotating(file_keystore(), COMMAND_WAIT) as rotation:
         if rotation is None:
             raise KeystoreError("another rotation is in progress: wait for it to finish")
@@ -99,11 +105,18 @@ def switch(*, use_tpm: bool, is_moved: bool = False) -> None:
             rotation.accept_move()
         if rotation.state.previous:
             _finish(rotation)
+        while use_tpm and (seconds := _plan(rotation)):
+            sleep(seconds)
         if use_tpm or rotation.state.is_on:
             _rotate(rotation, use_tpm=use_tpm)
         else:
             rotation.end()
     redis_commands.send(("DEL", _fault_name()))
+
+
+def flush_wait() -> float:
+    """Return the seconds between writing a new root key and using it."""
+    return float(min(FLUSH_WAIT, settings.VERTEX_ROTATE_ROOT_KEY_EVERY))
 
 
 def file_keystore() -> FileKeystore:
@@ -121,6 +134,18 @@ def _is_due(state: State) -> bool:
     if not state.is_on or not _unrotated().exclude(epoch=None).exists():
         return False
     return not 0 <= clock.now().timestamp() - Note(**state.note).begun_at < settings.VERTEX_ROTATE_ROOT_KEY_EVERY
+
+
+def _plan(rotation: Rotation) -> float:
+    """Put the next root key into the TPM, and return the seconds until it may be used, or 0.
+
+    The wait starts when that key is first read back. If Redis loses that time, the wait only starts again.
+    """
+    _refuse_old_release()
+    name = f"{settings.VERTEX_NAME}:planned-root-key:{rotation.plan()}"
+    now = clock.now().timestamp()
+    _, since = redis_commands.send(("SET", name, repr(now), "NX", "EX", _PLAN_KEPT_FOR), ("GET", name))
+    return max(0.0, flush_wait() - max(0.0, now - float(since)))
 
 
 def _rotate(rotation: Rotation, *, use_tpm: bool) -> None:

@@ -21,9 +21,10 @@ class Disk:
     path: Path
     address: str
     shares: dict[str, bytes] = field(default_factory=dict)
+    master: bytes = MASTER
 
-    def open(self, master=MASTER, other=None):
-        return FileKeystore(self.path, MasterKeys(master, other), self.address)
+    def open(self, master=None, other=None):
+        return FileKeystore(self.path, MasterKeys(master or self.master, other), self.address)
 
     def add_share(self, store=None):
         keys = (store or self.open()).keys

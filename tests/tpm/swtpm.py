@@ -11,6 +11,8 @@ from keystore.files import FileKeystore
 from keystore.root_rotation import rotating
 from keystore.sealing import MasterKeys
 
+STATE_FILE = "tpm2-00.permall"
+
 
 class Swtpm:
     def __init__(self):
@@ -33,6 +35,16 @@ class Swtpm:
         """Cut the TPM's power. It keeps its indices."""
         self._child.kill()
 
+    def saved(self):
+        """Return the contents of the TPM's state file."""
+        return (self._folder / STATE_FILE).read_bytes()
+
+    def lose_writes(self, saved):
+        """Cut the host's power, before it has flushed what the TPM wrote since `saved`."""
+        self.stop()
+        (self._folder / STATE_FILE).write_bytes(saved)
+        self.start()
+
     def close(self):
         self.stop()
         shutil.rmtree(self._folder)
@@ -42,6 +54,8 @@ def rotate(store, *, use_tpm=True):
     """Finish the unfinished rotation, or else perform a new one."""
     with rotating(store) as rotation:
         if not rotation.state.previous and (use_tpm or rotation.state.is_on):
+            if use_tpm:
+                rotation.plan()
             rotation.begin({}, use_tpm=use_tpm)
         if rotation.state.previous:
             rotation.complete()

@@ -31,6 +31,7 @@ STRAY = b"\xff" * 32
 
 def begin(store):
     with rotating(store) as rotation:
+        rotation.plan()
         rotation.begin({})
 
 
@@ -344,6 +345,35 @@ def test_keystore_of_0_4_0_opens_unchanged_and_returns_to_it_once_the_tpm_is_off
     assert "KeystoreClosed" in run_release().stderr
     rotate(disk.open(), use_tpm=False)
     assert run_release().returncode == 0
+
+
+INTERRUPTED_ROTATION = f"""
+import pathlib, sys
+from keystore.files import FileKeystore, MasterKeys
+from keystore.root_rotation import rotating
+store = FileKeystore(pathlib.Path(sys.argv[1]), MasterKeys({MASTER!r}), sys.argv[2])
+with rotating(store) as rotation:
+    write = store.root.tpm.write
+    if sys.argv[3] == "planned":
+        store.root.tpm.write = lambda *arguments: sys.exit(write(*arguments))
+    rotation.begin({{}})
+    if sys.argv[3] == "completed":
+        rotation.complete()
+"""
+
+
+def test_rotation_that_the_previous_release_left_unfinished_is_finished(disk, tmp_path):
+    release = export("2caa21e6", tmp_path / "release")
+    for step in ("planned", "begun", "completed"):
+        before = disk.open().root.state()
+        subprocess.run(release.command("-c", INTERRUPTED_ROTATION, disk.path, disk.address, step), check=True)
+        left = disk.open().root.state()
+        assert (bool(left.planned), bool(left.previous)) == (step == "planned", step != "planned")
+        disk.add_share()
+        disk.check()
+        rotate(disk.open())
+        assert disk.open().root.state().current == (left.planned or left.current) != before.current
+        disk.check()
 
 
 def test_process_whose_directory_was_replaced_does_not_rotate(disk):

@@ -26,6 +26,9 @@ The root key in a TPM is EXPERIMENTAL: it was tested only with a simulated TPM.
 * Existing shares stay readable in earlier snapshots, so refresh them afterwards."""
 OFF_WARNING = "Without the TPM, every later snapshot keeps this vertex's shares readable, even after they are erased."
 MOVED_WARNING = "Every other copy of this keystore becomes unreadable, including the original."
+WAITING = (
+    f"Waiting about {snapshots.FLUSH_WAIT / 60:g} minutes, so that the TPM can save the new root key before it is used."
+)
 LEFT = (
     "The TPM's indices {indices} were left unchanged, because a copy of this keystore may use them. They can keep "
     "earlier snapshots readable, so remove them with tpm2_nvundefine once you are sure that no copy is in use."
@@ -59,6 +62,9 @@ class Command(BaseCommand):
             if options["moved"]:
                 self.stdout.write(MOVED_WARNING)
             _confirm(options["confirm"])
+            if use_tpm:
+                self.stdout.write(WAITING)
+                self.stdout.flush()
             indices = store.root.state().indices
             snapshots.switch(use_tpm=use_tpm, is_moved=options["moved"])
             left = store.root.tpm.defined().intersection(indices) if indices and not use_tpm else set()
