@@ -22,6 +22,7 @@ from keystore.tpm import Tpm
 STATE = "root-keys"
 ROTATION_LOCK = "rotation"
 BARE = "bare"  # takes the place of a root key's id where the master key is used alone
+DONT_RESTART = "Don't restart or stop the workers, because they may have the only copy of the root key"
 
 
 @dataclass(frozen=True)
@@ -113,6 +114,16 @@ class FileRoot(Root):
     def reopened(self) -> "FileRoot":
         """Return this root as a new process would open it, with the root key read from the TPM again."""
         self.check_present()
+        return self._reloaded_copy()
+
+    def check_root_key(self) -> None:
+        """Raise RootKeyError unless a new process would get the root key, which running ones only remember."""
+        try:
+            self._reloaded_copy()
+        except RootKeyError as error:
+            raise type(error)(f"{error}. {DONT_RESTART}") from error
+
+    def _reloaded_copy(self) -> "FileRoot":
         fresh = copy.copy(self)
         fresh._loading, fresh._roots = threading.Lock(), {}
         try:
@@ -136,10 +147,7 @@ class FileRoot(Root):
         except KeystoreClosed:
             if not (self._roots or state.indices):
                 raise
-            raise RootKeyLost(
-                f"the keystore's root key is missing: check the TPM and the `{STATE}` file. Don't restart the workers "
-                "until this is fixed, because they may have the only copy"
-            ) from None
+            raise RootKeyLost(f"the keystore's root key is missing: check the TPM and the `{STATE}` file") from None
         self.directory.flush()  # the state's writer may have died before its flush
         self._roots, self._keys, self.sealer = roots, keys, Sealer(keys, self.id, "data keys")
 

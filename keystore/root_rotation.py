@@ -39,15 +39,6 @@ class Rotation:
         self._root, self._keys, self._tpm = store.root, store.keys, store.root.tpm
         self.state, _ = self._root.reload()
 
-    def check_root_key(self) -> None:
-        """Check that the TPM still has the current root key, which running processes only remember."""
-        try:
-            self._root.fetch(self.state, self.state.current)
-        except RootKeyError as error:
-            raise RootKeyError(
-                f"{error}. Don't restart the workers, because they may have the only copy of the key"
-            ) from error
-
     def accept_move(self) -> None:
         """Record an operator's statement that this directory is the only copy of the keystore in use."""
         if self.state.indices:
@@ -89,8 +80,8 @@ class Rotation:
         Return False if that key was kept: the TPM is now off, and its other index holds an unknown value. A copy of
         this keystore may have written that value, and then needs both keys until it has finished its rotation.
         """
+        self._root.check_root_key()  # first, because another error may advise a restart
         self._check_allowed()
-        self.check_root_key()
         self._root.wait_for_writers(self.state.previous, WRITER_WAIT)
         for ref in self._keys.stale():
             with _naming(ref):
@@ -162,10 +153,10 @@ class Rotation:
 
     def _prepare(self) -> None:
         """Check that a rotation may start, and clear the spare index of the last one's key."""
+        self._root.check_root_key()  # first, because another error may advise a restart
         self._check_allowed()
         if self.state.previous:
             raise RootKeyError("a rotation can't begin, because the last one is unfinished")
-        self.check_root_key()
         self.destroy_retired_key()
 
     def _check_allowed(self) -> None:

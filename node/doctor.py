@@ -19,7 +19,7 @@ from django.http.request import validate_host
 from django.template.defaultfilters import pluralize
 
 from audit import siem
-from keys.erasures.alarms import notices
+from keys.erasures.alarms import notices, root_key_loss
 from keys.models import Operator, Recipient, Stop
 from keys.safeguards import lost_periods
 from keystore import KeystoreError, keystore
@@ -198,6 +198,8 @@ def _shares() -> Iterator[Fault]:
 
 
 def _erasures() -> Iterator[Fault]:
+    if loss := root_key_loss():
+        yield Fault(loss.problem, loss.remedy)
     yield from (Fault(notice.problem, notice.remedy) for notice in notices() if notice.is_alarm)
 
 

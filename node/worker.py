@@ -14,13 +14,15 @@ from celery.signals import worker_init, worker_ready, worker_shutdown, worker_sh
 from django.conf import settings
 
 from keys.calls.sealed_secrets import ensure_box
-from keys.erasures import snapshots
 from keys.erasures.epochs import worker_epochs
 from keys.safeguards.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
+from keystore.base import RootKeyError
+from keystore.root_keys import DONT_RESTART
 from node import arithmetic_check
 from node.replacement import Replacement
+from node.root_key import RootKeyWatch
 from peers.own_keys import ensure_card
 from server.tuning import tune_process
 from vertex import liveness, metrics, probe, shutdown
@@ -44,6 +46,8 @@ def _worker_init(**kwargs: Any) -> None:
     usual = signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     try:
         despite_outages(_uninterrupted()(_prepare), until=math.inf)
+    except RootKeyError as error:
+        raise SystemExit(f"this worker can't use its keystore: {error}. {DONT_RESTART}") from error
     except KeystoreError as error:
         raise SystemExit(f"this worker can't use its keystore: {error}") from error
     except Exception as error:  # Celery would log the error and start the worker anyway
@@ -93,7 +97,7 @@ def _worker_ready(sender: Any, **kwargs: Any) -> None:
     metrics.counts.start("worker")
     keeper = MarkKeeper()
     Thread(target=keeper.run, name="mark", daemon=True).start()
-    Thread(target=snapshots.run, name="root-key", daemon=True).start()
+    Thread(target=RootKeyWatch().run, name="root-key", daemon=True).start()
     replacement = Replacement()
     replacement.start()
 

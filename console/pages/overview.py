@@ -33,7 +33,7 @@ from console.toolkit.wording.decision_notes import missing, next_step
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text
 from console.toolkit.wording.summaries import Case, readings_of
-from keys.erasures.alarms import notices
+from keys.erasures.alarms import notices, root_key_loss
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from keys.safeguards import lost_periods
 from keys.selectors import public_key_hex
@@ -105,6 +105,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "requests": open_request_lines(_SHOWN),
         "reshares": _running(),
         "outvoted": _outvoted(),
+        "root_key_loss": root_key_loss(),
         "stopped": stop,
         "lost_periods": (periods := lost_periods.recent()),
         "held": revived.held().count() if periods else 0,

@@ -66,7 +66,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The web process {{ $labels.instance }} of {{ $labels.vertex }} is not responding."
-          description: Check its log and restart it.
+          description: Check its log, and restart only that web process.
           manual: docs/run/monitoring.md#troubleshooting
       # Redis holds the heartbeats, so without it only the servers' checks are meaningful.
       - alert: VertexNotReady
@@ -108,14 +108,22 @@ groups:
           description: Run vertex doctor in a worker. Free space on the keystore's disk or in Vault, or make it writable.
           manual: docs/run/monitoring.md#health
       - alert: VertexErasureOverdue
-        expr: max by (vertex) (vertex_erasure_overdue) > 0
+        expr: max by (vertex) (vertex_erasure_overdue) > 0 unless on (vertex) vertex_root_key_lost > 0
         labels: { severity: warning }
         annotations:
           summary: "Erased secrets of {{ $labels.vertex }} may still be in memory or in disk snapshots."
-          description: Run vertex doctor to see the fix. Restart any workers that were not started with vertex worker.
+          description: Run vertex doctor to see the fix.
           manual: docs/reference/ledger.md#memory-and-snapshots
+      - alert: VertexRootKeyLost
+        expr: max by (vertex) (vertex_root_key_lost) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The TPM of {{ $labels.vertex }} has lost the root key or is unreachable."
+          description: Don't restart or stop any worker. Repair the TPM, or move all keys to other vertices now.
+          manual: docs/run/keystore.md#a-root-key-in-a-tpm-experimental
       - alert: VertexRootKeyFault
-        expr: max by (vertex) (vertex_root_key_fault) > 0
+        expr: max by (vertex) (vertex_root_key_fault) > 0 unless on (vertex) vertex_root_key_lost > 0
         for: 2m
         labels: { severity: warning }
         annotations:

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import redis
 from django.conf import settings
+from django.utils import timezone
 
 from keys import clock
 from keys.erasures import snapshots
@@ -17,6 +18,11 @@ from vertex import liveness
 MEMORY_GRACE = timedelta(hours=1)
 ROTATION_GRACE = timedelta(hours=6)  # two rotations of a large keystore, because one may have just begun
 _SEE_LOG = "Check the worker logs and see docs/run/keystore.md."
+ROOT_KEY_LOST = "the TPM has lost the root key or is unreachable, so a restart can destroy all of this vertex's shares"
+RESCUE = (
+    "Don't restart or stop any worker, not even to change a setting. Unless you can make the TPM reachable with its "
+    "key, move all keys to other vertices now: docs/run/keystore.md"
+)
 
 
 class Notice(NamedTuple):
@@ -42,15 +48,29 @@ def overdue() -> dict[str, datetime | None]:
     }
 
 
-def notices() -> Iterator[Notice]:
-    """Yield the alarms, and the workers' advice while an erasure is not yet cleared from memory."""
-    late, oldest = overdue(), uncleared().order_by("created_at").first()
-    advice = fault = ""
+def root_key_loss() -> Notice | None:
+    """Return the urgent alarm that only running workers may have the root key. It needs no database."""
     with suppress(redis.RedisError):  # the health checks report that
+        if cause := snapshots.root_key_loss():
+            return Notice(ROOT_KEY_LOST, f"{RESCUE}. The cause: {cause}.", timezone.now())
+    return None
+
+
+def notices() -> Iterator[Notice]:
+    """Yield the other alarms, and the workers' advice while an erasure is not yet cleared from memory.
+
+    There are none during a `root_key_loss`, because their remedies would end the workers.
+    """
+    advice = fault = ""
+    stop_workers = _SEE_LOG  # without Redis, nobody knows whether the workers may be stopped
+    with suppress(redis.RedisError):
+        if snapshots.root_key_loss():
+            return
         advice, fault = liveness.memory_advice(), snapshots.rotation_fault()
+        stop_workers = f"Stop all workers and commands that started before the erasure. {_SEE_LOG}"
+    late, oldest = overdue(), uncleared().order_by("created_at").first()
     if since := late["memory"]:
-        remedy = advice or f"Stop all workers and commands that started before the erasure. {_SEE_LOG}"
-        yield Notice("clearing erased secrets from memory is overdue", remedy, since)
+        yield Notice("clearing erased secrets from memory is overdue", advice or stop_workers, since)
     elif oldest and advice:
         yield Notice("erased secrets may still be in memory", advice, oldest.created_at, is_alarm=False)
     if since := late["snapshots"]:

@@ -1,6 +1,7 @@
 """The rotation of the root key in a TPM, which makes erased secrets unreadable in earlier snapshots of the disk.
 
 `keystore.root_rotation` has the mechanism. This module decides when it runs, and which erasures it covers.
+Each worker calls it from `node.root_key`.
 """
 
 from dataclasses import asdict, dataclass
@@ -8,9 +9,8 @@ from datetime import UTC, datetime
 from time import sleep
 from typing import Any
 
-import structlog
 from django.conf import settings
-from django.db import connections, transaction
+from django.db import transaction
 from django.db.models import Max, QuerySet
 
 from audit import services as audit
@@ -20,14 +20,12 @@ from keys.erasures.memory import BATCH, still_erased
 from keys.erasures.queries import record_erasure
 from keys.models import Erasure
 from keystore import KeystoreClosed, KeystoreError, keystore
+from keystore.base import RootKeyError
 from keystore.files import FileKeystore
 from keystore.root_keys import BARE, State
 from keystore.root_rotation import Rotation, rotating
 from vertex import redis_commands
 
-log = structlog.get_logger()
-CHECK_EVERY = 60.0  # seconds
-RETRY_AFTER = 300.0  # seconds; longer, because an attempt may read every data key
 FLUSH_WAIT = 180.0  # seconds for which a new root key stays unused, so that a virtual TPM's host can flush it
 _PLAN_KEPT_FOR = 3600  # seconds
 COMMAND_WAIT = 60.0  # seconds for which a command waits for another rotation
@@ -53,20 +51,23 @@ def rotation_fault() -> str:
     return fault.decode() if fault else ""
 
 
-def run() -> None:
-    """Call `advance` regularly, in a worker's thread. Without a TPM, once is enough."""
-    while settings.VERTEX_KEYSTORE_KIND == "files":
-        pause = CHECK_EVERY
-        try:
-            advance()
-            if not settings.VERTEX_TPM:
-                return
-        except Exception:
-            log.exception("root_key_not_rotated")
-            pause = RETRY_AFTER
-        finally:
-            connections.close_all()
-        sleep(min(pause, settings.VERTEX_ROTATE_ROOT_KEY_EVERY))
+def root_key_loss() -> str:
+    """Return why a restarted worker would not get the root key, or empty text. `web` can call this too."""
+    [loss] = redis_commands.send(("GET", _loss_name()))
+    return loss.decode() if loss else ""
+
+
+def check_root_key() -> None:
+    """Read the root key from the TPM. A RootKeyError also becomes the `root_key_loss` and the `rotation_fault`.
+
+    An unreachable TPM counts too, because nobody knows whether it will return with the key.
+    """
+    try:
+        file_keystore().root.check_root_key()
+    except RootKeyError as error:
+        redis_commands.send(("MSET", _loss_name(), str(error), _fault_name(), str(error)))
+        raise
+    redis_commands.send(("DEL", _loss_name()))
 
 
 def advance() -> None:
@@ -81,7 +82,6 @@ def advance() -> None:
                 if rotation.state.previous:
                     _finish(rotation)
                 elif not _is_due(rotation.state):
-                    rotation.check_root_key()
                     rotation.destroy_retired_key()
                 elif not _plan(rotation):
                     _rotate(rotation, use_tpm=True)
@@ -98,6 +98,7 @@ def switch(*, use_tpm: bool, is_moved: bool = False) -> None:
 
     With `use_tpm`, this takes at least `flush_wait` seconds.
     """
+    check_root_key()  # first, because other errors advise stopping workers
     with rotating(file_keystore(), COMMAND_WAIT) as rotation:
         if rotation is None:
             raise KeystoreError("another rotation is in progress: wait for it to finish")
@@ -205,3 +206,7 @@ def _withdraw_protection(erasures: QuerySet[Erasure]) -> None:
 
 def _fault_name() -> str:
     return f"{settings.VERTEX_NAME}:rotation-fault"
+
+
+def _loss_name() -> str:
+    return f"{settings.VERTEX_NAME}:root-key-loss"

@@ -16,7 +16,7 @@ OLD_FORM_EXPLAINED = (
     "one signer supports only the old multiplication protocol, and another has VERTEX_CORRECTED_ONLY set: `vertex "
     "doctor` lists the parties that must upgrade"
 )
-TO_ALLOW_OLD_FORM = "To allow the old protocol, set VERTEX_CORRECTED_ONLY=0 and restart the vertex"
+TO_ALLOW_OLD_FORM = "To allow the old protocol, set VERTEX_CORRECTED_ONLY=0"
 # The causes of a `CallMismatch`. Older vertices show only these codes (40 characters) to their callers.
 OTHER_ROOM_SIZE = "room_size_differs"
 PARTIES_DO_NOT_FIT = "parties_do_not_fit_room_size"

@@ -52,5 +52,7 @@ def erasures() -> Iterator[Metric]:
 
 
 def rotation() -> Iterator[Metric]:
-    """Yield whether the rotation of the root key has stopped."""
+    """Yield whether the rotation of the root key has stopped, and whether that key is lost."""
     yield gauge("vertex_root_key_fault", "1 if the TPM's root key can't be rotated", bool(snapshots.rotation_fault()))
+    meaning = "1 if the TPM has lost the root key or is unreachable"
+    yield gauge("vertex_root_key_lost", meaning, bool(snapshots.root_key_loss()))

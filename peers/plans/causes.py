@@ -48,7 +48,7 @@ _CODES = {
     "old_form": (
         _BAD,
         "{about} supports only the old multiplication protocol, which {vertex} rejects: upgrade {about}. To allow the "
-        "old protocol, set VERTEX_CORRECTED_ONLY=0 at {vertex} and restart it",
+        "old protocol, set VERTEX_CORRECTED_ONLY=0 at {vertex}",
     ),
     "old_joiner": (
         _POLICY,

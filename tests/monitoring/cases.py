@@ -73,6 +73,7 @@ UNFINISHED = 'vertex_peer_alarms{peer="b", alarm="unfinished"}'
 EXPIRY = 'vertex_certificate_expiry_seconds{certificate="own"}'
 FIRST, SECOND = 'vertex_relay_up{relay="one.test"}', 'vertex_relay_up{relay="two.test"}'
 USED, MOST = 'relay_redis_used_bytes{job="relay"}', 'relay_redis_max_bytes{job="relay"}'
+LOST = "vertex_root_key_lost"
 LIMITED = 'relay_requests_total{job="relay", route="join", status="429"}'
 
 CASES = [
@@ -131,6 +132,10 @@ CASES = [
     *gauge("VertexKeystoreRestored", 'vertex_alarms{alarm="restored"}', good=0, bad=1),
     *gauge("VertexErasureOverdue", 'vertex_erasure_overdue{fact="memory"}', good=0, bad=1),
     *gauge("VertexRootKeyFault", "vertex_root_key_fault", good=0, bad=1),
+    *gauge("VertexRootKeyLost", LOST, good=0, bad=1),
+    quiet("VertexErasureOverdue", "while the root key is lost", {"vertex_erasure_overdue": "1x30", LOST: "1x30"}),
+    quiet("VertexRootKeyFault", "while the root key is lost", {"vertex_root_key_fault": "1x30", LOST: "1x30"}),
+    fires("VertexRootKeyFault", "while the root key is there", {"vertex_root_key_fault": "1x30", LOST: "0x30"}),
     *gauge("VertexSignerDowngraded", "vertex_downgraded_signers", good=0, bad=1),
     *gauge("VertexNewShareMissing", 'vertex_alarms{alarm="share_missing"}', good=0, bad=1),
     *gauge("VertexNewHolderSilent", 'vertex_alarms{alarm="holder_silent"}', good=0, bad=1),

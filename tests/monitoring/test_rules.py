@@ -71,6 +71,14 @@ def test_alert_fires_only_when_it_must(alert: str, tmp_path: Path) -> None:
     promtool("test", "rules", shipped.write(tmp_path / "tests.yaml", tests))
 
 
+def test_no_alert_advises_restarting_workers_because_they_may_have_the_only_root_key() -> None:
+    texts = {name: rule["annotations"]["description"] for name, rule in shipped.ALERTS.items()}
+    assert {
+        name for name, text in texts.items() if re.search(r"(?<!Don't )\b[Rr]estart(?! only that web)", text)
+    } == set()
+    assert shipped.ALERTS["VertexRootKeyLost"]["labels"] == {"severity": "critical"}
+
+
 def test_each_case_belongs_to_an_alert() -> None:
     assert {case.alert for case in CASES} == shipped.ALERTS.keys()
 

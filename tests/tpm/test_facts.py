@@ -21,6 +21,7 @@ from keys.shares.storage import share_open
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
 from keystore.root_rotation import Rotation, rotating
+from node.root_key import RootKeyWatch
 from reshare.ledger.selectors import KeyLedger
 from tests.reshare.attempts import new_share, old_share
 from tests.reshare.full_disk import FullDisk
@@ -33,7 +34,7 @@ def _worker(vertex, settings, tpm):
     settings.VERTEX_NAME = "with-tpm"
     ensure_node()
     yield
-    liveness.connection().delete(snapshots._fault_name())
+    liveness.connection().delete(snapshots._fault_name(), snapshots._loss_name())
 
 
 def command(*arguments):
@@ -165,14 +166,14 @@ def test_absent_tpm_is_a_fault_even_without_erasures_and_erases_nothing(tpm):
     share = new_share()
     tpm.stop()
     with pytest.raises(KeystoreError):
-        snapshots.advance()
+        RootKeyWatch().step()
     assert "VERTEX_TPM" in snapshots.rotation_fault()
     assert share_key_exists(share)
     assert share_open(share).gid == bytes(share.gid)
     assert all(share_erase(old_share("b")).values()), "an erasure doesn't wait for the TPM"
     tpm.start()
-    snapshots.advance()
-    assert snapshots.rotation_fault() == ""
+    RootKeyWatch().step()
+    assert snapshots.rotation_fault() == snapshots.root_key_loss() == ""
 
 
 def test_turning_off_settles_pending_facts_also_after_a_database_restore():
@@ -254,7 +255,7 @@ def test_lost_state_file_raises_the_alarm():
     share = erased()
     keystore().root.directory.destroy("root-keys")
     with pytest.raises(KeystoreError):
-        snapshots.advance()
+        RootKeyWatch().step()
     assert (states(share), "Don't restart" in snapshots.rotation_fault()) == (["pending"], True)
 
 

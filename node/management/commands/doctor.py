@@ -9,6 +9,7 @@ from typing import Any
 from django.core.management.base import BaseCommand, CommandError
 from django.template.defaultfilters import pluralize
 
+from keys.erasures.alarms import RESCUE, ROOT_KEY_LOST, root_key_loss
 from node.doctor import ADVICE, UNCHECKED, WARNING, Fault, faults, notes
 
 
@@ -35,6 +36,8 @@ class Command(BaseCommand):
         for note in notes():
             self.stdout.write(f"note: {note}")
         if wrong:
+            if root_key_loss():  # many of the other fixes need a restart
+                raise CommandError(f"URGENT: {ROOT_KEY_LOST}. {RESCUE}")
             raise CommandError(
                 f"{wrong} problem{pluralize(wrong)} found: fix {pluralize(wrong, 'it,them')} as shown above"
             )
