@@ -11,7 +11,10 @@ from keystore.files import FileKeystore
 from keystore.sealing import MasterKeys
 from tests import packages
 from tests.keystore.providers import MASTER, SECRET
+from tests.reshare.ledger.sites import databases, sites
 from tests.tpm.swtpm import Swtpm, rotate
+
+__all__ = ["databases", "sites"]
 
 
 @dataclass
