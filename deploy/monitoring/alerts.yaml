@@ -122,6 +122,14 @@ groups:
           summary: "The TPM of {{ $labels.vertex }} has lost the root key or is unreachable."
           description: Don't restart or stop any worker. Repair the TPM, or move all keys to other vertices now.
           manual: docs/run/keystore.md#a-root-key-in-a-tpm-experimental
+      - alert: VertexRootKeyUnrecoverable
+        expr: max by (vertex) (vertex_root_key_unrecoverable) > 0
+        for: 15m
+        labels: { severity: critical }
+        annotations:
+          summary: "Losing the TPM of {{ $labels.vertex }} would destroy a share for good."
+          description: Drill a recovery kit, or back up the share. Rotations wait until then.
+          manual: docs/run/keystore.md#a-root-key-in-a-tpm-experimental
       - alert: VertexRootKeyFault
         expr: max by (vertex) (vertex_root_key_fault) > 0 unless on (vertex) vertex_root_key_lost > 0
         for: 2m

@@ -23,6 +23,8 @@ RESCUE = (
     "Don't restart or stop any worker, not even to change a setting. Unless you can make the TPM reachable with its "
     "key, move all keys to other vertices now: docs/run/keystore.md"
 )
+UNRECOVERABLE = "a share under the TPM has neither a recovery kit nor a backup, so root key rotations are postponed"
+ADD_RECOVERY = "Create and drill a recovery kit, or back up the share: docs/run/recovery.md"
 
 
 class Notice(NamedTuple):
@@ -56,24 +58,35 @@ def root_key_loss() -> Notice | None:
     return None
 
 
+def has_unrecoverable_share() -> bool:
+    """Return whether losing the root key would destroy a share that nothing could recover."""
+    with suppress(redis.RedisError):
+        return bool(snapshots.unrecoverable_share())
+    return False
+
+
 def notices() -> Iterator[Notice]:
     """Yield the other alarms, and the workers' advice while an erasure is not yet cleared from memory.
 
     There are none during a `root_key_loss`, because their remedies would end the workers.
     """
-    advice = fault = ""
+    advice = fault = share_id = ""
     stop_workers = _SEE_LOG  # without Redis, nobody knows whether the workers may be stopped
     with suppress(redis.RedisError):
         if snapshots.root_key_loss():
             return
         advice, fault = liveness.memory_advice(), snapshots.rotation_fault()
+        share_id = snapshots.unrecoverable_share()
         stop_workers = f"Stop all workers and commands that started before the erasure. {_SEE_LOG}"
     late, oldest = overdue(), uncleared().order_by("created_at").first()
     if since := late["memory"]:
         yield Notice("clearing erased secrets from memory is overdue", advice or stop_workers, since)
     elif oldest and advice:
         yield Notice("erased secrets may still be in memory", advice, oldest.created_at, is_alarm=False)
+    if share_id:
+        yield Notice(UNRECOVERABLE, f"{ADD_RECOVERY}. Start with the key {share_id}.", clock.now())
     if since := late["snapshots"]:
-        yield Notice("the root key's rotation is overdue, so snapshots still contain erased shares", _SEE_LOG, since)
+        remedy = ADD_RECOVERY if share_id else _SEE_LOG
+        yield Notice("the root key's rotation is overdue, so snapshots still contain erased shares", remedy, since)
     if fault:
         yield Notice(f"the root key can't be rotated: {fault}", _SEE_LOG, since or clock.now())

@@ -57,6 +57,17 @@ def root_key_loss() -> str:
     return loss.decode() if loss else ""
 
 
+def unrecoverable_share() -> str:
+    """Return the id of a share that nothing could recover if the root key were lost, or empty text."""
+    [share_id] = redis_commands.send(("GET", _unrecoverable_name()))
+    return share_id.decode() if share_id else ""
+
+
+def set_unrecoverable_share(share_id: str) -> None:
+    """Record the result of `unrecoverable_share`."""
+    redis_commands.send(("SET", _unrecoverable_name(), share_id) if share_id else ("DEL", _unrecoverable_name()))
+
+
 def check_root_key() -> None:
     """Read the root key from the TPM. A RootKeyError also becomes the `root_key_loss` and the `rotation_fault`.
 
@@ -70,7 +81,7 @@ def check_root_key() -> None:
     redis_commands.send(("DEL", _loss_name()))
 
 
-def advance() -> None:
+def advance(*, may_begin: bool = True) -> None:
     """Resume a rotation, or plan or begin one that is due. A KeystoreError also becomes the `rotation_fault`."""
     try:
         store = file_keystore()
@@ -81,7 +92,7 @@ def advance() -> None:
                     return
                 if rotation.state.previous:
                     _finish(rotation)
-                elif not _is_due(rotation.state):
+                elif not (may_begin and is_due(rotation.state)):
                     rotation.destroy_retired_key()
                 elif not _plan(rotation):
                     _rotate(rotation, use_tpm=True)
@@ -112,7 +123,7 @@ def switch(*, use_tpm: bool, is_moved: bool = False) -> None:
             _rotate(rotation, use_tpm=use_tpm)
         else:
             rotation.end()
-    redis_commands.send(("DEL", _fault_name()))
+    redis_commands.send(("DEL", _fault_name(), _unrecoverable_name()))
 
 
 def flush_wait() -> float:
@@ -131,7 +142,8 @@ def _unrotated() -> QuerySet[Erasure]:
     return Erasure.objects.filter(root_key_rotated_at=None).exclude(cause=Erasure.Cause.ROOT_KEY)
 
 
-def _is_due(state: State) -> bool:
+def is_due(state: State) -> bool:
+    """Return whether an erasure waits for a rotation, and the last one is old enough."""
     if not state.is_on or not _unrotated().exclude(epoch=None).exists():
         return False
     return not 0 <= clock.now().timestamp() - Note(**state.note).begun_at < settings.VERTEX_ROTATE_ROOT_KEY_EVERY
@@ -210,3 +222,7 @@ def _fault_name() -> str:
 
 def _loss_name() -> str:
     return f"{settings.VERTEX_NAME}:root-key-loss"
+
+
+def _unrecoverable_name() -> str:
+    return f"{settings.VERTEX_NAME}:unrecoverable-share"

@@ -52,7 +52,8 @@ def erasures() -> Iterator[Metric]:
 
 
 def rotation() -> Iterator[Metric]:
-    """Yield whether the rotation of the root key has stopped, and whether that key is lost."""
+    """Yield the gauges of the root key in a TPM."""
     yield gauge("vertex_root_key_fault", "1 if the TPM's root key can't be rotated", bool(snapshots.rotation_fault()))
-    meaning = "1 if the TPM has lost the root key or is unreachable"
-    yield gauge("vertex_root_key_lost", meaning, bool(snapshots.root_key_loss()))
+    is_lost, is_unrecoverable = bool(snapshots.root_key_loss()), bool(snapshots.unrecoverable_share())
+    yield gauge("vertex_root_key_lost", "1 if the TPM has lost the root key or is unreachable", is_lost)
+    yield gauge("vertex_root_key_unrecoverable", "1 if a share under the TPM has no kit or backup", is_unrecoverable)

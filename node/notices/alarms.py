@@ -12,7 +12,14 @@ from django.db.models import QuerySet
 from audit.holdings import disputed, old_quorums
 from audit.holdings import standing as standing_holdings
 from audit.names import uuids_in
-from keys.erasures.alarms import RESCUE, ROOT_KEY_LOST, root_key_loss
+from keys.erasures.alarms import (
+    ADD_RECOVERY,
+    RESCUE,
+    ROOT_KEY_LOST,
+    UNRECOVERABLE,
+    has_unrecoverable_share,
+    root_key_loss,
+)
 from keys.models import KeyShare, Message, Stop
 from mpc.identity import encode_keygen_id
 from node.health import readiness
@@ -34,6 +41,7 @@ ALARMS = {
     "stopped": ("this vertex is stopped and won't sign", 0),
     "keystore": ("a worker can't use its keystore", 1),
     "root_key_lost": (ROOT_KEY_LOST, 2),
+    "unrecoverable": (UNRECOVERABLE, 15),
     "relay": ("the relay is unavailable, so no protocol can run", 2),
     "reconciled": ("the keystore and the database have still not been reconciled", 2),
     "stuck": ("a payment is stuck and is blocking its account", 2),
@@ -56,6 +64,7 @@ ALARMS = {
 
 _ADVICE = {
     "root_key_lost": f" {RESCUE}",
+    "unrecoverable": f" {ADD_RECOVERY}",
     "deletions_overdue": " Ask the holders to start their vertices, or record the shares as lost.",
     "share_missing": " Keep the old shares' backups. Ask the holder to repair its keystore, or reject the change.",
     "holder_silent": " Ask the holder to start its vertex. The change then continues by itself.",
@@ -167,6 +176,8 @@ def _standing() -> Iterator[tuple[str, str, str]]:
             yield name, "", ""
     if root_key_loss():
         yield "root_key_lost", "", ""
+    elif has_unrecoverable_share():
+        yield "unrecoverable", "", ""
     for pk, alarms in Reshare.objects.exclude(alarms=[]).values_list("pk", "alarms"):
         yield from ((alarm, str(pk), f"reshare/reshare/{pk}/change/") for alarm in alarms if alarm in ALARMS)
     for quorum in old_quorums():

@@ -24,6 +24,12 @@ BAR = 12
 PATIENCE = 3_600
 # An erasure that waits only for a rotation.
 ERASE = "INSERT INTO keys_erasure (cause, created_at, epoch, memory_cleared_at) VALUES ('session', now(), 1, now())"
+# Rotations wait until each share has a backup.
+BACK_UP = """
+    INSERT INTO audit_holding (id, key_id, gid, origin, threshold, is_old, party, kind, since)
+    SELECT gen_random_uuid(), identity_id, gid, gid, threshold, false, public, 'backup', now()
+      FROM keys_keyshare JOIN keys_partyidentity ON keys_partyidentity.id = identity_id WHERE state = 'active'
+"""
 ROTATED = "SELECT root_key_rotated_at FROM keys_erasure WHERE cause = 'session' ORDER BY id DESC LIMIT 1"
 UNCLEARED = "SELECT count(*) FROM keys_erasure WHERE memory_cleared_at IS NULL"
 
@@ -32,7 +38,8 @@ def add_vertex_with_tpm(cluster, tpm):
     """Start a vertex that rotates soon after each erasure, and turn its TPM on."""
     intervals = {"VERTEX_ROTATE_ROOT_KEY_EVERY": "2", "VERTEX_REPLACE_WORKERS_EVERY": "5"}
     cluster.worker_mode = "supervised"
-    vertex = cluster.add_vertex({"VERTEX_TPM": tpm.address, "VERTEX_TPM_UNCOPIED": "1"} | intervals)
+    settings = {"VERTEX_TPM": tpm.address, "VERTEX_TPM_UNCOPIED": "1", "VERTEX_BACKUP": "plaintext"}
+    vertex = cluster.add_vertex(settings | intervals)
     switch(vertex, "on")
     return vertex
 
@@ -47,6 +54,7 @@ def measure(cluster, tpm, sizes=SIZES):
             return database.execute(query).fetchone()[0]
 
         side = Side(vertex, url, User.at(cluster.vertices[0]), pool)
+        database.execute(BACK_UP)
         for size in sizes:
             say(f"making {size} data keys")
             list(pool.map(lambda _: store.keys.make(), range(size - len(store.keys.list()))))

@@ -132,6 +132,7 @@ CASES = [
     *gauge("VertexKeystoreRestored", 'vertex_alarms{alarm="restored"}', good=0, bad=1),
     *gauge("VertexErasureOverdue", 'vertex_erasure_overdue{fact="memory"}', good=0, bad=1),
     *gauge("VertexRootKeyFault", "vertex_root_key_fault", good=0, bad=1),
+    *gauge("VertexRootKeyUnrecoverable", "vertex_root_key_unrecoverable", good=0, bad=1),
     *gauge("VertexRootKeyLost", LOST, good=0, bad=1),
     quiet("VertexErasureOverdue", "while the root key is lost", {"vertex_erasure_overdue": "1x30", LOST: "1x30"}),
     quiet("VertexRootKeyFault", "while the root key is lost", {"vertex_root_key_fault": "1x30", LOST: "1x30"}),

@@ -15,15 +15,17 @@ from keys import clock
 from keys.erasures import snapshots
 from keys.erasures.epochs import old_release_advice
 from keys.models import Erasure
+from keys.shares.copies import declare_copy
 from keystore import KeystoreError, keystore
-from keystore.root_rotation import rotating
+from keystore.root_rotation import Rotation, rotating
 from node import doctor, worker
 from node.gauges import ledger
 from node.notices.alarms import Alarms
 from node.replacement import RESTART
 from node.root_key import RootKeyWatch
 from tests.keys.messages.outbox import browser_of, person
-from tests.tpm.test_facts import _worker, erased, turn  # noqa: F401
+from tests.reshare.attempts import new_share, old_share
+from tests.tpm.test_facts import _worker, erased, states, turn  # noqa: F401
 from vertex import liveness
 
 ADVISES_RESTART = re.compile(r"Restart the|Stop all workers|Stop it|restart it")
@@ -115,3 +117,53 @@ def test_successor_that_gets_no_root_key_warns_against_a_restart(tpm, monkeypatc
     monkeypatch.setattr(worker, "_prepare", keystore().uncached_keys)
     with pytest.raises(SystemExit, match="Don't restart"):
         worker._worker_init()
+
+
+def test_unrecoverable_share_is_a_standing_alarm_and_postpones_rotations(shown):
+    turn("on")
+    watch, share = RootKeyWatch(), erased()
+    shares = [new_share(), old_share("b"), old_share("c")]
+    for each in shares:
+        watch.step()
+        assert (states(share), gauge("vertex_root_key_unrecoverable")) == (["pending"], 1)
+        assert all("neither a recovery kit nor" in text for text in shown())
+        with pytest.raises(CommandError, match="Keys with neither"):
+            turn("on")
+        declare_copy(each, "backup")
+    watch.step()
+    assert (states(share), gauge("vertex_root_key_unrecoverable")) == (["done"], 0)
+    assert not any("neither a recovery kit nor" in text for text in shown())
+
+
+def test_alarm_needs_no_erasure_and_ends_when_the_tpm_is_turned_off():
+    turn("on")
+    new_share()
+    RootKeyWatch().step()
+    assert gauge("vertex_root_key_unrecoverable") == 1
+    turn("off")
+    assert gauge("vertex_root_key_unrecoverable") == 0
+    RootKeyWatch().step()
+    assert gauge("vertex_root_key_unrecoverable") == 0
+
+
+def test_share_that_appears_after_the_planning_postpones_the_rotation(monkeypatch):
+    turn("on")
+    watch, share = RootKeyWatch(), erased()
+    with monkeypatch.context() as patch:
+        patch.setattr(snapshots, "flush_wait", lambda: 60)
+        watch.step()
+    new_share()
+    watch.step()
+    assert (states(share), bool(keystore().root.state().planned)) == (["pending"], True)
+
+
+def test_unfinished_rotation_is_not_postponed(monkeypatch):
+    turn("on")
+    share = erased()
+    with monkeypatch.context() as patch:
+        patch.setattr(Rotation, "complete", Mock(side_effect=SystemExit))
+        with pytest.raises(SystemExit):
+            snapshots.advance()
+    new_share()
+    RootKeyWatch().step()
+    assert states(share) == ["done"]

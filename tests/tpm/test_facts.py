@@ -35,6 +35,7 @@ def _worker(vertex, settings, tpm):
     ensure_node()
     yield
     liveness.connection().delete(snapshots._fault_name(), snapshots._loss_name())
+    snapshots.set_unrecoverable_share("")
 
 
 def command(*arguments):

@@ -1,6 +1,9 @@
 """Tests of real vertices, one of which has its root key in a TPM."""
 
+import os
 import shutil
+import signal
+import subprocess
 from contextlib import closing, suppress
 
 import psycopg
@@ -8,6 +11,7 @@ import pytest
 
 from cluster.cluster import Cluster
 from cluster.embedded import EmbeddedServers
+from cluster.process import manage
 from cluster.vertex import WORKER
 from keys.shares.storage import share_aad
 from keystore.base import RootKeyError
@@ -15,7 +19,7 @@ from keystore.root_keys import ROTATION_LOCK, STATE
 from mpc.shares import Share
 from tests.bench import root_rotation
 from tests.tpm.swtpm import open_keystore, switch
-from tests.vertices.outside import keygen, new_party, reshared, sign, until
+from tests.vertices.outside import call_with_approval, keygen, new_party, reshared, sign, until
 from tests.vertices.test_outcomes import key_state, vote
 
 PATIENCE = 240
@@ -60,6 +64,9 @@ def test_copy_of_a_vertex_opens_no_old_share_after_the_rotation(cluster, tpm, tm
             parties = refresh(parties)
         assert [open_share(*copy).gid for copy in copies] == [gid for _, _, gid, *_ in copies]
 
+    until(lambda: "neither a recovery kit nor a backup" in doctor(vertex), True, PATIENCE)
+    assert query("SELECT id FROM keys_erasure WHERE root_key_rotated_at IS NOT NULL") == []
+    call_with_approval(parties[1], f"GET /ecdsa/backup/export-key-share/{parties[1].key_id}")
     facts = "SELECT DISTINCT has_snapshot_protection, root_key_rotated_at IS NOT NULL FROM keys_erasure"
     until(lambda: query(f"{facts} WHERE cause = 'share'"), [(True, True)], PATIENCE, pause=1)
     for copy in copies:
@@ -86,6 +93,24 @@ def test_copy_of_a_vertex_opens_no_old_share_after_the_rotation(cluster, tpm, tm
     cluster.wait_ready()
     sign(parties)
     assert {party.key["public_key"] for party in parties} == {public}
+
+
+def test_worker_with_the_only_root_key_survives_sighup_and_keeps_signing(cluster, tpm):
+    vertex = root_rotation.add_vertex_with_tpm(cluster, tpm)
+    parties, worker = [new_party(each.url, each.admin_token) for each in cluster.vertices], vertex.children[WORKER]
+    keygen(parties, 2)
+    tpm.tool("clear")
+    until(lambda: "URGENT: the TPM has lost the root key" in doctor(vertex), True, PATIENCE)
+    assert os.getpgid(worker.popen.pid) == worker.popen.pid
+    os.killpg(worker.popen.pid, signal.SIGHUP)  # as a closing terminal does
+    until(lambda: "exited with status 1" in worker.log.read_text(), True, PATIENCE)
+    sign(parties)
+
+
+def doctor(vertex):
+    command = manage(vertex.checkout, "doctor")
+    done = subprocess.run(command, env=vertex.worker_env, cwd=vertex.checkout, capture_output=True, text=True)
+    return done.stdout + done.stderr
 
 
 def copy_if_present(source, target):

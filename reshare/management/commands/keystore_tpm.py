@@ -3,7 +3,6 @@
 The command needs a worker's environment. If it is interrupted, run it again.
 """
 
-from collections.abc import Iterator
 from contextlib import suppress
 from typing import Any
 
@@ -11,13 +10,10 @@ from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 
 from keys.erasures import snapshots
-from keys.models import KeyShare
 from keys.vertex_identity import known_node
 from keystore import KeystoreError
-from reshare.ledger.selectors import ledgers_of
-from reshare.ledger.survival import survival_of
+from reshare.ledger.unrecoverable import unrecoverable_shares
 
-BATCH = 500
 ON_WARNING = """\
 The root key in a TPM is EXPERIMENTAL: it was tested only with a simulated TPM.
 * Replacing the instance, clearing the TPM or restoring a snapshot loses ALL of this vertex's shares.
@@ -52,7 +48,7 @@ class Command(BaseCommand):
             store = snapshots.file_keystore()
             if known_node() is None:
                 raise CommandError("no worker has started with this keystore yet: start the vertex first")
-            if use_tpm and not store.root.state().is_on and (exposed := list(_unrecoverable())):
+            if use_tpm and (exposed := list(unrecoverable_shares())):
                 raise CommandError(
                     "losing the TPM would destroy this vertex's shares, so first create and drill a recovery kit, or "
                     f"back up the shares (docs/run/recovery.md). Keys with neither: {len(exposed)}, such as "
@@ -83,16 +79,3 @@ def _confirm(name: str | None) -> None:
             name = input(f"To continue, type this vertex's name ({settings.VERTEX_NAME}): ").strip()
     if name != settings.VERTEX_NAME:
         raise CommandError("nothing was changed: type this vertex's name, or pass it with --confirm")
-
-
-def _unrecoverable() -> Iterator[KeyShare]:
-    """Yield the present shares that have no backup, and whose key has neither a drilled kit nor t backups."""
-    shares = list(KeyShare.objects.filter(state__in=KeyShare.SIGNING).select_related("identity").defer("sealed_share"))
-    for start in range(0, len(shares), BATCH):
-        for ledger in ledgers_of(shares[start : start + BATCH]):
-            share, survival = ledger.share, ledger.survival
-            if survival is not None and (survival.by_kit or survival.backups >= (share.threshold or 1)):
-                continue
-            own = [holding for holding in ledger.present if bytes(holding.party) == bytes(share.identity.public)]
-            if not survival_of(share, own, {}, by_kit=False).backups:
-                yield share
