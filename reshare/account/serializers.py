@@ -28,7 +28,7 @@ class ErasureAnswer(serializers.Serializer[Any]):
     gid = Hex(32, help_text=help_texts.GID)
     keygen_id = KeygenId(help_text=help_texts.KEYGEN_ID)
     is_claim = serializers.BooleanField(help_text="True for a peer's signed claim, which this vertex can't check.")
-    memory = ErasureFactAnswer(help_text="Whether the share is cleared from the memory of its vertex.")
+    memory = ErasureFactAnswer(help_text="Whether the share is cleared from the memory of its workers.")
     snapshots = ErasureFactAnswer(help_text="Whether it is unreadable in earlier snapshots of that vertex's disk.")
 
 
@@ -99,7 +99,7 @@ class TimelineEntryAnswer(serializers.Serializer[Any]):
             completed="The new shares can sign.",
             cancelled="Too many holders voted against.",
             lost="All remaining shares were recorded as lost.",
-            memory_cleared="This vertex's old share is gone from memory.",
+            memory_cleared="This vertex's old share is gone from its workers' memory.",
             snapshots_unreadable="It is unreadable in earlier disk snapshots.",
         ),
     )

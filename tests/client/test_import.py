@@ -155,6 +155,7 @@ def test_command_shows_the_address_and_asks_before_it_sends_anything(encoding, r
     assert declined.stdout.index(known.CHILD_ETHEREUM) < declined.stdout.index("Send this private key to b")
     ran = run(cluster, *WORDS, "--file", str(tmp_path / "key"), "--name", "Hot", input="y\n")
     assert ran.exit_code == 0
+    assert "restart the web processes of b" in ran.stdout
     assert not any(secret in ran.output for secret in (known.XPRV, known.ACCOUNT_HEX))
     dealt = cluster.requests("b")["/ecdsa/import/key-importer"]
     received = cluster.requests("a")["/ecdsa/import/import-key-share-recipient"]

@@ -45,7 +45,7 @@ def test_every_event_has_a_sentence() -> None:
     composed |= {f"holder.{step}" for step in HOLDER_STEPS}
     recorded = {*CALLS, *WORKER_EVENTS, *TESTED_ELSEWHERE, *composed}
     assert recorded - SENTENCES.keys() == set()
-    assert SENTENCES.keys() - recorded == set()
+    assert SENTENCES.keys() - recorded == {"reshare.drop_row"}, "only earlier releases record this kind"
 
 
 @pytest.mark.parametrize("action", CALLS)
@@ -66,3 +66,11 @@ def test_sentence_names_everything_that_the_event_is_about(
     assert "{" not in text
     assert "none" not in text.split(), text
     assert not re.search(r"[0-9a-f]{8}", text) or action in WITHOUT_NAME, text
+
+
+@pytest.mark.parametrize("only_reported", [False, True])
+def test_cleared_memory_claims_no_more_than_was_checked(only_reported: bool) -> None:
+    data = {"erasures": 1, "only_reported": only_reported}
+    text = sentence(Event(action="erasure.memory_cleared", actor="system", subject="a", data=data), {})
+    assert all(words in text for words in ("memory of the workers", "import", "restart web"))
+    assert ("only reported" in text) == only_reported

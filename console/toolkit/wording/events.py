@@ -133,7 +133,7 @@ SENTENCES: dict[str, str] = {
     "deletion.password_refused": "The password of {actor} did not confirm a decision about {subject}",
     "deletion.proposed": "{actor} proposed the deletion of the old share of {key_id}",
     "deletion.rejected": "{actor} rejected the deletion of the old share of {key_id}",
-    "erasure.memory_cleared": "Erased secrets are gone from the memory of all processes (erasures: {erasures})",
+    "erasure.memory_cleared": "Erased secrets are gone from the memory of the workers (erasures: {erasures})",
     "erasure.root_key_rotated": "The previous root key was destroyed in the TPM (erasures: {erasures})",
     "export.done": "The whole key {subject} was exported",
     "identity.destroyed": "{actor} permanently removed this vertex from the key {subject}",
@@ -282,6 +282,9 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
         text = _WAITS if event.data.get("rule") is not None else _WAITS_BY_NO_RULE
     if event.action == "plan.ended" and event.data.get("kits"):
         text = _KITS_ENDED
+    if event.action == "erasure.memory_cleared":
+        text += ". This is only reported, not checked" if event.data.get("only_reported") else ""
+        text += ". After importing or exporting a private key, restart web to clear its memory too"
     values: dict[str, Any] = {**event.data, "subject": event.subject}
     fields = {field for _, field, _, _ in Formatter().parse(text) if field}
     peers = _peers_in(event, names)

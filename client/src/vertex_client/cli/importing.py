@@ -60,6 +60,9 @@ def import_key(
                 abort=True,
                 err=session.json,
             )
+        typer.echo(
+            f"Afterwards, restart the web processes of {names[0]}, which keep this key in memory.", err=session.json
+        )
         print_key(session, quorum.import_key(key, threshold, names, expected=expect, name=name, again=again))
         typer.echo("Every other copy of this private key can still sign alone.", err=session.json)
 
