@@ -190,8 +190,8 @@ SETTINGS = {
     #: Declares that no snapshot or clone includes the TPM's state. Without it, erased shares are not recorded as safe
     #: from snapshots.
     "VERTEX_TPM_UNCOPIED": optional(switch, False),
-    #: The minimum interval between root key rotations. Each rotation writes to the TPM twice. Below three minutes,
-    #: a power cut is more likely to lose the new key.
+    #: The minimum interval between root key rotations. Each rotation writes to the TPM twice. Below `3min`, power
+    #: cuts are riskier.
     "VERTEX_ROTATE_ROOT_KEY_EVERY": Setting(Duration(), 3600.0),
     #: The path to the HSM vendor's PKCS#11 library.
     "VERTEX_PKCS11_MODULE": optional(path),

@@ -70,6 +70,7 @@ def test_tpm_stays_off_until_an_operator_types_the_name(monkeypatch):
     monkeypatch.setattr("sys.stdin", io.StringIO("with-tpm\n"))
     output = command("keystore_tpm", "on")
     assert all(words in output for words in ("EXPERIMENTAL", "restoring a snapshot loses ALL", "loses the key"))
+    assert all(words in output for words in ("real funds", "flush", "owner and lockout passwords", "Firmware"))
     assert "is in the TPM's index" in command("keystore_check")
     assert ["the TPM is off" in turn("off") for _ in range(2)] == [True, True]
 

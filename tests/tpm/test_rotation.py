@@ -15,7 +15,7 @@ import pytest
 from cluster.peers import wait_until
 from cluster.steady import steadily
 from keystore import KeystoreClosed, KeystoreUnavailable, root_rotation
-from keystore.base import RootKeyError
+from keystore.base import RootKeyError, RootKeyLost
 from keystore.directory import Directory
 from keystore.root_keys import STATE
 from keystore.root_rotation import rotating
@@ -315,6 +315,24 @@ def test_owner_password_prevents_turning_on_but_not_rotating(bare, tpm):
     tpm.tool("changeauth", "-c", "owner", "test")
     rotate(bare.open())
     bare.check()
+
+
+def test_root_key_needs_both_passwords_and_firmware_can_still_clear_it(disk, tpm):
+    index = hex(disk.open().root.state().indices[0])
+    tpm.tool("changeauth", "-c", "owner", "test")
+    saved = tpm.saved()
+    tpm.tool("clear")
+    with pytest.raises(RootKeyLost):
+        disk.open()
+    tpm.lose_writes(saved)
+    tpm.tool("changeauth", "-c", "lockout", "test")
+    for command in (["nvundefine", index], ["clear"]):
+        assert tpm.tool(*command, check=False).returncode != 0
+    rotate(disk.open())
+    disk.check()
+    tpm.tool("clear", "-c", "platform")
+    with pytest.raises(RootKeyLost):
+        disk.open()
 
 
 OLD_RELEASE = f"""

@@ -15,9 +15,11 @@ from keystore import KeystoreError
 from reshare.ledger.unrecoverable import unrecoverable_shares
 
 ON_WARNING = """\
-The root key in a TPM is EXPERIMENTAL: it was tested only with a simulated TPM.
+The root key in a TPM is EXPERIMENTAL and not for real funds yet: it was tested only with a simulated TPM.
 * Replacing the instance, clearing the TPM or restoring a snapshot loses ALL of this vertex's shares.
 * The same failure at several holders loses the key. Keep a recovery kit or current backups for every key.
+* A virtual TPM must flush its state to disk, or a power cut can lose the root key. By default, swtpm doesn't.
+* Afterwards, set both the TPM's owner and lockout passwords. Firmware can still clear the TPM.
 * Every worker must already have VERTEX_TPM and access to the TPM. A worker without them stops signing.
 * Existing shares stay readable in earlier snapshots, so refresh them afterwards."""
 OFF_WARNING = "Without the TPM, every later snapshot keeps this vertex's shares readable, even after they are erased."
