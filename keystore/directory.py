@@ -8,6 +8,7 @@ import re
 import secrets
 import stat
 import time
+import weakref
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from contextvars import ContextVar
@@ -60,6 +61,8 @@ class Directory:
             os.close(self._fd)
             raise KeystoreClosed("the keystore's directories must belong to the vertex's user and have mode 0700")
         self._new, self._old = self._open_part(_NEW), self._open_part(_OLD)
+        for fd in (self._fd, self._new, self._old):
+            weakref.finalize(self, os.close, fd).atexit = False
         self._remove_stale()
         self.flush()  # a process may have died between a write and its flush
 
