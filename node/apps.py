@@ -44,6 +44,7 @@ def _bind_sessions() -> None:
 
 
 def _bind_tasks() -> None:
+    from keys.sessions.worker import CHECK_SHARE_TASK
     from keys.shares.holdings import DECLARE_TASK
     from keys.webhooks.events import SEND_TASK
     from keys.webhooks.sending import send_task
@@ -54,9 +55,10 @@ def _bind_tasks() -> None:
     from peers.signing.sent_invitations import ask_task, settle_task
     from reshare.ledger.decisions import declare_task
     from reshare.orders.wake import ADVANCE_TASK
-    from reshare.tasks import advance_task
+    from reshare.tasks import advance_task, check_share_task
 
     ADVANCE_TASK.bind(advance_task)
+    CHECK_SHARE_TASK.bind(check_share_task)
     DECLARE_TASK.bind(declare_task)
     SEND_TASK.bind(send_task)
     ASK_TASK.bind(ask_task)

@@ -6,6 +6,7 @@ from celery import shared_task
 
 from keys.sessions.tasks import run_protocol
 from reshare.engine.executor import advance
+from reshare.engine.missing_shares import check_share
 from reshare.ledger.decisions import declare_task
 from reshare.ledger.kits import journal_kit_task
 from reshare.models import Reshare
@@ -19,6 +20,7 @@ from vertex.liveness import reconciled
 __all__ = [
     "advance_task",
     "agreed_task",
+    "check_share_task",
     "clean_up_task",
     "declare_task",
     "delete_task",
@@ -42,6 +44,12 @@ def advance_task(reshare_id: str) -> None:
     row = Reshare.objects.select_related("identity").get(id=UUID(reshare_id))
     if row.gid is not None:
         advance(bytes(row.identity.public), bytes(row.gid))
+
+
+@shared_task(name="reshare.check_share")
+def check_share_task(share_id: str) -> None:
+    """Check a share that a protocol could not open, and tell the other holders if it is lost."""
+    check_share(UUID(share_id))
 
 
 @shared_task(name="reshare.recover")

@@ -31,16 +31,19 @@ from keys.sessions.runner import NotAllJoined, OneShotRunner, Parked
 from keys.sessions.services import leave, running_fields, session_fail, wake, worker_lost_error
 from keys.sessions.timing import Timing
 from keys.shares.session_keys import session_material_destroy
+from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
 from mpc.errors import Blame, ProtocolError
 from relay.client import RelayRefused, RelayUnavailable
 from vertex import shutdown
+from vertex.celery import TaskReference, enqueue_on_commit
 from vertex.errors import ApiError
 from vertex.outages import is_backend_down
 from vertex.requests import bound_request_id
 
 log = structlog.get_logger()
 State = ProtocolSession.State
+CHECK_SHARE_TASK = TaskReference[str]()
 # The longest pause (seconds) before a waiting session is retried. The second value is for sessions that only wait for
 # the other parties to finish.
 MAX_PAUSE, MAX_PAUSE_SETTLED = 60.0, 600.0
@@ -214,6 +217,8 @@ def _run_rounds(session: ProtocolSession, handler: Handler, lease: Lease, timing
     session_fail(
         session_id=session.id, error=api_error(failure), actor="system", lease=lease, blame=proved, cause=cause
     )
+    if isinstance(failure, ShareUnusable):
+        enqueue_on_commit(CHECK_SHARE_TASK, str(session.share_id))
     session.state = State.FAILED
     return None
 

@@ -5,6 +5,7 @@ ciphertext, so that `reshare.services.recover_shares` can bring it back.
 """
 
 from collections.abc import Iterable
+from uuid import UUID
 
 import structlog
 from django.db import transaction
@@ -16,7 +17,7 @@ from keys.shares.erasure import share_key_exists
 from keys.shares.storage import journal_entry
 from keystore import keystore
 from reshare.evidence import acceptor_record
-from reshare.possession.reports import record_own
+from reshare.possession.reports import check_own, record_own
 from reshare.rule.types import HolderStatus
 
 log = structlog.get_logger()
@@ -32,6 +33,14 @@ def record_missing(suspects: Iterable[KeyShare]) -> None:
         if existing.isdisjoint({share.data_key, entry and entry["data_key"]}) and not is_given_up(share):
             _record_missing(share)
             record_own(share, HolderStatus.LOST)
+
+
+def check_share(share_id: UUID) -> None:
+    """Read a living share back, and record it as missing or damaged if it doesn't open."""
+    share = KeyShare.objects.filter(id=share_id, state__in=KeyShare.LIVING).select_related("identity").first()
+    if share is not None and check_own(share) == HolderStatus.LOST and not is_given_up(share):
+        record_missing([share])
+        record_own(share, HolderStatus.LOST)
 
 
 def record_erased(suspects: Iterable[KeyShare]) -> None:

@@ -12,10 +12,11 @@ from keys.shares.bans import open_bans
 from keys.shares.erasure import share_key_exists
 from keystore import keystore
 from keystore.files import FileKeys
+from reshare.models import ShareReport
 from reshare.services.delete_share import delete_request, delete_task
 from reshare.services.reconcile import reconcile
 from reshare.services.restore_backup import agreed_task
-from reshare.tasks import recover_task
+from reshare.tasks import check_share_task, recover_task
 from tests.decided import confirm, decide, with_approval
 from tests.reshare.requests import new_parties, refresh, reshare
 from vertex.errors import ApiError
@@ -126,3 +127,14 @@ def test_missing_pair_state_is_a_ban_that_operators_can_lift(vertex, noticed_by)
     assert [bytes(pair.peer) for pair in open_bans(a.share)] == [b.identity]
     assert decide("lift_bans", a.key_id, "admin")
     assert signs(vertex, new_parties(parties, refresh(vertex, parties)))
+
+
+def test_loss_that_a_signature_finds_is_reported(vertex):
+    parties = a, b = vertex.keygen("ab", 2, "ed25519")
+    keystore().keys.destroy(a.share.data_key)
+    vertex.sign(parties)
+    for name, arguments in vertex.tasks:
+        if name == check_share_task.name:
+            check_share_task(*arguments)
+    assert (a.share.is_missing, b.share.is_missing) == (True, False)
+    assert ShareReport.objects.get().due_at is not None
