@@ -14,7 +14,7 @@ from prometheus_client.registry import Collector
 
 from keys.models import KeyShare
 from reshare.models import Reshare
-from reshare.possession.status import NewHolder
+from reshare.possession.status import NewHolder, shares_left
 from reshare.rule.facts import conflicts
 from reshare.rule.types import Attempt, Deadline
 from reshare.rule.view import View, restored
@@ -55,7 +55,7 @@ def alarms_of(
     if state == State.COMPLETE and not is_lost and _passed(row.completed_at, settings.VERTEX_CLEAN_BY, now):
         found.add(Alarm.DELETIONS_OVERDUE)
     for holder in holders if state in Reshare.OPEN else ():
-        if holder.is_blocking:
+        if holder.is_blocking or (holder.loss and shares_left(holders) < row.new_threshold):  # even if it is waived
             found.add(Alarm.SHARE_MISSING if holder.loss else Alarm.HOLDER_SILENT)
     pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()
     if any(attempt.rid in (pair.first.rid, pair.second.rid) for pair in pairs):

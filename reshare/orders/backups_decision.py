@@ -9,10 +9,8 @@ from uuid import UUID
 
 from django.db import transaction
 
-from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, Question
-from keys.models import ApiUser
 from reshare.models import Move
 from reshare.orders import kept_backups, moves, queries
 from vertex.errors import ApiError
@@ -49,10 +47,8 @@ class BackupsDestroyed(DecisionKind):
             | {"rid": key.rid, "count": key.exports}
             for key in keys
         ]
-        owners = ApiUser.objects.filter(shares__moves__move=move).values_list("owner__username", flat=True).distinct()
-        involved = frozenset[str]().union(*map(audit.owner_actors, owners))
         condition = "confirm that every exported copy of these shares is destroyed"
-        return Question({"exports": exports}, move.user_id, involved, condition)
+        return Question({"exports": exports}, move.user_id, moves.owner_actors(move.id), condition)
 
     def carry_out(self, decision: Decision) -> None:
         move = Move.objects.get(id=UUID(decision.subject))

@@ -21,10 +21,10 @@ from keys import clock
 from keys.models import KeyShare
 from mpc.identity import decode_keygen_id
 from reshare.models import Reshare
-from reshare.orders import queries, sharing_orders, waivers
+from reshare.orders import moves, queries, sharing_orders, waivers
 from reshare.orders.attempt_orders import add_order
 from reshare.orders.wake import wake_worker
-from reshare.possession.status import holders_now
+from reshare.possession.status import holders_now, shares_left
 from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
 
@@ -153,7 +153,8 @@ class Waive(AttemptDecisionKind):
     meaning = (
         "This vertex will stop waiting for these new holders. A silent holder then counts as having its share, so if "
         "you are wrong, erasing the old shares can lose the key for good. A lost holder never counts. If the change "
-        "has several keys, this applies to the same vertices in all of them."
+        "has several keys, this applies to the same vertices in all of them. A silent holder's "
+        "waiver ends after a day, or when it responds."
     )
     done = "Waived: this vertex no longer waits for these holders."
     condition = "confirm that you have checked with these holders whether they still have their new shares"
@@ -164,16 +165,17 @@ class Waive(AttemptDecisionKind):
         holders = holders_now(row)
         if not waivers.waivable(holders):
             return "deletion_not_ready", "no new holder is lost, or has failed to respond"
-        if waivers.shares_left(holders) < row.new_threshold:
+        if shares_left(holders) < row.new_threshold:
             return "bad_request_params", "too few new shares are left to sign: reject or supersede this change"
         return None
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        for move_id in (
-            Reshare.objects.filter(id=UUID(subject)).exclude(moved=None).values_list("moved__move", flat=True)
-        ):
+        move_id = Reshare.objects.filter(id=UUID(subject)).values_list("moved__move", flat=True).first()
+        if move_id is not None:
             queries.lock_move_later(move_id)
-        return replace(super().question(subject, arguments), condition=self.condition)
+        question = super().question(subject, arguments)
+        owners = moves.owner_actors(move_id) if move_id is not None else frozenset()
+        return replace(question, involved=question.involved | owners, condition=self.condition)
 
     def carry_out(self, decision: Decision) -> None:
         statuses = {decode_keygen_id(each["keygen_id"]): each["status"] for each in decision.statement["holders"]}

@@ -13,7 +13,6 @@ from keys.receipts.signers import signer_of
 from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
 from reshare.possession.status import NewHolder
-from reshare.rule.types import HolderStatus
 
 _WOKEN = 20  # the attempts that a request wakes at once; the others are asked at their next poll, within a minute
 
@@ -31,11 +30,6 @@ def request_proofs(attempts: QuerySet[Reshare]) -> None:
 def waivable(holders: Sequence[NewHolder]) -> list[NewHolder]:
     """Return the holders that a waiver would cover. Operators can't vouch for their own unreachable keystore."""
     return [holder for holder in holders if holder.is_blocking and (holder.loss is not None or not holder.here)]
-
-
-def shares_left(holders: Sequence[NewHolder]) -> int:
-    """Return how many new shares would count after a waiver, if the holders that respond prove theirs."""
-    return sum(1 for holder in holders if holder.status != HolderStatus.LOST)
 
 
 def store_waivers(row: Reshare, statuses: Mapping[bytes, str], at: datetime) -> None:

@@ -31,6 +31,7 @@ from reshare.rule.types import Holder, HolderStatus, Mode
 
 FRESH = timedelta(minutes=2)
 PATIENCE = timedelta(seconds=15)  # after this, a holder that hasn't answered a challenge counts as not responding
+WAIVER_LIFE = timedelta(days=1)  # how long the operators' word stands in for a silent holder's proof
 
 
 class Loss(StrEnum):
@@ -105,6 +106,11 @@ def holders_now(row: Reshare) -> list[NewHolder]:
     return new_holders(row, counted_receipts(row, signed), clock.now())
 
 
+def shares_left(holders: Sequence[NewHolder]) -> int:
+    """Return how many new shares would count after a waiver, if the holders that respond prove theirs."""
+    return sum(1 for holder in holders if holder.status != HolderStatus.LOST)
+
+
 def _as_checked(report: ShareReport, own: HolderStatus, now: datetime) -> ShareReport:
     if own == HolderStatus.PROVED:
         return ShareReport(proved_at=now, state=ShareState.READY if report.is_missing else report.state)
@@ -147,15 +153,20 @@ def _holder(
 
     is_overdue = report.asked_since is not None and now > report.asked_since + PATIENCE
     has_no_room = not here and row.session_id is None  # as after a restore of the database
+    is_unresponsive = status == HolderStatus.SILENT and (is_overdue or has_no_room)
+    waiver = row.waivers.get(party.hex(), {})
+    is_waived = waiver.get("status") == status  # it covers only what operators saw
+    if is_waived and status == HolderStatus.SILENT:
+        is_waived = is_unresponsive and not here and _covers_silence(datetime.fromisoformat(waiver["at"]), report, now)
     return NewHolder(
         party=party,
         here=here,
         status=status,
-        is_waived=_is_waived(row, party, status, proved_at) and (loss is not None or not here),
+        is_waived=is_waived,
         loss=loss,
         proved_at=proved_at,
         asked_since=report.asked_since,
-        is_unresponsive=status == HolderStatus.SILENT and (is_overdue or has_no_room),
+        is_unresponsive=is_unresponsive,
         answers_challenges=not is_older_release,
         warning=None if report.state in (ShareState.READY, ShareState.MISSING) else ShareState(report.state),
     )
@@ -176,9 +187,9 @@ def _took_part(row: Reshare, receipts: Sequence[Receipt]) -> bool:
     )
 
 
-def _is_waived(row: Reshare, party: bytes, status: HolderStatus, proved_at: datetime | None) -> bool:
-    """Return whether a waiver applies. It covers only the status that operators saw, and ends with the next proof."""
-    waiver = row.waivers.get(party.hex())
-    if waiver is None or waiver["status"] != status:
-        return False
-    return proved_at is None or proved_at <= datetime.fromisoformat(waiver["at"])
+def _covers_silence(waived_at: datetime, report: ShareReport, now: datetime) -> bool:
+    """Return whether a waiver is recent, and nothing has arrived from the holder since.
+
+    Arrival counts here, because a holder that returns answers a challenge from before the waiver.
+    """
+    return now <= waived_at + WAIVER_LIFE and (report.reported_at is None or report.reported_at <= waived_at)

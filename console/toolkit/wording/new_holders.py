@@ -15,9 +15,8 @@ from keys import clock
 from reshare.account.selectors import Account
 from reshare.evidence.counting import attempt_of
 from reshare.models import Reshare
-from reshare.orders.waivers import shares_left
 from reshare.possession.messages import ShareState
-from reshare.possession.status import Loss, NewHolder, holders_now
+from reshare.possession.status import Loss, NewHolder, holders_now, shares_left
 from reshare.rule.types import HolderStatus
 from reshare.rule.view import permits_vote
 

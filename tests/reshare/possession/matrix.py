@@ -32,8 +32,8 @@ from mpc.shares import Share
 from mpc.sign import SignRequest
 from reshare.engine.step_runner import StepRunner
 from reshare.models import Reshare
-from reshare.orders.waivers import shares_left, waivable
-from reshare.possession.status import holders_now
+from reshare.orders.waivers import waivable
+from reshare.possession.status import holders_now, shares_left
 from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.reconcile import reconcile
 from tests import packages

@@ -1,6 +1,6 @@
 """Helpers that age the evidence of a pending reshare, and show what a vertex of `Sites` knows about the new holders."""
 
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from django.db.models import F
 
@@ -8,6 +8,9 @@ from audit.models import Deletion
 from keystore import keystore
 from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.possession.status import holders_now
+from reshare.proofs.rendering import as_lines
+from reshare.services.proof_scopes import scope_of
+from reshare.services.write_proof import proof_of, report_about
 from tests.reshare.ledger.sites import NAMES
 
 _TIMES = {
@@ -21,6 +24,10 @@ def age_here(by=timedelta(minutes=3)):
     """Make the present vertex's evidence older. The time inside a signed challenge stays, so its answer is fresh."""
     for model, fields in _TIMES.items():
         model.objects.update(**{field: F(field) - by for field in fields})
+    for row in Reshare.objects.exclude(waivers={}):
+        for waiver in row.waivers.values():
+            waiver["at"] = (datetime.fromisoformat(waiver["at"]) - by).isoformat()
+        row.save(update_fields=["waivers"])
 
 
 def age(sites, by=timedelta(minutes=3)):
@@ -45,6 +52,11 @@ def statuses(sites, rows, name):
 
 def old_states(sites, rows, names):
     return [row_at(sites, rows, name).old_share.state for name in names]
+
+
+def audit_report():
+    """Return the auditor's report about all keys of the present vertex."""
+    return "\n".join(as_lines(report_about(proof_of(scope_of()))))
 
 
 def lose_new_share(sites, rows, name):

@@ -177,6 +177,38 @@ def test_waiver_needs_the_statement_and_binds_only_its_vertex(sites, rows):
     assert old_states(sites, rows, "ab") == ["erased"] * 2
 
 
+def test_waiver_ends_after_a_day(sites, rows):
+    hold(sites, rows)
+    sites.become("a")
+    assert decide("waive", rows["a"], "admin", acknowledged=True)
+    for later, waived in ((timedelta(hours=23), 1), (timedelta(hours=2), 0)):
+        age(sites, later)
+        assert sum(holder.is_waived for holder in holders_now(row_at(sites, rows, "a"))) == waived
+
+
+def test_waiver_ends_when_the_holder_returns(sites):
+    sites.generate("abc")
+    rows = sites.deal("cd")
+    age(sites)
+    sites.down = set("bd")
+    sites.vote(rows, "a")
+    age(sites, timedelta(seconds=20))
+    sites.become("a")
+    assert decide("waive", rows["a"], "admin", acknowledged=True)
+    sites.run()
+    sites.down = {"b"}
+    sites.run()
+    age(sites)
+    sites.down = set("ab")
+    sites.vote(rows, "c")
+    lose_new_share(sites, rows, "d")
+    sites.down = set("bd")
+    sites.run()
+    age(sites, timedelta(seconds=20))
+    sites.run()
+    assert old_states(sites, rows, "abc") == ["retiring", "retiring", "erased"]
+
+
 def test_waiver_of_a_silent_holder_does_not_cover_its_reported_loss(sites, rows):
     age(sites)
     sites.down.add("d")
