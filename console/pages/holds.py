@@ -18,6 +18,7 @@ from keys.accounts.sessions import REFRESH
 from keys.receipts.signed import ABORTED, CONFIRMED
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import Supersede, Waive
+from reshare.orders.moves import is_confirmation_paused
 from reshare.orders.waivers import request_proofs
 from reshare.possession.selectors import SAMPLE, held_reshares, vote_deadline, with_shares
 from reshare.possession.status import holders_now
@@ -44,6 +45,7 @@ def hold_of(texts: NewHolderTexts, deletion: Deletion | None) -> dict[str, Any] 
     may_vote = own is not None and not own.received.keys() & {CONFIRMED, ABORTED}
     is_committed = row.state == Reshare.State.COMMITTED
     hold: dict[str, Any] = {"step": held, "is_committed": is_committed, "is_blocked": is_blocked}
+    hold["is_paused"] = held == Deletion.Held.CONFIRMATION and is_confirmation_paused(row)
     if may_vote:
         hold["aborts_at"] = vote_deadline(row)
     if deletion is not None and DeleteShare().may_reject(str(deletion.pk)):

@@ -58,7 +58,8 @@ def exchange_proofs(snapshot: Snapshot) -> None:
 def _mark_held(row: Reshare, snapshot: Snapshot) -> None:
     rid = bytes(row.rid or b"")
     held = Deletion.Held.ERASURE if rid in snapshot.held else ""
-    if any(move.transition.order for move in snapshot.held.get(rid, ())):
+    is_paused = rid in snapshot.paused and row.state == Reshare.State.VOTING
+    if is_paused or any(move.transition.order for move in snapshot.held.get(rid, ())):
         held = Deletion.Held.CONFIRMATION
     if held != snapshot.stored_holds.get(rid, ""):
         audit.deletion_hold(attempt=row.attempt, party=snapshot.view.me, held=held)

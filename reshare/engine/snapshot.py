@@ -3,10 +3,11 @@
 They are read from the database, the keystore with its journal, and the receipts.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
+from audit.models import Deletion
 from keys import clock
 from keys.models import KeyShare
 from keys.receipts import receipts
@@ -17,7 +18,7 @@ from reshare.engine import queries
 from reshare.evidence import acceptor_record, other_attempts
 from reshare.evidence.counting import attempt_of, converted, counted_receipts, held_rule_receipts, rule_receipts
 from reshare.models import Reshare
-from reshare.orders import sharing_orders
+from reshare.orders import moves, sharing_orders
 from reshare.possession.reports import check_own
 from reshare.possession.status import NewHolder, new_holders
 from reshare.rule import guards
@@ -57,6 +58,7 @@ class Snapshot:
     holders: dict[bytes, list[NewHolder]] = field(default_factory=dict)
     own_checks: dict[bytes, HolderStatus] = field(default_factory=dict)  # results of reading the new share back
     held: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # the moves that wait for proofs
+    paused: Set[bytes] = frozenset()  # the attempts whose held confirmation waits for its move to continue
     stored_holds: Mapping[bytes, str] = field(default_factory=dict)  # `Deletion.held`
     messages: dict[bytes, list[bytes]] = field(default_factory=dict)  # for the room, once `advance` has ended
 
@@ -115,8 +117,11 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
         guards.attest(view, attempt, record.accepted) for attempt in view.attempts
     )
     keys_left = attests and old_share is not None and session_keys_left(old_share)
-    view = replace(view, orders=_orders(view, rows, has_orders), session_keys_left=keys_left)
-    snapshot = Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
+    held_votes = (each for each in found if each.held == Deletion.Held.CONFIRMATION)
+    paused = {each.rid for each in held_votes if moves.is_confirmation_paused(each.row)} - view.facts.committed
+    orders = _orders(view, rows, has_orders) - {Order(OrderKind.CONFIRM, rid) for rid in paused}
+    view = replace(view, orders=orders, session_keys_left=keys_left)
+    snapshot = Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found), paused=paused)
     return _with_holders(snapshot, found)
 
 
