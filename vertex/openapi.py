@@ -80,7 +80,10 @@ class PeerOutcomeSerializer(serializers.Serializer[Any]):
 
 
 class BackupsDecisionSerializer(serializers.Serializer[Any]):
-    """The decision in which this vertex's operators state that the backups of a move's old shares are destroyed."""
+    """The decision in which this vertex's operators state that the backups of a move's old shares are destroyed.
+
+    Open it in the console before destroying any, because that page asks the new holders for fresh proofs.
+    """
 
     decision_id = serializers.UUIDField(help_text="ID of the decision.")
     until = serializers.DateTimeField(help_text="The deadline, after which this vertex no longer confirms the move.")

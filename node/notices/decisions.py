@@ -65,6 +65,8 @@ class DecisionNotice(Notice):
         role, _, peer = (proposal.asked_by if proposal else "").partition(":")
         asker = f", requested by {quoted(peer)}" if role == "peer" else ""
         warning = proposal.restore_warning if proposal else ""
+        if self.decision_kind == kept_backups.KIND:
+            warning = f"Destroy them only when the page has checked the new shares. {warning}"
         return f"{self.sentence}: {title}{about}{asker}{self._effects()}. {warning}".strip()
 
     def _effects(self) -> str:

@@ -195,8 +195,8 @@ def ready_deletions(
 def keys_with_kept_exports(move_id: UUID) -> list[KeptKey]:
     """Return the keys of a move whose exports operators have kept, unless the move has left them out.
 
-    An attempt counts if it is committed, or if the move could confirm its deletion but for these exports and no
-    new holder is known to be lost or silent.
+    An attempt counts if it is committed, or if the move could confirm its deletion but for these exports. It never
+    counts while a new holder is known to be lost or silent.
     """
     query = f"""
         SELECT moved.share_id, facts ->> 'name', facts ->> 'public_key', kept.number,
@@ -208,11 +208,10 @@ def keys_with_kept_exports(move_id: UUID) -> list[KeptKey]:
                    CASE attempt.state WHEN 'voting' THEN began_at + vote_by * interval '1 second' END AS vote_ends
               FROM reshare_reshare AS attempt JOIN audit_deletion AS deletion
                 ON deletion.attempt = encode(attempt.rid, 'hex') AND deletion.key_id = moved.share_id
-             WHERE attempt.moved_id = moved.id
+             WHERE attempt.moved_id = moved.id AND NOT attempt.alarms ?| ARRAY['share_missing', 'holder_silent']
                AND (attempt.state IN ('committed', 'complete', 'clean')
                     OR (attempt.state = 'voting' AND deletion.state = 'pending' AND ready_at IS NOT NULL
                         AND move.state = 'approved' AND refused = ''
-                        AND NOT attempt.alarms ?| ARRAY['share_missing', 'holder_silent']
                         AND began_at + vote_by * interval '1 second' > statement_timestamp()))
              ORDER BY attempt.created_at DESC LIMIT 1) AS stored ON true
          WHERE move.id = %s AND kept.number > 0 AND stored.exports_destroyed IS NOT TRUE

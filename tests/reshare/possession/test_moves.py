@@ -3,11 +3,15 @@
 from datetime import timedelta
 
 import pytest
+from django.db import transaction
 
 from audit.models import Decision, Deletion
+from keys import clock
+from keys.models import ApiUser, KeyShare, Operator
 from reshare.models import Move, ProofChallenge, Reshare
-from reshare.orders import kept_backups
-from reshare.orders.waivers import request_proofs
+from reshare.orders import kept_backups, moves
+from reshare.orders.decisions import Waive
+from reshare.orders.waivers import request_proofs, store_waivers
 from reshare.possession import messages
 from tests.decided import decide
 from tests.reshare.possession.moves import approve_move, confirm_moves, places
@@ -69,7 +73,46 @@ def test_one_waiver_covers_all_keys_of_a_move(sites):
         held = Reshare.objects.filter(orders__has_key="confirm").first()
         assert decide("waive", held.id, "admin", acknowledged=True)
         sites.run(3)
-    assert states_at_a(sites, dealt) == ["erased"] * 3, "also the key that had not been challenged yet"
+        assert sorted(states_at_a(sites, dealt)) == ["erased", "erased", "retiring"], "the last key is challenged first"
+        age(sites, timedelta(seconds=20))
+        sites.run(3)
+    assert states_at_a(sites, dealt) == ["erased"] * 3
+
+
+def test_owner_of_any_key_of_a_move_cannot_approve_its_waiver(sites):
+    first, second = hold(sites, 2)
+    sites.console("a")
+    owner = Operator.objects.get()
+    KeyShare.objects.filter(id=row_at(sites, second, "a").old_share_id).update(
+        user=ApiUser.objects.create(name="other", owner=owner)
+    )
+    with transaction.atomic():
+        assert f"operator:{owner.username}" in Waive().question(str(first["a"]), {}).involved
+
+
+def test_pausing_a_move_stops_its_held_confirmations(sites):
+    dealt = hold(sites, 2)
+    sites.become("a")
+    moves.pause(Move.objects.get(), actor="admin")
+    sites.down.clear()
+    sites.run(2)
+    assert states_at_a(sites, dealt) == ["retiring"] * 2
+    assert Deletion.objects.filter(held="confirmation").count() == 2
+    assert decide("move", Move.objects.get().id, "admin", acknowledged=True)
+    sites.run(2)
+    assert states_at_a(sites, dealt) == ["erased"] * 2
+
+
+def test_waived_loss_raises_an_alarm_if_too_few_shares_are_left(sites):
+    [rows] = hold(sites, 1)
+    sites.down.clear()
+    lose_new_share(sites, rows, "b")
+    party = row_at(sites, rows, "b").identity.public
+    sites.become("a")
+    with transaction.atomic():  # as a waiver for another key of the move does
+        store_waivers(Reshare.objects.get(), {bytes(party): "lost"}, clock.now())
+    sites.run()
+    assert (row_at(sites, rows, "a").alarms, old_states(sites, rows, "a")) == (["share_missing"], ["retiring"])
 
 
 def test_held_move_challenges_few_keys_and_blocks_no_other_move(sites):
@@ -111,6 +154,26 @@ def test_operators_are_not_asked_to_destroy_backups_while_a_holder_has_lost_its_
     lose_new_share(sites, backed_up, "b")
     sites.run()
     assert row_at(sites, backed_up, "a").alarms == ["share_missing"]
+    assert not is_asked_to_destroy_backups(sites)
+
+
+def test_operators_are_not_asked_to_destroy_backups_while_an_erasure_is_held(sites, monkeypatch):
+    keys = generate(sites, "abc", 1)
+    sites.back_up("a")
+    approve_move(sites, "a", keys, "abc", "abc", threshold=3)
+    rows = sites.deal("abc", 3)
+    sites.vote(rows, "b")
+    lose_new_share(sites, rows, "b")
+    sites.run()
+    with monkeypatch.context() as older_release:
+        older_release.setattr("reshare.rule.view.survives", lambda holders, attempt: True)
+        older_release.setattr("reshare.rule.view.permits_vote", lambda holders, attempt: True)
+        sites.down = set("abd")
+        sites.vote(rows, "c")
+    sites.down.clear()
+    sites.run()
+    assert row_at(sites, rows, "a").state == "committed"
+    confirm_moves(sites, "a")
     assert not is_asked_to_destroy_backups(sites)
 
 
