@@ -23,6 +23,7 @@ from reshare.possession import messages, reports
 from vertex.celery import enqueue
 
 FIRST_PAUSE, LAST_PAUSE = timedelta(seconds=30), timedelta(hours=1)
+MISSING_FOR = timedelta(minutes=1)  # the shortest time after which a letter can withdraw a loss
 FOUND_FOR = timedelta(days=30)  # how long a share that was found again is still reported
 
 
@@ -65,5 +66,12 @@ def receive(letter: WhichParties) -> None:
             continue
         holds = Q(gid=report.gid, parties__contains=[report.party.hex()])
         awaits = Q(new_gid=report.gid, new_parties__contains=[report.party.hex()])
-        if KeyShare.objects.filter(holds).exists() or Reshare.objects.filter(awaits).exists():
+        is_known = KeyShare.objects.filter(holds).exists() or Reshare.objects.filter(awaits).exists()
+        if is_known and not _is_found_too_soon(report):
             reports.store(report, encoded)
+
+
+def _is_found_too_soon(report: messages.Report) -> bool:
+    """Return whether a report withdraws a very recent loss. Each change is an event, and the report is sent again."""
+    known = ShareReport.objects.filter(gid=report.gid, party=report.party, missing_at__gt=clock.now() - MISSING_FOR)
+    return report.state != messages.ShareState.MISSING and known.exists()

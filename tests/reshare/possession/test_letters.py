@@ -5,7 +5,9 @@ from uuid import uuid4
 import pytest
 from django.db.models.functions import Now
 
+from audit.models import Event
 from keys.models import KeyShare
+from keys.shares.identities import identity_open
 from keystore import keystore
 from mpc.identity import Identity
 from peers import missing_shares
@@ -17,6 +19,7 @@ from reshare.possession import messages
 from reshare.services.reconcile import reconcile
 from reshare.tasks import recover_task
 from tests.life import RELAY
+from tests.reshare.possession.scene import age
 
 pytestmark = pytest.mark.check
 
@@ -51,6 +54,7 @@ def test_peers_learn_that_an_active_share_is_missing_and_that_it_is_back(sites, 
     assert [known_missing(sites, name) for name in "abcd"] == [["b"], ["b"], ["b"], []]
 
     (tmp_path / "aside").rename(file)
+    age(sites)
     sites.become("b")
     recover_task()
     tell_peers(sites, "b")
@@ -66,6 +70,16 @@ def test_reports_end_with_the_share(sites):
     sites.delete_share("b")
     missing_shares.missing_shares_task()
     assert (KeyShare.objects.get().state, ShareReport.objects.get().due_at, sites.letters) == ("erased", None, [])
+
+
+def test_holder_cannot_fill_the_event_log_by_alternating_reports(sites):
+    sites.generate("ab")
+    share = sites.at("b").share
+    identity, states = identity_open(share.identity), [messages.ShareState.MISSING, messages.ShareState.READY]
+    reports = [messages.Report(identity.public, bytes(share.gid), n, states[n % 2]) for n in range(1, 10)]
+    sites.become("a")
+    missing_shares.receive(WhichParties(uuid4(), {}, share_reports=[messages.sign(identity, each) for each in reports]))
+    assert Event.objects.filter(action__startswith="holder.share_").count() == 1
 
 
 def test_report_of_a_stranger_is_ignored(sites):
