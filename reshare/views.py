@@ -179,7 +179,7 @@ class AbortView(OperatorDecision):
     @refuses(*_OF_A_VOTE)
     @extend_schema(request=VoteSerializer, parameters=[NAME], responses={200: ReshareAnswer})
     def post(self, request: Request, name: str) -> Response:
-        """Vote to abort a reshare. This also withdraws a confirmation that is held for the new holders' proofs."""
+        """Vote to abort a reshare, withdrawing a held confirmation."""
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         attempt_orders.abort(row=row, answer=operator_answer(request, valid(VoteSerializer, request.data)))
         row.refresh_from_db()
@@ -218,7 +218,7 @@ class WaiveView(OperatorDecision):
     @refuses(*_OF_A_VOTE)
     @extend_schema(request=WaiverSerializer, parameters=[NAME], responses={200: ReshareAnswer})
     def post(self, request: Request, name: str) -> Response:
-        """Go ahead without the proofs of the new holders that are lost or not responding.
+        """Waive the new holders that are lost or not responding.
 
         A silent holder then counts as having its share, so a mistake can lose the key. A lost holder never counts. The
         waiver binds only this vertex, and covers the same vertices in all keys of a move. If two operators must

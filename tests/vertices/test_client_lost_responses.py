@@ -164,6 +164,18 @@ def reshares_in_rooms(site: Site) -> None:
         assert len(list(site.a.each(Vertex.decisions()))) <= before + 1
 
 
+def waivers(site: Site) -> None:
+    key = site.new_key()[0].public_key
+    site.run(*f"reshare {key} --to a b c -t 2 --no-watch".split())
+    [rid] = (str(each.rid) for each in site.a.reshares().results if each.public_key == key)
+    until(lambda: len(site.a.reshare(rid).party_names), 3)
+    site.run("peers", "lost", "c", "--at", "a")
+    until(lambda: site.a.reshare(rid).alarms, ("share_missing",))
+    site.acts_once(f"waive {rid} a --checked-with-holders --yes", "decision.taken")
+    assert [holder.loss for holder in site.a.reshare(rid).new_holders if holder.waived] == ["recorded"]
+    site.run("peers", "found", "c", "--at", "a")
+
+
 def move_in_rooms(site: Site) -> None:
     site.new_key()
     line = "move --from b --to c"
@@ -261,6 +273,7 @@ SCENARIOS: dict[Callable[[Site], None], Sequence[str]] = {
     recovery_kits: ["custodians enrol", "custodians remove", "kits make", "kits add-drills"],
     keys_in_rooms: ["keygen", "rename", "refresh"],
     reshares_in_rooms: ["reshare", "carry", "confirm", "abort"],
+    waivers: ["waive"],
     move_in_rooms: ["move"],
     plans: ["refresh", "reshare", "move", "continue", "cancel"],
     backups: ["backup save", "backup restore", "backup agree"],

@@ -127,7 +127,7 @@ def test_metadata_names_predecessor_and_successors(alice: Api) -> None:
     found = {key["key_id"]: key for key in alice.call("GET /keys").json()["results"]}
     answer = alice.call(f"GET /keys/{old.id}").json()
     assert answer.pop("bans")["parties"] == []
-    assert (answer.pop("restored"), answer.pop("received_policies")) == (None, [])
+    assert (answer.pop("restored"), answer.pop("received_policies"), answer.pop("missing")) == (None, [], False)
     assert all(answer.pop(name) for name in ("addresses", "xpub", "zpub", "descriptors"))  # too slow for lists
     assert found[str(old.id)] == answer
     assert found[str(old.id)]["new_key_ids"] == [str(key.id) for key in newer]

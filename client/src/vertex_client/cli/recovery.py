@@ -88,6 +88,7 @@ RECOVERY = {
         f"{_UNKNOWN}: it is safe to retry with --at for the vertices that have no token file. "
         "Where the user already exists, issue a new API key in the console, and revoke the lost one"
     ),
+    "waive": _REPEAT,
 }
 
 

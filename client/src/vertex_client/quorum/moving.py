@@ -214,7 +214,7 @@ class Moving(Changing):
                 if move.backups_decision is not None:
                     decisions[name].append(move.backups_decision)
         failures = {**left_out, **progress.failures}
-        return replace(progress, failures=failures, backups_decisions=dict(decisions), held_for=sorted(held_for))
+        return replace(progress, failures=failures, backups_decisions=dict(decisions), held_for=tuple(sorted(held_for)))
 
     async def _moves(self, vertex: AsyncVertex, *, with_plans: bool = False) -> AsyncIterator[Move]:
         """Yield the moves that a vertex's operators have not rejected, the oldest first.
