@@ -8,11 +8,14 @@ from itertools import product
 
 import pytest
 
+from keys.accounts.sessions import REFRESH
 from reshare.models import Reshare
 from reshare.possession.status import holders_now
 from tests.keystore.conftest import vault  # noqa: F401
+from tests.reshare.account.pages import counts, element, reshare_url
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.matrix import LOSS_BY_NAME, OLD, QUORUMS, STEPS, WAYS, Case, Trial, signs, stored_shares
+from tests.reshare.possession.scene import audit_report
 
 pytestmark = pytest.mark.long
 
@@ -77,8 +80,11 @@ def check_recorded_facts(trial, stored):
         elif deletion:
             assert deletion.state != "erased" or (is_replaced and name not in stored[trial.old_gid])
         holders = {trial.sites.owners[holder.party]: holder for holder in holders_now(row)}
-        for owner, holder in holders.items():
-            assert holder.status != ("lost" if owner in intact else "proved"), f"{owner} as seen by {name}"
+        # Once a share is in use, a lost pair state is only a ban. The shares of an aborted reshare don't matter.
+        usable = intact if row.state in Reshare.OPEN else stored[trial.new_gid].keys()
+        for owner, holder in holders.items() if row.state != "aborted" else ():
+            assert holder.status != "lost" or owner not in intact, f"{owner} as seen by {name}"
+            assert holder.status != "proved" or owner in usable, f"{owner} as seen by {name}"
         if row.state in Reshare.OPEN:
             blocking = [holder for holder in holders.values() if holder.is_blocking]
             alarms = {"share_missing" if holder.loss else "holder_silent" for holder in blocking}
@@ -87,6 +93,21 @@ def check_recorded_facts(trial, stored):
             assert alarms == {"share_missing", "holder_silent"} & set(row.alarms), name
             assert blocking or not (deletion and deletion.held), f"{name} waits without naming a holder"
     return signing[0]
+
+
+def check_page_and_report(trial, stored, signing):
+    """Check what c's operators and auditors read against the shares that sign. Its own vertex loses nothing."""
+    row, is_replaced = trial.row("c"), signing == trial.new_gid
+    page = trial.sites.visitor("c").get(reshare_url(row), headers={REFRESH: "1"})
+    report = audit_report()
+    assert (counts(page)[2] >= row.deletions_required) == is_replaced
+    assert ("has not moved" not in report) == is_replaced
+    has_lost_share = len(trial.intact_holders(stored)) < len(row.new_parties)
+    if "share missing" in page.text or "MISSING" in report or "share missing" in report:
+        assert has_lost_share
+    if row.state in Reshare.OPEN and any(holder.is_blocking for holder in holders_now(row)):
+        assert element(page, 'id="held"', "div")
+        assert "share missing" in report or "not responding" in report
 
 
 def must_complete(case):
@@ -110,9 +131,11 @@ def test_key_survives_the_reshare(trial, case):
     trial.wait()
     trial.restart()
     stored = stored_shares(trial.sites)
-    check_recorded_facts(trial, stored)
+    check_page_and_report(trial, stored, check_recorded_facts(trial, stored))
     trial.follow_advice(stored)
-    signing = check_recorded_facts(trial, stored_shares(trial.sites))
+    stored = stored_shares(trial.sites)
+    signing = check_recorded_facts(trial, stored)
+    check_page_and_report(trial, stored, signing)
     assert signing == trial.new_gid or not must_complete(case)
     held = [name for name in OLD if name != case.holder and trial.deletion(name).held]
     assert held == [], "the advice must be a way out"
