@@ -1,4 +1,4 @@
-"""The CPU time of signatures and of moved keys in all processes, compared with that of the last release."""
+"""The CPU time of signatures and of moved keys in all processes, compared with that of an earlier commit."""
 
 import argparse
 import signal
@@ -19,17 +19,17 @@ from cluster.bench.payments import RULES, check_signature, payment
 from cluster.caller import new_room
 from tests.upgrade.checkout import export, resolve
 from tests.upgrade.installation import FourCompanies
-from tests.upgrade.releases import RELEASES
+from tests.upgrade.releases import RELEASES, release_of
 
 ROUNDS, TURNS = 5, 2
-# Each way to sign: its rules, the vertices that are called, its callers, the signatures of a turn, and its bar.
+# Each way to sign: its rules, the vertices that are called, its callers, and the signatures of a turn.
 WAYS = {
-    "a lone signature through one vertex": (RULES, 1, 1, 25, 0.7),
-    "a signature of 32 callers on one key": (RULES, 1, 32, 128, 0.75),
-    "a lone signature in a room": ({}, 2, 1, 25, 0.8),
-    "a lone signature in a room with three rules": (service.RULES, 2, 1, 25, 0.8),
+    "a lone signature through one vertex": (RULES, 1, 1, 25),
+    "a signature of 32 callers on one key": (RULES, 1, 32, 128),
+    "a lone signature in a room": ({}, 2, 1, 25),
+    "a lone signature in a room with three rules": (service.RULES, 2, 1, 25),
 }
-MOVE_BAR = 0.8
+BAR = 1.1
 TAIL = 2.0  # seconds after a turn in which `listen` still lists its payments
 _NONCES = count()
 
@@ -72,7 +72,7 @@ def _moving(cluster, idle, stack):
     return lambda: sum(move._move_many(cluster, databases, keys, idle, *through, back=next(ways)).values())
 
 
-def _compare(name, bar, today, release, *, turns):
+def _compare(name, today, release, *, turns):
     """Show the median ratio of the rounds. The two change places after each turn."""
     say(name)
     order, rounds = [today, release], []
@@ -85,16 +85,18 @@ def _compare(name, bar, today, release, *, turns):
         rounds.append(used)
     ratios = [used[today] / used[release] for used in rounds]
     more = {"min": min(ratios), "max": max(ratios), "today ms": statistics.median(used[today] for used in rounds)}
-    Figure(f"cpu of {name}, to {RELEASES[-1].commit}", statistics.median(ratios), "", bar, more).show()
+    Figure(f"cpu ratio of {name}", statistics.median(ratios), "", BAR, more).show()
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", choices=("signatures", "moves"))
-    only, release = parser.parse_args().only, RELEASES[-1]
+    parser.add_argument("--commit", default=RELEASES[-1].commit, help="default: the last release")
+    arguments = parser.parse_args()
+    only, release = arguments.only, release_of(arguments.commit)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder, ExitStack() as stack:
-        old = export(resolve(release.commit), Path(folder, "source"))
+        old = export(resolve(arguments.commit), Path(folder, "source"))
         both = [stack.enter_context(FourCompanies(release, old, Path(folder, name))) for name in ("today", "release")]
         both[0].upgrade_relay()
         for name in "abcd":
@@ -102,11 +104,11 @@ def main():
         for cluster in both:
             peers.introduce(cluster)
         idle = service.idle_load()
-        for name, (*way, bar) in WAYS.items() if only != "moves" else ():
-            _compare(name, bar, *(_signing(cluster, idle, *way) for cluster in both), turns=TURNS)
+        for name, way in WAYS.items() if only != "moves" else ():
+            _compare(name, *(_signing(cluster, idle, *way) for cluster in both), turns=TURNS)
         if only != "signatures":
             moves = (_moving(cluster, idle, stack) for cluster in both)
-            _compare(f"each of {move.AT_ONCE} moved keys", MOVE_BAR, *moves, turns=1)
+            _compare(f"each of {move.AT_ONCE} moved keys", *moves, turns=1)
 
 
 if __name__ == "__main__":
