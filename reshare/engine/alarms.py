@@ -72,12 +72,16 @@ def _passed(since: datetime | None, seconds: int, now: datetime) -> bool:
 
 def suspended_shares() -> QuerySet[KeyShare]:
     """Return the shares that wait for an operator's decision. No decision can bring back a missing share."""
-    return KeyShare.objects.exclude(suspended__in=("", KeyShare.MISSING)).filter(erased_at=None)
+    return _any_suspended().exclude(suspended=KeyShare.MISSING).filter(erased_at=None)
 
 
 def missing_shares() -> QuerySet[KeyShare]:
     """Return this vertex's shares for which `KeyShare.is_missing` is true."""
-    return KeyShare.objects.filter(suspended=KeyShare.MISSING, state__in=KeyShare.LIVING)
+    return _any_suspended().filter(suspended=KeyShare.MISSING, state__in=KeyShare.LIVING)
+
+
+def _any_suspended() -> QuerySet[KeyShare]:
+    return KeyShare.objects.exclude(suspended="")  # PostgreSQL uses the partial index only with this condition
 
 
 class AlarmCollector(Collector):

@@ -23,6 +23,7 @@ from keys.shares.kits import read_kits
 from mpc.identity import encode_keygen_id
 from mpc.kit.header import OUTSIDE
 from mpc.shares import chain_code_hash
+from reshare.engine.alarms import missing_shares
 from reshare.ledger.kits import StandingKit, with_drills
 from reshare.ledger.survival import Survival, survival_of
 from reshare.models import Reshare, ShareReport
@@ -117,7 +118,8 @@ def ledgers_with_missing_shares(
 ) -> list[KeyLedger]:
     """Return the ledgers of the keys in use of which a holder reports a share as missing. The default is all keys."""
     reported = ShareReport.objects.filter(state=ShareState.MISSING).values("gid")
-    shares = KeyShare.objects.filter(Q(gid__in=reported) | Q(suspended=KeyShare.MISSING), state__in=KeyShare.SIGNING)
+    ids = KeyShare.objects.filter(gid__in=reported).values("id").union(missing_shares().values("id"))
+    shares = KeyShare.objects.filter(id__in=ids, state__in=KeyShare.SIGNING)
     shares = shares if key_ids is None else shares.filter(identity__in=key_ids)
     found = list(shares.select_related("identity").defer("sealed_share").order_by("created_at"))
     ledgers = ledgers_of(found, user) if found else []
