@@ -16,11 +16,12 @@ from console.toolkit.wording.new_holders import NewHolderTexts, may_destroy_back
 from console.toolkit.wording.parties import vertex_labels
 from keys.accounts.sessions import REFRESH
 from keys.receipts.signed import ABORTED, CONFIRMED
+from reshare.engine.held_keys import SAMPLE, held_reshares
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import Supersede, Waive
 from reshare.orders.moves import is_confirmation_paused
 from reshare.orders.waivers import request_proofs
-from reshare.possession.selectors import SAMPLE, held_reshares, vote_deadline, with_shares
+from reshare.possession.selectors import vote_deadline, with_shares
 from reshare.possession.status import holders_now
 
 _REFRESHED = 200  # with more keys, the page about backups is too costly to update by itself

@@ -19,10 +19,10 @@ from peers.plans.causes import PlanRefusal
 from peers.plans.content import parse
 from peers.plans.members import Members
 from peers.plans.state import Heard, PlanState, read
+from reshare.engine.held_keys import held_keys
 from reshare.models import Move
 from reshare.orders import kept_backups
 from reshare.orders.kept_backups import Waiting
-from reshare.possession.selectors import held_keys
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 

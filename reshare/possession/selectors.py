@@ -1,24 +1,13 @@
 """The new holders' statuses and the steps that wait for them, for the API, messages and the auditor's report."""
 
 from datetime import datetime, timedelta
-from typing import Any, NamedTuple
-from uuid import UUID
+from typing import Any
 
 from django.db.models import Q, QuerySet
 
 from audit.models import Deletion
-from reshare.engine.alarms import Alarm
 from reshare.models import Reshare
 from reshare.possession.status import NewHolder, holders_now
-
-SAMPLE = 10  # the held keys of a move whose holders are read, because clients poll moves of up to 1,000 keys
-
-
-class HeldKeys(NamedTuple):
-    """The number of a move's keys that wait for a lost or unresponsive new holder, and those holders' vertices."""
-
-    number: int
-    vertices: list[str]
 
 
 def open_holders(row: Reshare) -> list[NewHolder]:
@@ -60,22 +49,3 @@ def holder_data(holder: NewHolder) -> dict[str, Any]:
 def with_shares(reshares: QuerySet[Reshare]) -> QuerySet[Reshare]:
     """Return these reshares with the related rows that `holders_now` reads."""
     return reshares.select_related("identity", "new_share").defer("hellos", "new_share__sealed_share")
-
-
-def held_reshares(move_id: UUID) -> QuerySet[Reshare]:
-    """Return the reshares of a move that wait for a lost or unresponsive new holder, the oldest first."""
-    alarms = [Alarm.SHARE_MISSING, Alarm.HOLDER_SILENT]
-    held = Reshare.objects.filter(moved__move=move_id, state__in=Reshare.OPEN, alarms__has_any_keys=alarms)
-    return with_shares(held).order_by("created_at")
-
-
-def held_keys(move_id: UUID) -> HeldKeys:
-    """Return the keys of a move that wait for new holders. The vertices are those of the first `SAMPLE` keys."""
-    rows = held_reshares(move_id)
-    if not (number := rows.count()):
-        return HeldKeys(0, [])
-    vertices = set[str]()
-    for row in rows.select_related("moved")[:SAMPLE]:
-        names = row.moved.facts["new"]["parties"] if row.moved else {}
-        vertices.update(names.get(each.keygen_id, each.keygen_id) for each in holders_now(row) if each.is_blocking)
-    return HeldKeys(number, sorted(vertices))

@@ -25,12 +25,12 @@ from keys.shares.permissions import require
 from mpc.identity import decode_keygen_id, encode_keygen_id
 from mpc.schemes import scheme_of
 from mpc.wire import MAX_RULES_BYTES
+from reshare.engine.held_keys import held_keys
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.kept_backups import waiting_decision
 from reshare.orders.kits import NAMED_BY_DEALERS, kit_facts, verified_kits
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
-from reshare.possession.selectors import held_keys
 from reshare.services import queries
 from vertex.errors import ApiError
 from vertex_input.repeated_rules import RepeatedRules
