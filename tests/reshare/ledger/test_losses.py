@@ -318,7 +318,7 @@ def test_aborted_reshare_ends_when_its_last_parked_share_is_lost(sites):
     rows = sites.deal("abd")
     sites.down = {"d"}
     record(sites, "a", encode_keygen_id(sites.at("d").identity))
-    assert ending_at(sites, "a") == ("voting", "polled", [])
+    assert ending_at(sites, "a") == ("voting", "polled", ["share_missing"])
     sites.vote(rows, "abc", abort)
     sites.write_letters(1)
     sites.run()
