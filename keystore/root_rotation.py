@@ -80,7 +80,7 @@ class Rotation:
         Return False if that key was kept: the TPM is now off, and its other index holds an unknown value. A copy of
         this keystore may have written that value, and then needs both keys until it has finished its rotation.
         """
-        self._root.check_root_key()  # first, because another error may advise a restart
+        self._root.fetch(self.state, self.state.current)  # the previous key is only needed in this process's memory
         self._check_allowed()
         self._root.wait_for_writers(self.state.previous, WRITER_WAIT)
         for ref in self._keys.stale():

@@ -1,12 +1,14 @@
 """A worker's thread that checks and rotates the root key in a TPM."""
 
 import time
+from contextlib import suppress
 
 import structlog
 from django.conf import settings
 from django.db import connections
 
 from keys.erasures import snapshots
+from keystore.base import KeystoreError, RootKeyError
 from reshare.ledger.unrecoverable import unrecoverable_shares
 
 log = structlog.get_logger()
@@ -35,7 +37,13 @@ class RootKeyWatch:
 
     def step(self) -> bool:
         """Do the work that is due now. Return False if a failed rotation is still waiting for its retry."""
-        snapshots.check_root_key()
+        try:
+            snapshots.check_root_key()
+        except RootKeyError:
+            with suppress(KeystoreError):  # if only the previous key is lost, finishing the rotation repairs that
+                if snapshots.file_keystore().root.state().previous:
+                    snapshots.advance(may_begin=False)
+            raise
         may_begin = self._check_recovery()
         if time.monotonic() < self._retry_at:
             return False

@@ -167,3 +167,18 @@ def test_unfinished_rotation_is_not_postponed(monkeypatch):
     new_share()
     RootKeyWatch().step()
     assert states(share) == ["done"]
+
+
+def test_worker_finishes_a_rotation_whose_previous_key_is_lost(monkeypatch):
+    turn("on")
+    erased()
+    with monkeypatch.context() as patch:
+        patch.setattr(Rotation, "complete", Mock(side_effect=SystemExit))
+        with pytest.raises(SystemExit):
+            snapshots.advance()
+    state, _ = keystore().root.reload()
+    keystore().root.tpm.write(state.indices[1], state.password, b"\xff" * 32)
+    with pytest.raises(KeystoreError, match="Don't restart"):
+        RootKeyWatch().step()
+    RootKeyWatch().step()
+    assert snapshots.root_key_loss() == ""
