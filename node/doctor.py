@@ -193,7 +193,7 @@ def _shares() -> Iterator[Fault]:
     more = f" and {number - NAMED_SHARES} more" if number > NAMED_SHARES else ""
     yield Fault(
         f"{number} share{pluralize(number, ' is,s are')} missing from the keystore and can't sign: {names}{more}",
-        "repair the keystore, or ask the other holders to reshare these keys: docs/run/keystore.md",
+        "repair the keystore, or ask the other holders to reshare these keys: docs/run/recovery.md#a-missing-share",
     )
 
 

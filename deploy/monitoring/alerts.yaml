@@ -306,7 +306,7 @@ groups:
         annotations:
           summary: "A reshare at {{ $labels.vertex }} is held, because a new holder has lost its share."
           description: Keep the backups of the old shares. The reshare's page names the holder. Ask it to repair its keystore, or reject the change.
-          manual: docs/use/quorum-changes.md#if-a-change-doesnt-finish
+          manual: docs/use/quorum-changes.md#a-held-confirmation
       - alert: VertexNewHolderSilent
         expr: max by (vertex) (vertex_alarms{alarm="holder_silent"}) > 0
         for: 5m
@@ -314,21 +314,21 @@ groups:
         annotations:
           summary: "A reshare at {{ $labels.vertex }} is held, because a new holder has not proved its share."
           description: The reshare's page names the holder. Ask it to start its vertex, and the reshare continues by itself. You can also reject the change, or waive the proof.
-          manual: docs/use/quorum-changes.md#if-a-change-doesnt-finish
+          manual: docs/use/quorum-changes.md#a-held-confirmation
       - alert: VertexShareMissing
         expr: max by (vertex, survives) (vertex_keys_with_missing_shares) > 0
         labels: { severity: critical }
         annotations:
           summary: "Keys of {{ $labels.vertex }} have a missing share (further losses survived: {{ $labels.survives }})."
           description: Each key's page names the holder. Ask it to repair its keystore, or reshare the key before another share is lost.
-          manual: docs/use/quorum-changes.md#change-a-quorum
+          manual: docs/run/recovery.md#a-missing-share
       - alert: VertexOwnShareMissing
         expr: max by (vertex) (vertex_own_missing_shares) > 0
         labels: { severity: critical }
         annotations:
           summary: "Shares are missing from the keystore of {{ $labels.vertex }}, and can't sign."
           description: The console's overview and `vertex doctor` name them. Repair the keystore, or ask the other holders to reshare these keys.
-          manual: docs/run/keystore.md
+          manual: docs/run/recovery.md#a-missing-share
       - alert: VertexEquivocation
         expr: max by (vertex) (vertex_alarms{alarm="two_faces"}) > 0
         labels: { severity: critical }
