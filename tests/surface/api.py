@@ -12,8 +12,10 @@ Json = dict[str, Any]
 
 
 def vertex_api(checkout: Path) -> Iterator[Line]:
-    """Yield the routes with their parameters, fields and enum values, and the error types of each status."""
+    """Yield the schemas' names, the routes with their parameters, fields and enum values, and the error types."""
     document = Document(json.loads((checkout / "docs" / "openapi.json").read_text()))
+    for name in document.whole["components"]["schemas"]:  # generated clients use these as class names
+        yield f"component {name}", ["schema"]
     for path, methods in document.whole["paths"].items():
         for method, operation in methods.items():
             yield path, [method.upper()]
@@ -22,7 +24,7 @@ def vertex_api(checkout: Path) -> Iterator[Line]:
 
 
 class Document:
-    """An OpenAPI document. Its references are resolved, because programs don't see the names of components."""
+    """An OpenAPI document. Its references are resolved, so that each field is listed under the routes that have it."""
 
     def __init__(self, whole: Json) -> None:
         self.whole = whole
