@@ -30,7 +30,7 @@ from reshare.models import Move
 from reshare.orders import moves
 from reshare.orders.move_decision import MoveKeys
 from reshare.proofs.rendering import as_lines, as_page
-from reshare.serializers import (
+from reshare.serializers.moves import (
     MoveAnswer,
     MoveListAnswer,
     MoveVoteSerializer,

@@ -33,14 +33,8 @@ from keys.views.decisions import check_exports_destroyed
 from reshare import selectors
 from reshare.orders import attempt_orders
 from reshare.orders.decisions import Waive
-from reshare.serializers import (
-    JoiningSerializer,
-    ReshareAnswer,
-    ReshareListAnswer,
-    ReshareSerializer,
-    VoteSerializer,
-    WaiverSerializer,
-)
+from reshare.serializers.progress import ReshareAnswer, ReshareListAnswer, VoteSerializer, WaiverSerializer
+from reshare.serializers.start import JoiningSerializer, ReshareSerializer
 from reshare.services import delete_share, start_reshare
 from reshare.services.receive_receipts import bundle_of, receive
 from vertex.errors import ApiError

@@ -25,8 +25,8 @@ from keys.validation.fields import (
 from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 from peers.plans.content import MAX_REQUEST_REASON
 from peers.plans.terms import MAX_KEYS_A_DAY
-from reshare import serializers as rooms
 from reshare.models import Reshare
+from reshare.serializers import moves, start
 from vertex.openapi import AcceptedAnswer, constrained
 
 MAX_NAMED_KEYS = 10_000
@@ -169,7 +169,7 @@ class KeygenSerializer(_TwoWays):
 class MoveSerializer(_TwoWays):
     """Keys to move: either `from` and `to` by name, or `keys` with the other vertices' signed `party_lists`."""
 
-    with_rooms, by_names = rooms.MoveSerializer, _MoveByNames
+    with_rooms, by_names = moves.MoveSerializer, _MoveByNames
     marks = frozenset({"keys", "party_lists"})
 
     def is_marked(self, data: dict[str, Any]) -> bool:
@@ -179,7 +179,7 @@ class MoveSerializer(_TwoWays):
 
 
 @extend_schema_serializer(exclude_fields=("threshold", "new_threshold", "keygen_ids", "others_keygen_ids"))
-class RefreshSerializer(rooms.RefreshSerializer):
+class RefreshSerializer(start.RefreshSerializer):
     """A reshare to the same quorum."""
 
     room_uuid = StrictUUIDField(

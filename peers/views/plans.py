@@ -22,7 +22,7 @@ from peers.plans.requests import Requester
 from peers.views import plan_serializers as named
 from peers.views.operations import check_user_or_operator
 from reshare import move_views
-from reshare.serializers import MoveAnswer
+from reshare.serializers.moves import MoveAnswer
 from reshare.services import start_reshare
 from reshare.services.move_keys import move_detail
 from vertex.errors import ApiError

@@ -12,7 +12,7 @@ from keys.policies import received_rules
 from keys.policies.content import content_of, decode_rules, encode_rules
 from reshare.models import Move
 from reshare.orders.move_decision import statement_of
-from reshare.serializers import MoveSerializer
+from reshare.serializers.moves import MoveSerializer
 from reshare.services.move_keys import move_detail, move_request
 from tests.keys.policies.written import paying, stored_policy
 from tests.life import Party, Vertex

@@ -10,7 +10,7 @@ from keys.serializers import calls
 from keys.views.base import valid
 from mpc.identity import encode_keygen_id
 from peers.views.plan_serializers import KeygenSerializer, MoveSerializer, RefreshSerializer
-from reshare import serializers as rooms
+from reshare.serializers import moves, start
 from tests.peers.plans.others import new_party
 
 ID, PARTIES = str(uuid4()), [encode_keygen_id(new_party().public) for _ in range(2)]
@@ -55,11 +55,11 @@ AS_WITH_ROOMS: dict[str, tuple[Any, Any, Any]] = {
     ),
     "keygen without a threshold": (KeygenSerializer, calls.KeygenSerializer, {"key_id": ID, "room_uuid": ID}),
     "keygen as a list": (KeygenSerializer, calls.KeygenSerializer, [KEYGEN]),
-    "refresh": (RefreshSerializer, rooms.RefreshSerializer, {"key_id": ID, "room_uuid": ID, "room_size": 3}),
-    "refresh with a keygen's body": (RefreshSerializer, rooms.RefreshSerializer, KEYGEN | {"room_uuid": ID}),
-    "move": (MoveSerializer, rooms.MoveSerializer, {"keys": MOVED}),
-    "move with fields of its own": (MoveSerializer, rooms.MoveSerializer, {"keys": MOVED} | FROM_TO),
-    "move of no keys": (MoveSerializer, rooms.MoveSerializer, {"keys": []}),
+    "refresh": (RefreshSerializer, start.RefreshSerializer, {"key_id": ID, "room_uuid": ID, "room_size": 3}),
+    "refresh with a keygen's body": (RefreshSerializer, start.RefreshSerializer, KEYGEN | {"room_uuid": ID}),
+    "move": (MoveSerializer, moves.MoveSerializer, {"keys": MOVED}),
+    "move with fields of its own": (MoveSerializer, moves.MoveSerializer, {"keys": MOVED} | FROM_TO),
+    "move of no keys": (MoveSerializer, moves.MoveSerializer, {"keys": []}),
 }
 
 
