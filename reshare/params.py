@@ -1,27 +1,22 @@
 """The parameters of a reshare's session. Bytes are in hex."""
 
-from typing import TypedDict, cast
+from typing import cast
 
 from keys.models import ProtocolSession
 from keys.sessions.params import PermittedParams
 
 
-class ReshareOptions(TypedDict, total=False):
-    """The parameters that only a refresh or a joining party has."""
-
-    refresh: bool
-    old_threshold: int | None
-    expected_pubkey: str | None
-    accepted_kits: list[str]  # ids. In a move, each party has those that its operators saw
-
-
-class ReshareParams(PermittedParams, ReshareOptions, total=False):
+class ReshareParams(PermittedParams, total=False):
     """The parameters of a reshare, whose `parties` are the new quorum."""
 
     role: str
     deletions: int | None  # the number of old shares that must be erased, or None for the least safe one
     confirms: bool  # whether the policy, at the time of the request, let the old share be erased without an operator
     actor: str  # if it is not the key's user
+    refresh: bool
+    old_threshold: int | None  # only a joining party has this and `expected_pubkey`
+    expected_pubkey: str | None
+    accepted_kits: list[str]  # ids. In a move, each party has those that its operators saw
     # The content of this party's hello. It is stored first, so that a replay sends the same.
     highest_k: int
     receipts: list[str]

@@ -8,20 +8,21 @@ from rest_framework.response import Response
 
 from audit import services as audit
 from audit.models import Deletion
-from keys.expected_key import after_comparison
 from keys.models import Operation
 from keys.receipts.receipts import Bundle
 from keys.selectors import share_id_of
 from keys.serializers.answers import KeyIdAnswer, ReceiptsAnswer, ReceivedAnswer
 from keys.serializers.calls import ReceiptsSerializer
 from keys.serializers.people import DecisionSerializer
+from keys.sessions.rooms import Room
+from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
 from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     ApiView,
     OperatorDecision,
-    ProtocolCall,
+    RoomCall,
     UserView,
     operator_answer,
     paged,
@@ -35,8 +36,9 @@ from reshare.orders import attempt_orders
 from reshare.orders.decisions import Waive
 from reshare.serializers.progress import ReshareAnswer, ReshareListAnswer, VoteSerializer, WaiverSerializer
 from reshare.serializers.start import JoiningSerializer, ReshareSerializer
-from reshare.services import delete_share, start_reshare
+from reshare.services import delete_share
 from reshare.services.receive_receipts import bundle_of, receive
+from reshare.services.start_reshare import Role, start_reshare
 from vertex.errors import ApiError
 from vertex.openapi import Empty, protocol_call, refuses
 
@@ -54,7 +56,7 @@ _OF_A_QUORUM = (*_OF_A_RESHARE, "bad_n_and_t_params", "policy_validation_failed"
 _OF_A_VOTE = ("not_found", "already_voted", "deletion_not_ready", "policy_validation_failed")
 
 
-class Existing(ProtocolCall):
+class Existing(RoomCall):
     """POST /{s}/reshare/existing-party"""
 
     @protocol_call(ReshareSerializer, KeyIdAnswer, *_OF_A_QUORUM)
@@ -69,10 +71,16 @@ class Existing(ProtocolCall):
         share is superseded or erased can join another attempt, only to receive its new share.
         """
         fields = valid(ReshareSerializer, request.data)
-        return self.perform(request, "reshare", after_comparison(start_reshare.existing_request), fields)
+        reshare = ReshareSerializer.to_request(fields, Role.EXISTING)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_reshare(party, reshare)
+
+        return perform_call(request, action=f"{self.scheme}.reshare", start=start, cancel=session_cancel)
 
 
-class Joining(ProtocolCall):
+class Joining(RoomCall):
     """POST /{s}/reshare/new-party"""
 
     @protocol_call(JoiningSerializer, KeyIdAnswer, *_OF_A_RESHARE, "bad_n_and_t_params", *possible_errors("join"))
@@ -84,10 +92,17 @@ class Joining(ProtocolCall):
         If no old party stays, send `expected_pubkey`, because no member of the new quorum can confirm the key. Without
         it the attempt fails, and the joining parties need new key ids.
         """
-        return self.perform(request, "join", start_reshare.joining_request, valid(JoiningSerializer, request.data))
+        fields = valid(JoiningSerializer, request.data)
+        reshare = JoiningSerializer.to_request(fields, Role.JOINING)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_reshare(party, reshare)
+
+        return perform_call(request, action=f"{self.scheme}.join", start=start, cancel=session_cancel)
 
 
-class Departing(ProtocolCall):
+class Departing(RoomCall):
     """POST /{s}/reshare/departing-party"""
 
     @protocol_call(ReshareSerializer, KeyIdAnswer, *_OF_A_QUORUM)
@@ -99,7 +114,13 @@ class Departing(ProtocolCall):
         The party deals this share and votes on its deletion.
         """
         fields = valid(ReshareSerializer, request.data)
-        return self.perform(request, "leave", after_comparison(start_reshare.departing_request), fields)
+        reshare = ReshareSerializer.to_request(fields, Role.DEPARTING)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_reshare(party, reshare)
+
+        return perform_call(request, action=f"{self.scheme}.leave", start=start, cancel=session_cancel)
 
 
 class Delete(UserView):

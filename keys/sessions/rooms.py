@@ -2,7 +2,7 @@
 
 import math
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Any, Self
@@ -61,6 +61,12 @@ class Room:
         """Remove the fields that name a room from a call's parameters, and return this room."""
         uuid, size = str(fields.pop("room_uuid")), fields.pop("room_size", None)
         return cls(uuid, fields.pop("relay_address", None), deadline, size=size, key_id=fields.get("key_id"))
+
+    @classmethod
+    def from_fields(cls, fields: Mapping[str, Any], deadline: datetime) -> Self:
+        """Return the room that a request's validated fields name."""
+        uuid, address = str(fields["room_uuid"]), fields.get("relay_address")
+        return cls(uuid, address, deadline, size=fields.get("room_size"), key_id=fields["key_id"])
 
     @property
     def fields(self) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Helpers that many views share. They turn a request into a `Call`, and its answer into a response."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime
 from functools import cache
@@ -24,7 +25,7 @@ from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
 from keys.selectors import READERS, page_after, with_share_ids
 from keys.sessions.rooms import Room
-from keys.sessions.services import report_refusal, session_cancel
+from keys.sessions.services import Participant, report_refusal, session_cancel
 from keys.validation.fields import PageSerializer, stray_in_uuid
 from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.views.authentication import principal_in, user_in
@@ -102,6 +103,13 @@ class RoomCall(UserView):
     def handle_exception(self, exc: Exception) -> Response:
         report_invalid_call(self.request, exc, signs=self.signs)
         return super().handle_exception(exc)
+
+    @contextmanager
+    def participant(self, room: Room, operation: Operation) -> Iterator[Participant]:
+        """Yield the caller as a party in this room. If the block raises ApiError, report that to the other parties."""
+        assert room.key_id is not None
+        with report_refusal(room, user_in(self.request)):
+            yield Participant(user_in(self.request), room.key_id, self.scheme, room, operation)
 
 
 class ProtocolCall(RoomCall):

@@ -14,7 +14,7 @@ from keys.sessions import failover, relay_health
 from keys.sessions.refusals import send_refusal
 from keys.sessions.relay_health import Service
 from keys.sessions.rooms import Room, rejoin
-from keys.sessions.services import process_join_answer, report_refusal, session_fail
+from keys.sessions.services import Participant, process_join_answer, report_refusal, session_fail
 from peers.kits.handler import kit_session_open
 from peers.letters.plan_kinds import AttemptRoom
 from peers.models import PlannedKey
@@ -23,8 +23,7 @@ from peers.plans.causes import LetterRefused
 from peers.plans.facts import keygen_id
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState
 from peers.plans.storing import open_moves_of
-from reshare.models import Reshare
-from reshare.services import start_reshare
+from reshare.services.start_reshare import RefreshRequest, ReshareRequest, Role, start_refresh, start_reshare
 from vertex.errors import ApiError
 
 MAX_JOINED = 20  # attempts at one key that this vertex joins, whatever the driver asks for
@@ -120,6 +119,7 @@ def _open_session(state: PlanState, key: KeyState, share: KeyShare, room: Room, 
     plan = state.content
     call: dict[str, Any] = {"user": share.user, "key_id": share.id, "scheme": share.scheme, "room": room}
     call |= {"operation": None, "actor": state.plan.asked_by}
+    party = Participant(share.user, share.id, share.scheme, room, requested_by=state.plan.asked_by)
     if plan.kind == "key":
         keygen_request(**call, num_parties=len(parties), threshold=plan.new_threshold, keygen_ids=parties)
     elif plan.kind == "kit":
@@ -127,12 +127,15 @@ def _open_session(state: PlanState, key: KeyState, share: KeyShare, room: Room, 
     elif plan.kind == "refresh":
         if open_moves_of([share]):
             raise ApiError("reshare_conflict", "a quorum change of this key is in progress")
-        start_reshare.refresh_request(**call)
+        start_refresh(party, RefreshRequest())
     else:
-        call |= {"keygen_ids": parties, "new_threshold": plan.new_threshold, "move_id": plan.id}
-        if state.joins:
-            public_key = bytes.fromhex(plan.keys[key.index].public_key)
-            start_reshare.joining_request(**call, old_threshold=plan.old_threshold, expected_pubkey=public_key)
-        else:
-            role = Reshare.Role.EXISTING if state.own in plan.new else Reshare.Role.DEPARTING
-            start_reshare.old_party_request(**call, role=role)
+        old_role = Role.EXISTING if state.own in plan.new else Role.DEPARTING
+        request = ReshareRequest(
+            role=Role.JOINING if state.joins else old_role,
+            keygen_ids=parties,
+            new_threshold=plan.new_threshold,
+            old_threshold=plan.old_threshold if state.joins else None,
+            expected_pubkey=bytes.fromhex(plan.keys[key.index].public_key) if state.joins else None,
+            move_id=plan.id,
+        )
+        start_reshare(party, request)

@@ -1,5 +1,6 @@
 """/custodians: the holders of offline keys. /kits and /kit-files: the making of recovery kits, and their download."""
 
+from datetime import datetime
 from typing import Any
 
 from django.db.models import QuerySet
@@ -10,6 +11,7 @@ from rest_framework.response import Response
 
 from audit.models import Decision
 from keys.kits.custodians import public_text
+from keys.models import Operation
 from keys.selectors import fields_of, share_seen_by
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, UserView, paged, valid
@@ -17,11 +19,10 @@ from peers.kits import custodians, files
 from peers.kits.requests import kit_request
 from peers.models import Custodian, KitFile
 from peers.plans.members import Members
-from peers.plans.requests import Requester
 from peers.views import kit_serializers as kits
 from peers.views.operations import check_user_or_operator
 from peers.views.peers import ReadByAll, waiting_answer
-from peers.views.plans import OF_OLD_KEYS, accepted, named_shares
+from peers.views.plans import OF_OLD_KEYS, accepted, named_shares, requester
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER, Empty, Text, Waiting, refuses
 
@@ -105,10 +106,11 @@ class Kits(UserView):
         fields = valid(kits.MakeKitsSerializer, request.data)
         key_ids, reason = fields.pop("key_ids", []), fields.pop("reason", None)
 
-        def start(caller: Requester) -> None:
+        def start(operation: Operation, deadline: datetime) -> None:
+            caller = requester(request, operation, reason)
             kit_request(caller, shares=named_shares(request, key_ids), every=not key_ids, **fields)
 
-        return accepted(request, "kit", start, reason)
+        return accepted(request, "kit", start)
 
 
 def _chosen(request: Request, serializer: type[kits.KitChoiceSerializer]) -> tuple[QuerySet[KitFile], dict[str, str]]:

@@ -202,7 +202,7 @@ class RefreshSerializer(start.RefreshSerializer):
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
         calls.check_way(attrs)
-        return super().validate(attrs)
+        return attrs
 
 
 class NewQuorumSerializer(ExpectedKeyMixin, _Absent):

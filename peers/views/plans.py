@@ -8,13 +8,15 @@ from drf_spectacular.utils import OpenApiResponse, PolymorphicProxySerializer, e
 from rest_framework.request import Request
 from rest_framework.response import Response
 
-from keys.expected_key import after_comparison
+from keys.expected_key import check_expected_key
 from keys.keygen.start import keygen_request
 from keys.models import KeyShare, Operation
 from keys.selectors import share_of_user, with_share_ids
+from keys.sessions.rooms import Room
+from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, ProtocolCall, UserView, perform_call, preference_in, valid
+from keys.views.base import ApiView, ProtocolCall, RoomCall, UserView, perform_call, preference_in, valid
 from peers.models import Plan
 from peers.plans import orders, progress, requests
 from peers.plans.content import LIFE
@@ -23,24 +25,14 @@ from peers.views import plan_serializers as named
 from peers.views.operations import check_user_or_operator
 from reshare import move_views
 from reshare.serializers.moves import MoveAnswer
-from reshare.services import start_reshare
 from reshare.services.move_keys import move_detail
+from reshare.services.start_reshare import check_refresh, start_refresh
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER, protocol_call, refuses
 
 _THROUGH_PEERS = ("bad_n_and_t_params", "executor_result", "policy_validation_failed", "reshare_conflict")
 OF_OLD_KEYS = (*_THROUGH_PEERS, "key_id_not_exists", *possible_errors("reshare"))
 _ASKED = OpenApiResponse(named.MoveAcceptedAnswer, description="The quorum change has been requested")
-
-
-def _share(**call: Any) -> KeyShare:
-    return share_of_user(user=call["user"], key_id=call["key_id"], scheme=call["scheme"])
-
-
-def _compared_share(request: Request, scheme: str, fields: dict[str, Any]) -> KeyShare:
-    """Return the share that a call names, if all that the call states about it is true."""
-    asked = with_share_ids(principal_in(request), fields, scheme=scheme)
-    return after_comparison(_share)(user=user_in(request), scheme=scheme, **asked)  # type: ignore[return-value]
 
 
 def named_shares(request: Request, key_ids: list[Any]) -> list[KeyShare]:
@@ -53,20 +45,16 @@ def named_shares(request: Request, key_ids: list[Any]) -> list[KeyShare]:
     return found
 
 
-def _caller(request: Request, operation: Operation, reason: str | None, *, goes_on: bool = False) -> Requester:
+def requester(request: Request, operation: Operation, reason: str | None, *, goes_on: bool = False) -> Requester:
     """Return a call's user, with the time that `Prefer` gives its plan. With `goes_on`, it outlasts a waiting call."""
     wanted = preference_in(request)
     seconds = None if goes_on and not wanted.respond_async else wanted.wait
     return Requester(operation.caller, operation, timedelta(seconds=seconds) if seconds else LIFE, reason or "")
 
 
-def accepted(request: Request, action: str, start: Callable[[Requester], object], reason: str | None) -> Response:
+def accepted(request: Request, action: str, start: Callable[[Operation, datetime], None]) -> Response:
     """Answer a call that asks for moves or kits with 202, because operators must decide first."""
-
-    def begin(operation: Operation, deadline: datetime) -> None:
-        start(_caller(request, operation, reason))
-
-    answer = perform_call(request, action=action, start=begin, at_once=True)
+    answer = perform_call(request, action=action, start=start, at_once=True)
     if answer.status_code == 202:
         plans = Plan.objects.filter(operation=answer.data["operation_id"]).order_by("created_at")
         if not (ids := list(map(str, plans.values_list("id", flat=True)))):
@@ -93,12 +81,12 @@ class Keygen(ProtocolCall):
         reason = fields.pop("reason", None)
 
         def start(operation: Operation, deadline: datetime) -> None:
-            requests.key_request(_caller(request, operation, reason, goes_on=True), scheme=self.scheme, **fields)
+            requests.key_request(requester(request, operation, reason, goes_on=True), scheme=self.scheme, **fields)
 
         return perform_call(request, action=f"{self.scheme}.keygen", start=start, unfinished=progress.unfinished_error)
 
 
-class Refresh(ProtocolCall):
+class Refresh(RoomCall):
     """POST /{s}/refresh"""
 
     @protocol_call(named.RefreshSerializer, named.RefreshedAnswer, *OF_OLD_KEYS)
@@ -109,16 +97,22 @@ class Refresh(ProtocolCall):
         parties call at the same time. The response comes before the old shares are erased.
         """
         fields = valid(named.RefreshSerializer, request.data)
-        if "room_uuid" in fields:
-            return self.perform(request, "refresh", after_comparison(start_reshare.refresh_request), fields)
-        reason = fields.pop("reason", None) or ""
+        refresh, action = named.RefreshSerializer.to_request(fields), f"{self.scheme}.refresh"
 
-        def start(operation: Operation, deadline: datetime) -> None:
-            share = _compared_share(request, self.scheme, fields)
+        def start_in_room(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_refresh(party, refresh)
+
+        def invite_peers(operation: Operation, deadline: datetime) -> None:
+            share = share_of_user(user=user_in(request), key_id=fields["key_id"], scheme=self.scheme)
+            check_refresh(share, refresh)
             life = timedelta(seconds=preference_in(request).seconds)  # as with a room
-            requests.refresh_request(Requester(operation.caller, operation, life, reason), share=share)
+            caller = Requester(operation.caller, operation, life, fields.get("reason") or "")
+            requests.refresh_request(caller, share=share)
 
-        return perform_call(request, action=f"{self.scheme}.refresh", start=start, unfinished=progress.unfinished_error)
+        if "room_uuid" in fields:
+            return perform_call(request, action=action, start=start_in_room, cancel=session_cancel)
+        return perform_call(request, action=action, start=invite_peers, unfinished=progress.unfinished_error)
 
 
 class NewQuorum(UserView):
@@ -139,13 +133,20 @@ class NewQuorum(UserView):
         same `Idempotency-Key` returns the result too.
         """
         fields = valid(named.NewQuorumSerializer, request.data)
-        quorum = {name: fields.pop(name, None) for name in ("parties", "new_threshold", "absent", "callers")}
-        reason = fields.pop("reason", None)
 
-        def start(caller: Requester) -> None:
-            requests.reshare_request(caller, share=_compared_share(request, self.scheme, fields), **quorum)
+        def start(operation: Operation, deadline: datetime) -> None:
+            share = share_of_user(user=user_in(request), key_id=fields["key_id"], scheme=self.scheme)
+            check_expected_key(share, fields.get("expected_pubkey"), fields.get("old_threshold"))
+            requests.reshare_request(
+                requester(request, operation, fields.get("reason")),
+                share=share,
+                parties=fields["parties"],
+                new_threshold=fields["new_threshold"],
+                absent=fields["absent"],
+                callers=fields.get("callers"),
+            )
 
-        return accepted(request, f"{self.scheme}.new-quorum", start, reason)
+        return accepted(request, f"{self.scheme}.new-quorum", start)
 
 
 class Moves(move_views.Moves):
@@ -170,12 +171,18 @@ class Moves(move_views.Moves):
         if "keys" in fields:
             return self.with_rooms(request, fields)
 
-        def start(caller: Requester) -> None:
-            found = named_shares(request, ids := fields.get("key_ids", []))
-            change = {"leaving": fields["from"], "joining": fields["to"], "absent": fields["absent"]}
-            requests.replacement_request(caller, shares=found, every=not ids, callers=fields.get("callers"), **change)
+        def start(operation: Operation, deadline: datetime) -> None:
+            requests.replacement_request(
+                requester(request, operation, fields.get("reason")),
+                shares=named_shares(request, fields.get("key_ids", [])),
+                every="key_ids" not in fields,
+                leaving=fields["from"],
+                joining=fields["to"],
+                absent=fields["absent"],
+                callers=fields.get("callers"),
+            )
 
-        return accepted(request, "move", start, fields.get("reason"))
+        return accepted(request, "move", start)
 
 
 class ContinueMove(ApiView):

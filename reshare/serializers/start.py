@@ -14,6 +14,7 @@ from keys.validation.fields import (
 )
 from keys.validation.unknown_fields import UnsupportedField
 from mpc.wire import MAX_RECEIPTS
+from reshare.services.start_reshare import RefreshRequest, ReshareRequest, Role
 
 
 @extend_schema_field({"type": "integer", "minimum": 1, "maximum": settings.VERTEX_MAX_PARTIES})
@@ -39,6 +40,18 @@ class ReshareSerializer(ExpectedKeyMixin, IdListMixin, RoomSerializer):
         help_text="If given, the request fails unless this is the key's current threshold. An old party checks this "
         "and `expected_pubkey` immediately, and a joining party once the room is full.",
     )
+
+    @staticmethod
+    def to_request(fields: dict[str, Any], role: Role) -> ReshareRequest:
+        return ReshareRequest(
+            role=role,
+            keygen_ids=fields["keygen_ids"],
+            new_threshold=fields["new_threshold"],
+            deletions_required=fields.get("deletions_required"),
+            old_threshold=fields.get("old_threshold"),
+            expected_pubkey=fields.get("expected_pubkey"),
+            kits=fields.get("kits", ()),
+        )
 
 
 class JoiningSerializer(ReshareSerializer):
@@ -68,7 +81,10 @@ class RefreshSerializer(ExpectedKeyMixin, RoomSerializer):
     keygen_ids = IdListField(required=False, allow_null=True)
     others_keygen_ids = IdListField(required=False, allow_null=True)
 
-    def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        thresholds = [value for name in _THRESHOLDS if (value := attrs.pop(name, None)) is not None]
-        parties = [value for name in _PARTIES if (value := attrs.pop(name, None)) is not None]
-        return attrs | {"kept_thresholds": thresholds, "kept_parties": parties}
+    @staticmethod
+    def to_request(fields: dict[str, Any]) -> RefreshRequest:
+        return RefreshRequest(
+            expected_pubkey=fields.get("expected_pubkey"),
+            thresholds=[fields[name] for name in _THRESHOLDS if fields.get(name) is not None],
+            quorums=[fields[name] for name in _PARTIES if fields.get(name) is not None],
+        )

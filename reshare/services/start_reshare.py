@@ -1,20 +1,21 @@
-"""Requests of API users to take part in a reshare, or to refresh the shares of a key."""
+"""The start of this vertex's part in a reshare or refresh: validate the request, store it, and join its room.
+
+Once the room is full, a worker continues in `reshare.tasks.reshare_task`.
+"""
 
 from collections.abc import Sequence
-from typing import Any, Unpack
+from dataclasses import dataclass
 from uuid import UUID
 
 from django.conf import settings
 
+from keys.expected_key import check_expected_key
 from keys.keygen.start import party_list
-from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.models import KeyShare
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
-from keys.policies.request import Action
-from keys.selectors import share_of_user
 from keys.sessions.faults import LEAVER_LISTED, PARTIES_DO_NOT_FIT, CallMismatch
 from keys.sessions.relays import resolve
-from keys.sessions.rooms import Room
-from keys.sessions.services import in_flight, session_open
+from keys.sessions.services import Participant, SessionSpec, in_flight, join_room, session_transaction
 from keys.shares import bans
 from keys.shares.kits import certificates_of_share
 from keys.shares.permissions import require
@@ -26,134 +27,117 @@ from reshare.models import Reshare
 from reshare.orders.attempt_orders import has_open_attempt, may_supersede, policy_confirms
 from reshare.orders.kits import refuse_risks
 from reshare.orders.moves import approved_key
-from reshare.params import ReshareOptions, ReshareParams
+from reshare.params import ReshareParams
 from reshare.services import queries
 from vertex.errors import ApiError
 
 Role = Reshare.Role
 
 
-def existing_request(**parameters: Any) -> Reshare:
-    """Start the session of a party that stays in the quorum. It deals its old share and receives a new one."""
-    return old_party_request(role=Role.EXISTING, **parameters)
+@dataclass(frozen=True, kw_only=True)
+class ReshareRequest:
+    """One party's request. `keygen_ids` and `new_threshold` describe the new quorum.
 
-
-def departing_request(**parameters: Any) -> Reshare:
-    """Start the session of a party that leaves the quorum. It deals its old share and votes on the deletion."""
-    return old_party_request(role=Role.DEPARTING, **parameters)
-
-
-def old_party_request(
-    *,
-    role: Role,
-    user: ApiUser,
-    operation: Operation | None,
-    key_id: UUID,
-    scheme: str,
-    keygen_ids: list[str],
-    new_threshold: int,
-    deletions_required: int | None = None,
-    room: Room,
-    actor: str = "",
-    move_id: UUID | None = None,
-) -> Reshare:
-    """Start the session of a party that deals its old share. `keygen_ids` and `new_threshold` are the new quorum's."""
-    share = _old_share(user, key_id, scheme, deletions_required)
-    own = bytes(share.identity.public)
-    parties = _new_quorum(keygen_ids, new_threshold, own=own if role == Role.EXISTING else None)
-    if role == Role.DEPARTING and own in parties:
-        raise CallMismatch("bad_request_params", "a departing party can't be in the new quorum", LEAVER_LISTED)
-    is_unlisted = len(parties) > len(keygen_ids)
-    return _open(operation, share, role, parties, new_threshold, deletions_required, room, actor, move_id, is_unlisted)
-
-
-def joining_request(
-    *,
-    user: ApiUser,
-    operation: Operation | None,
-    key_id: UUID,
-    scheme: str,
-    keygen_ids: list[str],
-    new_threshold: int,
-    deletions_required: int | None = None,
-    old_threshold: int | None = None,
-    expected_pubkey: bytes | None = None,
-    kits: Sequence[bytes] = (),
-    room: Room,
-    actor: str = "",
-    move_id: UUID | None = None,
-) -> Reshare:
-    """Start the session of a party that joins the quorum. Its key was made by `create` and has no share yet.
-
-    The session later compares the old quorum with `old_threshold` and `expected_pubkey`. Without a move, it
-    fails if the key has a recovery kit whose id is not in `kits`.
+    An existing party deals its old share and receives a new one. A departing party only deals, and a joining party only
+    receives. An old party checks `old_threshold` and `expected_pubkey` at once, a joining one when the room is full.
     """
-    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
-    require(share, "join")
-    _check_old_quorum(old_threshold, deletions_required)
-    if expected_pubkey is not None and len(expected_pubkey) not in scheme_of(scheme).key_lengths:
-        raise ApiError("bad_request_params", f"expected_pubkey has the wrong length for the {scheme} scheme")
-    parties = _new_quorum(keygen_ids, new_threshold, own=bytes(share.identity.public))
-    extra: ReshareOptions = {
-        "old_threshold": old_threshold,
-        "expected_pubkey": expected_pubkey.hex() if expected_pubkey is not None else None,
-        "accepted_kits": [certificate.hex() for certificate in kits],
-    }
-    is_unlisted = len(parties) > len(keygen_ids)
-    return _open(
-        operation,
-        share,
-        Role.JOINING,
-        parties,
-        new_threshold,
-        deletions_required,
-        room,
-        actor,
-        move_id,
-        is_unlisted,
-        **extra,
-    )
+
+    role: Role
+    keygen_ids: list[str]
+    new_threshold: int
+    deletions_required: int | None = None
+    old_threshold: int | None = None
+    expected_pubkey: bytes | None = None
+    kits: Sequence[bytes] = ()  # the ids of the recovery kits that a joining party accepts without a move
+    move_id: UUID | None = None  # if set, only the approval of this move can allow the reshare
+    is_refresh: bool = False
 
 
-def refresh_request(
-    *, user: ApiUser, operation: Operation | None, key_id: UUID, scheme: str, room: Room, actor: str = ""
-) -> Reshare:
+@dataclass(frozen=True, kw_only=True)
+class RefreshRequest:
+    """One party's request for a refresh. It only states what the caller expects the key to be."""
+
+    expected_pubkey: bytes | None = None
+    thresholds: Sequence[int] = ()
+    quorums: Sequence[list[str]] = ()  # lists of keygen ids
+
+
+def start_reshare(party: Participant, request: ReshareRequest) -> Reshare:
+    """Store the reshare and join its room. Raise ApiError if the request is invalid or not allowed."""
+    is_joining = request.role == Role.JOINING
+    if is_joining:
+        _check_joining_party(party.share, request)
+    else:
+        _check_old_party(party.share, request)
+    reshare = _build_reshare(party, request)
+    permit = None if is_joining else _check_policies(party, request, reshare)
+    spec = _session_spec(party, request, reshare, permit)
+
+    with denials_recorded(), session_transaction(party, spec) as session:
+        share = queries.lock_share(party.share.id)
+        _check_share_state(share, request.role)  # again, because it may have changed before the lock
+        if permit is not None:
+            use_permits([permit])
+        if in_flight(share, besides=session):
+            raise ApiError(
+                "reshare_conflict",
+                "another protocol is already creating or resharing this share: retry the request after it ends",
+            )
+        reshare.session = session
+        queries.insert_attempt_later(reshare)
+    join_room(party, spec, session)
+    return reshare
+
+
+def start_refresh(party: Participant, request: RefreshRequest) -> Reshare:
     """Start a reshare that replaces the shares but keeps the quorum and the threshold."""
-    share = _old_share(user, key_id, scheme, None)
-    parties = [bytes.fromhex(party) for party in share.parties]
-    if room.size is not None and room.size < len(parties):
-        text = f"room_size must be {len(parties)}, because a refresh needs all parties"
-        raise CallMismatch(
-            "bad_request_params", f"{text}. If one is gone, reshare the key without it", PARTIES_DO_NOT_FIT
-        )
-    return _open(operation, share, Role.EXISTING, parties, share.threshold or 0, None, room, actor, None, refresh=True)
+    check_refresh(party.share, request)
+    ids, threshold = [encode_keygen_id(bytes.fromhex(each)) for each in party.share.parties], party.share.threshold or 0
+    same_quorum = ReshareRequest(role=Role.EXISTING, keygen_ids=ids, new_threshold=threshold, is_refresh=True)
+    return start_reshare(party, same_quorum)
 
 
-def _old_share(user: ApiUser, key_id: UUID, scheme: str, deletions: int | None) -> KeyShare:
-    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
-    _check_may_reshare(share)
+def check_refresh(share: KeyShare, request: RefreshRequest) -> None:
+    """Raise ApiError if the request describes another key or quorum than the share's."""
+    check_expected_key(share, request.expected_pubkey)
+    if share.public_key is None:  # such a key is rejected because of its state
+        return
+    quorums = [{each.hex() for each in party_list(ids, own=bytes(share.identity.public))} for ids in request.quorums]
+    if any(each != share.threshold for each in request.thresholds) or any(q != set(share.parties) for q in quorums):
+        text = "a refresh can't change the parties or the threshold: use reshare/existing-party instead"
+        raise ApiError("bad_request_params", text)
+
+
+def _check_old_party(share: KeyShare, request: ReshareRequest) -> None:
+    check_expected_key(share, request.expected_pubkey, request.old_threshold)
+    _check_share_state(share, request.role)
     allowed = deletions_range(len(share.parties), share.threshold or 0)
-    if deletions is not None and deletions not in allowed:
+    if request.deletions_required is not None and request.deletions_required not in allowed:
         limits = f"from {allowed[0]} to {allowed[-1]}" if len(allowed) > 1 else str(allowed[0])
         raise ApiError("bad_n_and_t_params", f"deletions_required must be {limits} for this quorum")
-    return share
 
 
-def _check_old_quorum(threshold: int | None, deletions: int | None) -> None:
-    """Raise ApiError if a joining party states an impossible threshold or number of deletions."""
+def _check_joining_party(share: KeyShare, request: ReshareRequest) -> None:
+    """Reject only impossible values, because a joining party doesn't know the old quorum yet."""
+    _check_share_state(share, request.role)
     most = settings.VERTEX_MAX_PARTIES
-    if threshold is not None and not 2 <= threshold <= most:
+    if request.old_threshold is not None and not 2 <= request.old_threshold <= most:
         raise ApiError("bad_n_and_t_params", f"old_threshold must be from 2 to {most}")
-    if deletions is not None and not 1 <= deletions <= most:
+    if request.deletions_required is not None and not 1 <= request.deletions_required <= most:
         raise ApiError("bad_n_and_t_params", f"deletions_required must be from 1 to {most}")
+    if request.expected_pubkey is not None and len(request.expected_pubkey) not in scheme_of(share.scheme).key_lengths:
+        raise ApiError("bad_request_params", f"expected_pubkey has the wrong length for the {share.scheme} scheme")
 
 
-def _check_may_reshare(share: KeyShare) -> None:
+def _check_share_state(share: KeyShare, role: Role) -> None:
     """Raise ApiError if the share's state does not allow a reshare.
 
     If an attempt hangs, operators can allow another reshare, in which this party deals its retiring share again. If the
     party's old share is gone, the party may still take part to get a new one.
     """
+    if role == Role.JOINING:
+        require(share, "join")
+        return
     if share.state == KeyShare.State.RETIRING and not share.suspended and may_supersede(share):
         return
     is_gone = share.is_missing or share.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED)
@@ -162,129 +146,99 @@ def _check_may_reshare(share: KeyShare) -> None:
     require(share, "reshare")
 
 
-def _new_quorum(keygen_ids: list[str], threshold: int, *, own: bytes | None) -> list[bytes]:
-    parties = party_list(keygen_ids, own=own)
-    if not 2 <= threshold <= len(parties) <= settings.VERTEX_MAX_PARTIES:
-        limit = settings.VERTEX_MAX_PARTIES
-        raise ApiError(
-            "bad_n_and_t_params",
-            f"there must be 2 to {limit} new parties, and new_threshold must be between 2 and the number of new "
-            "parties",
-        )
+def _new_quorum(party: Participant, request: ReshareRequest) -> list[bytes]:
+    """Return the identities of the new quorum. Raise ApiError if it doesn't fit the role, threshold or room."""
+    if request.is_refresh:
+        if party.room.size is not None and party.room.size < len(party.share.parties):
+            text = f"room_size must be {len(party.share.parties)}, because a refresh needs all parties"
+            advice = "If one is gone, reshare the key without it"
+            raise CallMismatch("bad_request_params", f"{text}. {advice}", PARTIES_DO_NOT_FIT)
+        return [bytes.fromhex(each) for each in party.share.parties]
+    own, is_departing = bytes(party.share.identity.public), request.role == Role.DEPARTING
+    parties, limit = party_list(request.keygen_ids, own=None if is_departing else own), settings.VERTEX_MAX_PARTIES
+    if not 2 <= request.new_threshold <= len(parties) <= limit:
+        text = "new_threshold must be between 2 and the number of new parties"
+        raise ApiError("bad_n_and_t_params", f"there must be 2 to {limit} new parties, and {text}")
+    if is_departing and own in parties:
+        raise CallMismatch("bad_request_params", "a departing party can't be in the new quorum", LEAVER_LISTED)
     return parties
 
 
-def _ask_policies(
-    share: KeyShare,
-    role: Role,
-    parties: list[bytes],
-    threshold: int,
-    deletions: int | None,
-    room: Room,
-    *,
-    refresh: bool,
-    decided: bool,
-    api_key: str,
-    asker: str,
-) -> Permit:
-    fields: dict[str, Any] = {"key_id": share.id, **room.fields}
-    if not refresh:
+def _build_reshare(party: Participant, request: ReshareRequest) -> Reshare:
+    """Return the unsaved row. Raise ApiError if this vertex doesn't accept the new quorum."""
+    share, parties, is_joining = party.share, _new_quorum(party, request), request.role == Role.JOINING
+    resolve(party.room.relay_address)  # check the relay's address before any rule server is asked
+    if request.role != Role.DEPARTING:
+        bans.refuse_banned(share, parties)
+        refuse_old_partners(share, parties)
+    new_parties = [each.hex() for each in parties]
+    moved = approved_key(share, new_parties, request.new_threshold, refresh=request.is_refresh)
+    if request.move_id is not None and (moved is None or moved.move_id != request.move_id):
+        raise ApiError("reshare_conflict", "the operators' approval of this quorum change does not cover this reshare")
+    if not is_joining and moved is None and not request.is_refresh:
+        refuse_risks(share, certificates_of_share(share).values(), new_parties, request.new_threshold)
+    return Reshare(
+        user=party.user,
+        identity=share.identity,
+        role=request.role,
+        moved=moved,
+        old_share=None if is_joining else share,
+        new_share=share if is_joining else None,
+        scheme=share.scheme,
+        new_parties=new_parties,
+        new_threshold=request.new_threshold,
+    )
+
+
+def _check_policies(party: Participant, request: ReshareRequest, reshare: Reshare) -> Permit:
+    """Return the permit of the old share's policies and rule servers. Raise ApiError if they deny the request."""
+    fields: dict[str, object] = {"key_id": party.share.id, **party.room.fields}
+    if not request.is_refresh:
         fields |= {
-            "role": str(role),
-            "keygen_ids": [encode_keygen_id(party) for party in parties],
-            "new_threshold": threshold,
-            "deletions_required": deletions,
+            "role": str(request.role),
+            "keygen_ids": [encode_keygen_id(bytes.fromhex(each)) for each in reshare.new_parties],
+            "new_threshold": request.new_threshold,
+            "deletions_required": request.deletions_required,
         }
-    action: Action = "refresh" if refresh else "reshare"
-    permit = policy_check(share=share, action=action, fields=fields, decided=decided, api_key=api_key, asker=asker)
+    permit = policy_check(
+        share=party.share,
+        action="refresh" if request.is_refresh else "reshare",
+        fields=fields,
+        decided=reshare.moved is not None,
+        api_key=party.operation.token if party.operation is not None else "",
+        asker=party.requested_by,
+    )
     return ask_rule_servers(permit)
 
 
-def _open(
-    operation: Operation | None,
-    share: KeyShare,
-    role: Role,
-    parties: list[bytes],
-    threshold: int,
-    deletions: int | None,
-    room: Room,
-    actor: str,
-    move_id: UUID | None,
-    is_unlisted: bool = False,
-    **extra: Unpack[ReshareOptions],
-) -> Reshare:
-    """Open the session. `actor` asks for it, by default the user. With `move_id`, only that move can allow it."""
-    resolve(room.relay_address)  # check the relay's address before any rule server is asked
-    old = role != Role.JOINING
-    if role != Role.DEPARTING:
-        bans.refuse_banned(share, parties)
-        refuse_old_partners(share, parties)
-    refresh = bool(extra.get("refresh"))
-    new = [party.hex() for party in parties]
-    moved = approved_key(share, new, threshold, refresh=refresh)
-    if move_id is not None and (moved is None or moved.move_id != move_id):
-        raise ApiError("reshare_conflict", "the operators' approval of this quorum change does not cover this reshare")
-    if old and moved is None and not refresh:
-        refuse_risks(share, certificates_of_share(share).values(), new, threshold)
-    permit = None
-    if old:
-        token = operation.token if operation is not None else ""
-        asked: dict[str, Any] = {"refresh": refresh, "decided": moved is not None, "api_key": token, "asker": actor}
-        permit = _ask_policies(share, role, parties, threshold, deletions, room, **asked)
-    max_size = len({*new, *share.parties}) if old else 2 * settings.VERTEX_MAX_PARTIES
-    row = Reshare(
-        user=share.user,
-        identity=share.identity,
-        role=role,
-        moved=moved,
-        old_share=share if old else None,
-        new_share=None if old else share,
-        scheme=share.scheme,
-        new_parties=new,
-        new_threshold=threshold,
-    )
-
-    def begin(session: ProtocolSession) -> None:
-        locked = queries.lock_share(share.id)
-        if permit is not None:
-            _check_may_reshare(locked)
-            use_permits([permit])
-        else:
-            require(locked, "join")
-        if in_flight(locked, besides=session):
-            raise ApiError(
-                "reshare_conflict",
-                "another protocol is already creating or resharing this share: retry the request after it ends",
-            )
-        row.session = session
-        queries.insert_attempt_later(row)
-
-    # Store now whether the old share may be deleted without an operator's confirmation. A policy that is attached later
-    # must not allow that. In a move, only the move confirms deletions, so that operators can pause them.
-    confirms = old and moved is None and policy_confirms(share, refresh=refresh)
+def _session_spec(party: Participant, request: ReshareRequest, reshare: Reshare, permit: Permit | None) -> SessionSpec:
+    """Describe the session from which a worker runs the reshare."""
+    share, moved, is_joining = party.share, reshare.moved, request.role == Role.JOINING
     params: ReshareParams = {
-        "role": role,
-        "parties": new,
-        "deletions": deletions,
-        "confirms": confirms,
+        "role": request.role,
+        "parties": reshare.new_parties,
+        "deletions": request.deletions_required,
+        # Store now whether the old share may be deleted without an operator, because a policy that is attached later
+        # must not allow that. In a move, only the move confirms deletions, so that operators can pause them.
+        "confirms": not is_joining and moved is None and policy_confirms(share, refresh=request.is_refresh),
         "batch": str(moved.move_id) if moved is not None else None,
         "permit": permit.to_data() if permit is not None else None,
-        **extra,
     }
-    if actor:
-        params["actor"] = actor
-    with denials_recorded():
-        session_open(
-            kind="reshare",
-            share=share,
-            operation=operation,
-            params=params,
-            room=room,
-            min_size=len(new),
-            max_size=max_size,
-            actor=actor or f"user:{share.user_id}",
-            data={"reshare": str(row.id), "role": role, "new_threshold": threshold, "new_parties": len(new)},
-            begin=begin,
-            is_unlisted=is_unlisted,
-        )
-    return row
+    if is_joining:
+        params["old_threshold"] = request.old_threshold
+        params["expected_pubkey"] = request.expected_pubkey.hex() if request.expected_pubkey is not None else None
+        params["accepted_kits"] = [kit.hex() for kit in request.kits]
+    if request.is_refresh:
+        params["refresh"] = True
+    if party.requested_by:
+        params["actor"] = party.requested_by
+    size = len(reshare.new_parties)
+    event = {"reshare": str(reshare.id), "role": request.role, "new_threshold": request.new_threshold}
+    return SessionSpec(
+        kind="reshare",
+        params=params,
+        min_size=size,
+        max_size=2 * settings.VERTEX_MAX_PARTIES if is_joining else len({*reshare.new_parties, *share.parties}),
+        events=[event | {"new_parties": size}],
+        is_unlisted=size > len(request.keygen_ids),
+    )

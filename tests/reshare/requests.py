@@ -1,12 +1,28 @@
 """Requests for reshares and refreshes, as the users of several parties make them on one vertex."""
 
+from functools import partial
 from typing import Any
 
 from keys.sessions.rooms import Room
+from keys.sessions.services import Participant
 from reshare.models import Reshare
-from reshare.services.start_reshare import existing_request, joining_request, refresh_request
+from reshare.services.start_reshare import RefreshRequest, ReshareRequest, Role, start_refresh, start_reshare
 from tests.life import Party, Vertex
 from tests.reshare.attempts import old_share, public
+
+
+def _reshare_request(role, *, user, key_id, scheme, room, operation, **request):
+    return start_reshare(Participant(user, key_id, scheme, room, operation), ReshareRequest(role=role, **request))
+
+
+# These take the result of `request_fields`, and the fields of a `ReshareRequest`.
+existing_request = partial(_reshare_request, Role.EXISTING)
+joining_request = partial(_reshare_request, Role.JOINING)
+departing_request = partial(_reshare_request, Role.DEPARTING)
+
+
+def refresh_request(**party):
+    return start_refresh(Participant(**party), RefreshRequest())
 
 
 def old_party(name: str) -> Party:

@@ -17,14 +17,13 @@ from keystore import keystore
 from mpc.identity import encode_keygen_id
 from reshare.models import Reshare
 from reshare.protocol.handler import ReshareHandler
-from reshare.services.start_reshare import departing_request, existing_request, refresh_request
 from tests.api import Api, error_of
 from tests.audit.console import client_of
 from tests.decided import decide
 from tests.life import Vertex
 from tests.reshare.attempts import old_quorum, old_share, public
 from tests.reshare.console import propose_on_page, submit_decision, text_of
-from tests.reshare.requests import old_party, request_fields
+from tests.reshare.requests import departing_request, existing_request, old_party, refresh_request, request_fields
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long

@@ -6,10 +6,9 @@ import pytest
 
 from keys.models import KeyShare, Operation, Policy, RuleCount
 from reshare import erasure_progress
-from reshare.services.start_reshare import refresh_request
 from tests.decided import abort, confirm
 from tests.keys.policed import bind, passes, rule
-from tests.reshare.requests import new_parties, refresh, request_fields, reshare, run_all
+from tests.reshare.requests import new_parties, refresh, refresh_request, request_fields, reshare, run_all
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long
@@ -20,12 +19,12 @@ def test_peers_refresh_counts_once_when_it_deals_and_not_for_the_owner(vertex):
     bind(parties[0].share, rule("rate", calls=1, seconds=366 * 86400))
     Policy.objects.update(confirms_refresh=True)
     room = vertex.room(2)
-    rows = [refresh_request(**request_fields(vertex, party, room), actor="peer:b") for party in parties]
+    rows = [refresh_request(**request_fields(vertex, party, room), requested_by="peer:b") for party in parties]
     assert not RuleCount.objects.exists()
     a, _ = new_parties(parties, run_all(vertex, rows))
     assert (a.state, RuleCount.objects.get().amount) == ("active", 1)
     with pytest.raises(ApiError, match="limit of 1 call"):
-        refresh_request(**request_fields(vertex, a), actor="peer:b")
+        refresh_request(**request_fields(vertex, a), requested_by="peer:b")
     assert passes(a.share)
 
 

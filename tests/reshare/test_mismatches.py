@@ -18,9 +18,15 @@ from mpc.protocol import SystemRng
 from mpc.reshare import ReshareConfig, reshare
 from relay.client import FAILURE_SLOT, Exchanged, Message, RelayRefused
 from reshare.models import Reshare
-from reshare.services.start_reshare import departing_request, existing_request, joining_request, refresh_request
 from tests.life import RELAY, Party, Vertex, in_parallel
-from tests.reshare.requests import new_quorum, request_fields
+from tests.reshare.requests import (
+    departing_request,
+    existing_request,
+    joining_request,
+    new_quorum,
+    refresh_request,
+    request_fields,
+)
 from vertex.errors import ApiError
 
 SCHEME = "ed25519"

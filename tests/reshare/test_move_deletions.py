@@ -13,11 +13,10 @@ from keys.models import ShareExport
 from reshare.models import Move
 from reshare.orders import moves, queries
 from reshare.services.move_keys import move_detail
-from reshare.services.start_reshare import existing_request
 from tests.decided import abort, confirm
 from tests.life import Vertex
 from tests.reshare.moves import approve, ask, stages, wanted
-from tests.reshare.requests import new_parties, new_quorum, request_fields, reshare
+from tests.reshare.requests import existing_request, new_parties, new_quorum, request_fields, reshare
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 

@@ -17,11 +17,18 @@ from reshare.orders import moves
 from reshare.orders.move_decision import statement_of
 from reshare.services import move_keys
 from reshare.services.move_keys import move_detail
-from reshare.services.start_reshare import existing_request, joining_request
 from tests.decided import decide
 from tests.life import Vertex, start_blocked
 from tests.reshare.moves import approve, ask, bind_all, reject, stages, wanted
-from tests.reshare.requests import new_parties, new_quorum, refresh, request_fields, reshare
+from tests.reshare.requests import (
+    existing_request,
+    joining_request,
+    new_parties,
+    new_quorum,
+    refresh,
+    request_fields,
+    reshare,
+)
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 from vertex.postgres.rows import execute

@@ -20,11 +20,19 @@ from reshare.engine import step_runner
 from reshare.models import Reshare
 from reshare.protocol import handler as kind
 from reshare.services import delete_share
-from reshare.services.start_reshare import departing_request, existing_request, joining_request, refresh_request
 from tests.audit.logged import refused_calls
 from tests.decided import with_approval
 from tests.life import Party, Vertex, start_blocked
-from tests.reshare.requests import new_quorum, refresh, request_fields, reshare
+from tests.reshare.requests import (
+    departing_request,
+    existing_request,
+    joining_request,
+    new_quorum,
+    refresh,
+    refresh_request,
+    request_fields,
+    reshare,
+)
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long

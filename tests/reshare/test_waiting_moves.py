@@ -8,10 +8,18 @@ from django.db.models import F
 from audit.models import Decision
 from keys.models import KeyShare
 from reshare.models import Move, Reshare
-from reshare.services.start_reshare import departing_request, existing_request, joining_request
 from tests.life import Vertex
 from tests.reshare.moves import approve, ask, reject, wanted
-from tests.reshare.requests import new_parties, new_quorum, refresh, request_fields, run_all
+from tests.reshare.requests import (
+    departing_request,
+    existing_request,
+    joining_request,
+    new_parties,
+    new_quorum,
+    refresh,
+    request_fields,
+    run_all,
+)
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check

@@ -7,10 +7,9 @@ import pytest
 
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.sessions import services
-from reshare.services.start_reshare import existing_request
 from tests.decided import abort, confirm
 from tests.life import Party, Vertex
-from tests.reshare.requests import new_quorum, request_fields, reshare
+from tests.reshare.requests import existing_request, new_quorum, request_fields, reshare
 
 pytestmark = pytest.mark.check
 

@@ -3,10 +3,9 @@
 from audit.models import Deletion, Event
 from keys.models import KeyShare, Operation, ProtocolSession
 from reshare.models import Reshare
-from reshare.services.start_reshare import existing_request
 from tests.decided import abort, confirm
 from tests.life import Vertex
-from tests.reshare.requests import new_parties, new_party, new_quorum, request_fields, reshare
+from tests.reshare.requests import existing_request, new_parties, new_party, new_quorum, request_fields, reshare
 
 __all__ = ["new_party", "reshare"]  # tests in other folders import these names from here
 

@@ -15,9 +15,8 @@ from keys.sessions import evidence, relay_health, relays, rooms, services
 from keys.sessions.receipt_exchange import SETTLED
 from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
 from reshare.models import Reshare
-from reshare.services.start_reshare import refresh_request
 from tests.life import RELAY, MemoryRelay, Party, Vertex
-from tests.reshare.requests import request_fields
+from tests.reshare.requests import refresh_request, request_fields
 
 pytestmark = pytest.mark.long
 

@@ -19,9 +19,15 @@ from mpc.errors import Abort
 from mpc.identity import Identity
 from relay.client import Message
 from reshare.protocol import handler as reshare_session
-from reshare.services.start_reshare import departing_request, joining_request, refresh_request
 from tests.keys.session_runs import session_of
-from tests.reshare.requests import new_quorum, refresh, request_fields
+from tests.reshare.requests import (
+    departing_request,
+    joining_request,
+    new_quorum,
+    refresh,
+    refresh_request,
+    request_fields,
+)
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long

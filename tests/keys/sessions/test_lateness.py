@@ -28,9 +28,8 @@ from mpc.identity import encode_keygen_id
 from peers.models import Peer, PeerParty
 from peers.names import PeerDirectory
 from relay.client import Parties, RelayRefused, RelayUnavailable
-from reshare.services.start_reshare import refresh_request
 from tests.life import RELAY
-from tests.reshare.requests import request_fields
+from tests.reshare.requests import refresh_request, request_fields
 from vertex import metrics, redis_commands
 
 pytestmark = pytest.mark.long

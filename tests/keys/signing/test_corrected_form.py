@@ -21,10 +21,10 @@ from node import doctor
 from peers.models import Activity, PeerParty
 from peers.signing.cosigner_handler import _is_abandoned
 from peers.signing.initiator_handler import _suspects
-from reshare.services import start_reshare
 from tests.mpc import cheats
 from tests.peers.made import new_peer
 from tests.reshare.attempts import public
+from tests.reshare.requests import departing_request, existing_request, joining_request
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long
@@ -79,14 +79,14 @@ def test_room_with_a_further_old_party_is_refused_before_its_session(vertex, set
     for named, ask in (
         (old, lambda: vertex.ask_keygen(new, [new, old], 2, vertex.room(2))),
         (old, lambda: vertex.import_key([new, old], 2, bytes(range(32)), bytes(32))),
-        (old, lambda: reshare(start_reshare.existing_request, a, b, old)),
-        (b, lambda: reshare(start_reshare.joining_request, new, a, b)),
+        (old, lambda: reshare(existing_request, a, b, old)),
+        (b, lambda: reshare(joining_request, new, a, b)),
     ):
         with pytest.raises(ApiError, match=rf"this vertex: {named.keygen_id}\. .* VERTEX_CORRECTED_ONLY=0"):
             ask()
     assert ProtocolSession.objects.count() == sessions
-    reshare(start_reshare.existing_request, a, b, new)
-    reshare(start_reshare.departing_request, b, a, old)
+    reshare(existing_request, a, b, new)
+    reshare(departing_request, b, a, old)
     assert ProtocolSession.objects.count() == sessions + 2
 
 

@@ -32,8 +32,8 @@ def started(monkeypatch):
     monkeypatch.setattr(importing, "generation_open", service)
     monkeypatch.setattr(importing, "seal_to_workers", lambda *parts: b"sealed")
     monkeypatch.setattr(exports, "export_request", service)
-    monkeypatch.setattr(start_reshare, "old_party_request", service)
-    monkeypatch.setattr(start_reshare, "refresh_request", service)
+    monkeypatch.setattr(start_reshare, "join_room", service)
+    monkeypatch.setattr(start_reshare, "in_flight", lambda share, besides: False)  # one key is reshared repeatedly
     return service
 
 

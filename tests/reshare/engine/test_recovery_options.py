@@ -19,11 +19,10 @@ from reshare.models import Reshare
 from reshare.rule.types import Attempt as Attempt_
 from reshare.rule.types import Ballot, Kind, Mode, Receipt
 from reshare.services.receive_receipts import receive
-from reshare.services.start_reshare import existing_request
 from tests.life import Vertex
 from tests.mpc.simulator import identity
 from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_states, public
-from tests.reshare.requests import new_quorum, old_party, request_fields
+from tests.reshare.requests import existing_request, new_quorum, old_party, request_fields
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long

@@ -35,14 +35,13 @@ from peers.own_keys import own_keys
 from reshare.models import Reshare
 from reshare.services.delete_share import delete_request
 from reshare.services.reconcile import reconcile
-from reshare.services.start_reshare import departing_request, existing_request, joining_request
 from tests.audit.console import PASSWORD, client_of
 from tests.backups import export, restore
 from tests.conftest import WRITTEN_BY_MIGRATE, empty_tables
 from tests.decided import confirm, decide, with_approval
 from tests.life import RELAY, Party, Vertex
 from tests.peers.made import new_peer
-from tests.reshare.requests import new_quorum, request_fields
+from tests.reshare.requests import departing_request, existing_request, joining_request, new_quorum, request_fields
 from vertex.celery import app
 from vertex.liveness import set_reconciled
 from vertex.postgres.pool import Pool

@@ -28,11 +28,10 @@ from reshare.protocol.handler import ReshareHandler
 from reshare.rule.types import Ballot
 from reshare.services.reconcile import reconcile
 from reshare.services.restore_backup import agreed_task, restore_request, restore_task
-from reshare.services.start_reshare import existing_request, refresh_request
 from tests.backups import delete_all_traces, export, new_backup_key, new_operation, reseal_backup, restore
 from tests.decided import decide, with_approval
 from tests.life import Killed, Vertex
-from tests.reshare.requests import new_quorum, request_fields
+from tests.reshare.requests import existing_request, new_quorum, refresh_request, request_fields
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long

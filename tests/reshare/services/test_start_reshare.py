@@ -16,11 +16,17 @@ from reshare.models import Reshare
 from reshare.orders import attempt_orders
 from reshare.protocol.handler import ReshareHandler, _keep_from_hellos
 from reshare.services import start_reshare
-from reshare.services.start_reshare import existing_request, joining_request, refresh_request
 from tests.life import Killed, Party, Vertex
 from tests.mpc.simulator import Network, identity, key, reshare_parties
 from tests.reshare.attempts import Attempt, old_quorum, old_share, old_states, public, signed_receipt
-from tests.reshare.requests import new_quorum, old_party, request_fields
+from tests.reshare.requests import (
+    existing_request,
+    joining_request,
+    new_quorum,
+    old_party,
+    refresh_request,
+    request_fields,
+)
 from vertex.errors import ApiError
 
 
@@ -72,12 +78,12 @@ def test_key_can_be_generated_or_join_a_reshare_but_not_both(vertex: Vertex, old
 def test_reshare_is_refused_if_the_share_was_superseded_since_the_check(
     vertex: Vertex, old: list[Party], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def supersede_first(*args: Any, begin: Any, **rest: Any) -> None:
+    def supersede_first(*args: Any) -> Any:
         KeyShare.objects.filter(id=old[0].key_id).update(state="superseded")
-        session_open(*args, begin=begin, **rest)
+        return session_transaction(*args)
 
-    session_open = start_reshare.session_open
-    monkeypatch.setattr(start_reshare, "session_open", supersede_first)
+    session_transaction = start_reshare.session_transaction
+    monkeypatch.setattr(start_reshare, "session_transaction", supersede_first)
     assert error_of(lambda: request_reshare(vertex, old[0], old)) == "share_superseded"
     assert not ProtocolSession.objects.exists()
 
