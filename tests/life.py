@@ -22,9 +22,10 @@ from msgspec.structs import replace
 
 from keys.calls.sealed_secrets import ensure_box
 from keys.exports.whole_key import export_request
-from keys.keygen.importing import import_request
-from keys.keygen.start import keygen_request
+from keys.keygen.importing import start_import
+from keys.keygen.start import start_keygen
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, Receipt
+from keys.requests import ImportRequest, KeygenRequest
 from keys.sessions import evidence, relays, replay, rooms, services, signature_queue, worker
 from keys.sessions.handler import queue_of
 from keys.shares.identities import identity_create
@@ -188,6 +189,19 @@ class Party:
     @property
     def state(self) -> str:
         return str(self.share.state)
+
+
+def keygen_request(*, num_parties, threshold, keygen_ids, **party):
+    """Start a key generation. `party` has the fields of a `Participant`."""
+    start_keygen(services.Participant(**party), KeygenRequest(num_parties, threshold, keygen_ids))
+
+
+def import_request(*, num_parties, threshold, keygen_ids, user, key_id, scheme, room, operation, dealt=None, **more):
+    """Start an import. Only the importer passes `dealt`, an `ImportedKey`."""
+    if dealt is not None:
+        more |= {"private_key": dealt.key, "key_format": "scalar", "chain_code": dealt.chain_code}
+    request = ImportRequest(quorum=KeygenRequest(num_parties, threshold, keygen_ids), **more)
+    start_import(services.Participant(user, key_id, scheme, room, operation), request)
 
 
 class Killed(BaseException):

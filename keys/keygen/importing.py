@@ -6,19 +6,19 @@ The importer keeps the private key, sealed to the workers' key pair, until its o
 import os
 from contextlib import suppress
 from datetime import timedelta
-from typing import Any, ClassVar, NotRequired, cast
-from uuid import UUID
+from typing import ClassVar, NotRequired, cast
 
 from keys.calls.sealed_secrets import open_in_worker, seal_to_workers
 from keys.keygen.handler import KeygenHandler, KeygenParams
-from keys.keygen.start import generation_open
+from keys.keygen.start import start_keygen
 from keys.models import ProtocolSession
-from keys.selectors import share_of_user
+from keys.requests import ImportRequest
+from keys.selectors import keygen_id
 from keys.sessions.lease import Lease
-from keys.sessions.rooms import Room
+from keys.sessions.services import Participant
 from keys.shares.identities import identity_open
 from mpc.errors import Malformed
-from mpc.identity import decode_keygen_id, encode_keygen_id
+from mpc.identity import decode_keygen_id
 from mpc.importing import ExpectedImport, ImportedKey, KeyFormat, import_key, scalar_of
 from mpc.keygen import KeygenResult
 from mpc.protocol import Protocol, Rng
@@ -42,23 +42,42 @@ def _params(session: ProtocolSession) -> ImportParams:
     return cast("ImportParams", session.params)
 
 
-def importer_request(
-    *, private_key: bytes, key_format: KeyFormat, chain_code: bytes | None = None, **call: Any
-) -> None:
-    """Join the room for an import as the party that has the private key (32 bytes).
+def start_import(party: Participant, request: ImportRequest) -> None:
+    """Join the room for the import of a private key. Raise ApiError if the request is invalid.
 
-    Raise ApiError before anything starts if the key is invalid, or if `expected_pubkey` or `importer_keygen_id` differ.
+    The importer checks `importer_keygen_id` and `expected_pubkey` immediately, and a recipient during the protocol.
     """
-    scheme = call["scheme"]
-    key = parse_private_key(scheme, private_key, key_format)
-    if (expected := call.pop("expected_pubkey", None)) is not None and not _has_public_key(scheme, key, expected):
-        hint = _other_format(scheme, private_key, key_format, expected)
+    if request.private_key is None:
+        params = _recipient_params(party.scheme, request)
+    else:
+        params = _importer_params(party, request, request.private_key.reveal())
+    start_keygen(party, request.quorum, import_params=params)
+
+
+def _importer_params(party: Participant, request: ImportRequest, private_key: bytes) -> ImportParams:
+    key = parse_private_key(party.scheme, private_key, request.key_format)
+    if request.expected_pubkey is not None and not _has_public_key(party.scheme, key, request.expected_pubkey):
+        hint = _other_format(party.scheme, private_key, request.key_format, request.expected_pubkey)
         raise ApiError("bad_request_params", f"expected_pubkey is not the public key of private_key{hint}")
-    if (importer := call.pop("importer_keygen_id", None)) is not None:
-        own = share_of_user(user=call["user"], key_id=call["key_id"], scheme=scheme).identity.public
-        if importer != encode_keygen_id(bytes(own)):
-            raise ApiError("bad_request_params", "importer_keygen_id must be the keygen id of this key_id")
-    import_request(dealt=ImportedKey(key, Secret(chain_code or os.urandom(32))), **call)
+    if request.importer_keygen_id not in (None, keygen_id(party.share)):
+        raise ApiError("bad_request_params", "importer_keygen_id must be the keygen id of this key_id")
+    chain_code = os.urandom(32) if request.chain_code is None else request.chain_code.reveal()
+    sealed = seal_to_workers(key.reveal() + chain_code, _PURPOSE, party.share.id.bytes, party.room.uuid.encode())
+    return ImportParams(importer=None, expected=None, sealed=sealed.hex())
+
+
+def _recipient_params(scheme: str, request: ImportRequest) -> ImportParams:
+    params = ImportParams(importer=None, expected=None)
+    if request.importer_keygen_id is not None:
+        try:
+            params["importer"] = decode_keygen_id(request.importer_keygen_id).hex()
+        except ValueError as error:
+            raise ApiError("bad_request_params", f"importer_keygen_id: {error}") from error
+    if request.expected_pubkey is not None:
+        if len(request.expected_pubkey) not in scheme_of(scheme).key_lengths:
+            raise ApiError("bad_request_params", f"expected_pubkey has the wrong length for {scheme}")
+        params["expected"] = request.expected_pubkey.hex()
+    return params
 
 
 def _has_public_key(scheme: str, scalar: Secret, expected: bytes) -> bool:
@@ -73,37 +92,6 @@ def _other_format(scheme: str, private_key: bytes, used: KeyFormat, expected: by
         if _has_public_key(scheme, scalar_of(scheme, private_key, other), expected):
             return f' as a {used}, but as a {other}: send key_format "{other}"'
     return ""
-
-
-def import_request(
-    *,
-    key_id: UUID,
-    scheme: str,
-    room: Room,
-    dealt: ImportedKey | None = None,
-    importer_keygen_id: str | None = None,
-    expected_pubkey: bytes | None = None,
-    **parameters: Any,
-) -> None:
-    """Join the room for the import of a private key. A worker starts when the room is full.
-
-    Only the importer gives ``dealt``, the private key. The recipients may give ``importer_keygen_id`` and
-    ``expected_pubkey``, to accept only this importer and this key. Raise ApiError if a parameter is invalid.
-    """
-    params = ImportParams(importer=None, expected=None)
-    if dealt is not None:
-        secret = dealt.key.reveal() + dealt.chain_code.reveal()
-        params["sealed"] = seal_to_workers(secret, _PURPOSE, key_id.bytes, room.uuid.encode()).hex()
-    if importer_keygen_id is not None:
-        try:
-            params["importer"] = decode_keygen_id(importer_keygen_id).hex()
-        except ValueError as error:
-            raise ApiError("bad_request_params", f"importer_keygen_id: {error}") from error
-    if expected_pubkey is not None:
-        if len(expected_pubkey) not in scheme_of(scheme).key_lengths:
-            raise ApiError("bad_request_params", f"expected_pubkey has the wrong length for {scheme}")
-        params["expected"] = expected_pubkey.hex()
-    generation_open(kind="import", more=params, key_id=key_id, scheme=scheme, room=room, **parameters)
 
 
 def parse_private_key(scheme: str, given: bytes, key_format: KeyFormat) -> Secret:

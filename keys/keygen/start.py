@@ -1,15 +1,11 @@
 """The request for a key generation or an import, in `web`. Workers run `handler`."""
 
-from typing import Any
-from uuid import UUID
-
 from django.conf import settings
 
 from keys.keygen.handler import KeygenParams
-from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
-from keys.selectors import share_of_user
-from keys.sessions.rooms import Room
-from keys.sessions.services import in_flight, session_open
+from keys.models import KeyShare
+from keys.requests import KeygenRequest
+from keys.sessions.services import Participant, SessionSpec, in_flight, join_room, session_transaction
 from keys.shares import bans
 from keys.shares.permissions import require
 from keys.signing.offers import refuse_old_partners
@@ -28,33 +24,14 @@ def party_list(texts: list[str], *, own: bytes | None) -> list[bytes]:
     return sorted({*parties} if own is None else {*parties, own})
 
 
-def keygen_request(**parameters: Any) -> None:
-    """Join the room for a key generation. A worker starts when the room is full."""
-    generation_open(kind="keygen", more={}, **parameters)
+def start_keygen(party: Participant, request: KeygenRequest, import_params: KeygenParams | None = None) -> None:
+    """Store the session that makes a key's first shares, and join its room. Raise ApiError if the request is invalid.
 
-
-def generation_open(
-    *,
-    kind: str,
-    more: KeygenParams,
-    user: ApiUser,
-    operation: Operation | None,
-    key_id: UUID,
-    scheme: str,
-    num_parties: int,
-    threshold: int,
-    keygen_ids: list[str],
-    room: Room,
-    actor: str = "",
-) -> None:
-    """Join the room of a protocol that makes a key's first shares: a key generation or an import.
-
-    ``more``: parameters of an import. ``actor`` asks, by default the user. Raise ApiError if a parameter is invalid.
+    With `import_params`, the session imports the key instead of generating it.
     """
-    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
+    share, threshold, num_parties = party.share, request.threshold, request.num_parties
     require(share, "keygen")
-    own = bytes(share.identity.public)
-    parties = party_list(keygen_ids, own=own)
+    parties = party_list(request.keygen_ids, own=bytes(share.identity.public))
     if not 2 <= threshold <= num_parties <= settings.VERTEX_MAX_PARTIES:
         limit = settings.VERTEX_MAX_PARTIES
         raise ApiError("bad_n_and_t_params", f"the values must satisfy 2 <= threshold <= num_parties <= {limit}")
@@ -66,21 +43,16 @@ def generation_open(
     bans.refuse_banned(share, parties)
     refuse_old_partners(share, parties)
 
-    def begin(session: ProtocolSession) -> None:
+    spec = SessionSpec(
+        kind="keygen" if import_params is None else "import",
+        params=(import_params or {}) | KeygenParams(threshold=threshold, parties=[each.hex() for each in parties]),
+        min_size=num_parties,
+        max_size=num_parties,
+        events=[{"threshold": threshold, "parties": num_parties}],
+    )
+    with session_transaction(party, spec) as session:
         locked = KeyShare.objects.select_for_update().get(id=share.id)
         require(locked, "keygen")
         if in_flight(locked, besides=session):
             raise ApiError("already_performed_keygen", "another protocol is already creating a share for this key")
-
-    session_open(
-        kind=kind,
-        share=share,
-        operation=operation,
-        params=more | KeygenParams(threshold=threshold, parties=[party.hex() for party in parties]),
-        room=room,
-        min_size=num_parties,
-        max_size=num_parties,
-        actor=actor or f"user:{user.id}",
-        data={"threshold": threshold, "parties": num_parties},
-        begin=begin,
-    )
+    join_room(party, spec, session)

@@ -7,6 +7,7 @@ from rest_framework import serializers
 
 from keys.chains.message_digest import HASH_ALGOS
 from keys.receipts.receipts import MAX_RECEIPTS
+from keys.requests import KeygenRequest
 from keys.serializers import help_texts
 from keys.serializers.ethereum import EthereumFields, RecipientPathField
 from keys.serializers.rooms import NO_POLICY, NOT_COMPARED, IdListMixin, QuorumField, RoomSerializer, RoomSizeField
@@ -61,6 +62,10 @@ class KeygenSerializer(IdListMixin, RoomSerializer):
 
     num_parties = QuorumField(help_text="Number of parties that get a share, including this one.")
     threshold = QuorumField(help_text=help_texts.THRESHOLD)
+
+    @staticmethod
+    def to_request(fields: dict[str, Any]) -> KeygenRequest:
+        return KeygenRequest(fields["num_parties"], fields["threshold"], fields["keygen_ids"])
 
 
 class RequestSignaturesField(StrictListField):

@@ -5,11 +5,13 @@ from typing import Any
 
 from rest_framework import serializers
 
+from keys.requests import ImportRequest
 from keys.serializers import help_texts
 from keys.serializers.calls import KeygenSerializer
 from keys.serializers.rooms import ExpectedKeyMixin, RoomSerializer
 from keys.validation.fields import MAX_NAME, HexField, StrictCharField, StrictChoiceField
 from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
+from mpc.secret import Secret
 
 _BASE58 = "[1-9A-HJ-NP-Za-km-z]"
 _KEY_PAIR = "a Solana key pair, whose first 32 bytes are the seed"
@@ -73,6 +75,17 @@ class ImportSerializer(ExpectedKeyMixin, KeygenSerializer):
         help_text="Keygen ID of the party that has the private key. If given, the import fails with any other "
         "importer.",
     )
+
+    @classmethod
+    def to_import_request(cls, fields: dict[str, Any]) -> ImportRequest:
+        return ImportRequest(
+            quorum=cls.to_request(fields),
+            importer_keygen_id=fields.get("importer_keygen_id"),
+            expected_pubkey=fields.get("expected_pubkey"),
+            private_key=Secret(fields["private_key"]) if "private_key" in fields else None,
+            key_format=fields.get("key_format", "seed"),
+            chain_code=Secret(fields["chain_code"]) if fields.get("chain_code") else None,
+        )
 
 
 class ImporterSerializer(ImportSerializer):

@@ -10,7 +10,7 @@ from keys.calls.sealed_secrets import AnswerKey
 from keys.expected_key import after_comparison
 from keys.exports.backup import DOWNLOAD, backup_request, download_request, propose_backup
 from keys.exports.whole_key import export_request
-from keys.keygen.importing import import_request, importer_request
+from keys.keygen.importing import start_import
 from keys.models import Operation
 from keys.selectors import share_id_of, share_seen_by
 from keys.serializers.exports import (
@@ -21,9 +21,20 @@ from keys.serializers.exports import (
     RecipientSerializer,
 )
 from keys.serializers.people import DecisionSerializer
+from keys.sessions.rooms import Room
+from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import OperatorDecision, ProtocolCall, UserView, operator_answer, parse_key_id, perform_call, valid
+from keys.views.base import (
+    OperatorDecision,
+    ProtocolCall,
+    RoomCall,
+    UserView,
+    operator_answer,
+    parse_key_id,
+    perform_call,
+    valid,
+)
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, protocol_call, refuses
 
 _IMPORT_REFUSALS = (
@@ -60,7 +71,7 @@ class ExportFull(ProtocolCall):
         return self.perform(request, "export", after_comparison(export_request), fields, answer_key=answer_key)
 
 
-class KeyImporter(ProtocolCall):
+class KeyImporter(RoomCall):
     """POST /{scheme}/import/key-importer"""
 
     @protocol_call(ImporterSerializer, Empty, *_IMPORT_REFUSALS)
@@ -72,16 +83,30 @@ class KeyImporter(ProtocolCall):
         The key has 32 bytes. For Ed25519 it is a seed, unless `key_format` is `scalar`. Send `expected_pubkey`, because
         a wrong format gives another valid key.
         """
-        return self.perform(request, "import", importer_request, valid(ImporterSerializer, request.data))
+        fields = valid(ImporterSerializer, request.data)
+        key_import = ImporterSerializer.to_import_request(fields)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_import(party, key_import)
+
+        return perform_call(request, action=f"{self.scheme}.import", start=start, cancel=session_cancel)
 
 
-class KeyShareRecipient(ProtocolCall):
+class KeyShareRecipient(RoomCall):
     """POST /{scheme}/import/import-key-share-recipient"""
 
     @protocol_call(RecipientSerializer, Empty, *_IMPORT_REFUSALS)
     def post(self, request: Request) -> Response:
         """Receive a share of a key that another party imports. The request returns once the key is `active`."""
-        return self.perform(request, "import", import_request, valid(RecipientSerializer, request.data))
+        fields = valid(RecipientSerializer, request.data)
+        key_import = RecipientSerializer.to_import_request(fields)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_import(party, key_import)
+
+        return perform_call(request, action=f"{self.scheme}.import", start=start, cancel=session_cancel)
 
 
 class BackupExport(UserView):

@@ -3,13 +3,13 @@
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
-from typing import Any
 from uuid import UUID
 
 from django.conf import settings
 
-from keys.keygen.start import keygen_request
+from keys.keygen.start import start_keygen
 from keys.models import KeyShare, ProtocolSession
+from keys.requests import KeygenRequest
 from keys.sessions import failover, relay_health
 from keys.sessions.refusals import send_refusal
 from keys.sessions.relay_health import Service
@@ -117,11 +117,9 @@ def _rejoin(session_id: UUID, url: str) -> None:
 
 def _open_session(state: PlanState, key: KeyState, share: KeyShare, room: Room, parties: list[str]) -> None:
     plan = state.content
-    call: dict[str, Any] = {"user": share.user, "key_id": share.id, "scheme": share.scheme, "room": room}
-    call |= {"operation": None, "actor": state.plan.asked_by}
     party = Participant(share.user, share.id, share.scheme, room, requested_by=state.plan.asked_by)
     if plan.kind == "key":
-        keygen_request(**call, num_parties=len(parties), threshold=plan.new_threshold, keygen_ids=parties)
+        start_keygen(party, KeygenRequest(num_parties=len(parties), threshold=plan.new_threshold, keygen_ids=parties))
     elif plan.kind == "kit":
         kit_session_open(state, key, share, room)
     elif plan.kind == "refresh":

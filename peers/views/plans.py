@@ -9,14 +9,15 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.expected_key import check_expected_key
-from keys.keygen.start import keygen_request
+from keys.keygen.start import start_keygen
 from keys.models import KeyShare, Operation
 from keys.selectors import share_of_user, with_share_ids
+from keys.serializers.calls import KeygenSerializer
 from keys.sessions.rooms import Room
 from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, ProtocolCall, RoomCall, UserView, perform_call, preference_in, valid
+from keys.views.base import ApiView, RoomCall, UserView, perform_call, preference_in, valid
 from peers.models import Plan
 from peers.plans import orders, progress, requests
 from peers.plans.content import LIFE
@@ -63,7 +64,7 @@ def accepted(request: Request, action: str, start: Callable[[Operation, datetime
     return answer
 
 
-class Keygen(ProtocolCall):
+class Keygen(RoomCall):
     """POST /{scheme}/keygen"""
 
     @protocol_call(
@@ -76,14 +77,25 @@ class Keygen(ProtocolCall):
         time. The request returns once the key is `active`.
         """
         fields = valid(named.KeygenSerializer, request.data)
+        action = f"{self.scheme}.keygen"
+
+        def start_in_room(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_keygen(party, KeygenSerializer.to_request(fields))
+
+        def invite_peers(operation: Operation, deadline: datetime) -> None:
+            requests.key_request(
+                requester(request, operation, fields.get("reason"), goes_on=True),
+                scheme=self.scheme,
+                parties=fields["parties"],
+                threshold=fields["threshold"],
+                name=fields["name"],
+                callers=fields.get("callers"),
+            )
+
         if "room_uuid" in fields:
-            return self.perform(request, "keygen", keygen_request, fields)
-        reason = fields.pop("reason", None)
-
-        def start(operation: Operation, deadline: datetime) -> None:
-            requests.key_request(requester(request, operation, reason, goes_on=True), scheme=self.scheme, **fields)
-
-        return perform_call(request, action=f"{self.scheme}.keygen", start=start, unfinished=progress.unfinished_error)
+            return perform_call(request, action=action, start=start_in_room, cancel=session_cancel)
+        return perform_call(request, action=action, start=invite_peers, unfinished=progress.unfinished_error)
 
 
 class Refresh(RoomCall):

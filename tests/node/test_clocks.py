@@ -9,11 +9,11 @@ from django.utils import timezone
 from keys import clock
 from keys.calls import abandoned, operations
 from keys.calls.sealed_secrets import ensure_box, renewal_due, seal_to_workers
-from keys.keygen.start import keygen_request
 from keys.models import Operation, WebhookEndpoint
 from keys.sessions.rooms import AFTER_DEADLINE, Room
 from keys.webhooks.events import queue_deliveries
 from node import clock_check, doctor
+from tests.life import keygen_request
 from vertex.postgres.rows import insert, new
 
 

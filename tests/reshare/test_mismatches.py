@@ -8,7 +8,6 @@ import msgspec
 import pytest
 
 from keys.calls import operations
-from keys.keygen.start import keygen_request
 from keys.models import KeyShare, Operation, ProtocolSession
 from keys.sessions import failover, failure_notices, replay, services, worker
 from keys.sessions.long_frames import to_messages
@@ -18,7 +17,7 @@ from mpc.protocol import SystemRng
 from mpc.reshare import ReshareConfig, reshare
 from relay.client import FAILURE_SLOT, Exchanged, Message, RelayRefused
 from reshare.models import Reshare
-from tests.life import RELAY, Party, Vertex, in_parallel
+from tests.life import RELAY, Party, Vertex, in_parallel, keygen_request
 from tests.reshare.requests import (
     departing_request,
     existing_request,

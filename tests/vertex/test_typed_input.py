@@ -121,7 +121,7 @@ def test_ambiguous_request_is_refused_with_its_cause_and_stores_nothing(alice, a
 def received(alice, monkeypatch):
     """A function that makes a call, and returns the arguments that its service receives."""
     service = Mock()
-    monkeypatch.setattr("peers.views.plans.keygen_request", service)
+    monkeypatch.setattr("peers.views.plans.start_keygen", service)
     for name in ("sign_request", "batch_request"):
         monkeypatch.setattr(protocols, name, service)
 
@@ -129,6 +129,9 @@ def received(alice, monkeypatch):
         response = alice.call(route, body, **{"prefer": "respond-async"} | headers)
         assert response.status_code == 202, (body, response.content)
         arguments = {name: value for name, value in service.call_args.kwargs.items() if name not in PER_CALL}
+        if service.call_args.args:
+            party, request = service.call_args.args
+            return request, party.user, party.key_id, party.scheme, party.room.uuid
         return arguments, getattr(service.call_args.kwargs.get("room"), "uuid", None)
 
     return call

@@ -9,13 +9,12 @@ from uuid import uuid4
 import pytest
 from django.utils import timezone
 
-from keys.keygen.start import keygen_request
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions import evidence, relay_health, relays, rooms, services
 from keys.sessions.receipt_exchange import SETTLED
 from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
 from reshare.models import Reshare
-from tests.life import RELAY, MemoryRelay, Party, Vertex
+from tests.life import RELAY, MemoryRelay, Party, Vertex, keygen_request
 from tests.reshare.requests import refresh_request, request_fields
 
 pytestmark = pytest.mark.long

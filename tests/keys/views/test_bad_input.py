@@ -153,7 +153,7 @@ def test_invalid_field_is_refused_and_nothing_is_stored(
     alice: Api, monkeypatch: pytest.MonkeyPatch, route: str, field: str
 ) -> None:
     accepted = Mock(side_effect=AssertionError("the request was accepted"))
-    for module, name in ((plans, "keygen_request"), (protocols, "sign_request"), (rooms, "relay")):
+    for module, name in ((plans, "start_keygen"), (protocols, "sign_request"), (rooms, "relay")):
         monkeypatch.setattr(module, name, accepted)
     before = row_counts()
     for body in wrong_bodies(route, field):
@@ -166,7 +166,7 @@ def arguments_of_service(
 ) -> dict[str, Any]:
     """Make a valid API call, and return the arguments that the service function behind it receives."""
     service = Mock()
-    monkeypatch.setattr(plans, "keygen_request", service)
+    monkeypatch.setattr(plans, "start_keygen", service)
     monkeypatch.setattr(protocols, "sign_request", service)
     assert alice.call(route, body, prefer="respond-async").status_code == 202
     return dict(service.call_args.kwargs)

@@ -29,7 +29,7 @@ def started(monkeypatch):
     service = Mock()
     monkeypatch.setattr(services, "relay", lambda url: MemoryRelay())
     monkeypatch.setattr("keys.sessions.relays.relay", lambda url: MemoryRelay())
-    monkeypatch.setattr(importing, "generation_open", service)
+    monkeypatch.setattr(importing, "start_keygen", service)
     monkeypatch.setattr(importing, "seal_to_workers", lambda *parts: b"sealed")
     monkeypatch.setattr(exports, "export_request", service)
     monkeypatch.setattr(start_reshare, "join_room", service)
@@ -39,7 +39,8 @@ def started(monkeypatch):
 
 def test_importer_with_another_public_key_is_refused_before_anything_starts(alice, started):
     def call(scheme, **fields):
-        return alice.call(f"POST /{scheme}/import/key-importer", import_body(**fields), **ASYNC)
+        key = {"key_id": str(new_key(alice, scheme=scheme).id)}
+        return alice.call(f"POST /{scheme}/import/key-importer", import_body(**fields) | key, **ASYNC)
 
     ed25519, secp256k1 = {"private_key": PRIVATE.hex()}, {"private_key": f"{SECRET:064x}\n"}
     assert 'send key_format "scalar"' in call("ed25519", **ed25519, expected_pubkey=AS_SCALAR).json()["err_msg"]

@@ -21,8 +21,6 @@ from audit.models import Event, Holding
 from cluster.queries import end_connections
 from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.calls.sealed_secrets import ensure_box
-from keys.keygen.importing import import_request
-from keys.keygen.start import keygen_request
 from keys.models import ApiUser, KeyShare, ProtocolSession, Receipt, Stop
 from keys.sessions import services, worker
 from keys.shares.generations import present_share
@@ -39,7 +37,7 @@ from tests.audit.console import PASSWORD, client_of
 from tests.backups import export, restore
 from tests.conftest import WRITTEN_BY_MIGRATE, empty_tables
 from tests.decided import confirm, decide, with_approval
-from tests.life import RELAY, Party, Vertex
+from tests.life import RELAY, Party, Vertex, import_request, keygen_request
 from tests.peers.made import new_peer
 from tests.reshare.requests import departing_request, existing_request, joining_request, new_quorum, request_fields
 from vertex.celery import app
