@@ -29,7 +29,7 @@ from keys.requests import ImportRequest, KeygenRequest
 from keys.sessions import evidence, relays, replay, rooms, services, signature_queue, worker
 from keys.sessions.handler import queue_of
 from keys.shares.identities import identity_create
-from keys.signing.start import sign_request
+from keys.signing.start import start_signing
 from mpc.identity import encode_keygen_id
 from mpc.importing import ImportedKey
 from mpc.secret import Secret
@@ -267,7 +267,7 @@ class Vertex:
         operation, scheme = self.operation(party), party.share.scheme
         fields = {"key_id": party.key_id, "msg": signed, "hash_algo": "none", "derivation_path": path, **more}
         where = rooms.Room(room, None, operation.deadline, size=room_size)
-        sign_request(user=party.user, operation=operation, scheme=scheme, room=where, **fields)
+        start_signing(services.Participant(party.user, party.key_id, scheme, where, operation), fields)
         return operation
 
     def sign(self, parties: list[Party], signed: bytes = bytes(range(32)), **more: Any) -> list[Operation]:

@@ -1,13 +1,13 @@
 """Requests of users: keygen, sign, derive, rooms, receipts."""
 
-from typing import Any
+from typing import Any, cast
 
 from django.conf import settings
 from rest_framework import serializers
 
 from keys.chains.message_digest import HASH_ALGOS
 from keys.receipts.receipts import MAX_RECEIPTS
-from keys.requests import KeygenRequest
+from keys.requests import KeygenRequest, SignRequest
 from keys.serializers import help_texts
 from keys.serializers.ethereum import EthereumFields, RecipientPathField
 from keys.serializers.rooms import NO_POLICY, NOT_COMPARED, IdListMixin, QuorumField, RoomSerializer, RoomSizeField
@@ -126,6 +126,10 @@ class SignSerializer(RoomSerializer):
         if not isinstance(self, InBatch):  # a batch checks its requests together with the fields beside them
             check_way(attrs)
         return attrs
+
+    @staticmethod
+    def to_request(fields: dict[str, Any]) -> SignRequest:
+        return cast("SignRequest", fields)
 
 
 class EcdsaSignSerializer(EthereumFields, SignSerializer):

@@ -210,6 +210,12 @@ def session_transaction(party: Participant, spec: SessionSpec) -> Iterator[Proto
         raise RoomRefused("bad_request_params", ROOM_REFUSALS["room_used"]) from error
 
 
+def open_session(party: Participant, spec: SessionSpec) -> None:
+    """Store a session that needs no other change in its transaction, and whose room a worker joins."""
+    with session_transaction(party, spec):
+        pass
+
+
 def join_room(party: Participant, spec: SessionSpec, session: ProtocolSession) -> None:
     """Join a new session's room at the relay. If this party fills the room, `room_full` queues the Celery task.
 

@@ -10,20 +10,19 @@ from keys.calls import operations
 from keys.calls.abandoned import require_pending
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.counts import Planned
-from keys.selectors import share_of_user
+from keys.requests import SignRequest
 from keys.sessions.params import SigningItem, SignParams
 from keys.sessions.rooms import Room, group_of
-from keys.sessions.services import report_refusal, session_open
+from keys.sessions.services import Participant, SessionSpec, open_session, report_refusal
 from keys.signing.outcomes import Ending, count, counting_errors, outcome_of
-from keys.signing.start import check_request, sign_request
+from keys.signing.start import check_request, start_signing
 from vertex.errors import ApiError
 
 MAX_SHARED = 200  # maximum product of requests and counterparties in one room; limits the load on the relay
-Fields = dict[str, Any]
 
 
-def batch_request(
-    *, user: ApiUser, operation: Operation, scheme: str, requests: list[Fields], deadline: datetime
+def start_batch(
+    *, user: ApiUser, operation: Operation, scheme: str, requests: list[SignRequest], deadline: datetime
 ) -> None:
     """Join the room of a batch, or the rooms of its requests.
 
@@ -44,62 +43,57 @@ def batch_request(
 
 
 def _sign_in_separate_rooms(
-    user: ApiUser, operation: Operation, scheme: str, requests: list[Fields], deadline: datetime
+    user: ApiUser, operation: Operation, scheme: str, requests: list[SignRequest], deadline: datetime
 ) -> None:
     """Start a signing session for each request. If one request is refused, the others go on."""
-    for part, asked in zip(operations.create_parts(operation, parts=len(requests)), requests, strict=True):
-        room = Room.take(fields := dict(asked), deadline)
+    for part, request in zip(operations.create_parts(operation, parts=len(requests)), requests, strict=True):
+        room = Room.from_fields(request, deadline)
         try:
             with report_refusal(room, user):
-                sign_request(user=user, operation=part, scheme=scheme, room=room, **fields)
+                start_signing(Participant(user, request["key_id"], scheme, room, part), request)
         except ApiError as error:
             with transaction.atomic():
                 operations.finish(operation_id=part.id, error=error)
 
 
 def _sign_in_one_room(
-    user: ApiUser, operation: Operation, scheme: str, requests: list[Fields], deadline: datetime
+    user: ApiUser, operation: Operation, scheme: str, requests: list[SignRequest], deadline: datetime
 ) -> None:
     """Start one signing session for all requests.
 
     If this party refuses every request, it informs the other parties in the room at once. Otherwise its first message
     tells them which requests it refuses.
     """
-    room = Room.take(dict(requests[0]), deadline)
+    room = Room.from_fields(requests[0], deadline)
+    party = Participant(user, requests[0]["key_id"], scheme, room, operation)
     with counting_errors("room", len(requests)), report_refusal(room, user):
-        share, items, event_data = _check_requests(user, scheme, requests, room)
+        share, items, event_data = _check_requests(party, requests)
     if share is None or not event_data:
         with suppress(ApiError), report_refusal(room, user):
             raise ApiError(items[0]["error"]["err_type"], "every request was refused")
         with transaction.atomic():
             operations.finish(operation_id=operation.id, result=[{"Error": item["error"]} for item in items])
         return
+    most = min(len(share.parties), 1 + MAX_SHARED // len(requests))
+    spec = SessionSpec(
+        kind="sign", params=SignParams(items=items), min_size=share.threshold or 0, max_size=most, events=event_data
+    )
     with counting_errors("room", len(event_data)):
-        session_open(
-            kind="sign",
-            share=share,
-            operation=operation,
-            params=SignParams(items=items),
-            room=room,
-            min_size=share.threshold or 0,
-            max_size=min(len(share.parties), 1 + MAX_SHARED // len(requests)),
-            actor=f"user:{user.id}",
-            data=event_data,
-        )
+        open_session(party, spec)
 
 
 def _check_requests(
-    user: ApiUser, scheme: str, requests: list[Fields], room: Room
+    party: Participant, requests: list[SignRequest]
 ) -> tuple[KeyShare | None, list[SigningItem], list[dict[str, Any]]]:
     """Check a batch. Return its key, each request's parameters or error, and the data for the event log."""
     items: list[SigningItem] = []
     event_data: list[dict[str, Any]] = []
     try:
-        share = share_of_user(user=user, key_id=requests[0]["key_id"], scheme=scheme)
+        share = party.share
     except ApiError as error:
         count(*[Ending("room", outcome_of(error), error)] * len(requests))
         return None, [{"error": error.body}] * len(requests), event_data
-    room.group = group_of(share, room.uuid)
+    party.room.group = group_of(share, party.room.uuid)
     if len(requests) * ((share.threshold or 1) - 1) > MAX_SHARED:
         raise ApiError(
             "batch_too_large",
@@ -109,7 +103,7 @@ def _check_requests(
     planned, refused = Planned(), []
     for fields in requests:
         try:
-            checked = check_request(share=share, fields=fields | {"key_id": share.id}, planned=planned)
+            checked = check_request(share=share, fields={**fields, "key_id": share.id}, planned=planned)
         except ApiError as error:
             items.append({"error": error.body})
             refused.append(Ending("room", outcome_of(error), error, share.id))

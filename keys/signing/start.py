@@ -7,16 +7,16 @@ from uuid import UUID
 
 from keys.chains.message_digest import digest_of
 from keys.effects import effect_params
-from keys.models import ApiUser, KeyShare, Operation, ProtocolSession
+from keys.models import KeyShare, Operation, ProtocolSession
 from keys.policies.check import Permit, policy_check
 from keys.policies.counts import Planned
 from keys.policies.request import GuardedCall, plain
-from keys.selectors import share_of_user
+from keys.requests import SignRequest
 from keys.serializers.ethereum import check_ethereum_fields
 from keys.sessions.params import SigningItem, SignParams
 from keys.sessions.psbts import psbt_params
-from keys.sessions.rooms import Room, group_of
-from keys.sessions.services import session_cancel, session_open
+from keys.sessions.rooms import group_of
+from keys.sessions.services import Participant, SessionSpec, open_session, session_cancel
 from keys.sessions.signing_requests import digests_of, unfinished_error
 from keys.shares.permissions import require
 from keys.signing.outcomes import counting_errors, outcome_of
@@ -79,26 +79,19 @@ def message_params(scheme: str, fields: dict[str, Any]) -> SigningItem:
 
 
 @counting_errors("room")
-def sign_request(*, user: ApiUser, operation: Operation, scheme: str, room: Room, **fields: Any) -> None:
-    """Request a signature, by joining the signers' room. A worker starts when the room is full.
-
-    ``fields`` are validated. Raise ApiError if the share or a policy doesn't allow the signature.
-    """
-    share = share_of_user(user=user, key_id=fields["key_id"], scheme=scheme)
-    fields["key_id"] = share.id
+def start_signing(party: Participant, request: SignRequest) -> None:
+    """Store a signing session, whose room a worker joins. Raise ApiError if the share or a policy doesn't allow it."""
+    share, room = party.share, party.room
     room.group = group_of(share, room.uuid)
-    checked = check_request(share=share, fields=fields | room.fields)
-    session_open(
+    checked = check_request(share=share, fields={**request, "key_id": share.id, **room.fields})
+    spec = SessionSpec(
         kind="sign",
-        share=share,
-        operation=operation,
         params=SignParams(**checked.params),
-        room=room,
         min_size=share.threshold or 0,
         max_size=len(share.parties),
-        actor=f"user:{user.id}",
-        data=checked.event_data,
+        events=[checked.event_data],
     )
+    open_session(party, spec)
 
 
 def signing_cancel(operation_id: UUID) -> None:

@@ -1,7 +1,6 @@
 """Calls that a worker or a protocol answers: create, sign, batch-sign."""
 
 from datetime import datetime
-from typing import Any
 
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -10,6 +9,7 @@ from keys.calls import worker_calls
 from keys.keygen.create import key_create_task
 from keys.models import Operation
 from keys.policies.admission import check_new_key
+from keys.requests import SignRequest
 from keys.serializers.answers import (
     EcdsaSigned,
     NewKeyAnswer,
@@ -27,11 +27,12 @@ from keys.serializers.calls import (
     Ed25519SignSerializer,
     NewKeySerializer,
 )
+from keys.sessions.rooms import Room
 from keys.shares.permissions import possible_errors
-from keys.signing.batch import batch_request
-from keys.signing.start import sign_request, signing_cancel, signing_unfinished_error
+from keys.signing.batch import start_batch
+from keys.signing.start import signing_cancel, signing_unfinished_error, start_signing
 from keys.views.authentication import user_in
-from keys.views.base import ProtocolCall, RoomCall, UserView, perform_call, valid
+from keys.views.base import RoomCall, UserView, perform_call, valid
 from vertex.openapi import protocol_call
 
 SIGN_REFUSALS = (
@@ -61,15 +62,24 @@ class Create(UserView):
         return perform_call(request, action=f"{self.scheme}.create", start=start)
 
 
-class Sign(ProtocolCall):
+class Sign(RoomCall):
     """The common part of the views that sign a single message. Each scheme has its own view."""
 
     signs = True
 
-    def sign(self, request: Request, fields: dict[str, Any]) -> Response:
+    def sign(self, request: Request, signing: SignRequest) -> Response:
         """Sign with the other signers in the room. `peers.views.signing` adds the calls without a room."""
-        return self.perform(
-            request, "sign", sign_request, fields, cancel=signing_cancel, unfinished=signing_unfinished_error
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(signing, deadline), operation) as party:
+                start_signing(party, signing)
+
+        return perform_call(
+            request,
+            action=f"{self.scheme}.sign",
+            start=start,
+            cancel=signing_cancel,
+            unfinished=signing_unfinished_error,
         )
 
 
@@ -84,7 +94,7 @@ class EcdsaSign(Sign):
 
         Without a room, this vertex invites its peers. With one, all signers call at the same time.
         """
-        return self.sign(request, valid(EcdsaSignSerializer, request.data))
+        return self.sign(request, EcdsaSignSerializer.to_request(valid(EcdsaSignSerializer, request.data)))
 
 
 class Ed25519Sign(Sign):
@@ -99,7 +109,7 @@ class Ed25519Sign(Sign):
         The message itself is signed, not a hash of it. Without a room, this vertex invites its peers. With one, all
         signers call at the same time.
         """
-        return self.sign(request, valid(Ed25519SignSerializer, request.data))
+        return self.sign(request, Ed25519SignSerializer.to_request(valid(Ed25519SignSerializer, request.data)))
 
 
 class Bip340Sign(Sign):
@@ -114,7 +124,7 @@ class Bip340Sign(Sign):
         The message itself is signed, not a hash of it. With a `tweak` the taproot output key signs. Without a room,
         this vertex invites its peers. With one, all signers call at the same time.
         """
-        return self.sign(request, valid(Bip340SignSerializer, request.data))
+        return self.sign(request, Bip340SignSerializer.to_request(valid(Bip340SignSerializer, request.data)))
 
 
 class BatchSign(RoomCall):
@@ -122,12 +132,12 @@ class BatchSign(RoomCall):
 
     signs = True
 
-    def sign(self, request: Request, requests: list[dict[str, Any]]) -> Response:
+    def sign(self, request: Request, requests: list[SignRequest]) -> Response:
         """Sign all requests with the other signers, who meet in one room for all requests or in one for each."""
 
         def start(operation: Operation, deadline: datetime) -> None:
             user = user_in(request)
-            batch_request(user=user, operation=operation, scheme=self.scheme, requests=requests, deadline=deadline)
+            start_batch(user=user, operation=operation, scheme=self.scheme, requests=requests, deadline=deadline)
 
         return perform_call(
             request,

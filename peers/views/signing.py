@@ -1,10 +1,9 @@
 """The routes that sign. A call that names a room signs there. Any other is signed with this vertex's peers."""
 
-from typing import Any
-
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from keys.requests import SignRequest
 from keys.views import protocols
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import perform_call, preference_in
@@ -13,22 +12,22 @@ from peers.signing.cancelling import end_overdue_call, unfinished_error
 
 
 class Sign(protocols.Sign):
-    def sign(self, request: Request, fields: dict[str, Any]) -> Response:
-        if "room_uuid" in fields:
-            return super().sign(request, fields)
-        return _with_peers(request, self.scheme, [fields], batch=False)
+    def sign(self, request: Request, signing: SignRequest) -> Response:
+        if "room_uuid" in signing:
+            return super().sign(request, signing)
+        return _with_peers(request, self.scheme, [signing], batch=False)
 
 
 class BatchSign(protocols.BatchSign):
-    def sign(self, request: Request, requests: list[dict[str, Any]]) -> Response:
+    def sign(self, request: Request, requests: list[SignRequest]) -> Response:
         if "room_uuid" in requests[0]:
             return super().sign(request, requests)
         return _with_peers(request, self.scheme, requests, batch=True)
 
 
-def _with_peers(request: Request, scheme: str, asked: list[dict[str, Any]], *, batch: bool) -> Response:
+def _with_peers(request: Request, scheme: str, asked: list[SignRequest], *, batch: bool) -> Response:
     may_wait = preference_in(request).respond_async
-    call = SigningCall(user_in(request), scheme, asked, batch, may_wait, principal_in(request).time)
+    call = SigningCall(user_in(request), scheme, list(map(dict, asked)), batch, may_wait, principal_in(request).time)
     action = f"{scheme}.{'batch-sign' if batch else 'sign'}"
     return perform_call(request, action=action, start=call.start, cancel=end_overdue_call, unfinished=unfinished_error)
 

@@ -127,7 +127,7 @@ def test_only_the_refused_requests_of_a_batch_fail(vertex: Vertex, one_room: boo
         }
         for byte in (b"\1", b"\2", b"\1")
     ]
-    batch_signing.batch_request(
+    batch_signing.start_batch(
         user=party.user, operation=operation, scheme="ecdsa", requests=requests, deadline=operation.deadline
     )
     sessions = ProtocolSession.objects.filter(kind="sign")

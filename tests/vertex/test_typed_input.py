@@ -122,22 +122,21 @@ def received(alice, monkeypatch):
     """A function that makes a call, and returns the arguments that its service receives."""
     service = Mock()
     monkeypatch.setattr("peers.views.plans.start_keygen", service)
-    for name in ("sign_request", "batch_request"):
+    for name in ("start_signing", "start_batch"):
         monkeypatch.setattr(protocols, name, service)
 
     def call(route, body, **headers):
         response = alice.call(route, body, **{"prefer": "respond-async"} | headers)
         assert response.status_code == 202, (body, response.content)
-        arguments = {name: value for name, value in service.call_args.kwargs.items() if name not in PER_CALL}
         if service.call_args.args:
             party, request = service.call_args.args
             return request, party.user, party.key_id, party.scheme, party.room.uuid
-        return arguments, getattr(service.call_args.kwargs.get("room"), "uuid", None)
+        return {name: value for name, value in service.call_args.kwargs.items() if name not in PER_CALL}  # a batch
 
     return call
 
 
-PER_CALL = ("operation", "room", "deadline")
+PER_CALL = ("operation", "deadline")
 ORDINARY = [
     ("POST /ecdsa/sign", SIGN, {"key_id": f" {UUID.upper()}\r\n", "room_uuid": f"{UUID}\n", "msg": " 0X00FF\n"}),
     ("POST /ecdsa/sign", SIGN, {"hash_algo": "SHA256 ", "derivation_path": "m/0/1\n"}),

@@ -61,13 +61,13 @@ def lose_answer_to_commit(monkeypatch: pytest.MonkeyPatch) -> None:
     """Let calls to sign fail after their sessions are committed."""
 
     def losing(start: Call) -> Call:
-        def start_and_fail(**arguments: Any) -> None:
-            start(**arguments)
+        def start_and_fail(*arguments: Any, **named: Any) -> None:
+            start(*arguments, **named)
             raise OperationalError("server closed the connection unexpectedly")
 
         return start_and_fail
 
-    for name in ("sign_request", "batch_request"):
+    for name in ("start_signing", "start_batch"):
         monkeypatch.setattr(protocols, name, losing(getattr(protocols, name)))
 
 
@@ -99,12 +99,12 @@ def test_revoked_api_key_does_not_sign_after_the_answer_to_a_commit_was_lost(
 def test_batch_that_was_interrupted_between_its_rooms_keeps_the_signatures_that_it_began(
     vertex: Vertex, parties: list[Party], call: Call, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    def start_only_the_first(**arguments: Any) -> None:
-        if arguments["operation"].index > 0:
+    def start_only_the_first(*arguments: Any) -> None:
+        if arguments[0].operation.index > 0:
             raise OperationalError("server closed the connection unexpectedly")
-        signing.sign_request(**arguments)
+        signing.start_signing(*arguments)
 
-    monkeypatch.setattr(batch_signing, "sign_request", start_only_the_first)
+    monkeypatch.setattr(batch_signing, "start_signing", start_only_the_first)
     assert call(idempotency_key="k", prefer="respond-async").status_code == 202
     ask_other_party(vertex, parties[1])
     vertex.run_signers()
@@ -117,11 +117,11 @@ def test_batch_that_was_interrupted_between_its_rooms_keeps_the_signatures_that_
 def test_repeated_batch_says_which_requests_have_not_begun(call: Call, monkeypatch: pytest.MonkeyPatch) -> None:
     repeated = []
 
-    def repeat_before_each(**arguments: Any) -> None:
+    def repeat_before_each(*arguments: Any) -> None:
         repeated.append([item["Error"]["err_type"] for item in call(idempotency_key="k", prefer="wait=1").json()])
-        signing.sign_request(**arguments)
+        signing.start_signing(*arguments)
 
-    monkeypatch.setattr(batch_signing, "sign_request", repeat_before_each)
+    monkeypatch.setattr(batch_signing, "start_signing", repeat_before_each)
     assert call(idempotency_key="k", prefer="respond-async").status_code == 202
     assert repeated == [["not_ready", "not_ready"], ["may_be_signed", "not_ready"]]
 
@@ -197,17 +197,17 @@ def test_commit_that_arrives_after_the_answer_not_ready_begins_nothing(
 ) -> None:
     delayed = []
 
-    def lose_connection(**arguments: Any) -> None:
+    def lose_connection(*arguments: Any) -> None:
         delayed.append(arguments)
         raise OperationalError("server closed the connection unexpectedly")
 
-    monkeypatch.setattr(protocols, "sign_request", lose_connection)
+    monkeypatch.setattr(protocols, "start_signing", lose_connection)
     answer = call()
     assert error_of(answer) == (503, "not_ready")
     assert "database" in answer.text
     assert "No work was started" in answer.text
     with pytest.raises(ApiError):
-        signing.sign_request(**delayed[0])
+        signing.start_signing(*delayed[0])
     assert not ProtocolSession.objects.filter(kind="sign").exists()
 
 

@@ -40,7 +40,7 @@ def fields(scheme: str, room: str, number: int, **more: Any) -> Fields:
 
 def request_batch(vertex: Vertex, party: Party, requests: Sequence[Fields]) -> Operation:
     operation = vertex.operation(party)
-    batch_signing.batch_request(
+    batch_signing.start_batch(
         user=party.user,
         operation=operation,
         scheme=party.share.scheme,

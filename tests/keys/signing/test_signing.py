@@ -21,12 +21,12 @@ from keys.safeguards.stopping import stop
 from keys.sessions import worker
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.rooms import Room
-from keys.sessions.services import room_full
+from keys.sessions.services import Participant, room_full
 from keys.sessions.worker import api_error
 from keys.shares.bans import destroy_banned_pairs
 from keys.shares.storage import pairs_open, share_row_from_journal, share_store
 from keys.signing.handler import SignHandler, pair_check, release
-from keys.signing.start import sign_request
+from keys.signing.start import start_signing
 from keystore import KeystoreUnavailable, keystore
 from mpc.errors import Abort, Blame, CheckFailed
 from mpc.protocol import Release
@@ -274,10 +274,10 @@ def test_call_to_sign_does_not_deadlock_with_a_change_of_its_share_or_user(verte
     """A reshare, a new policy and a new API key all lock such a row, and then record an event."""
     [party, _] = vertex.keygen("ab", 2, "ed25519")
     room, operation = vertex.room(2), Operation(user=party.user, action="ed25519.sign", deadline=timezone.now())
-    fields = {"key_id": party.key_id, "msg": b"", "room": Room(room, None, operation.deadline)}
+    signer = Participant(party.user, party.key_id, "ed25519", Room(room, None, operation.deadline), operation)
     with transaction.atomic():
         list(locked.objects.select_for_update())
-        call = start_blocked(lambda: sign_request(user=party.user, operation=operation, scheme="ed25519", **fields))
+        call = start_blocked(lambda: start_signing(signer, {"key_id": party.key_id, "msg": b""}))
         audit.record(action="policy.attached", actor="admin", subject="", data={})
     call.result()
     newest = Event.objects.order_by("-seq").values_list("action", flat=True)[:2]

@@ -153,7 +153,7 @@ def test_invalid_field_is_refused_and_nothing_is_stored(
     alice: Api, monkeypatch: pytest.MonkeyPatch, route: str, field: str
 ) -> None:
     accepted = Mock(side_effect=AssertionError("the request was accepted"))
-    for module, name in ((plans, "start_keygen"), (protocols, "sign_request"), (rooms, "relay")):
+    for module, name in ((plans, "start_keygen"), (protocols, "start_signing"), (rooms, "relay")):
         monkeypatch.setattr(module, name, accepted)
     before = row_counts()
     for body in wrong_bodies(route, field):
@@ -167,9 +167,10 @@ def arguments_of_service(
     """Make a valid API call, and return the arguments that the service function behind it receives."""
     service = Mock()
     monkeypatch.setattr(plans, "start_keygen", service)
-    monkeypatch.setattr(protocols, "sign_request", service)
+    monkeypatch.setattr(protocols, "start_signing", service)
     assert alice.call(route, body, prefer="respond-async").status_code == 202
-    return dict(service.call_args.kwargs)
+    party, request = service.call_args.args
+    return vars(party) | (request if isinstance(request, dict) else vars(request))
 
 
 def signing_parameters(monkeypatch: pytest.MonkeyPatch, arguments: dict[str, Any]) -> dict[str, Any]:
