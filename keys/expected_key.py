@@ -1,23 +1,8 @@
 """The comparison of a share with what a call states about it, before the call starts a protocol."""
 
-from collections.abc import Callable
-from typing import Any
-
 from keys.models import KeyShare
-from keys.selectors import share_of_user
 from mpc.schemes import scheme_of
 from vertex.errors import ApiError
-
-
-def after_comparison(start: Callable[..., object]) -> Callable[..., object]:
-    """Return a function that compares the share with `expected_pubkey`, and then calls `start` without it."""
-
-    def compared(*, expected_pubkey: bytes | None = None, **call: Any) -> object:
-        share = share_of_user(user=call["user"], key_id=call["key_id"], scheme=call["scheme"])
-        check_expected_key(share, expected_pubkey)
-        return start(**call)
-
-    return compared
 
 
 def check_expected_key(share: KeyShare, public_key: bytes | None, threshold: int | None = None) -> None:

@@ -21,7 +21,7 @@ from django.utils import timezone
 from msgspec.structs import replace
 
 from keys.calls.sealed_secrets import ensure_box
-from keys.exports.whole_key import export_request
+from keys.exports.whole_key import start_export
 from keys.keygen.importing import start_import
 from keys.keygen.start import start_keygen
 from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, Receipt
@@ -287,17 +287,13 @@ class Vertex:
     def ask_export(self, party: Party, to: Party, room: str, answer_to: bytes = bytes(31) + b"\x09") -> Operation:
         """Request an export of the private key to one party (`to`), and approve the request with the admin token."""
         operation = self.operation(party)
-        with_approval(
-            lambda: export_request(
-                user=party.user,
-                operation=operation,
-                key_id=party.key_id,
-                scheme=party.share.scheme,
-                export_to=to.keygen_id,
-                room=rooms.Room(room, None, operation.deadline),
-                answer_to=answer_to,
-            )
-        )
+        where = rooms.Room(room, None, operation.deadline)
+
+        def export():
+            exporter = services.Participant(party.user, party.key_id, party.share.scheme, where, operation)
+            start_export(exporter, export_to=to.keygen_id, expected_pubkey=None, answer_to=answer_to)
+
+        with_approval(export)
         return operation
 
     def export(self, parties: list[Party], to: Party, answer_to: bytes = bytes(31) + b"\x09") -> list[Operation]:

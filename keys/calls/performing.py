@@ -2,9 +2,9 @@
 
 An outage can decide when a stored call is answered. Only the call's rows decide the answer (`answers.answer_of`).
 
-`perform` and `session_open` take callbacks because a context manager couldn't distinguish an error at the start, which
-must leave nothing behind, from an error while waiting. If a commit's response is lost, `web` stores the call's row
-itself, which either waits for that commit or makes it fail.
+`perform` takes a callback because a retry must skip the start, and because an error at the start, unlike one while
+waiting, must leave nothing behind. If a commit's response is lost, `web` stores the call's row itself, which either
+waits for that commit or makes it fail.
 """
 
 import time

@@ -16,16 +16,16 @@ from audit import services as audit
 from keys.calls import answers, operations
 from keys.calls.caller import check_caller
 from keys.erasures.queries import record_erasure
-from keys.models import ApiUser, Erasure, KeyShare, Operation, ProtocolSession, ShareExport
+from keys.expected_key import check_expected_key
+from keys.models import Erasure, KeyShare, ProtocolSession, ShareExport
 from keys.models.sessions import SessionParams
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.policies.waiting import end_if_refused
 from keys.safeguards.stopping import check_running
-from keys.selectors import public_key_hex, share_of_user
+from keys.selectors import public_key_hex
 from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
-from keys.sessions.rooms import Room
-from keys.sessions.services import in_flight, leave, session_open
+from keys.sessions.services import Participant, SessionSpec, in_flight, leave, open_session
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keys.shares.permissions import require
@@ -54,22 +54,15 @@ def _params(session: ProtocolSession) -> ExportParams:
     return cast("ExportParams", session.params)
 
 
-def export_request(
-    *,
-    user: ApiUser,
-    operation: Operation,
-    key_id: Any,
-    scheme: str,
-    export_to: str,
-    room: Room,
-    answer_to: bytes,
-) -> None:
+def start_export(party: Participant, *, export_to: str, expected_pubkey: bytes | None, answer_to: bytes) -> None:
     """Join the room for the export of a whole key. A worker starts when the room is full.
 
     ``answer_to``: the public key (32 bytes) to which the private key is sealed if this party is the recipient. Raise
     ApiError if the export is not allowed.
     """
-    share = share_of_user(user=user, key_id=key_id, scheme=scheme)
+    share, operation = party.share, party.operation
+    assert operation is not None
+    check_expected_key(share, expected_pubkey)
     require(share, "export")
     if not settings.VERTEX_EXPORT:
         raise ApiError(
@@ -82,21 +75,13 @@ def export_request(
         raise ApiError("bad_request_params", f"export_to: {error}") from error
     if recipient not in share.parties:
         raise ApiError("bad_request_params", "export_to must be the export id of one of this key's parties")
-    fields = {"key_id": share.id, "export_to": export_to, **room.fields}
+    fields = {"key_id": share.id, "export_to": export_to, **party.room.fields}
     permit = policy_check(share=share, action="export", fields=fields, operators=True, api_key=operation.token)
-    session_open(
-        kind="export",
-        share=share,
-        operation=operation,
-        params=ExportParams(
-            recipient=recipient, answer_to=answer_to.hex(), caller=operation.caller, permit=permit.to_data()
-        ),
-        room=room,
-        min_size=share.threshold or 0,
-        max_size=len(share.parties),
-        actor=f"user:{user.id}",
-        data={"recipient": recipient},
+    params = ExportParams(
+        recipient=recipient, answer_to=answer_to.hex(), caller=operation.caller, permit=permit.to_data()
     )
+    least, most, event = share.threshold or 0, len(share.parties), {"recipient": recipient}
+    open_session(party, SessionSpec(kind="export", params=params, min_size=least, max_size=most, events=[event]))
 
 
 class ExportHandler(OneShotHandler):

@@ -57,12 +57,6 @@ class Room:
     key_id: KeyId | None = None
 
     @classmethod
-    def take(cls, fields: dict[str, Any], deadline: datetime) -> Self:
-        """Remove the fields that name a room from a call's parameters, and return this room."""
-        uuid, size = str(fields.pop("room_uuid")), fields.pop("room_size", None)
-        return cls(uuid, fields.pop("relay_address", None), deadline, size=size, key_id=fields.get("key_id"))
-
-    @classmethod
     def from_fields(cls, fields: Mapping[str, Any], deadline: datetime) -> Self:
         """Return the room that a request's validated fields name."""
         uuid, address = str(fields["room_uuid"]), fields.get("relay_address")

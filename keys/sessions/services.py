@@ -4,7 +4,7 @@ The process that receives a client's request only joins the session's room. A wo
 full.
 """
 
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import timedelta
@@ -120,64 +120,6 @@ def _refusal_code(error: ApiError) -> str:
     return error.cause if isinstance(error, CallMismatch) else error.err_type
 
 
-def session_open(
-    *,
-    kind: str,
-    share: KeyShare,
-    operation: Operation | None,
-    params: SessionParams,
-    room: Room,
-    min_size: int,
-    max_size: int,
-    actor: str,
-    data: dict[str, Any] | list[dict[str, Any]],
-    begin: Callable[[ProtocolSession], None] = lambda session: None,
-    is_unlisted: bool = False,
-) -> ProtocolSession:
-    """Create a session and its audit event, then join the session's room. Raises ApiError if that fails.
-
-    If the session can't be replayed, a worker joins the room instead, and then begins as soon as the room is full.
-
-    ``data`` is the audit event's data. For a batch, it is a list with the data of one event for each request. ``begin``
-    is called in the transaction that creates the session, because a worker may start the session before this function
-    returns. ``is_unlisted``: whether this party was added to the call's `keygen_ids`, which can explain a wrong size.
-    """
-    if room.size is not None and not min_size <= room.size <= max_size:
-        refused = RoomRefused(
-            "bad_request_params", f"room_size must be {size_range(min_size, max_size)} for this request"
-        )
-        raise _size_mismatch(refused, share, is_unlisted) if makes_shares(kind) else refused
-    check_running()
-    if operation is None and request_id():
-        params = params | {"request_id": request_id()}
-    try:
-        with transaction.atomic():
-            if operation is not None:
-                abandoned.require_pending(operation)
-            session = new_session(kind, share, params | {"sizes": [min_size, max_size]}, room, operation=operation)
-            if is_replayed(session) and (operation is None or room.relay_address is None):
-                failover.allow(session)
-            session_store(session, actor=actor, data=data if isinstance(data, list) else [data], begin=begin)
-            if session.woken:
-                return session
-            now = clock.now()
-    except IntegrityError as error:
-        raise RoomRefused("bad_request_params", ROOM_REFUSALS["room_used"]) from error
-    connection.close()
-    try:
-        joined = join(session, now=now)
-    except ApiError as error:
-        if operation is None and error.err_type == "not_ready":  # no caller waits, and its plan joins again
-            return session
-        has_wrong_size = isinstance(error.__cause__, RelayRefused) and error.__cause__.err_type == "room_size"
-        failure = _size_mismatch(error, share, is_unlisted) if has_wrong_size and makes_shares(kind) else error
-        if session_fail(session_id=session.id, error=failure, actor=actor):
-            raise failure from error.__cause__
-        return session  # a worker has begun the session meanwhile, so the call goes on
-    process_join_answer(session, joined)
-    return session
-
-
 @contextmanager
 def session_transaction(party: Participant, spec: SessionSpec) -> Iterator[ProtocolSession]:
     """Store a session and its audit events in one transaction with the `with` block. Raise ApiError if that fails.
@@ -273,20 +215,13 @@ def new_session(
     return session
 
 
-def session_store(
-    session: ProtocolSession,
-    *,
-    actor: str,
-    data: list[dict[str, Any]],
-    begin: Callable[[ProtocolSession], None] = lambda session: None,
-) -> None:
+def session_store(session: ProtocolSession, *, actor: str, data: list[dict[str, Any]]) -> None:
     """Store a new session and one event for each item of `data`, in the caller's transaction.
 
     If the session can't be replayed, a worker joins its room after the commit. The transaction raises IntegrityError if
     the share has used this room before.
     """
     _insert(session)
-    begin(session)
     _announce(session, actor, data)
 
 

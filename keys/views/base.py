@@ -23,9 +23,9 @@ from keys.calls.answers import Answer, Pending, Unfinished
 from keys.calls.call import NO_WAIT, Call, Preference, call_digest
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
-from keys.selectors import READERS, page_after, with_share_ids
+from keys.selectors import READERS, page_after
 from keys.sessions.rooms import Room
-from keys.sessions.services import Participant, report_refusal, session_cancel
+from keys.sessions.services import Participant, report_refusal
 from keys.validation.fields import PageSerializer, stray_in_uuid
 from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.views.authentication import principal_in, user_in
@@ -110,38 +110,6 @@ class RoomCall(UserView):
         assert room.key_id is not None
         with report_refusal(room, user_in(self.request)):
             yield Participant(user_in(self.request), room.key_id, self.scheme, room, operation)
-
-
-class ProtocolCall(RoomCall):
-    """A user's call that takes part in a protocol with other parties. They meet in a relay room that the call names."""
-
-    def perform(
-        self,
-        request: Request,
-        action: str,
-        start: Callable[..., object],
-        fields: dict[str, Any],
-        *,
-        cancel: performing.Cancel = session_cancel,
-        unfinished: Unfinished = answers.unfinished_error,
-        answer_key: AnswerKey | None = None,
-    ) -> Response:
-        """Join the room, and answer once the protocol has ended.
-
-        ``start`` joins the room. Its arguments are the room and the validated `fields`.
-        """
-
-        def begin(operation: Operation, deadline: datetime) -> None:
-            room = Room.take(fields, deadline)
-            with report_refusal(room, user_in(request)):
-                # Signing replaces a public key itself, with the query that reads the share.
-                asked = fields if self.signs else with_share_ids(principal_in(request), fields, scheme=self.scheme)
-                start(user=user_in(request), operation=operation, scheme=self.scheme, room=room, **asked)
-
-        name = f"{self.scheme}.{action}"
-        return perform_call(
-            request, action=name, start=begin, cancel=cancel, unfinished=unfinished, answer_key=answer_key
-        )
 
 
 def perform_call(

@@ -7,9 +7,8 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.calls.sealed_secrets import AnswerKey
-from keys.expected_key import after_comparison
 from keys.exports.backup import DOWNLOAD, backup_request, download_request, propose_backup
-from keys.exports.whole_key import export_request
+from keys.exports.whole_key import start_export
 from keys.keygen.importing import start_import
 from keys.models import Operation
 from keys.selectors import share_id_of, share_seen_by
@@ -27,7 +26,6 @@ from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     OperatorDecision,
-    ProtocolCall,
     RoomCall,
     UserView,
     operator_answer,
@@ -46,7 +44,7 @@ _IMPORT_REFUSALS = (
 )
 
 
-class ExportFull(ProtocolCall):
+class ExportFull(RoomCall):
     """POST /{scheme}/export/full"""
 
     @refuses(
@@ -67,8 +65,14 @@ class ExportFull(ProtocolCall):
         `Idempotency-Key` omits the secret.
         """
         fields, answer_key = valid(ExportSerializer, request.data), AnswerKey()
-        fields["answer_to"] = answer_key.public
-        return self.perform(request, "export", after_comparison(export_request), fields, answer_key=answer_key)
+        export_to, expected = fields["export_to"], fields.get("expected_pubkey")
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_export(party, export_to=export_to, expected_pubkey=expected, answer_to=answer_key.public)
+
+        action = f"{self.scheme}.export"
+        return perform_call(request, action=action, start=start, cancel=session_cancel, answer_key=answer_key)
 
 
 class KeyImporter(RoomCall):

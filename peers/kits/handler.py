@@ -19,8 +19,7 @@ from keys.selectors import public_key_hex
 from keys.sessions.dispatch import PROTOCOL
 from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
-from keys.sessions.rooms import Room
-from keys.sessions.services import in_flight, leave, session_open
+from keys.sessions.services import Participant, SessionSpec, in_flight, leave, session_transaction
 from keys.sessions.tasks import run_protocol
 from keys.shares.identities import identity_open
 from keys.shares.kits import record_kit
@@ -58,22 +57,18 @@ def _params(session: ProtocolSession) -> KitParams:
     return cast("KitParams", session.params)
 
 
-def kit_session_open(state: PlanState, key: KeyState, share: KeyShare, room: Room) -> None:
+def kit_session_open(state: PlanState, key: KeyState, party: Participant) -> None:
     """Have a worker join the room of an attempt."""
+    share = party.share
     size, plan = len(share.parties), {"plan": str(state.plan.id)}
     custodians = len(state.content.custodians)
     params = KitParams(plan=str(state.plan.id), index=key.index, parties=share.parties, custodians=custodians)
-    call: dict[str, Any] = {"operation": None, "actor": state.plan.asked_by, "min_size": size, "max_size": size}
-    session_open(
-        kind=KitHandler.name, share=share, params=params, room=room, data=plan, begin=_check_only_session, **call
-    )
-
-
-def _check_only_session(session: ProtocolSession) -> None:
-    """Raise ApiError if a repeated letter has opened this attempt too. The table's constraint covers only one relay."""
-    KeyShare.objects.select_for_update(no_key=True).only("id").get(id=session.share_id)
-    if ProtocolSession.objects.filter(room=session.room, share=session.share_id).exclude(id=session.id).exists():
-        raise ApiError("reshare_conflict", "this attempt already has a session")
+    spec = SessionSpec(kind=KitHandler.name, params=params, min_size=size, max_size=size, events=[plan])
+    with session_transaction(party, spec) as session:
+        # A repeated letter may have opened this attempt too. The table's constraint covers only one relay.
+        KeyShare.objects.select_for_update(no_key=True).only("id").get(id=share.id)
+        if ProtocolSession.objects.filter(room=session.room, share=share.id).exclude(id=session.id).exists():
+            raise ApiError("reshare_conflict", "this attempt already has a session")
 
 
 def releases_of(plan_id: UUID, index: int) -> list[bytes]:

@@ -121,7 +121,7 @@ def _open_session(state: PlanState, key: KeyState, share: KeyShare, room: Room, 
     if plan.kind == "key":
         start_keygen(party, KeygenRequest(num_parties=len(parties), threshold=plan.new_threshold, keygen_ids=parties))
     elif plan.kind == "kit":
-        kit_session_open(state, key, share, room)
+        kit_session_open(state, key, party)
     elif plan.kind == "refresh":
         if open_moves_of([share]):
             raise ApiError("reshare_conflict", "a quorum change of this key is in progress")

@@ -183,17 +183,9 @@ def session(kind: str, share: KeyShare, **fields: Any) -> ProtocolSession:
 
 def session_requested() -> Act:
     share = new_share()
-    return lambda: sessions.session_open(
-        kind="sign",
-        share=share,
-        operation=None,
-        params={},
-        room=Room("r", None, timezone.now()),
-        min_size=2,
-        max_size=3,
-        actor="admin",
-        data={},
-    )
+    party = sessions.Participant(share.user, share.id, share.scheme, Room("r", None, timezone.now()), None, "admin")
+    spec = sessions.SessionSpec(kind="sign", params={}, min_size=2, max_size=3, events=[{}])
+    return lambda: sessions.open_session(party, spec)
 
 
 def siem_removed() -> Act:

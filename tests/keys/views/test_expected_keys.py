@@ -5,10 +5,10 @@ from unittest.mock import Mock
 import pytest
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
+from keys.exports import whole_key
 from keys.keygen import importing
 from keys.models import ProtocolSession
 from keys.sessions import services
-from keys.views import exports
 from mpc.ed25519 import ED25519
 from mpc.identity import encode_keygen_id
 from reshare.services import start_reshare
@@ -31,7 +31,7 @@ def started(monkeypatch):
     monkeypatch.setattr("keys.sessions.relays.relay", lambda url: MemoryRelay())
     monkeypatch.setattr(importing, "start_keygen", service)
     monkeypatch.setattr(importing, "seal_to_workers", lambda *parts: b"sealed")
-    monkeypatch.setattr(exports, "export_request", service)
+    monkeypatch.setattr(whole_key, "open_session", service)
     monkeypatch.setattr(start_reshare, "join_room", service)
     monkeypatch.setattr(start_reshare, "in_flight", lambda share, besides: False)  # one key is reshared repeatedly
     return service

@@ -11,6 +11,7 @@ from keys.kits import custodians as offline
 from keys.kits.files import CHALLENGE, blocks_in
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.lease import Lease
+from keys.sessions.services import Participant
 from keys.shares.identities import identity_import
 from mpc.kit.header import FORMAT, Certificate, Header, consent_to
 from mpc.kit.making import AskConsent, ReleasePart
@@ -112,7 +113,9 @@ class Run:
         state = self.scene.state(self.plan)
         [planned], real = state.keys, key("ABC", 2)[identity("A").public].share
         self.share = KeyShare.objects.get(id=planned.share_id)
-        session.kit_session_open(state, planned, self.share, attempts.room_of(state, planned.row.room))
+        share, room = self.share, attempts.room_of(state, planned.row.room)
+        party = Participant(share.user, share.id, share.scheme, room, requested_by=state.plan.asked_by)
+        session.kit_session_open(state, planned, party)
         self.session = ProtocolSession.objects.get(room=planned.row.room)
         self.lease = Lease(self.session.id, self.session.fence)
         self.lease.update(state="running", filled=1)
