@@ -5,19 +5,12 @@ from uuid import UUID
 
 from django.db import connection
 
-from keys.models import KeyShare
 from reshare.models import MovedKey, Reshare
-from vertex.postgres.rows import fetch, insert, select
-
-
-def lock_share(share_id: UUID) -> KeyShare:
-    """Lock a share's row until the transaction ends, and return it."""
-    [share] = select(KeyShare, "id = %s FOR UPDATE", [share_id])
-    return share
+from vertex.postgres.rows import fetch, insert
 
 
 def insert_attempt_later(row: Reshare) -> None:
-    """Insert a new attempt, together with the transaction's next statement."""
+    """Insert an attempt with the transaction's next statement. Unlike `save`, date it by the database's clock."""
     insert(row)
 
 

@@ -74,7 +74,7 @@ def start_reshare(party: Participant, request: ReshareRequest) -> Reshare:
     spec = _session_spec(party, request, reshare, permit)
 
     with denials_recorded(), session_transaction(party, spec) as session:
-        share = queries.lock_share(party.share.id)
+        share = KeyShare.objects.select_for_update().get(id=party.share.id)
         _check_share_state(share, request.role)  # again, because it may have changed before the lock
         if permit is not None:
             use_permits([permit])
