@@ -1,25 +1,8 @@
-"""The call that returns the signed head (last event) of the audit log.
-
-A worker signs the head, because only workers have the signing key.
-"""
+"""The signed head (last event) of the audit log, as the API returns it."""
 
 from typing import Any
-from uuid import UUID
-
-from celery import shared_task
-from django.db import transaction
 
 from audit.models import AuditHead
-from keys import vertex_identity
-from keys.calls import operations
-
-
-@shared_task(name="keys.audit_head")
-def head_task(operation_id: str) -> None:
-    """Answer a call with the signed head of the audit log. Sign the log's last event if it isn't signed yet."""
-    head = vertex_identity.sign_audit_head()
-    with transaction.atomic():
-        operations.finish(operation_id=UUID(operation_id), result=head_data(head))
 
 
 def head_data(head: AuditHead) -> dict[str, Any]:

@@ -14,7 +14,6 @@ from uuid import UUID
 
 import jwt
 import msgspec
-from celery import shared_task
 from cryptography.exceptions import UnsupportedAlgorithm
 from django.conf import settings
 from django.db import transaction
@@ -61,10 +60,9 @@ class PartyList:
     parties: frozenset[str]  # keygen ids
 
 
-@shared_task(name="keys.party_list")
-def party_list_task(operation_id: str) -> None:
+def answer_with_list(operation_id: UUID) -> None:
     """Answer a call with the signed list of the parties that hold these keys here."""
-    calls = Operation.objects.filter(id=UUID(operation_id), state=Operation.State.PENDING).select_related("user")
+    calls = Operation.objects.filter(id=operation_id, state=Operation.State.PENDING).select_related("user")
     call = calls.first()
     if call is None or call.user is None:
         return

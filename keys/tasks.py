@@ -1,30 +1,76 @@
-"""Tasks of the workers. Every task may run twice."""
+"""Celery tasks. Each may run twice.
 
-from keys.audit_head import head_task
+A task that a lower layer enqueues directly is defined beside that code, because the layer can't import this module.
+Importing it here registers it with the worker.
+"""
+
+from uuid import UUID
+
+from celery import shared_task
+from django.db import transaction
+
+from keys import vertex_identity
+from keys.audit_head import head_data
+from keys.calls import operations
 from keys.calls.sealed_secrets import box_renew
 from keys.exports.backup import backup_export
-from keys.keygen.create import key_create_task
+from keys.keygen.create import key_create
+from keys.keygen.receipts import keygen_advance_task
 from keys.messages.sending import send_messages_task
-from keys.party_lists import party_list_task
+from keys.party_lists import answer_with_list
 from keys.policies.external import question_task
 from keys.safeguards.host_changes import check_rules
-from keys.safeguards.keystore_watch import watch_keystore
-from keys.sessions.tasks import export_task, import_task, keygen_task, next_session_task
-from keys.webhooks.sending import send_task
+from keys.safeguards.keystore_watch import watch_keystore  # starts with the worker
+from keys.sessions.turns import run_protocol
+from keys.sessions.worker import run_next_session
+from keys.webhooks.sending import send_until_done
+from vertex.liveness import reconciled
 
-__all__ = [
-    "backup_export",
-    "box_renew",
-    "check_rules",
-    "export_task",
-    "head_task",
-    "import_task",
-    "key_create_task",
-    "keygen_task",
-    "next_session_task",
-    "party_list_task",
-    "question_task",
-    "send_messages_task",
-    "send_task",
-    "watch_keystore",
-]
+
+@shared_task(name="protocol.keygen")
+def keygen_task(session_id: str) -> None:
+    """Run a key generation until it ends or has to wait."""
+    run_protocol("keygen", session_id)
+
+
+@shared_task(name="protocol.import")
+def import_task(session_id: str) -> None:
+    """Run the import of a key until it ends or has to wait."""
+    run_protocol("import", session_id)
+
+
+@shared_task(name="protocol.export")
+def export_task(session_id: str) -> None:
+    """Run the export of a key until it ends or has to wait for its room."""
+    run_protocol("export", session_id)
+
+
+@shared_task(name="keys.session_run")
+def next_session_task(queue: str) -> None:
+    """Run the next session of a queue. Release 24741f1 sends this task, so an upgraded worker can find it queued."""
+    if reconciled():
+        run_next_session(queue)
+
+
+@shared_task(name="keys.key_create")
+def key_create_task(operation_id: str, scheme: str = "") -> None:
+    """Create the key for a pending call, in a worker. `scheme` is ignored, but a queued task may contain it."""
+    key_create(operation_id=UUID(operation_id))
+
+
+@shared_task(name="keys.audit_head")
+def head_task(operation_id: str) -> None:
+    """Answer a call with the signed head of the audit log. Only workers have the key that signs it."""
+    head = vertex_identity.sign_audit_head()
+    with transaction.atomic():
+        operations.finish(operation_id=UUID(operation_id), result=head_data(head))
+
+
+@shared_task(name="keys.party_list")
+def party_list_task(operation_id: str) -> None:
+    answer_with_list(UUID(operation_id))
+
+
+@shared_task(name="keys.webhooks_send")
+def send_task() -> None:
+    send_until_done()

@@ -15,47 +15,33 @@ class NodeConfig(AppConfig):
 
 
 def _bind_sessions() -> None:
-    """Give each kind of session its handler and its task. Signatures need no task."""
+    """Give each kind of session its handler."""
     from keys.exports.whole_key import ExportHandler
     from keys.keygen.handler import KeygenHandler
     from keys.keygen.importing import ImportHandler
-    from keys.sessions.dispatch import PROTOCOL_TASKS
     from keys.sessions.handler import register
-    from keys.sessions.tasks import export_task, import_task, keygen_task
     from keys.signing.handler import SignHandler
-    from peers.kits.handler import KitHandler, kit_task
+    from peers.kits.handler import KitHandler
     from peers.signing.cosigner_handler import CosignerHandler
     from peers.signing.initiator_handler import InitiatorHandler
     from reshare.protocol.handler import ReshareHandler
-    from reshare.tasks import reshare_task
 
-    for handler, task in (
-        (KeygenHandler(), keygen_task),
-        (ImportHandler(), import_task),
-        (ExportHandler(), export_task),
-        (ReshareHandler(), reshare_task),
-        (KitHandler(), kit_task),
-    ):
+    signing = SignHandler(), InitiatorHandler(), CosignerHandler()
+    for handler in (KeygenHandler(), ImportHandler(), ExportHandler(), ReshareHandler(), KitHandler(), *signing):
         register(handler)
-        PROTOCOL_TASKS[handler.name] = task
-    register(SignHandler())
-    register(InitiatorHandler())
-    register(CosignerHandler())
 
 
 def _bind_tasks() -> None:
     from keys.sessions.worker import CHECK_SHARE_TASK
     from keys.shares.holdings import DECLARE_TASK
+    from keys.tasks import send_task
     from keys.webhooks.events import SEND_TASK
-    from keys.webhooks.sending import send_task
-    from peers.plans.steps import step_task
     from peers.plans.waking import LATER_STEP_TASK, STEP_TASK
     from peers.signing.planning import ASK_TASK
     from peers.signing.requests import SETTLE_TASK
-    from peers.signing.sent_invitations import ask_task, settle_task
-    from reshare.ledger.decisions import declare_task
+    from peers.tasks import ask_task, settle_task, step_task
     from reshare.orders.wake import ADVANCE_TASK
-    from reshare.tasks import advance_task, check_share_task
+    from reshare.tasks import advance_task, check_share_task, declare_task
 
     ADVANCE_TASK.bind(advance_task)
     CHECK_SHARE_TASK.bind(check_share_task)

@@ -12,8 +12,8 @@ from audit import services as audit
 from audit.services.decisions import renewing
 from keys.calls import worker_calls
 from keys.models import Operation
-from keys.party_lists import party_list_task
 from keys.selectors import READERS, seen_by, share_seen_by, with_share_ids
+from keys.tasks import party_list_task
 from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (

@@ -1,13 +1,13 @@
-"""The task that runs a reshare, and tasks of the `life` queue. Each may safely run twice."""
+"""Celery tasks. Each may run twice. `keys.tasks` explains the unused imports."""
 
 from uuid import UUID
 
 from celery import shared_task
 
-from keys.sessions.tasks import run_protocol
+from keys.sessions.turns import run_protocol
 from reshare.engine.executor import advance
 from reshare.engine.missing_shares import check_share
-from reshare.ledger.decisions import declare_task
+from reshare.ledger.decisions import declare_stated
 from reshare.ledger.kits import journal_kit_task
 from reshare.models import Reshare
 from reshare.services.clean_up import clean_up_task
@@ -17,24 +17,10 @@ from reshare.services.recover_shares import recover_missing
 from reshare.services.restore_backup import agreed_task, restore_task
 from vertex.liveness import reconciled
 
-__all__ = [
-    "advance_task",
-    "agreed_task",
-    "check_share_task",
-    "clean_up_task",
-    "declare_task",
-    "delete_task",
-    "journal_kit_task",
-    "reconcile_task",
-    "recover_task",
-    "reshare_task",
-    "restore_task",
-]
-
 
 @shared_task(name="protocol.reshare")
 def reshare_task(session_id: str) -> None:
-    """Run a reshare or a refresh until it ends or has to wait."""
+    """Run a reshare or refresh with `reshare.protocol.handler.ReshareHandler`, until it ends or has to wait."""
     run_protocol("reshare", session_id)
 
 
@@ -50,6 +36,11 @@ def advance_task(reshare_id: str) -> None:
 def check_share_task(share_id: str) -> None:
     """Check a share that a protocol could not open, and tell the other holders if it is lost."""
     check_share(UUID(share_id))
+
+
+@shared_task(name="reshare.declare")
+def declare_task() -> None:
+    declare_stated()
 
 
 @shared_task(name="reshare.recover")

@@ -19,8 +19,8 @@ from audit.models import Event
 from keys import users
 from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.calls import worker_calls
-from keys.keygen import create
 from keys.models import ApiUser, KeyShare, Operation, Operator, ProtocolSession
+from keys.tasks import key_create_task
 from tests import contract
 
 PASSWORD = "a long password of no importance"
@@ -127,8 +127,8 @@ def worker(tmp_path: Path, settings: Any, monkeypatch: pytest.MonkeyPatch) -> No
     queue = worker_calls.queue_task
 
     def run(operation_id: UUID, task: str) -> None:
-        if task == create.key_create_task.name:
-            create.key_create_task(str(operation_id))
+        if task == key_create_task.name:
+            key_create_task(str(operation_id))
         else:
             queue(operation_id, task)
 

@@ -1,5 +1,3 @@
-"""Tasks of the workers. Every task may run twice, or be lost."""
+"""Celery tasks. Each may run twice, or be lost. `keys.tasks` explains the unused import."""
 
 from wallets.ethereum.payments.watching import watch_task
-
-__all__ = ["watch_task"]

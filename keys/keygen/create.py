@@ -7,7 +7,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from uuid import UUID
 
-from celery import shared_task
 from django.conf import settings
 from django.db import transaction
 
@@ -20,12 +19,6 @@ from keys.shares.identities import identity_create
 from keystore import keystore
 from vertex.errors import ApiError
 from vertex.requests import bound_request_id
-
-
-@shared_task(name="keys.key_create")
-def key_create_task(operation_id: str, scheme: str = "") -> None:
-    """Create the key for a pending call, in a worker. `scheme` is ignored, but a queued task may contain it."""
-    key_create(operation_id=UUID(operation_id))
 
 
 @transaction.atomic

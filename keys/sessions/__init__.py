@@ -4,7 +4,7 @@
 | --- | --- |
 | `services` | opens, wakes and ends sessions |
 | `rooms` | creates and joins rooms at the relay |
-| `dispatch`, `tasks` | send and receive the Celery task that runs a session |
+| `dispatch` | sends the Celery task that runs a session |
 | `signature_queue` | passes signatures to workers without Celery |
 | `turns` | shares a worker's threads between sessions and users |
 | `lease` | ensures that only one worker works on a session |

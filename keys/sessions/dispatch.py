@@ -7,18 +7,17 @@ from django.conf import settings
 from keys.sessions import signature_queue
 from keys.sessions.handler import queue_of
 from vertex import redis_commands
-from vertex.celery import Task, enqueue
+from vertex.celery import app
 
 PROTOCOL = "protocol"
-PROTOCOL_TASKS: dict[str, Task[str]] = {}  # by the kind of session. `node.apps` fills it
 
 
 def dispatch(kind: str, session_id: UUID) -> None:
-    """Have a worker run this session."""
+    """Have a worker run this session. The task is sent by name, because the apps' `tasks.py` are in higher layers."""
     if queue_of(kind) == signature_queue.NAME:
         signature_queue.push(session_id)
     else:
-        enqueue(PROTOCOL_TASKS[kind], str(session_id), queue=PROTOCOL)
+        app.send_task(f"protocol.{kind}", args=[str(session_id)], queue=PROTOCOL)
 
 
 def backlog() -> int:

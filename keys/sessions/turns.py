@@ -1,15 +1,19 @@
 """The rules by which the sessions of a queue share the threads of one worker."""
 
 from contextlib import suppress
+from functools import partial
 from threading import BoundedSemaphore
+from typing import Any
 from uuid import UUID
 
+from celery.signals import worker_ready
+
 from keys.models import ProtocolSession
-from keys.sessions import queries
-from keys.sessions.dispatch import dispatch
+from keys.sessions import queries, signature_queue
+from keys.sessions.dispatch import PROTOCOL, dispatch
 from keys.sessions.worker import run_next_session
 from vertex import shutdown
-from vertex.liveness import compared, set_awaited
+from vertex.liveness import compared, reconciled, set_awaited
 
 
 class Turns:
@@ -23,13 +27,13 @@ class Turns:
         self._free = BoundedSemaphore(threads - reserved)
         self._waiting: dict[UUID, str] = {}  # the kinds, in the order in which the sessions came
 
-    def run(self, kind: str, session_id: UUID, reconciled: bool) -> None:
+    def run(self, kind: str, session_id: UUID, is_reconciled: bool) -> None:
         """Run a session until it ends or has to wait.
 
-        While the vertex compares its database with the keystore (`reconciled` is false), only sign, and only with keys
-        that are compared. The end of the comparison queues the other sessions again.
+        While the vertex compares its database with the keystore (`is_reconciled` is false), only sign, and only with
+        keys that are compared. The end of the comparison queues the other sessions again.
         """
-        if not (reconciled or _signs_with_compared_key(session_id)):
+        if not (is_reconciled or _signs_with_compared_key(session_id)):
             return
         if not self._free.acquire(blocking=False):
             self._waiting[session_id] = kind
@@ -55,3 +59,28 @@ def _signs_with_compared_key(session_id: UUID) -> bool:
     if not (is_compared := compared(bytes(party))):
         set_awaited(bytes(party))
     return is_compared
+
+
+# By queue. A forked child of a worker keeps this value, because it runs one task at a time.
+_turns = {PROTOCOL: Turns(PROTOCOL, threads=1)}
+
+
+def run_protocol(kind: str, session_id: str) -> None:
+    """Run a session in the thread of its task."""
+    _turns[PROTOCOL].run(kind, UUID(session_id), reconciled())
+
+
+@worker_ready.connect
+def _share_threads(sender: Any, **kwargs: Any) -> None:
+    """Reserve a quarter of the threads for the tasks of other queues, because signatures wait for some of them."""
+    threads = sender.pool.limit
+    has_other_queues = set(sender.app.amqp.queues.consume_from) != {PROTOCOL}
+    _turns[PROTOCOL] = Turns(PROTOCOL, threads=threads, reserved=threads // 4 if has_other_queues else 0)
+
+
+@worker_ready.connect
+def _start_runners(sender: Any, **kwargs: Any) -> None:
+    """Start the threads for signatures if this worker serves their queue."""
+    if signature_queue.NAME in sender.app.amqp.queues.consume_from:
+        turns = Turns(signature_queue.NAME, threads=sender.pool.limit)
+        signature_queue.SignatureReader(partial(turns.run, "sign"), threads=sender.pool.limit).end_with_worker()

@@ -12,13 +12,14 @@ from rest_framework.response import Response
 from audit import selectors
 from audit.peer_names import parties_in
 from keys import vertex_identity
-from keys.audit_head import head_data, head_task
+from keys.audit_head import head_data
 from keys.calls import worker_calls
 from keys.models import Operation
 from keys.names import verified_names
 from keys.selectors import fields_of
 from keys.serializers.answers import EventListAnswer, HeadAnswer
 from keys.serializers.people import EventsSerializer
+from keys.tasks import head_task
 from keys.views.base import ApiView, ReaderView, perform_call, valid
 from vertex.errors import ApiError
 from vertex.openapi import PREFER, Accepted, refuses

@@ -6,7 +6,6 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.calls import worker_calls
-from keys.keygen.create import key_create_task
 from keys.models import Operation
 from keys.policies.admission import check_new_key
 from keys.requests import SignRequest
@@ -31,6 +30,7 @@ from keys.sessions.rooms import Room
 from keys.shares.permissions import possible_errors
 from keys.signing.batch import start_batch
 from keys.signing.start import signing_cancel, signing_unfinished_error, start_signing
+from keys.tasks import key_create_task
 from keys.views.authentication import user_in
 from keys.views.base import RoomCall, UserView, perform_call, valid
 from vertex.openapi import protocol_call

@@ -15,7 +15,6 @@ from typing import Any
 
 import httpx
 import structlog
-from celery import shared_task
 from django.db import connection, transaction
 from django.db.models import F
 from django.db.models.functions import Now
@@ -58,8 +57,7 @@ class DeliveryResult:
         return self.status is not None and 200 <= self.status < 300
 
 
-@shared_task(name="keys.webhooks_send")
-def send_task() -> None:
+def send_until_done() -> None:
     """Send webhook messages until none is due. Do nothing if `SENDERS` threads of this worker send already."""
     if _senders.acquire(blocking=False):
         try:

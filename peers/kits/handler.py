@@ -6,7 +6,6 @@ from datetime import timedelta
 from typing import Any, ClassVar, cast
 from uuid import UUID
 
-from celery import shared_task
 from django.db import transaction
 from django.utils import timezone
 
@@ -20,7 +19,6 @@ from keys.sessions.dispatch import PROTOCOL
 from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
 from keys.sessions.services import Participant, SessionSpec, in_flight, leave, session_transaction
-from keys.sessions.tasks import run_protocol
 from keys.shares.identities import identity_open
 from keys.shares.kits import record_kit
 from keys.shares.permissions import require
@@ -75,12 +73,6 @@ def releases_of(plan_id: UUID, index: int) -> list[bytes]:
     """Return the id of each session in which this vertex has released a part. A restored database can't undo one."""
     found = (keystore().journal.read(f"{_JOURNAL}{plan_id}/{index}/{number}") for number in range(MAX_RELEASES))
     return [sid for sid in found if sid is not None]
-
-
-@shared_task(name="protocol.kit")
-def kit_task(session_id: str) -> None:
-    """Run the making of a recovery kit until it ends or has to wait for its room."""
-    run_protocol(KitHandler.name, session_id)
 
 
 class KitHandler(OneShotHandler):

@@ -7,7 +7,6 @@ from typing import cast
 from uuid import UUID
 
 import msgspec
-from celery import shared_task
 from django.conf import settings
 
 from audit.models import Decision
@@ -21,21 +20,11 @@ from peers.letters.fields import Letter
 from peers.letters.kinds import Content
 from peers.letters.plan_kinds import Ask, Position, Start
 from peers.letters.sending import send
-from peers.models import Plan
 from peers.plans import driving, ending, facts, grants, own_part, pacing, relay_choice, succession, waking
 from peers.plans.state import IN_FLIGHT, KeyState, PlanState, changing
 from relay.client import RelayRefused, RelayUnavailable
 from reshare.orders.move_decision import MoveKeys
-from vertex.liveness import reconciled
 from vertex.requests import bound_request_id
-
-
-@shared_task(name="peers.plan_step")
-def step_task(plan_id: str, after: int | None = None) -> None:
-    """Take a plan's next step. With `after`, do that only if the plan has taken exactly so many steps."""
-    open_plan = Plan.objects.filter(id=UUID(plan_id), ended_at=None)
-    if reconciled() and (open_plan if after is None else open_plan.filter(steps=after)).exists():
-        step(UUID(plan_id))
 
 
 def step(plan_id: UUID, news: Callable[[PlanState], None] = lambda state: None) -> bool:

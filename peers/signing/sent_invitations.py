@@ -3,8 +3,6 @@
 from collections.abc import Mapping, Sequence
 from uuid import UUID
 
-from celery import shared_task
-
 from keys.models import KeyShare
 from keys.sessions import lateness, relays
 from keys.sessions.params import SigningItem
@@ -48,10 +46,8 @@ def post(topic: UUID, contents: Mapping[str, Content], relay: str) -> dict[str, 
     return unsent
 
 
-@shared_task(name="peers.ask")
-def ask_task(attempt: str) -> None:
-    """Send the letters of an attempt without a room. If this task is lost, the peers count as silent."""
-    topic = UUID(attempt)
+def send_attempt(topic: UUID) -> None:
+    """Send the letters of an attempt without a room. If its task is lost, the peers count as silent."""
     asked = list(requests.in_attempt(topic).values())
     if not asked:
         return
@@ -72,8 +68,7 @@ def ask_task(attempt: str) -> None:
             lateness.record_missing_peer(name)
 
 
-@shared_task(name="peers.settle")
-def settle_task(peer: str, decisions: list[str]) -> None:
+def send_settled(peer: str, decisions: list[str]) -> None:
     """Inform a peer that its operators need not make these decisions. If the letter is lost, they expire."""
     for start in range(0, len(decisions), MAX_LISTED):
         send_if_possible(peer, Settled(list(map(UUID, decisions[start : start + MAX_LISTED]))))

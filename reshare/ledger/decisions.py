@@ -10,7 +10,6 @@ from datetime import UTC
 from typing import Any, ClassVar
 from uuid import UUID
 
-from celery import shared_task
 from django.db import transaction
 from django.db.models import Exists, OuterRef, Q, QuerySet
 
@@ -164,8 +163,7 @@ class CopiesDestroyed(HoldingDecision):
 DESTROYED = CopiesDestroyed()
 
 
-@shared_task(name="reshare.declare")
-def declare_task() -> None:
+def declare_stated() -> None:
     """Sign the stated destructions, dispute forged ones, and continue the moves that waited for them.
 
     A restored database must first learn of later copies from the journal.

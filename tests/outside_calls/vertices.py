@@ -19,7 +19,7 @@ from django.conf import settings
 from django.db import connection
 
 from keys.receipts import vertex_signatures
-from keys.sessions import inboxes, move_batches, relay_health, relays, signature_queue, tasks
+from keys.sessions import inboxes, move_batches, relay_health, relays, signature_queue, turns
 from keystore import opening
 from node import listen, news, sweep, worker
 from node.safely import call_safely
@@ -161,8 +161,8 @@ class Vertex:
         self.start("listen", self._sweep)
 
     def _boot_worker(self):
-        tasks._share_threads(_CELERY_WORKER)
-        tasks._start_runners(_CELERY_WORKER)
+        turns._share_threads(_CELERY_WORKER)
+        turns._start_runners(_CELERY_WORKER)
         delivery._start_readers(_CELERY_WORKER)
 
     def _sweep(self):
@@ -236,7 +236,7 @@ class World:
         patch.setattr("random._urandom", self._random.randbytes)
         for module, name in (move_batches, "_batches"), (visits, "_beats"), (relay_health, "_store"):
             patch.setattr(module, name, getattr(module, name))
-        patch.setattr(tasks, "_turns", dict(tasks._turns))
+        patch.setattr(turns, "_turns", dict(turns._turns))
         patch.setattr("vertex.list_reader.ListReader.end_with_worker", lambda reader: None)
         for cached in inboxes._stored, own_keys._keys_in, vertex_signatures._private_key:
             _cache_by_vertex(cached, patch)

@@ -20,6 +20,7 @@ from peers.models import SigningRequest
 from peers.signing import initiator_handler, replies, sent_invitations
 from peers.signing.cancelling import end_overdue_call, operation_cancel
 from peers.signing.history import PeerStatus
+from peers.tasks import ask_task
 from relay.client import RelayUnavailable
 from tests.peers.test_generations import BODY, blamed, key, scene
 from vertex import liveness
@@ -251,7 +252,7 @@ def test_question_that_the_relay_does_not_take_blames_no_peer_and_takes_the_othe
     end(api_error(RelayUnavailable("the relay does not answer")))
     replies.sweep()
     for _ in range(2):
-        sent_invitations.ask_task(str(SigningRequest.objects.get().attempt))
+        ask_task(str(SigningRequest.objects.get().attempt))
     assert (used, blamed(), Operation.objects.get().state) == (["2", "1"], [], "pending")
 
 

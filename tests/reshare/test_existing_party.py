@@ -20,7 +20,7 @@ def run_tasks(vertex, room):
 
 
 def test_new_shares_become_active_after_two_of_three_deletions(vertex, new_user, operators, monkeypatch):
-    monkeypatch.setattr("keys.sessions.tasks.reconciled", lambda: True)
+    monkeypatch.setattr("keys.sessions.turns.reconciled", lambda: True)
     users = [new_user(name) for name in "abc"]
     parties, room = vertex.keygen("abc", 2), vertex.room(3)
     quorum = {"room_uuid": room, "new_threshold": 3, "keygen_ids": [party.keygen_id for party in parties]}

@@ -10,12 +10,12 @@ from django.utils import timezone
 from audit.models import Decision, Deletion, Holding
 from keys.models import Receipt, ShareExport
 from node.notices.decisions import waiting_decisions
-from reshare.ledger.decisions import declare_task
 from reshare.ledger.selectors import ledgers_of
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders import kept_backups, moves
 from reshare.services.move_keys import move_detail
 from reshare.services.reconcile import reconcile
+from reshare.tasks import declare_task
 from tests.audit.console import client_of
 from tests.backups import export
 from tests.console import cases

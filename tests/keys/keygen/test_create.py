@@ -9,9 +9,10 @@ from django.utils import timezone
 
 from audit.models import Event
 from keys.calls import worker_calls
-from keys.keygen.create import key_create, key_create_task
+from keys.keygen.create import key_create
 from keys.models import KeyShare, Operation, PartyIdentity
 from keys.shares.identities import identity_open
+from keys.tasks import key_create_task
 from keystore import keystore
 from mpc.identity import decode_keygen_id
 from tests.api import Api, error_of, row_counts

@@ -95,7 +95,7 @@ def test_webhooks_and_chat_are_sent_while_all_mail_senders_hang(smtp, receiver, 
                 assert smtp.stalls.wait(60)
             deliver(after_pause=False)  # a third sender of mail ends at once
             announce_event(alice)
-            webhooks.send_task()
+            webhooks.send_until_done()
             assert [each.path for each in receiver.requests] == ["/hooks/slack", "/hooks"]
             assert not any(each.done() for each in hanging)
         finally:

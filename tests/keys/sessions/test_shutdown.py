@@ -41,6 +41,6 @@ def test_backlog_of_webhooks_or_mail_does_not_delay_the_shutdown(monkeypatch):
     monkeypatch.setattr(shutdown, "_begun_at", time.monotonic())
     monkeypatch.setattr(webhooks, "send_due", send := Mock(side_effect=[1, 1, 0]))
     monkeypatch.setattr(messages, "_claim", claim := Mock(return_value=None))
-    webhooks.send_task()
+    webhooks.send_until_done()
     messages.send_messages_task("mail")
     assert (send.call_count, claim.call_count) == (1, 0)

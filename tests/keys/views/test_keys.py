@@ -12,9 +12,9 @@ from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from audit.models import Decision, Segment
-from keys.audit_head import head_task
 from keys.calls import worker_calls
 from keys.models import KeyShare, Operation, PartyIdentity, Scheme
+from keys.tasks import head_task
 from keys.vertex_identity import ensure_node
 from keys.views import rooms
 from mpc.derive import offset

@@ -20,6 +20,7 @@ from audit.models import Event
 from keys.calls import operations
 from keys.models import KeyShare, Operation, WebhookDelivery, WebhookEndpoint
 from keys.policies.check import policy_check
+from keys.tasks import send_task
 from keys.webhooks import sending, signing
 from keys.webhooks.endpoints import delivery_retry
 from keys.webhooks.events import EVENTS, announce
@@ -393,9 +394,9 @@ def test_few_threads_wait_for_endpoints(monkeypatch: pytest.MonkeyPatch) -> None
     monkeypatch.setattr(sending, "send_due", wait_for_endpoint)
     with ThreadPoolExecutor(sending.SENDERS) as pool:
         for _ in range(sending.SENDERS):
-            pool.submit(sending.send_task)
+            pool.submit(send_task)
             assert waiting.acquire(timeout=20)
-        sending.send_task()
+        send_task()
         answered.set()
     assert not waiting.acquire(blocking=False)
 

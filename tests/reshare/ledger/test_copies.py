@@ -19,13 +19,13 @@ from mpc.identity import Identity, decode_keygen_id
 from mpc.importing import ImportedKey
 from mpc.secret import Secret
 from reshare.engine import deletions
-from reshare.ledger.decisions import declare_task
 from reshare.ledger.entries import LedgerEntry
 from reshare.ledger.intake import take
 from reshare.ledger.selectors import ledgers_of, ledgers_of_keys, to_data
 from reshare.models import Reshare
 from reshare.services.decommission import why_kept
 from reshare.services.reconcile import reconcile
+from reshare.tasks import declare_task
 from tests.backups import restore
 from tests.console.pages import visible
 from tests.decided import abort, decide
