@@ -17,6 +17,7 @@ from keys.serializers.exports import (
     ExportAnswer,
     ExportSerializer,
     ImporterSerializer,
+    ImportSerializer,
     RecipientSerializer,
 )
 from keys.serializers.people import DecisionSerializer
@@ -24,15 +25,7 @@ from keys.sessions.rooms import Room
 from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import (
-    OperatorDecision,
-    RoomCall,
-    UserView,
-    operator_answer,
-    parse_key_id,
-    perform_call,
-    valid,
-)
+from keys.views.base import OperatorDecision, RoomCall, UserView, operator_answer, parse_key_id, perform_call, valid
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, protocol_call, refuses
 
 _IMPORT_REFUSALS = (
@@ -75,7 +68,18 @@ class ExportFull(RoomCall):
         return perform_call(request, action=action, start=start, cancel=session_cancel, answer_key=answer_key)
 
 
-class KeyImporter(RoomCall):
+class Import(RoomCall):
+    def take_part(self, request: Request, serializer: type[ImportSerializer]) -> Response:
+        fields = valid(serializer, request.data)
+
+        def start(operation: Operation, deadline: datetime) -> None:
+            with self.participant(Room.from_fields(fields, deadline), operation) as party:
+                start_import(party, serializer.to_import_request(fields))
+
+        return perform_call(request, action=f"{self.scheme}.import", start=start, cancel=session_cancel)
+
+
+class KeyImporter(Import):
     """POST /{scheme}/import/key-importer"""
 
     @protocol_call(ImporterSerializer, Empty, *_IMPORT_REFUSALS)
@@ -87,30 +91,16 @@ class KeyImporter(RoomCall):
         The key has 32 bytes. For Ed25519 it is a seed, unless `key_format` is `scalar`. Send `expected_pubkey`, because
         a wrong format gives another valid key.
         """
-        fields = valid(ImporterSerializer, request.data)
-        key_import = ImporterSerializer.to_import_request(fields)
-
-        def start(operation: Operation, deadline: datetime) -> None:
-            with self.participant(Room.from_fields(fields, deadline), operation) as party:
-                start_import(party, key_import)
-
-        return perform_call(request, action=f"{self.scheme}.import", start=start, cancel=session_cancel)
+        return self.take_part(request, ImporterSerializer)
 
 
-class KeyShareRecipient(RoomCall):
+class KeyShareRecipient(Import):
     """POST /{scheme}/import/import-key-share-recipient"""
 
     @protocol_call(RecipientSerializer, Empty, *_IMPORT_REFUSALS)
     def post(self, request: Request) -> Response:
         """Receive a share of a key that another party imports. The request returns once the key is `active`."""
-        fields = valid(RecipientSerializer, request.data)
-        key_import = RecipientSerializer.to_import_request(fields)
-
-        def start(operation: Operation, deadline: datetime) -> None:
-            with self.participant(Room.from_fields(fields, deadline), operation) as party:
-                start_import(party, key_import)
-
-        return perform_call(request, action=f"{self.scheme}.import", start=start, cancel=session_cancel)
+        return self.take_part(request, RecipientSerializer)
 
 
 class BackupExport(UserView):

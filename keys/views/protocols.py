@@ -74,12 +74,9 @@ class Sign(RoomCall):
             with self.participant(Room.from_fields(signing, deadline), operation) as party:
                 start_signing(party, signing)
 
+        name = f"{self.scheme}.sign"
         return perform_call(
-            request,
-            action=f"{self.scheme}.sign",
-            start=start,
-            cancel=signing_cancel,
-            unfinished=signing_unfinished_error,
+            request, action=name, start=start, cancel=signing_cancel, unfinished=signing_unfinished_error
         )
 
 
@@ -139,12 +136,9 @@ class BatchSign(RoomCall):
             user = user_in(request)
             start_batch(user=user, operation=operation, scheme=self.scheme, requests=requests, deadline=deadline)
 
+        name = f"{self.scheme}.batch-sign"
         return perform_call(
-            request,
-            action=f"{self.scheme}.batch-sign",
-            start=start,
-            cancel=signing_cancel,
-            unfinished=signing_unfinished_error,
+            request, action=name, start=start, cancel=signing_cancel, unfinished=signing_unfinished_error
         )
 
 
