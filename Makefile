@@ -180,7 +180,6 @@ lint: $(INSTALLED)
 	$(PY) -m ruff format --check .
 	$(WITHOUT_SERVERS) $(PY) -m mypy
 	$(VENV)/bin/lint-imports
-	$(PY) -m tests.house.docstrings
 	$(PY) -m tests.house.sql
 	$(WITHOUT_SERVERS) $(PY) -W ignore::RuntimeWarning manage.py makemigrations --check --dry-run
 

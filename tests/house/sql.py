@@ -9,10 +9,9 @@ import re
 import subprocess
 import sys
 from collections.abc import Iterator
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 
-from tests.house.docstrings import CHECKOUT
-
+CHECKOUT = Path(__file__).resolve().parents[2]
 APPS = ["vertex", "audit", "keys", "reshare", "peers", "wallets", "node", "console"]  # from the bottom to the top
 ROWS = "vertex.postgres.rows"
 RUNS_NOTHING = frozenset({"Sql", "attach", "new", "now_plus"})  # the names in ROWS that every module may import
