@@ -4,9 +4,8 @@
 * ``floor`` lists the operations that a protocol can't avoid, and ``bare`` measures them.
 * ``rest`` measures a running cluster.
 * ``delay`` measures signatures of vertices that are far from the relay, behind a ``link``.
-* ``peers`` compares signatures through one vertex with those in a room. ``waiting`` measures calls that wait for
-  operators. Both sign ``payments``.
-* ``burst`` and ``loaded_move`` measure an overloaded vertex.
+* ``peers`` compares signatures through one vertex with those in a room. It signs ``payments``.
+* ``burst`` measures an overloaded vertex.
 * ``plans`` and ``large_move`` measure ``bulk_moves``. ``processes`` reads CPU time and memory.
 * ``queries`` reads and fills the databases of vertices.
 * ``figures`` prints the results.

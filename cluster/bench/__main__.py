@@ -8,28 +8,20 @@ from pathlib import Path
 from typing import Any, cast
 
 from cluster.bench import (
-    bitcoin,
     burst,
-    company,
     cpu,
     delay,
     erasure,
-    generations,
     growth,
-    kit_plans,
     large_move,
-    loaded_move,
-    metrics,
     move,
     pause,
     peers,
     plans,
-    refresh,
     rest,
     schnorr,
     service,
     vault_start,
-    wallet,
 )
 from cluster.bench.figures import say
 from cluster.cluster import Cluster
@@ -38,21 +30,13 @@ from cluster.vertex import WorkerMode
 # `make bench` runs `cpu`, `rest` and these parts. They share a cluster, so those that introduce peers come last.
 HEADLINE: dict[str, Any] = {"service": service, "peers": peers, "burst": burst, "pause": pause}
 BY_NAME: dict[str, Any] = {
-    "bitcoin": bitcoin,
-    "company": company,
     "delay": delay,
     "erasure": erasure,
-    "generations": generations,
     "growth": growth,
-    "kit-plans": kit_plans,
     "large-move": large_move,
-    "loaded-move": loaded_move,
-    "metrics": metrics,
     "move": move,
     "plans": plans,
-    "refresh": refresh,
     "vault": vault_start,
-    "wallet": wallet,
 }
 
 
@@ -64,8 +48,6 @@ def main() -> int:
     parts = ("cpu", "rest", *HEADLINE, *BY_NAME)
     text = f"run only this part. {', '.join(BY_NAME)} are not run without this option"
     parser.add_argument("--only", choices=parts, help=text)
-    text = "seconds between the signatures beside the move of `company` (default: they follow each other at once)"
-    parser.add_argument("--sign-every", type=float, default=0.0, help=text)
     arguments = parser.parse_args()
     # Turn SIGTERM into KeyboardInterrupt, so that the cluster stops its servers.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
@@ -84,7 +66,7 @@ def main() -> int:
                 parties,
                 arguments.run_dir or Path(temporary),
                 worker_mode=mode,
-                operators=alone in (generations, growth),
+                operators=alone is growth,
                 say=say,
             ) as cluster,
         ):
@@ -96,8 +78,7 @@ def main() -> int:
                     for figure in part.measure(cluster):
                         figure.show()
             if alone:
-                options = {"sign_every": arguments.sign_every} if alone is company else {}
-                for figure in alone.measure(cluster, **options):
+                for figure in alone.measure(cluster):
                     figure.show()
     return 0
 

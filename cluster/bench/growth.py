@@ -19,13 +19,12 @@ from typing import Any
 import httpx
 import psycopg
 
-from cluster.bench.exports import export_figure
 from cluster.bench.figures import Figure, say
 from cluster.bench.queries import Size, examples, fill, journal_names, make_auditors
 from cluster.caller import TIMEOUT, User, all_at_once, new_room
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.process import python
-from cluster.vertex import WEB, Vertex
+from cluster.vertex import Vertex
 
 PARTIES = 3  # the vertices with few and with many rows, and the one that signs with both
 SMALL, LARGE = Size(1_000, 1_000, 1_000), Size(100_000, 1_000_000, 10_000_000)
@@ -114,7 +113,6 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         for caller, paths in REQUESTS.items():
             for path in paths:
                 yield _compared(f"{caller} {path}", [partial(side.get, caller, path) for side in sides], runs=RUNS)
-        yield from sides[1].exports(LARGE.keys)
         # The keystore's journal is listed, so this time grows with the number of keys.
         yield replace(_compared("reconcile", [side.reconcile for side in sides], runs=RECONCILES), bar=None)
 
@@ -178,13 +176,6 @@ class Side:
         else:
             self._callers[caller].repeat(path, 1)
         return time.perf_counter() - begun
-
-    def exports(self, rows: int) -> Iterator[Figure]:
-        """Download this many old shares, decisions, events and payments, and yield the growth of `web`'s memory."""
-        for path in ("deletion/csv/", "decision/csv/?kind=api_key", f"event/csv/?q={rows}"):
-            yield export_figure(self._operator, f"/console/audit/{path}", pid=self._vertex.pids[WEB], rows=rows)
-        payments = "/console/payments/all/csv/?key=Treasury"  # a tenth of all
-        yield export_figure(self._operator, payments, pid=self._vertex.pids[WEB], rows=LARGE.signatures // 10)
 
     def sign(self) -> float:
         """Make a signature together with the partner, and return its time."""

@@ -14,7 +14,6 @@ from typing import Any
 
 import uvloop
 
-from cluster.bench import waiting
 from cluster.bench.figures import Figure, say
 from cluster.bench.link import Link
 from cluster.bench.payments import RULES, check_signature, payment
@@ -54,7 +53,7 @@ class CallTimes:
 
 
 def measure(cluster: Cluster) -> Iterator[Figure]:
-    """Yield the figures of a lone signature, of many clients, of a distant relay, and of calls that wait.
+    """Yield the figures of a lone signature, of many clients, and of a distant relay.
 
     Raise Refused if a call fails, and RuntimeError if a signature is wrong.
     """
@@ -69,7 +68,6 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     more = {"room /s": room.rate, "through /s": through.rate} | _medians(room, through)
     yield Figure(f"peers rate ratio, {CLIENTS} clients", through.rate / room.rate, "", BUSY_BAR, more, at_least=True)
     yield _far_from_the_relay(cluster)
-    yield from waiting.measure(cluster)
 
 
 def _far_from_the_relay(cluster: Cluster) -> Figure:

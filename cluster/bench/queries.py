@@ -1,10 +1,10 @@
-"""The SQL of the benchmarks, which watch moves and waiting calls, and fill a vertex's database.
+"""The SQL of the benchmarks, which watch moves and fill a vertex's database.
 
 A database is filled with copies of the rows that a real key and its last signature have left. Copies differ from the
 original in their ids and times. They belong to many keys and two users.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
 from datetime import datetime
@@ -65,12 +65,6 @@ def undecided_moves(connection: Connection, since: datetime) -> list[str]:
     return [move_id for (move_id,) in connection.execute(query, [since])]
 
 
-def undecided_calls(connection: Connection) -> list[str]:
-    """Return the ids of the decisions for which calls wait."""
-    query = "SELECT id::text FROM audit_decision WHERE kind = 'call' AND state = 'proposed'"
-    return [decision_id for (decision_id,) in connection.execute(query)]
-
-
 def active_keys(connection: Connection) -> set[str]:
     """Return the public keys (hex) of a vertex's shares that can sign."""
     query = "SELECT encode(public_key, 'hex') FROM keys_keyshare WHERE state = 'active'"
@@ -81,38 +75,6 @@ def may_confirm(connection: Connection, key_id: str) -> bool:
     """Return whether an operator may confirm the deletion of this share."""
     query = "SELECT EXISTS (SELECT FROM audit_deletion WHERE key_id = %s AND own AND ready_at IS NOT NULL)"
     return connection.execute(query, [key_id]).fetchone() == (True,)
-
-
-def all_requests_wait(connection: Connection) -> bool:
-    """Return whether all open requests of an initiator wait for operators, so that none is in an attempt."""
-    query = "SELECT NOT EXISTS (SELECT FROM peers_signingrequest WHERE history->>'step' IS DISTINCT FROM 'wait')"
-    return connection.execute(query).fetchone() == (True,)
-
-
-def vote_times(connection: Connection) -> list[tuple[bytes, datetime]]:
-    """Return the public key of each old share, and the time at which the vertex confirmed its deletion."""
-    return connection.execute(
-        """SELECT public_key, decided_at FROM audit_deletion JOIN keys_keyshare ON key_id = keys_keyshare.id
-            WHERE own AND decided_at IS NOT NULL"""
-    ).fetchall()
-
-
-def activation_times(connection: Connection) -> list[tuple[bytes, datetime]]:
-    """Return the public key of each share of the second generation, and the time from which it could sign."""
-    query = "SELECT public_key, activated_at FROM keys_keyshare WHERE generation = 2 AND activated_at IS NOT NULL"
-    return connection.execute(query).fetchall()
-
-
-def age_shares(connection: Connection, public_keys: list[bytes], days: int) -> None:
-    """Make the shares of these keys older."""
-    query = "UPDATE keys_keyshare SET created_at = created_at - %s * interval '24 hours' WHERE public_key = ANY(%s)"
-    connection.execute(query, [days, public_keys])
-
-
-def reshared_keys(connection: Connection, public_keys: list[bytes], states: Sequence[str]) -> list[bytes]:
-    """Return the public key of each reshare of these keys that is in one of these states. The oldest comes first."""
-    query = "SELECT public_key FROM reshare_reshare WHERE public_key = ANY(%s) AND state = ANY(%s) ORDER BY created_at"
-    return [key for (key,) in connection.execute(query, [public_keys, list(states)])]
 
 
 def erasure_times(connection: Connection, since: datetime) -> list[datetime]:

@@ -14,7 +14,6 @@ from typing import Any
 from cluster.bench.figures import Figure, of_times, say
 from cluster.caller import Party, Refused, User, all_at_once, new_room
 from cluster.cluster import Cluster
-from relay.bench import measure_exchange
 
 PARTIES = 6  # vertices a, b, c hold the old shares of a key; a, b, d, e, f the new ones
 BATCH, BATCHES = 100, 7  # measure BATCHES batches of BATCH signatures each
@@ -28,8 +27,6 @@ LISTED, READERS, READS = 100, 4, 100  # each of READERS clients requests a list 
 
 def measure(cluster: Cluster, *, runs: int, warm_ups: int) -> Iterator[Figure]:
     """Yield all figures of a cluster of six vertices. The first `warm_ups` runs of each kind don't count."""
-    exchanges = measure_exchange(cluster.relay.url, cluster.relay.api_key)
-    yield of_times("relay exchange p50 2x40kB", exchanges)
     with ThreadPoolExecutor(PARTIES) as pool:
         bench = Bench([User.at(vertex) for vertex in cluster.vertices], pool)
         count = warm_ups + runs

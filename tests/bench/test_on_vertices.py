@@ -6,17 +6,11 @@ from unittest.mock import patch
 import pytest
 
 from cluster.bench import (
-    bitcoin,
     burst,
-    company,
     delay,
     erasure,
-    generations,
     growth,
-    kit_plans,
     large_move,
-    loaded_move,
-    metrics,
     move,
     peers,
     plans,
@@ -24,12 +18,9 @@ from cluster.bench import (
     service,
     sustained,
     vault_start,
-    waiting,
-    wallet,
 )
 from cluster.bench.queries import Size
 from cluster.cluster import Cluster
-from cluster.peers import introduce
 from tests.bench.test_figures import names_of
 
 
@@ -41,15 +32,6 @@ def test_cost_of_a_signature_over_rest_is_compared_with_that_in_memory(cluster: 
         f"service {what} {key}" for key in keys for what in ("cpu per signer", "ratio")
     ]
     assert all(figure.value > 0 for figure in figures)
-
-
-def test_cost_of_the_metrics_is_compared_with_that_of_a_signature(cluster: Cluster) -> None:
-    with patch.multiple(metrics, ROUNDS=1, EACH=3, LOOPS=100), patch.object(service, "idle_load", dict):
-        figure, *checks = metrics.measure(cluster)
-    signature, flushes, recording, _, *times = figure.more.values()
-    assert [check.value for check in checks] == pytest.approx([100 * time / signature for time in times])
-    assert min(figure.more.values()) > 0
-    assert (figure.value, figure.bar) == (pytest.approx(100 * (recording + flushes) / signature), 3)
 
 
 def test_cost_of_moving_a_key_is_compared_with_that_in_memory_and_through_one_vertex(cluster: Cluster) -> None:
@@ -91,29 +73,12 @@ def test_signatures_a_second_of_two_clusters_are_compared(cluster: Cluster) -> N
     assert second.more["ratio"] == pytest.approx(second.value / first.value)
 
 
-def test_many_keys_move_while_another_key_signs(cluster: Cluster) -> None:
-    with patch.object(company, "KEYS", 3):
-        _, minutes, signature, pause, _ = company.measure(cluster)  # the yardstick comes first and last
-    assert names_of([minutes, signature, pause]) == [
-        "move 3 keys",
-        "sign rest p50 beside a move",
-        "pause p95 of a moved key",
-    ]
-    assert minutes.more["signed meanwhile"] > 0
-    assert pause.more["n"] >= 3
-
-
 def test_burst_is_refused_in_part_while_another_user_signs(cluster: Cluster) -> None:
     with patch.multiple(burst, ROUNDS=1, LONE_TURN=0.2, TURN=0.5):
         refusal, other, rate = burst.measure(cluster)
     assert refusal.value == pytest.approx(refusal.more["refusal ms"] / refusal.more["lone ms"])
     assert other.value == pytest.approx(other.more["ms"] / refusal.more["lone ms"])
     assert rate.value == pytest.approx(rate.more["300 callers /s"] / rate.more["32 callers /s"])
-
-
-def test_keys_move_beside_busy_loops_without_a_failed_attempt(cluster: Cluster) -> None:
-    with patch.multiple(loaded_move, KEYS=3, LOOPS=1):
-        assert [figure.value for figure in loaded_move.measure(cluster)] == [0, 0]
 
 
 def test_signatures_are_measured_with_each_delay_to_the_relay(cluster: Cluster) -> None:
@@ -130,50 +95,17 @@ def test_signatures_are_measured_with_each_delay_to_the_relay(cluster: Cluster) 
 def test_signatures_through_one_vertex_are_compared_with_those_in_a_room(cluster: Cluster) -> None:
     before = cluster.vertices[:]
     shorter = {"ROUNDS": 1, "TURN": 0.2, "BUSY_ROUNDS": 1, "BUSY_TURN": 0.3, "CLIENTS": 4}
-    with patch.multiple(peers, **shorter), patch.multiple(waiting, USERS=2, EACH=3):
-        lone, busy, far, memory, threads = figures = list(peers.measure(cluster))
+    with patch.multiple(peers, **shorter):
+        lone, busy, far = figures = list(peers.measure(cluster))
     assert [(figure.name, figure.bar, figure.at_least) for figure in figures] == [
         ("peers sign p50 ratio 2-of-3", 1.6, False),
         ("peers rate ratio, 4 clients", 1.5, True),
         ("peers sign p50 extra, 50 ms to the relay", 1, False),
-        ("peers rss growth, 6 waiting calls", 20, False),
-        ("peers threads growth, 6 waiting calls", 100, False),
     ]
     assert lone.value == pytest.approx(lone.more["through p50"] / lone.more["room p50"])
     assert busy.value == pytest.approx(busy.more["through /s"] / busy.more["room /s"])
     assert 200 * far.value == pytest.approx(far.more["through p50"] - far.more["room p50"])
-    for grown in (memory, threads):
-        assert grown.value == pytest.approx(sum(grown.more[process] for process in ("web", "worker", "listen")))
-        assert grown.more["before"] > 3
     assert cluster.vertices == before
-
-
-def test_cost_of_a_transaction_under_a_rule_is_compared_with_that_of_a_plain_signature(cluster: Cluster) -> None:
-    with patch.multiple(wallet, ROUNDS=1, EACH=3), patch.object(service, "IDLE", 0.2):
-        plain, ruled, transaction, ratio = figures = list(wallet.measure(cluster))
-    assert names_of(figures) == [
-        "wallet cpu plain signature",
-        "wallet cpu signature under the rule",
-        "wallet cpu eth_signTransaction",
-        "wallet ratio eth_signTransaction",
-    ]
-    assert (ratio.value, ratio.bar) == pytest.approx((transaction.value / plain.value, 1.2))
-    assert ratio.more["rule alone"] == pytest.approx(ruled.value / plain.value)
-
-
-def test_time_of_a_psbt_is_compared_with_that_of_a_plain_batch(cluster: Cluster) -> None:
-    introduce(cluster, cluster.vertices[:2])
-    with patch.multiple(bitcoin, INPUTS=2, SIZES=(1, 4), ROUNDS=1, GROWTH_ROUNDS=1):
-        grown, _, *ratios = figures = list(bitcoin.measure_at(cluster.vertices[:2]))
-    assert names_of(figures) == [
-        "psbt time per input, 4 to 1 inputs",
-        "psbt memory per input, 4 to 1 inputs",
-        "psbt ratio ecdsa, 2 inputs",
-        "psbt ratio bip340, 2 inputs",
-    ]
-    assert grown.value == pytest.approx(grown.more["4 inputs ms"] / 4 / grown.more["1 inputs ms"])
-    for ratio in ratios:
-        assert (ratio.value, ratio.bar) == pytest.approx((ratio.more["psbt ms"] / ratio.more["batch ms"], 1.5))
 
 
 def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster, request) -> None:
@@ -186,14 +118,13 @@ def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster,
         names = names_of(list(growth.measure(three)))  # type: ignore[arg-type]
     assert names[:2] == ["growth sweep", "growth sign"]
     assert names[-1] == "growth reconcile"
-    assert [name.startswith("growth memory") for name in names[2:-1]] == [False] * len(requests) + [True] * 4
+    assert len(names[2:-1]) == len(requests)
 
 
 def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
     with patch.object(rest, "BATCH", 5), patch.object(rest, "BATCHES", 1), patch.object(rest, "LISTED", 20):
         figures = list(rest.measure(cluster, runs=1, warm_ups=0))
     assert names_of(figures) == [
-        "relay exchange p50 2x40kB",
         "keygen rest p50 2-of-3",
         "sign rest p50 2-of-3",
         "sign rest p95 2-of-3",
@@ -203,9 +134,9 @@ def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
         *(f"{name} in lone signatures" for name in ("keygen", "reshare", "pause")),
         "keys rest per request",
     ]
-    compared = figures[4]
+    compared = figures[3]
     assert compared.value == pytest.approx(compared.more["single s"] / compared.more["batch s"])
-    assert figures[7].value == pytest.approx(figures[1].value / figures[2].value)
+    assert figures[6].value == pytest.approx(figures[0].value / figures[1].value)
     assert [(figure.bar, figure.unit) for figure in figures if figure.bar] == [(5, ""), (16, ""), (33, ""), (25, "")]
 
 
@@ -217,19 +148,6 @@ def test_supervised_workers_are_compared_with_plain_ones(cluster: Cluster, reque
     assert [(ratio.bar, ratio.more["n"]) for ratio in ratios] == [(1.05, 2), (None, 2), (1.1, 2)]
     assert all(0 < ratio.more["p25"] <= ratio.value <= ratio.more["p75"] for ratio in ratios)
     assert failed.value == 0
-
-
-def test_plan_of_many_kits_is_compared_with_a_small_one(cluster: Cluster) -> None:
-    with patch.multiple(kit_plans, FEW=1, MANY=2):
-        [figure] = kit_plans.measure(cluster)
-    assert figure.value == pytest.approx(figure.more["seconds for 2"] / 2 / figure.more["seconds for 1"])
-
-
-def test_key_with_many_generations_is_compared_with_a_new_one(cluster: Cluster) -> None:
-    with patch.multiple(generations, GENERATIONS=7, REAL=4, TURNS=1, WARM_UPS=0):
-        figures = list(generations.measure(cluster))
-    assert [figure.value for figure in figures] == [figure.more["7 ms"] / figure.more["1 ms"] for figure in figures]
-    assert [figure.bar for figure in figures] == [1.2] * 5
 
 
 def test_vertex_with_a_filled_vault_signs_after_each_start(cluster: Cluster) -> None:

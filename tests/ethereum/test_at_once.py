@@ -5,7 +5,7 @@ from tests.ethereum.at_once import pay_at_once
 from tests.ethereum.chain import ETHER, Chain
 from tests.ethereum.conftest import NewAccount
 
-PAYMENTS = 12  # enough to compete for nonces, without an overload. tests/bench/nonces.py makes 100
+PAYMENTS = 12  # enough to compete for nonces, without an overload
 
 
 def test_concurrent_payments_get_nonces_in_a_row_even_if_some_are_equal(new_account: NewAccount, chain: Chain) -> None:

@@ -30,7 +30,6 @@ NOT_PRODUCT = (
     "requirements/",
     "cluster/bench/",
     "cluster/dev/",
-    "relay/bench.py",
     "cluster/bootstrap.py",
 )
 # Packages that the code needs, but only names in a string, or that another package imports for it.

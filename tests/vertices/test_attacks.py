@@ -1,4 +1,4 @@
-"""Test that a user signs while a vertex and its relay are attacked. `make bench` measures how fast."""
+"""Test that a user signs while a vertex and its relay are attacked."""
 
 from contextlib import ExitStack
 

@@ -1,1 +1,0 @@
-"""The history of the key in the benchmark `generations`."""
