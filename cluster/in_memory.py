@@ -1,19 +1,11 @@
-"""Runs of a protocol with all parties in one process, to measure the CPU time and the sent bytes of each party.
+"""Runs of a protocol with all parties in one process, to measure the CPU time and the sent bytes of each party."""
 
-The CPU time of the encrypted channels (docs/internals/cryptography.md, section 2) is also measured separately.
-"""
-
-import inspect
 import time
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import ExitStack, contextmanager
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from dataclasses import dataclass, field
-from functools import wraps
 from typing import Any
-from unittest.mock import patch
 
-from mpc import channel, reshare
-from mpc.channel import Received, Session
 from mpc.envelope import HEADER_BYTES, SEAL_BYTES
 from mpc.hello import HELLO_ROUND
 from mpc.identity import SIGNATURE_BYTES
@@ -21,47 +13,26 @@ from mpc.protocol import BROADCAST, Checkpoint, Frame, Protocol, Step
 from mpc.reshare import HelloComplete
 from mpc.sign import PairCheck
 
-# The functions of the encrypted channels, whose CPU time is measured. None may call another function of
-# this list, because its time would count twice.
-CHANNEL: tuple[tuple[Any, str], ...] = (
-    (channel, "exchange_hellos"),
-    (reshare, "exchange_hellos"),
-    (Session, "__init__"),
-    (Session, "exchange"),
-    (Received, "broadcasts"),
-    (Received, "privates"),
-)
-
 
 @dataclass
 class Run:
     """The results and costs of a protocol run, by party.
 
     * `cpu`: seconds of CPU time, including the encrypted channels.
-    * `channel`: seconds of CPU time in the encrypted channels alone.
     * `posted`: all bytes that the party sent.
     * `payload`: bytes from one party to another, without the overhead of encryption and signatures.
     """
 
     results: dict[bytes, Any] = field(default_factory=dict)
     cpu: dict[bytes, float] = field(default_factory=dict)
-    channel: dict[bytes, float] = field(default_factory=dict)
     posted: dict[bytes, int] = field(default_factory=dict)
     payload: dict[tuple[bytes, bytes], int] = field(default_factory=dict)
-    running: bytes = b""
-
-    @property
-    def protocol(self) -> list[float]:
-        """CPU seconds of each party, without those in the encrypted channels."""
-        return [seconds - self.channel[party] for party, seconds in self.cpu.items()]
 
 
 def run(protocols: Mapping[bytes, Protocol[Any]]) -> Run:
     """Run the protocols of all parties to their end, and return results and costs. Raise the first error of a party."""
-    done = Run(channel=dict.fromkeys(protocols, 0.0))
-    with _channels_timed(done):
-        sent = _run(done, protocols)
-    for frame in sent:
+    done = Run()
+    for frame in _run(done, protocols):
         _count_payload(done, frame)
     return done
 
@@ -83,7 +54,7 @@ def _run(done: Run, protocols: Mapping[bytes, Protocol[Any]]) -> list[Frame]:
 def _complete_round(done: Run, party: bytes, step: Step, sent: list[Frame]) -> list[Frame] | None:
     """Return the frames that a party needs for its current round, or None if some have not been sent yet."""
     round_ = [frame for frame in sent if frame.round == step.round and frame.sender != party]
-    with _timed(done.cpu, party), _timed(done.channel, party):
+    with _timed(done.cpu, party):
         frames = [frame for frame in round_ if frame.receiver in (BROADCAST, party) and step.accept(frame)]
         complete = step.complete(frames)
     return frames if complete else None
@@ -91,7 +62,6 @@ def _complete_round(done: Run, party: bytes, step: Step, sent: list[Frame]) -> l
 
 def _advance(done: Run, party: bytes, protocol: Protocol[Any], answer: Any) -> Step | None:
     """Run a protocol up to its next round. Return None if it has ended."""
-    done.running = party
     with _timed(done.cpu, party):
         try:
             item = protocol.send(answer)
@@ -125,42 +95,3 @@ def _timed(seconds: dict[bytes, float], party: bytes) -> Iterator[None]:
     begun = time.thread_time()
     yield
     seconds[party] = seconds.get(party, 0.0) + time.thread_time() - begun
-
-
-@contextmanager
-def _channels_timed(done: Run) -> Iterator[None]:
-    """Measure the functions in `CHANNEL` during the `with` block, and add their time to `done.channel`."""
-    with ExitStack() as stack:
-        for owner, name in CHANNEL:
-            function = getattr(owner, name)
-            timed = _timed_generator if inspect.isgeneratorfunction(function) else _timed_call
-            stack.enter_context(patch.object(owner, name, timed(function, done)))
-        yield
-
-
-def _timed_call(function: Callable[..., Any], done: Run) -> Callable[..., Any]:
-    @wraps(function)
-    def call(*arguments: Any, **named: Any) -> Any:
-        begun = time.thread_time()
-        result = function(*arguments, **named)
-        done.channel[done.running] += time.thread_time() - begun
-        return result
-
-    return call
-
-
-def _timed_generator(function: Callable[..., Any], done: Run) -> Callable[..., Any]:
-    @wraps(function)
-    def generate(*arguments: Any, **named: Any) -> Any:
-        generator, answer = function(*arguments, **named), None
-        while True:
-            begun = time.thread_time()
-            try:
-                item = generator.send(answer)
-            except StopIteration as stop:
-                return stop.value
-            finally:
-                done.channel[done.running] += time.thread_time() - begun
-            answer = yield item
-
-    return generate

@@ -1,7 +1,6 @@
 """`make bench`: the cost of the cryptography without a network, and the response times of a running cluster.
 
 * ``cpu`` and ``schnorr`` measure protocols without a network.
-* ``floor`` lists the operations that a protocol can't avoid, and ``bare`` measures them.
 * ``rest`` measures a running cluster.
 * ``delay`` measures signatures of vertices that are far from the relay, behind a ``link``.
 * ``peers`` compares signatures through one vertex with those in a room. It signs ``payments``.

@@ -1,26 +1,19 @@
 """Tests of the benchmark. Its figures must have the documented names and form, and must measure the right things."""
 
-import hashlib
 import json
 import socket
-from collections import Counter
-from collections.abc import Sequence
 from dataclasses import replace
 from socketserver import BaseRequestHandler, ThreadingTCPServer
 from threading import Thread
-from typing import Any
 from unittest.mock import patch
 
 import pytest
 from coincurve import PrivateKey
-from coincurve._libsecp256k1 import lib
 
-from cluster.bench import bare, cpu, floor, schnorr
+from cluster.bench import cpu, schnorr
 from cluster.bench.figures import Figure, of_times, quantile
 from cluster.bench.link import Link
 from cluster.bench.payments import check_signature, payment
-from cluster.in_memory import CHANNEL, Run
-from mpc import group, hashing
 from mpc.hashing import TH
 from mpc.identity import Identity
 from transactions.ethereum import keccak256
@@ -115,28 +108,18 @@ def names_of(figures: list[Figure]) -> list[str]:
     return [figure.name for figure in figures]
 
 
-BARS = {"sign ratio": 2.0, "keygen ratio": 1.4, "reshare ratio": 1.4}
-
-
 def test_all_figures_of_a_quorum_are_measured() -> None:
     with patch.object(cpu, "QUORUMS", ((2, 3),)):
         figures = list(cpu.measure(runs=1))
-    kinds = ("cpu", "cpu per counterparty", "channel", "floor", "ratio", "bytes")
+    kinds = ("cpu", "bytes")
     assert names_of(figures) == [
         "cpu yardstick",
         *(f"{what} {kind} 2-of-3" for what in ("sign", "keygen", "reshare") for kind in kinds),
-        "sign corrected to old 2-of-3",
         "sign payload per pair",
         "setup payload per pair",
-        "kit to keygen ecdsa",
-        "kit to keygen ed25519",
         "cpu yardstick",
     ]
     by_name = {figure.name.removesuffix(" 2-of-3"): figure for figure in figures}
-    bars = {name: figure.bar for name, figure in by_name.items() if figure.bar and "payload" not in name}
-    assert bars == BARS | {"sign corrected to old": 1.1, "kit to keygen ecdsa": 6, "kit to keygen ed25519": 6}
-    for what in ("sign", "keygen", "reshare"):
-        assert by_name[f"{what} channel"].value < by_name[f"{what} cpu"].value
     assert (by_name["sign payload per pair"].bar, by_name["setup payload per pair"].bar) == (49_000, 15_500)
     assert 4_720 + 44_068 + 64 < by_name["sign payload per pair"].value <= 49_000
     assert 65 + 8_480 + 6_144 + 64 < by_name["setup payload per pair"].value <= 15_500
@@ -147,68 +130,6 @@ def test_large_quorum_is_measured_less_often() -> None:
         figures = {figure.name: figure for figure in cpu.measure(runs=50)}
     assert figures["sign cpu 2-of-2"].more["n"] == 2 * 50 // 25
     assert figures["keygen cpu 2-of-2"].more["n"] == 2
-
-
-def test_ratio_leaves_out_the_time_of_the_channel() -> None:
-    measured = cpu.Measured(Run(cpu={b"a": 5.0, b"b": 4.0}, channel={b"a": 1.0, b"b": 2.0}), floor=2.0)
-    assert measured.ratios == [2.0, 1.0]
-
-
-def test_functions_patched_for_timing_are_restored(parties: list[Identity]) -> None:
-    before = [getattr(owner, name) for owner, name in CHANNEL]
-    made = cpu.run_keygen(parties, 2)
-    assert [getattr(owner, name) for owner, name in CHANNEL] == before
-    assert all(0 < made.channel[party] < seconds for party, seconds in made.cpu.items())
-
-
-class Counted:
-    """A wrapper of a library that counts the calls of each function by its name."""
-
-    def __init__(self, library: Any, calls: Counter[str]) -> None:
-        self._library, self._calls = library, calls
-
-    def __getattr__(self, name: str) -> Any:
-        value = getattr(self._library, name)
-        if not callable(value):
-            return value
-
-        def call(*arguments: Any) -> Any:
-            self._calls[name] += 1
-            return value(*arguments)
-
-        return call
-
-
-def calls_of(operations: Sequence[bare.Operation]) -> Counter[str]:
-    """Count the library calls that these operations make, by function name."""
-    calls: Counter[str] = Counter()
-    with patch.object(bare, "hashlib", Counted(hashlib, calls)), patch.object(bare, "lib", Counted(lib, calls)):
-        for operation in operations:
-            if isinstance(operation, bare.Curve):
-                calls[operation.function.__name__] += operation.count
-            else:
-                operation.run()
-    return calls
-
-
-@pytest.mark.parametrize("what", ["keygen", "reshare", "sign"])
-def test_floor_contains_only_operations_of_the_protocol(what: str, parties: list[Identity]) -> None:
-    """Compare the library calls that the benchmark assumes with those of a real protocol run."""
-    keys = cpu.run_keygen(parties, 2).results
-    once, operations = {
-        "keygen": (lambda: cpu.run_keygen(parties, 2), floor.keygen(2, 2)),
-        "reshare": (lambda: cpu.run_refresh(parties, keys, 2), floor.reshare(2, 2)),
-        "sign": (lambda: cpu.run_sign(parties, keys), floor.sign(2)),
-    }[what]
-    made: Counter[str] = Counter()
-    with patch.object(hashing, "hashlib", Counted(hashlib, made)), patch.object(group, "lib", Counted(lib, made)):
-        once()
-    needed = calls_of(operations)
-    del needed["secp256k1_ecdsa_recover"]  # the test can't count this function, because coincurve calls it internally
-    for name, count in needed.items():
-        # Hashing to a curve point takes two tries on average, so the number of calls varies by a few per cent.
-        tolerance = 0.15 * count if name in ("shake_128", "secp256k1_ec_pubkey_parse") and what != "sign" else 0
-        assert count - tolerance <= made[name] / 2 <= 1.2 * count + 30, name
 
 
 class Echo(BaseRequestHandler):
