@@ -31,6 +31,7 @@ NOT_PRODUCT = (
     "cluster/bench/",
     "cluster/dev/",
     "cluster/bootstrap.py",
+    "cluster/vault.py",
 )
 # Packages that the code needs, but only names in a string, or that another package imports for it.
 NOT_IMPORTED = {"whitenoise", "httptools", "uvloop"}

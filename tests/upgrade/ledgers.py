@@ -5,12 +5,13 @@ from contextlib import ExitStack
 
 from vertex_client import Quorum, Vertex, VertexError
 
-from cluster import kits, peers
+from cluster import peers
 from cluster.demo.console import Operator, _Page
 from cluster.process import base_env, python
 from keys.kits.key_files import secret_text
 from tests.upgrade.checkout import CHECKOUT
 from tests.upgrade.checks import PATIENCE, contains, same, until
+from tests.vertices import kits
 
 FALSE_ALARMS = ("audit.head_conflict", "audit.cut", "holding.disputed")
 

@@ -13,7 +13,7 @@ from typer.testing import CliRunner, Result
 from vertex_client import Quorum, Vertex
 from vertex_client.cli.app import app
 
-from cluster import kits, peers
+from cluster import peers
 from cluster.cluster import Cluster
 from cluster.embedded import EmbeddedServers
 from keys.kits.custodians import public_text
@@ -22,6 +22,7 @@ from tests.client.lossy import LossyProxy
 from tests.keys.kits import offline
 from tests.peers.kits.made import enrolment, public
 from tests.transactions.bitcoin import samples
+from tests.vertices import kits
 from tests.vertices.outside import until
 
 pytestmark = pytest.mark.long

@@ -12,13 +12,13 @@ import msgspec
 import pytest
 import redis
 
-from cluster import kits
 from cluster.embedded import open_servers
 from cluster.peers import introduce, wait_for_letterboxes
 from relay.wire import Exchanged, Joined, RoomAnswer
 from tests.faults.proxy import TIMEOUT, Proxy
 from tests.mpc.kits import custodian_key
 from tests.servers import without_embedded_servers
+from tests.vertices import kits
 from tests.vertices.outside import until
 from tests.vertices.peers.companies import NAMES, Companies
 from tests.vertices.peers.plans import Users

@@ -9,7 +9,6 @@ import psycopg
 import pytest
 from vertex_client import Vertex
 
-from cluster import kits
 from cluster.peers import VertexShare, approve_plan, listed, make_key, new_user, wait_for_names
 from keys.kits.custodians import fingerprint, public_text
 from keys.kits.files import KIT, blocks_at, blocks_in
@@ -17,6 +16,7 @@ from mpc.kit.parts import verified
 from mpc.kit.recovery import open_piece, recover
 from tests.mpc.kits import custodian_key
 from tests.peers.kits.made import enrolment, public
+from tests.vertices import kits
 from tests.vertices.outside import Caller, until
 from tests.vertices.peers.companies import Companies
 from tests.vertices.test_client_peers import command

@@ -3,12 +3,12 @@
 import pytest
 from vertex_client import Quorum, Vertex
 
-from cluster import kits
 from cluster.peers import VertexShare
 from keys.kits.files import KIT, blocks_in
 from mpc.kit.parts import verified
 from tests.mpc.kits import custodian_key
 from tests.reshare.ledger.kits import drills
+from tests.vertices import kits
 from tests.vertices.outside import until
 from tests.vertices.peers.plans import users
 from tests.vertices.test_client_peers import command
