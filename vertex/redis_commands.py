@@ -1,56 +1,50 @@
-"""Redis commands for the steps of every call, on redis-py's connections. Its client takes three times the CPU time."""
+"""Redis commands that share one round trip, through redis-py's pipeline."""
 
 import re
-from contextlib import suppress
+import sys
 from functools import lru_cache
 from typing import Any
 
-import hiredis
 import redis
 from django.conf import settings
+from redis.backoff import NoBackoff
+from redis.client import Pipeline
+from redis.retry import Retry
 
 TIMEOUT = 2.0  # seconds in which Redis must answer
 Command = tuple[Any, ...]
 
 
+class _Pipeline(Pipeline):
+    def annotate_exception(self, *_: object) -> None:
+        """Keep the command's arguments out of the error, because errors are logged."""
+
+
 def send(*commands: Command, timeout: float = TIMEOUT) -> list[Any]:
-    """Send commands in one packet, and return their answers. Raise RedisError if one fails.
+    """Send commands in one round trip, and return their unconverted replies. Raise RedisError if one fails.
 
-    If Redis has closed a kept connection or has become a replica, send the commands again on a new one.
+    If Redis has closed a kept connection or has become a replica, send the commands again on a new one. A timeout is
+    not retried, because the commands may have run.
     """
-    pool, idle = _connections(settings.REDIS_URL, timeout)
+    pool = _pool(settings.REDIS_URL, timeout)
+    pipeline = _Pipeline(pool, response_callbacks={}, transaction=False, shard_hint=None)
+    for command in commands:
+        pipeline.execute_command(*command)
     try:
-        connection = idle.pop()
-    except IndexError:
-        connection = pool.connection_class(**pool.connection_kwargs)
-    try:
-        try:
-            answers = _exchange(connection, commands)
-        except (redis.ConnectionError, redis.ReadOnlyError):
-            answers = _exchange(connection, commands)
+        return pipeline.execute()
     except redis.TimeoutError:
-        with suppress(IndexError):  # the unused connections are probably silent too
-            while True:
-                idle.pop().disconnect()
-        raise
-    finally:
-        idle.append(connection)
-    return answers
-
-
-def _exchange(connection: Any, commands: tuple[Command, ...]) -> list[Any]:
-    try:
-        connection.send_packed_command([b"".join(map(hiredis.pack_command, commands))], check_health=False)
-        return [connection.read_response() for _ in commands]
-    except BaseException:  # unread answers would be taken for those of later commands
-        connection.disconnect()
+        pool.disconnect(inuse_connections=False)  # the unused connections are probably silent too
         raise
 
 
 @lru_cache(maxsize=8)
-def _connections(url: str, timeout: float) -> tuple[redis.ConnectionPool, list[Any]]:
-    """Return the options for new connections, and the list of unused ones."""
-    options: dict[str, Any] = {"socket_timeout": timeout, "socket_connect_timeout": min(timeout, TIMEOUT)}
-    # Callers read the replies of RESP2, and an option in the URL would override the argument.
-    url = re.sub(r"(?<=[?&])protocol=3", "protocol=2", url)
-    return redis.ConnectionPool.from_url(url, protocol=2, **options), []
+def _pool(url: str, timeout: float) -> redis.ConnectionPool:
+    return redis.ConnectionPool.from_url(
+        # Callers read the replies of RESP2, and an option in the URL would override the argument.
+        re.sub(r"(?<=[?&])protocol=3", "protocol=2", url),
+        protocol=2,
+        socket_timeout=timeout,
+        socket_connect_timeout=min(timeout, TIMEOUT),
+        retry=Retry(NoBackoff(), 1, (redis.ConnectionError, redis.ReadOnlyError)),
+        max_connections=sys.maxsize,  # each waiting request holds one, and the default is 100
+    )

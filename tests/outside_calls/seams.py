@@ -21,7 +21,6 @@ from keystore.files import FileKeys
 from keystore.journal import FileJournal
 from relay.transport import RelayUnavailable, Transport
 from tests.locks.watching import CHECKOUT
-from vertex import redis_commands
 from vertex.celery import app
 from vertex.postgres.prepared import Connection
 from wallets.ethereum import connections as node_connections
@@ -29,7 +28,7 @@ from wallets.ethereum import connections as node_connections
 FAILS, LOST = "fails", "loses its answer"
 _VARYING = re.compile(r"[0-9a-f-]{32,}|(?<![a-z_])\d+(\.\d+)?|(?<=\"s)\d+_x\d+")  # ids, numbers, names of savepoints
 _PASSED_THROUGH = re.compile(
-    r"^([/.<]|tests/|vertex/postgres/|keystore/|relay/)|/(queries|move_batches|lease|node|chain)\.py"
+    r"^([/.<]|tests/|vertex/(postgres/|redis_commands)|keystore/|relay/)|/(queries|move_batches|lease|node|chain)\.py"
 )
 
 
@@ -89,7 +88,6 @@ class Seams:
         around(Connection, "_results", self._packet)
         around(Connection, "rollback", self._rollback)
         around(psycopg.Cursor, "execute", lambda run, cursor, sql, *_, **__: self._sql(sql, run, cursor.connection))
-        around(redis_commands, "send", self._commands)
         around(redis.Redis, "execute_command", lambda run, _, *command, **__: self._commands(run, command))
         around(redis.client.Pipeline, "execute", lambda run, line, **_: self._commands(run, *dict(line.command_stack)))
         for interface, kind in (Keys, FileKeys), (Journal, FileJournal):

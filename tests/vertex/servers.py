@@ -93,4 +93,4 @@ def own_redis(settings: Any) -> Iterator[Any]:
     liveness.connection.cache_clear()
     yield settings
     liveness.connection.cache_clear()
-    redis_commands._connections.cache_clear()
+    redis_commands._pool.cache_clear()

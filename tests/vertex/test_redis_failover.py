@@ -90,14 +90,14 @@ def test_sending_a_task_fails_as_an_outage_while_all_connections_are_silent(
 
 
 def test_one_time_out_replaces_all_unused_connections(wire: Wire) -> None:
-    pool, idle = redis_commands._connections(settings.REDIS_URL, 0.3)
-    for _ in range(3):
-        idle.append(pool.make_connection())
-        idle[-1].connect()
+    pool = redis_commands._pool(settings.REDIS_URL, 0.3)
+    idle = [pool.get_connection() for _ in range(3)]
+    for connection in idle:
+        pool.release(connection)
     wire.silence()
     with pytest.raises(redis.TimeoutError):
         redis_commands.send(("PING",), timeout=0.3)
-    assert [each._sock for each in idle] == [None]
+    assert [each._sock for each in idle] == [None] * 3
 
 
 @pytest.mark.parametrize("client", CLIENTS.values(), ids=CLIENTS)
