@@ -58,7 +58,7 @@ def _bind_signals() -> None:
     from keys.signals import callers_changed, database_restored, generation_changed, restored_share_agreed
     from keys.signing.steps import step_taken
     from keys.webhooks.events import announce_decision
-    from peers import generations, revived, sweep
+    from peers import admission, generations, revived
     from peers.parties import statements
     from peers.plans import waking
     from peers.signals import peer_admitted, peer_barred
@@ -76,8 +76,8 @@ def _bind_signals() -> None:
     callers_changed.connect(statements.on_callers_changed)
     database_restored.connect(revived.on_database_restored)
     step_taken.connect(note_step)
-    peer_admitted.connect(sweep.peer_admitted)
-    peer_barred.connect(sweep.peer_barred)
+    peer_admitted.connect(admission.peer_admitted)
+    peer_barred.connect(admission.peer_barred)
 
 
 def _bind_questions() -> None:

@@ -1,4 +1,4 @@
-"""The process `listen`. It receives news (`node.news`), sweeps (`node.sweep`), and feeds the SIEM (`node.siem`).
+"""The process `listen`. It receives news (`node.news`), runs jobs (`node.jobs`), and feeds the SIEM (`node.siem`).
 
 It also reports that it is alive. Only one such process of a vertex is active. The others stand by.
 """
@@ -6,6 +6,7 @@ It also reports that it is alive. Only one such process of a vertex is active. T
 import sys
 import time
 from contextlib import closing
+from functools import partial
 from itertools import count
 from threading import Event, Thread
 from typing import NoReturn
@@ -16,11 +17,11 @@ from django.conf import settings
 from django.db import connections
 
 from keys.sessions.inboxes import inboxes_at, separate_inboxes
+from node.jobs import Job, due_jobs, run_jobs
 from node.news import follow_relay, keep_letterboxes, relay_urls
 from node.notices.watching import watch_notices
 from node.safely import call_safely
 from node.siem import feed_siem
-from node.sweep import clean_once, sweep_once
 from peers.letters.letterboxes import check_letterboxes
 from vertex import metrics, probe
 from vertex.liveness import record_interruption, set_reconciled, start_heartbeat
@@ -30,7 +31,6 @@ from vertex.outages import is_backend_down
 log = structlog.get_logger()
 LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` can hold; the others wait
 RETRY_IN = 1.0  # seconds until the next try, if the lock is taken or a back end does not answer
-CLEAN_EVERY = 15  # number of sweeps after which old rows are deleted
 _terminated = Event()
 
 
@@ -79,7 +79,8 @@ def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
     Return if the lock is lost because its connection broke. Another `listen` may then be active, so the caller must get
     the lock again before it goes on.
     """
-    stop, backlog = Event(), False
+    stop = Event()
+    postponed: list[Job] = []
     Thread(target=watch_notices, args=[stop], name="notices", daemon=True).start()
     Thread(target=feed_siem, args=[stop], name="siem", daemon=True).start()
     for url, addresses in inboxes.items():
@@ -91,9 +92,7 @@ def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
         for number in count():
             if _terminated.is_set():
                 return
-            call_safely(sweep_once)
-            if backlog or number % CLEAN_EVERY == 0:
-                backlog = bool(call_safely(clean_once))
+            postponed = call_safely(partial(run_jobs, due_jobs(number, postponed))) or []
             lock.check_held()
             time.sleep(settings.VERTEX_SWEEP)
     except psycopg.Error as error:

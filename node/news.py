@@ -4,7 +4,6 @@ import time
 from collections.abc import Sequence
 from functools import partial
 from threading import Event
-from typing import cast
 
 import structlog
 from django.conf import settings
@@ -34,7 +33,7 @@ def keep_letterboxes(url: str, stop: Event) -> None:
     """Register this vertex's letterboxes at a relay until `stop` is set, because the relay may lose them."""
     registered, logged = True, ""
     while not stop.is_set():
-        letterboxes = cast("dict[str, str] | None", call_safely(partial(open_letterboxes, url)))
+        letterboxes = call_safely(partial(open_letterboxes, url))
         if letterboxes or (registered and letterboxes is not None):
             error = call_safely(partial(register, url, letterboxes))
             registered = bool(letterboxes)
@@ -47,7 +46,7 @@ def keep_letterboxes(url: str, stop: Event) -> None:
 def follow_relay(url: str, address: str, stop: Event) -> None:
     """Poll an inbox of this vertex at one relay until `stop` is set.
 
-    A lost notification does no harm, because `sweep_once` finds the same work later.
+    A lost notification does no harm, because a periodic job finds the same work later.
     """
     client, cursor, refused = relay(url), "", ""
     arrivals = Arrivals(url)

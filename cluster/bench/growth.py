@@ -190,8 +190,7 @@ class Side:
     def sweep(self) -> float:
         """Do the work that `listen` does every few seconds, and return its time."""
         return self._timed(
-            "from node.sweep import clean_once, sweep_once, sweep_sessions\n"
-            "def call(): sweep_once(), sweep_sessions(), clean_once()",
+            "from node.jobs import JOBS, run_jobs, sweep_sessions\ndef call(): run_jobs(JOBS), sweep_sessions()",
             runs=20,
         )
 

@@ -160,6 +160,17 @@ groups:
           summary: "{{ $labels.vertex }} can't read some metrics, so their alerts can't fire."
           description: Look for metrics_not_read in the log.
           manual: docs/run/monitoring.md#logs
+      # The slowest jobs run every 15 × VERTEX_SWEEP, so raise the limit if that setting is above 40 seconds.
+      - alert: VertexJobFailing
+        expr: |
+          max by (vertex, name) (vertex_job_success_age_seconds) > 600
+          unless on (vertex) vertex_ready{check=~"database|listen|reconciled"} == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The periodic job {{ $labels.name }} of {{ $labels.vertex }} keeps failing."
+          description: Look for job_failed or listen_failed in the log of listen.
+          manual: docs/run/monitoring.md#logs
       - alert: VertexQueueLong
         expr: max by (vertex, queue) (vertex_queue_length) > 100
         for: 5m

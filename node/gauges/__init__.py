@@ -53,6 +53,7 @@ SOURCES: tuple[tuple[str, Callable[[], Iterable[Metric]]], ...] = (
     ("redis", metrics.counts.totals),
     ("redis", _processes),
     ("redis", work.queues),
+    ("redis", work.periodic_jobs),
     ("redis", services.keystore),
     ("redis", ledger.rotation),
     ("", services.relays),

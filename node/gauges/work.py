@@ -14,6 +14,7 @@ from prometheus_client.core import GaugeMetricFamily
 from audit.models import Decision, Deletion
 from keys.models import Operation, ProtocolSession, Stop
 from keys.sessions import signature_queue
+from node import jobs
 from node.gauges.families import age, gauge, gauges
 from peers.schedule.queries import overdue_by_cause
 from peers.schedule.status import GRACE, Cause
@@ -68,6 +69,12 @@ def queues() -> Iterator[Metric]:
     lengths = dict(zip(settings.CELERY_TASK_QUEUES, answers, strict=True))
     lengths[signature_queue.NAME] += signature_queue.length()
     yield gauges("vertex_queue_length", "Tasks waiting for a worker", "queue", lengths)
+
+
+def periodic_jobs() -> Iterator[Metric]:
+    """Yield the time since each of `listen`'s jobs succeeded. The label is `name`, because Prometheus sets `job`."""
+    ages = jobs.success_ages()
+    yield gauges("vertex_job_success_age_seconds", "Time since a periodic job's last success, or +Inf", "name", ages)
 
 
 def _count(rows: QuerySet[Any], field: str, known: Iterable[str]) -> dict[str, int]:

@@ -28,8 +28,9 @@ from keys.sessions.lease import Lease
 from keys.sessions.services import room_full
 from keys.signing import handler as sign_handler
 from mpc.errors import Abort
-from node import sweep
+from node import jobs
 from tests.api import Api, error_of
+from tests.periodic import clean_once, sweep_once
 
 pytestmark = pytest.mark.django_db(transaction=True)
 LIFE, DAY = 30 * 86_400, 86_400
@@ -171,21 +172,21 @@ def test_counts_are_deleted_after_the_end_of_their_period(db: None, seconds_sinc
 def test_sweep_ends_an_overdue_session_that_no_worker_has(
     alice: Api, monkeypatch: pytest.MonkeyPatch, all_compared: bool
 ) -> None:
-    monkeypatch.setattr(sweep, "reconciled", lambda: all_compared)
-    monkeypatch.setattr(sweep, "partly_reconciled", lambda: not all_compared)
+    monkeypatch.setattr(jobs, "reconciled", lambda: all_compared)
+    monkeypatch.setattr(jobs, "partly_reconciled", lambda: not all_compared)
     session = session_of(alice, old_operation(alice, seconds=60), state="waiting")
     earlier = timezone.now() - timedelta(seconds=60)
     ProtocolSession.objects.update(created_at=earlier, deadline=earlier)
     room_full(url=session.relay, room=session.room, filled=1, size=2)  # too late
-    sweep.sweep_once()
+    sweep_once()
     session.refresh_from_db()
     assert session.state == "failed"
 
 
 def test_sweep_deletes_old_operations(alice: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sweep, "reconciled", lambda: True)
+    monkeypatch.setattr(jobs, "reconciled", lambda: True)
     old_operation(alice, seconds=LIFE + 60)
-    sweep.clean_once()
+    clean_once()
     assert not Operation.objects.exists()
 
 

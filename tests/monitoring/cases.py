@@ -20,7 +20,7 @@ class Case:
     fires: dict[str, str] | None = None
 
 
-def fires(alert: str, name: str, series: dict[str, str], **labels: str) -> Case:
+def fires(alert: str, name: str, series: dict[str, str], /, **labels: str) -> Case:
     target = {"job": "relay"} if alert.startswith("Relay") else {"vertex": "a"}
     return Case(alert, f"fires {name}", series, target | labels)
 
@@ -70,6 +70,7 @@ EMERGENCY, BAD_LOGINS = (f'vertex_console_logins_total{{result="{result}"}}' for
 WAITING, WEBS = "vertex_waiting_calls", 'vertex_processes{process="web"}'
 COPY = 'vertex_oldest_holding_seconds{holder="b", kind="backup", state="due"}'
 UNFINISHED = 'vertex_peer_alarms{peer="b", alarm="unfinished"}'
+JOB = 'vertex_job_success_age_seconds{name="plans"}'
 EXPIRY = 'vertex_certificate_expiry_seconds{certificate="own"}'
 FIRST, SECOND = 'vertex_relay_up{relay="one.test"}', 'vertex_relay_up{relay="two.test"}'
 USED, MOST = 'relay_redis_used_bytes{job="relay"}', 'relay_redis_max_bytes{job="relay"}'
@@ -96,6 +97,8 @@ CASES = [
     *new_series("VertexServerErrors", ERRORS, bad=1),
     quiet("VertexServerErrors", "for refusals", {ERRORS.replace("500", "400"): "0+9x30"}),
     *gauge("VertexMetricsMissing", "vertex_scrape_errors", good=0, bad=1),
+    *gauge("VertexJobFailing", JOB, good=600, bad=601, name="plans"),
+    quiet("VertexJobFailing", "if the database is down", {JOB: "601x30", DATABASE: "0x30"}),
     *gauge("VertexQueueLong", 'vertex_queue_length{queue="sign"}', good=100, bad=101, queue="sign"),
     fires("VertexManyWaitingCalls", "with one web", {WAITING: "160x30", WEBS: "1x30"}),
     quiet("VertexManyWaitingCalls", "with two webs", {WAITING: "160x30", WEBS: "2x30"}),

@@ -18,9 +18,10 @@ from keys.queries import last_event_of
 from keys.safeguards.lost_events import STOPPING
 from keys.sessions.worker import run_next_session
 from keys.users import api_key_create
-from node import sweep
+from node import jobs
 from tests.audit.console import client_of
 from tests.life import Party, Vertex, in_parallel
+from tests.periodic import clean_once, sweep_once
 from vertex.postgres import rows as written
 
 pytestmark = pytest.mark.long
@@ -85,15 +86,15 @@ def test_requests_and_periodic_work_read_few_rows(
     # The one search reads the hits of all lists.
     assert {path: number for path, number in read.items() if number > MOST * (1 + ("/search/" in path))} == {}
 
-    monkeypatch.setattr(sweep, "reconciled", lambda: True)
-    sweep.sweep_once()
-    sweep.clean_once()
+    monkeypatch.setattr(jobs, "reconciled", lambda: True)
+    sweep_once()
+    clean_once()
     with transaction.atomic():
         rows = Rows()
-        sweep.sweep_once()
-        sweep.sweep_sessions()
+        sweep_once()
+        jobs.sweep_sessions()
         last_event_of(STOPPING)
-        sweep.clean_once()
+        clean_once()
         assert rows.read < 100
 
 

@@ -11,10 +11,10 @@ from django.core.management import call_command
 from node import listen
 
 
-@pytest.mark.parametrize("interrupted", ["stand_by", "sweep_once"])
+@pytest.mark.parametrize("interrupted", ["stand_by", "run_jobs"])
 def test_sigterm_ends_the_process_even_if_the_database_fails_at_the_same_moment(monkeypatch, settings, interrupted):
     settings.VERTEX_SWEEP = 0
-    for name in ("ProcessLock", "Thread", "check_letterboxes", "clean_once", "connections", "metrics", "probe"):
+    for name in ("ProcessLock", "Thread", "check_letterboxes", "connections", "metrics", "probe"):
         monkeypatch.setattr(listen, name, Mock())
     for name in ("record_interruption", "separate_inboxes", "set_reconciled", "start_heartbeat"):
         monkeypatch.setattr(listen, name, Mock())

@@ -21,7 +21,7 @@ from django.db import connection
 from keys.receipts import vertex_signatures
 from keys.sessions import inboxes, move_batches, relay_health, relays, signature_queue, turns
 from keystore import opening
-from node import listen, news, sweep, worker
+from node import jobs, news, worker
 from node.safely import call_safely
 from peers import delivery, own_keys
 from peers.letters import letterboxes
@@ -168,9 +168,7 @@ class Vertex:
     def _sweep(self):
         for number in count(1):
             time.sleep(settings.VERTEX_SWEEP)
-            call_safely(sweep.sweep_once)
-            if number % listen.CLEAN_EVERY == 0:
-                call_safely(sweep.clean_once)
+            call_safely(partial(jobs.run_jobs, jobs.due_jobs(number)))
 
     # --- the state with which each run begins ---
 

@@ -24,10 +24,11 @@ from keys.receipts import audit_heads, receipts
 from keys.safeguards.host_changes import check_restore
 from keystore import keystore
 from mpc.identity import encode_keygen_id
-from node import sweep
+from node import jobs
 from tests.audit.logged import as_owner, rechain
 from tests.life import Vertex, in_parallel
 from tests.mpc.simulator import identity
+from tests.periodic import sweep_once
 from vertex.liveness import reconciled, set_reconciled
 
 SUBJECT = bytes([1] * 32)
@@ -196,10 +197,10 @@ def test_receipt_with_a_malformed_head_is_kept(receive: Receive) -> None:
 
 
 def test_sweep_compares_new_heads_once(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(sweep, "reconciled", lambda: True)
+    monkeypatch.setattr(jobs, "reconciled", lambda: True)
     keep(receipt_with_head([9, A, 1]), receipt_with_head([5, B, 2]))
     for _ in range(2):
-        sweep.sweep_once()
+        sweep_once()
         assert len(alarms()) == 1
 
 

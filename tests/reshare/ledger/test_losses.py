@@ -13,12 +13,10 @@ from keys import clock
 from keys.models import KeyShare, ProtocolSession, WebhookDelivery, WebhookEndpoint
 from mpc.identity import encode_keygen_id
 from node.gauges import work
-from node.sweep import clean_once
 from peers.models import Activity, Peer
 from peers.own_keys import own_keys
 from peers.plans.members import Members
 from peers.signals import peer_admitted
-from peers.sweep import sweep
 from reshare import selectors
 from reshare.erasure_progress import erasures_of
 from reshare.ledger.selectors import ledgers_of_keys
@@ -31,6 +29,7 @@ from tests.console.cases import GID, IDS, PARTIES, hexes, holding, learn_peers, 
 from tests.console.pages import visible
 from tests.decided import abort, decide
 from tests.life import start_blocked
+from tests.periodic import clean_once, run_job
 from tests.reshare.console import submit_decision
 from tests.reshare.ledger.test_answers import samples
 
@@ -246,7 +245,7 @@ def test_erasure_in_a_hello_message_ends_a_lost_share_and_its_reshare(sites, has
         with transaction.atomic():
             for peer in Peer.objects.select_for_update():
                 peer.delete()
-    sweep()
+    run_job("ledger")
     sites.run_tasks()
     lost.refresh_from_db()
     assert (sites.ledgers("a"), lost.state, lost.lost_at) == ([], "clean", None)

@@ -1,4 +1,4 @@
-"""The peers' part of `listen`'s sweep, and the work that follows a change of a peer."""
+"""The work that follows when a peer is admitted, suspended or removed."""
 
 from functools import partial
 from typing import Any
@@ -9,38 +9,14 @@ from audit.queries import make_holdings_due
 from keys.models import ProtocolSession
 from keys.policies.changes import keys_under
 from keys.sessions.services import UNSTARTED, session_fail
-from peers import erasures, ledger, missing_shares, revived
 from peers.letters.letterboxes import request_letterboxes
-from peers.letters.refusals import store_refusals
 from peers.models import AwaitedDecision, Peer
-from peers.parties import exchange as parties
 from peers.parties.statements import on_callers_changed
 from peers.plans import waking
-from peers.schedule import starting
 from peers.selectors import policies_naming
-from peers.signing import awaited, replies, unfinished
 from peers.signing.replies import record_decided
 from peers.signing.requests import after_commit
 from vertex.errors import ApiError
-
-
-def sweep() -> None:
-    """Continue the open requests, and write the letters that are due."""
-    replies.sweep()  # also without peers, because the last one may just have been removed
-    waking.sweep()
-    starting.sweep()
-    letterboxes = list(Peer.objects.values_list("letterbox", "letterbox_secret"))
-    if any(None in letterbox for letterbox in letterboxes):
-        request_letterboxes()
-    if letterboxes:
-        awaited.sweep()
-        revived.sweep()
-        parties.sweep()
-        erasures.sweep()
-        missing_shares.sweep()
-        unfinished.forgive()
-        store_refusals()
-    ledger.sweep(has_peers=bool(letterboxes))
 
 
 def peer_admitted(*, peer: Peer, **_: Any) -> None:

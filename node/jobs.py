@@ -1,0 +1,191 @@
+"""The periodic jobs of `listen`, which queue work that is due or was lost, and delete old rows.
+
+`listen` runs one round of jobs, called a sweep, every `VERTEX_SWEEP` seconds. The jobs run one after another in its
+main thread, so they leave slow work to Celery tasks. A job that fails is logged, and doesn't stop the others.
+"""
+
+import math
+import time
+from collections.abc import Callable, Collection, Iterable
+from dataclasses import dataclass
+from enum import IntEnum
+from functools import partial
+
+import structlog
+from django.conf import settings
+from django.db.models import Q
+from psycopg.errors import DeadlockDetected, LockNotAvailable, QueryCanceled
+
+from audit import services as audit
+from audit.services.decisions import expire as expire_decisions
+from keys import retention
+from keys.calls import sealed_secrets, worker_calls
+from keys.policies.external import delete_old_questions
+from keys.receipts.audit_heads import compare_heads
+from keys.sessions.sweep import sweep as sweep_sessions
+from keys.shares.address_index import store_addresses
+from keys.shares.holdings import request_declarations
+from keys.webhooks import sending as webhooks
+from node.queries import has_unattended_work
+from peers import erasures, ledger, missing_shares, revived
+from peers.generations import withdraw_futile_decisions
+from peers.letters.letterboxes import request_letterboxes
+from peers.letters.refusals import store_refusals
+from peers.models import Peer
+from peers.parties import exchange as parties
+from peers.plans import waking
+from peers.plans.orders import delete_old_plans
+from peers.schedule import starting
+from peers.signing import awaited, replies, unfinished
+from reshare.engine.losses import wake_lost
+from reshare.orders import wake
+from reshare.orders.kept_backups import review_decisions
+from reshare.services import clean_up, recover_shares, restore_backup
+from reshare.tasks import reconcile_task, recover_task
+from vertex import redis_commands
+from vertex.celery import enqueue
+from vertex.liveness import partly_reconciled, reconciled, record_if_outage
+from vertex.outages import is_backend_down
+from wallets.ethereum.payments.retention import delete_old_payments
+from wallets.ethereum.payments.watching import sweep as sweep_payments
+from wallets.history.merging import merge_notes
+from wallets.history.upkeep import maintain_history
+
+log = structlog.get_logger()
+
+
+class Reconciled(IntEnum):
+    """The progress of comparing the database with the keystore, which a worker does after `listen` starts."""
+
+    NOT_YET = 0
+    PARTLY = 1  # some keys can sign
+    FULLY = 2
+
+
+@dataclass(frozen=True)
+class Job:
+    """A periodic job. Its name is a metric label."""
+
+    name: str
+    run: Callable[[], object]
+    needs: Reconciled = Reconciled.PARTLY
+    every: int = 1  # sweeps
+    only_if: Callable[[], bool] = lambda: True  # checked once per sweep, however many jobs share it
+    in_batches: bool = False  # if so, `run` returns whether work is left, and then runs in the next sweep too
+
+
+def _request_reconciliation() -> None:
+    if not reconciled():
+        enqueue(reconcile_task)
+
+
+def _request_recovery() -> None:
+    if recover_shares.missing_shares().exists():
+        enqueue(recover_task)
+
+
+def _delete_expired_rows() -> bool:
+    return max(retention.delete_expired().values()) >= retention.BATCH
+
+
+def _has_peers() -> bool:
+    return Peer.objects.exists()
+
+
+def _lacks_letterbox() -> bool:
+    return Peer.objects.filter(Q(letterbox=None) | Q(letterbox_secret=None)).exists()
+
+
+_housekeeping = partial(Job, needs=Reconciled.FULLY, every=15)
+
+JOBS = (
+    Job("reconciliation", _request_reconciliation, needs=Reconciled.NOT_YET),
+    Job("lost-requests", worker_calls.requeue_lost_calls, needs=Reconciled.FULLY, only_if=has_unattended_work),
+    Job("sessions", sweep_sessions, only_if=has_unattended_work),
+    Job("webhooks", webhooks.schedule_due_deliveries),
+    Job("audit-heads", compare_heads),
+    Job("reshares", wake.sweep, needs=Reconciled.FULLY),
+    Job("signing-requests", replies.sweep),  # also without peers, because the last one may just have been removed
+    Job("plans", waking.sweep),
+    Job("scheduled-refreshes", starting.sweep),
+    Job("letterboxes", request_letterboxes, only_if=_lacks_letterbox),
+    Job("awaited-decisions", awaited.sweep, only_if=_has_peers),
+    Job("revived-decisions", revived.sweep, only_if=_has_peers),
+    Job("party-names", parties.sweep, only_if=_has_peers),
+    Job("erasure-claims", erasures.sweep, only_if=_has_peers),
+    Job("share-reports", missing_shares.sweep, only_if=_has_peers),
+    Job("peer-alarms", unfinished.forgive, only_if=_has_peers),
+    Job("peer-refusals", store_refusals, only_if=_has_peers),
+    Job("ledger", lambda: ledger.sweep(has_peers=_has_peers())),
+    Job("payments", sweep_payments),
+    Job("payment-notes", partial(merge_notes, batches=2)),  # few, because the next sweep's sessions wait
+    _housekeeping("restore-agreements", restore_backup.requeue_lost_agreements),
+    _housekeeping("share-recovery", _request_recovery),
+    _housekeeping("declarations", request_declarations),
+    _housekeeping("lost-reshares", wake_lost),
+    _housekeeping("sealed-secrets", sealed_secrets.request_renewal),
+    _housekeeping("old-rule-questions", delete_old_questions),
+    _housekeeping("decision-expiry", expire_decisions),
+    _housekeeping("kept-backups", review_decisions),
+    _housekeeping("futile-decisions", withdraw_futile_decisions),
+    _housekeeping("old-plans", delete_old_plans),
+    _housekeeping("counted-refusals", audit.record_counted_refusals),
+    _housekeeping("old-payments", delete_old_payments, in_batches=True),
+    _housekeeping("retention", _delete_expired_rows, in_batches=True),
+    _housekeeping("old-sessions", clean_up.request_clean_up, in_batches=True),
+    _housekeeping("address-index", store_addresses, in_batches=True),
+    _housekeeping("payment-history", maintain_history, in_batches=True),
+)
+
+
+def due_jobs(sweep_number: int, postponed: Collection[Job] = ()) -> list[Job]:
+    """Return the jobs of a sweep, including those that the previous sweep has postponed."""
+    return [job for job in JOBS if sweep_number % job.every == 0 or job in postponed]
+
+
+def run_jobs(jobs: Iterable[Job]) -> list[Job]:
+    """Run jobs and record their successes. Return those that have work left, or must wait for reconciliation.
+
+    Raise the error if PostgreSQL or Redis is down, because each remaining job would wait for its own timeout.
+    """
+    progress = Reconciled.FULLY if reconciled() else Reconciled.PARTLY if partly_reconciled() else Reconciled.NOT_YET
+    conditions: dict[Callable[[], bool], bool] = {}
+    postponed: list[Job] = []
+    successes: list[str | float] = []
+    for job in jobs:
+        if progress < job.needs:
+            postponed.append(job)
+            continue
+        try:
+            if job.only_if not in conditions:
+                conditions[job.only_if] = job.only_if()
+            if conditions[job.only_if] and job.run() and job.in_batches:
+                postponed.append(job)
+        except Exception as error:
+            if _is_outage(error):
+                raise
+            log.exception("job_failed", job=job.name)
+            record_if_outage(error)
+        else:
+            successes += job.name, time.time()
+    if successes:
+        redis_commands.send(("HSET", _successes_key(), *successes))
+    return postponed
+
+
+def _is_outage(error: Exception) -> bool:
+    # Django raises the same OperationalError for these as for a lost connection, but they concern only one query.
+    is_query_error = isinstance(error.__cause__, DeadlockDetected | LockNotAvailable | QueryCanceled)
+    return is_backend_down(error) and not is_query_error
+
+
+def success_ages() -> dict[str, float]:
+    """Return the seconds since each job last succeeded or had nothing to do. They are infinite if it never has."""
+    names = [job.name for job in JOBS]
+    [times] = redis_commands.send(("HMGET", _successes_key(), *names))
+    ages = (max(time.time() - float(at), 0.0) if at else math.inf for at in times)
+    return dict(zip(names, ages, strict=True))
+
+
+def _successes_key() -> str:
+    return f"{settings.VERTEX_NAME}:job-successes"
