@@ -16,6 +16,7 @@ from audit import chain, siem
 from audit.services import adopt_siem
 from node.safely import call_safely
 from vertex import certificate_faults, outbound
+from vertex.scheduling import exponential_backoff
 
 log = structlog.get_logger()
 BATCH_EVENTS = 500
@@ -58,7 +59,7 @@ class Sender:
             self.failures = 0
             return pause
         self.failures += 1
-        return min(LONGEST_PAUSE, POLL * 2.0 ** min(self.failures, 16))
+        return exponential_backoff(self.failures, POLL, LONGEST_PAUSE)
 
     def _send_batch(self) -> float | None:
         """Return the seconds until the next batch, or None if the SIEM has not accepted this one."""

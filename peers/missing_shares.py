@@ -21,6 +21,7 @@ from peers.models import Peer
 from reshare.models import Reshare, ShareReport
 from reshare.possession import messages, reports
 from vertex.celery import enqueue
+from vertex.scheduling import age_backoff
 
 FIRST_PAUSE, LAST_PAUSE = timedelta(seconds=30), timedelta(hours=1)
 MISSING_FOR = timedelta(minutes=1)  # the shortest time after which a letter can withdraw a loss
@@ -55,7 +56,7 @@ def missing_shares_task() -> None:
 def _next_time(report: ShareReport, now: datetime) -> datetime | None:
     if not report.is_missing and now > (report.reported_at or now) + FOUND_FOR:
         return None
-    return now + min(max((now - (report.missing_at or now)) / 4, FIRST_PAUSE), LAST_PAUSE)
+    return now + age_backoff((now - (report.missing_at or now)) / 4, FIRST_PAUSE, LAST_PAUSE)
 
 
 def receive(letter: WhichParties) -> None:

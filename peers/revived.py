@@ -32,6 +32,7 @@ from peers.plans.driving import longest_pause
 from peers.signing import awaited, queries, replies
 from vertex import redis_commands
 from vertex.celery import enqueue
+from vertex.scheduling import age_backoff
 
 _OF_PEERS = Q(asked_by__startswith="peer:", arguments__action="sign")
 # A function that gets a peer's name and decisions of that peer, and returns those for which something waits here.
@@ -76,7 +77,7 @@ def sweep() -> None:
 
 
 def _is_due(age: timedelta) -> bool:
-    pause = min(max(settings.VERTEX_SWEEP * 2, age.total_seconds() / 4), awaited.LONGEST_PAUSE)
+    pause = age_backoff(age.total_seconds() / 4, settings.VERTEX_SWEEP * 2, awaited.LONGEST_PAUSE)
     return bool(redis_commands.send(("SET", f"{settings.VERTEX_NAME}:revived", 1, "NX", "PX", int(pause * 1000)))[0])
 
 

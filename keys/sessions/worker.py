@@ -40,6 +40,7 @@ from vertex.celery import TaskReference, enqueue_on_commit
 from vertex.errors import ApiError
 from vertex.outages import is_backend_down
 from vertex.requests import bound_request_id
+from vertex.scheduling import age_backoff
 
 log = structlog.get_logger()
 State = ProtocolSession.State
@@ -324,4 +325,4 @@ def _pause(session: ProtocolSession) -> timedelta:
     """Return the time after which a waiting session is retried. Older sessions are retried less often."""
     age = (clock.now() - session.created_at).total_seconds()
     longest = MAX_PAUSE_SETTLED if SETTLED in session.posted else MAX_PAUSE
-    return timedelta(seconds=min(longest, max(settings.VERTEX_SWEEP, age / 10)))
+    return timedelta(seconds=age_backoff(age / 10, settings.VERTEX_SWEEP, longest))

@@ -26,6 +26,7 @@ from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.webhooks import queries, signing
 from keys.webhooks.events import request_sending
 from vertex import certificate_faults, outbound, shutdown
+from vertex.scheduling import exponential_backoff
 
 log = structlog.get_logger()
 State = WebhookDelivery.State
@@ -178,7 +179,7 @@ def pause_after(attempts: int, answer: DeliveryResult, *, longest: timedelta = t
 
     It varies by 10 % at random, so that messages aren't all repeated at the same time.
     """
-    seconds = min(longest.total_seconds(), FIRST * FACTOR ** (attempts - 1))
+    seconds = exponential_backoff(attempts - 1, FIRST, longest.total_seconds(), factor=FACTOR)
     scatter = 1 + _JITTER * (secrets.randbelow(2001) - 1000) / 1000
     return max(timedelta(seconds=seconds * scatter), _requested_pause(answer))
 

@@ -18,6 +18,7 @@ from peers.models import Activity
 from peers.plans import attempts, grants, own_part, pacing, party_proofs, relay_choice
 from peers.plans.causes import LetterRefused
 from peers.plans.state import IN_FLIGHT, IN_PROTOCOL, Heard, KeyState, PlanState
+from vertex.scheduling import exponential_backoff
 
 MAX_ATTEMPTS = 5  # at one key, unless the parties could not meet
 QUICK = 0.25  # the fewest seconds between two steps or two questions
@@ -151,7 +152,8 @@ def _may_start(state: PlanState, key: KeyState) -> bool:
         return False
     if key.row.tried_at is not None:
         failed = key.row.tried_at.timestamp()
-        if state.now.timestamp() < failed + min(settings.VERTEX_SWEEP * 2 ** (key.row.attempts - 2), longest_pause()):
+        pause = exponential_backoff(key.row.attempts - 2, settings.VERTEX_SWEEP, longest_pause())
+        if state.now.timestamp() < failed + pause:
             return False
         if any(report.at <= failed or key.index in report.busy for report in heard):
             return False

@@ -30,6 +30,7 @@ from vertex import redis_commands
 from vertex.celery import enqueue
 from vertex.errors import ApiError
 from vertex.liveness import reconciled
+from vertex.scheduling import exponential_backoff
 
 AT_ONCE = 2  # plans that run. One that is older than `RUNS_FOR` waits for a vertex or an operator.
 RUNS_FOR = timedelta(seconds=30)
@@ -115,7 +116,7 @@ def _claim(share: KeyShare) -> RefreshTry | None:
     rows = RefreshTry.objects.filter(key_id=share.identity_id)
     rows.exclude(share_id=share.id).update(**first)
     last, _ = RefreshTry.objects.get_or_create(key_id=share.identity_id, defaults=first)
-    pause = min(FIRST_PAUSE * 2 ** min(last.tries, 16), LONGEST_PAUSE) * random.uniform(1, 1.5)  # noqa: S311
+    pause = exponential_backoff(last.tries, FIRST_PAUSE, LONGEST_PAUSE) * random.uniform(1, 1.5)  # noqa: S311
     return last if rows.filter(again_at__lte=now).update(tries=last.tries + 1, again_at=now + pause) else None
 
 

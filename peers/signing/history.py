@@ -19,6 +19,7 @@ from msgspec import Struct, field
 
 from keys.models import KeyShare
 from keys.shares.generations import BEHIND, REPLACED
+from vertex.scheduling import age_backoff
 
 Outcome = Literal["ready", "approval", "refused", "clock", "silent", "failed", "unreachable", "changing"]
 UNHEARD = ("silent", "failed", "unreachable")  # the outcomes that no signed letter backs, and that a relay can cause
@@ -208,7 +209,7 @@ class History(Struct, omit_defaults=True):
         """Return the time from a failed attempt's beginning to the next one, for a request of this age."""
         if self.local_failures <= AT_ONCE:
             return timedelta()
-        return min(timedelta(seconds=30), max(timedelta(seconds=1), age / 10))
+        return age_backoff(age / 10, timedelta(seconds=1), timedelta(seconds=30))
 
     @property
     def doubts_silence(self) -> bool:

@@ -28,6 +28,7 @@ from peers.signing.requests import Changes, Request, after_commit, changing, wit
 from vertex.celery import TaskReference, enqueue_on_commit
 from vertex.errors import ApiError
 from vertex.requests import common_request_id
+from vertex.scheduling import age_backoff
 
 log = structlog.get_logger()
 VARIANT = "initiator"
@@ -190,7 +191,7 @@ class _Plan:
     def _wait(self, request: Request) -> None:
         """Let a request wait for a decision. The pause is for lost letters, and for peers that are down."""
         row = request.row
-        pause = min(LONGEST_PAUSE, max(SHORTEST_PAUSE, (self._now - (row.created_at or self._now)) / 5))
+        pause = age_backoff((self._now - (row.created_at or self._now)) / 5, SHORTEST_PAUSE, LONGEST_PAUSE)
         pause = min(pause, request.history.retry_pause() or pause)
         if request.history.has_missed_decision:
             pause = min(pause, request.history.wake())
