@@ -2,17 +2,18 @@
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping
-from datetime import datetime
+from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db.models import Case, Count, Exists, F, Min, OuterRef, Q, QuerySet, Value, When
+from django.db.models.functions import Now
 
-from audit import queries
 from audit.declarations import SHARE_COPIES, WHOLE_KEY
 from audit.exposure import Exposure
 from audit.models import Holding
+from vertex.scheduling import age_backoff_expression, claim_due
 
 # Seconds between two comparisons of a holding with peers. Most old shares are erased before the first one.
 SHORTEST_PAUSE, LONGEST_PAUSE = 4.0, 3_600.0
@@ -81,7 +82,11 @@ def old_quorums() -> list[OldQuorum]:
 
 def take_due(limit: int) -> list[tuple[UUID, bytes]]:
     """Return the keys and generations to compare with peers now, and set the time of their next comparison."""
-    return queries.take_due_holdings(limit=limit, shortest=SHORTEST_PAUSE, longest=LONGEST_PAUSE)
+    shortest, longest = timedelta(seconds=SHORTEST_PAUSE), timedelta(seconds=LONGEST_PAUSE)
+    pause = age_backoff_expression((Now() - F("changed_at")) / 10, shortest, longest)
+    again_at = Case(When(ended_at=None, then=Now() + pause))  # an ended holding is compared only once
+    due = claim_due(Holding.objects.all(), "key_id", "origin", limit=limit, compared=True, due_at=again_at)
+    return sorted(set(due))
 
 
 def keys_by_urgency(later_keys: Mapping[UUID, UUID]) -> QuerySet[Holding, dict[str, Any]]:

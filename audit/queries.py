@@ -147,18 +147,6 @@ def make_holdings_due() -> None:
     execute(query, [])
 
 
-def take_due_holdings(*, limit: int, shortest: float, longest: float) -> list[tuple[UUID, bytes]]:
-    """Return the keys and origins of holdings that are due. Delay those that stand by a tenth of their quiet time."""
-    query = """
-        UPDATE audit_holding SET compared = true, due_at = CASE WHEN ended_at IS NULL THEN now() + least(
-                   %s * interval '1 second', greatest(%s * interval '1 second', (now() - changed_at) / 10)) END
-         WHERE id = ANY(ARRAY(
-                   SELECT id FROM audit_holding WHERE due_at <= now() ORDER BY due_at LIMIT %s FOR UPDATE SKIP LOCKED))
-        RETURNING key_id, origin
-    """
-    return sorted(set(fetch(query, [longest, shortest, limit])))
-
-
 # --- rights ---------------------------------------------------------------------------------------------------------
 
 

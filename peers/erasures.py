@@ -12,7 +12,7 @@ from uuid import uuid4
 from celery import shared_task
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from audit.peer_names import peers_by_digits
@@ -32,6 +32,7 @@ from peers.models import Peer, QueuedClaim
 from peers.own_keys import own_keys
 from reshare.models import Reshare
 from vertex.celery import enqueue
+from vertex.scheduling import age_backoff_expression, claim_due
 
 CURSOR = "erasures"  # marks these letters and their answers, because all releases repeat a question's cursor
 GIVE_UP_AFTER = timedelta(days=30)
@@ -50,9 +51,11 @@ def claims_task() -> None:
     _queue_changes(peers)
     wanted = Q(peer_id__in=[peer.id for peer in peers.values()], created_at__gt=Now() - GIVE_UP_AFTER)
     QueuedClaim.objects.filter(~wanted, due_at__lte=Now()).delete()
+    again_at = Now() + age_backoff_expression((Now() - F("created_at")) / 4, timedelta(seconds=30), timedelta(hours=1))
     for peer in peers.values():
-        topic = uuid4()
-        if share_ids := queries.take_due_claims(peer.id, topic, limit=MAX_LISTED):
+        topic, queued = uuid4(), QueuedClaim.objects.filter(peer_id=peer.id)
+        if due := claim_due(queued, "share_id", limit=MAX_LISTED, topic=topic, due_at=again_at):
+            share_ids = [share_id for (share_id,) in due]
             claims = [claim.signed(own_keys().identity) for claim in own_claims(Q(id__in=share_ids), at=clock.now())]
             send_if_possible(peer.name, WhichParties(topic, {}, CURSOR, erasures=claims))
 

@@ -12,14 +12,17 @@ joined twice, which a reshare couldn't do without risking a deadlock.
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from datetime import timedelta
 from uuid import UUID, uuid4
 
 import msgspec
 from celery import shared_task
 from django.conf import settings
+from django.db.models import F
+from django.db.models.functions import Least, Now
 
 from audit.holdings import standing, take_due
-from audit.models import Holding
+from audit.models import Holding, Kit
 from keys.models import KeyShare
 from keys.shares.generations import present_share
 from peers.letters.kinds import MAX_LISTED, LedgerEvidence
@@ -32,10 +35,10 @@ from peers.queries import holders_of
 from reshare.engine.losses import wake_lost
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.intake import share_between_keys, take_in_worker
-from reshare.ledger.queries import take_due_kits
 from vertex import redis_commands
 from vertex.celery import enqueue
 from vertex.liveness import reconciled
+from vertex.scheduling import claim_due
 
 _AT_ONCE = 40  # holdings of one sweep
 _LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
@@ -45,8 +48,17 @@ _A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a dig
 
 def sweep(*, has_peers: bool = True) -> None:
     """Have a worker check the holdings and kits that are due. Kits stay due until there is a peer."""
-    if due := sorted({*take_due(_AT_ONCE), *(take_due_kits(_AT_ONCE) if has_peers else ())}):
+    if due := sorted({*take_due(_AT_ONCE), *(_take_due_kits(_AT_ONCE) if has_peers else ())}):
         enqueue(ledger_task, [(str(key_id), gid.hex()) for key_id, gid in due])
+
+
+def _take_due_kits(limit: int) -> list[tuple[UUID, bytes]]:
+    """Return the keys and present generations whose kits to compare with peers. The pause doubles up to a day."""
+    again_at = Now() + Least(timedelta(days=1), Now() - F("changed_at") + timedelta(seconds=4))
+    if not (due := claim_due(Kit.objects.all(), "public_key", limit=limit, due_at=again_at)):
+        return []
+    shares = KeyShare.objects.filter(public_key__in=[key for (key,) in due], state__in=KeyShare.SIGNING)
+    return [(key_id, bytes(gid)) for key_id, gid in shares.values_list("identity_id", "gid") if gid]
 
 
 @shared_task(name="peers.ledger")

@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Iterable, Sequence
 from datetime import UTC
-from uuid import UUID
 
 import msgspec
 
@@ -36,18 +35,6 @@ def events_with_parties_of(name: str, *, actions: Sequence[str], limit: int) -> 
          ORDER BY seq + 0 DESC LIMIT %s
     """  # `+ 0` makes PostgreSQL use the index of actions, instead of reading the whole log backwards
     return [seq for (seq,) in fetch(query, [list(actions), name, name, limit])]
-
-
-def take_due_claims(peer_id: UUID, topic: UUID, *, limit: int) -> list[UUID]:
-    """Return the shares for a peer's next letter of claims, and delay their retry. The pause grows with their age."""
-    query = """
-        UPDATE peers_queuedclaim SET topic = %s,
-               due_at = now() + least(interval '1 hour', greatest(interval '30 seconds', (now() - created_at) / 4))
-         WHERE id = ANY(ARRAY(SELECT id FROM peers_queuedclaim WHERE peer_id = %s AND due_at <= now()
-                               ORDER BY due_at LIMIT %s FOR UPDATE SKIP LOCKED))
-        RETURNING share_id
-    """
-    return [share_id for (share_id,) in fetch(query, [topic, peer_id, limit])]
 
 
 def store_claims(claims: Iterable[Claim], signer: str) -> None:

@@ -71,17 +71,6 @@ def make_due(plan_id: UUID) -> None:
     execute(query, [plan_id])
 
 
-def take_due_plans(*, again_in: float) -> list[UUID]:
-    """Return up to 200 open plans whose next step is due. Each is due again after `again_in` seconds."""
-    query = """
-        UPDATE peers_plan SET due_at = now() + %s * interval '1 second'
-         WHERE id = ANY(ARRAY(SELECT id FROM peers_plan WHERE ended_at IS NULL AND due_at <= now()
-                               ORDER BY due_at LIMIT 200 FOR NO KEY UPDATE SKIP LOCKED))
-        RETURNING id
-    """
-    return [plan_id for (plan_id,) in fetch(query, [again_in])]
-
-
 def update_key_later(key: PlannedKey, fields: dict[str, Any]) -> None:
     """Set columns of a planned key in the transaction's next round trip."""
     update_later(key, fields)

@@ -1,5 +1,6 @@
 """The tasks that make workers continue plans."""
 
+from datetime import timedelta
 from typing import Any
 from uuid import UUID
 
@@ -9,6 +10,7 @@ from django.db.models.functions import Now
 from peers.models import Plan
 from peers.plans import queries
 from vertex.celery import TaskReference, enqueue, enqueue_on_commit
+from vertex.scheduling import claim_due
 
 STEP_TASK = TaskReference[str]()
 LATER_STEP_TASK = TaskReference[str, int]()
@@ -43,5 +45,6 @@ def wake_all() -> None:
 
 def sweep() -> None:
     """Have workers take the steps that are due."""
-    for plan_id in queries.take_due_plans(again_in=5 * settings.VERTEX_SWEEP):
+    again_at = Now() + timedelta(seconds=5 * settings.VERTEX_SWEEP)
+    for (plan_id,) in claim_due(Plan.objects.filter(ended_at=None), "id", limit=200, due_at=again_at):
         wake(plan_id)

@@ -39,17 +39,3 @@ def unaccounted_generations() -> list[tuple[UUID, bytes]]:
          UNION SELECT identity_id, gid FROM reshare_sharingorder WHERE about -> 'unsigned' <> '[]'
     """
     return fetch(query, [b"\xa7exports\x00"])
-
-
-def take_due_kits(limit: int) -> list[tuple[UUID, bytes]]:
-    """Return the keys and present generations whose kits to compare with peers. The pause doubles up to a day."""
-    query = """
-        WITH due AS (
-            UPDATE audit_kit SET due_at = now() + least(interval '1 day', now() - changed_at + interval '4 seconds')
-             WHERE id = ANY(ARRAY(
-                       SELECT id FROM audit_kit WHERE due_at <= now() ORDER BY due_at LIMIT %s FOR UPDATE SKIP LOCKED))
-            RETURNING public_key)
-        SELECT DISTINCT identity_id, gid FROM keys_keyshare
-         WHERE public_key = ANY(ARRAY(SELECT public_key FROM due)) AND state IN ('active', 'retiring')
-    """
-    return fetch(query, [limit])

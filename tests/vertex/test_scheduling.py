@@ -1,10 +1,15 @@
-"""Tests of the backoff formulas."""
+"""Tests of the backoff formulas, and of claiming due rows."""
 
+from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 
 import pytest
+from django.db import connection, transaction
+from django.db.models.functions import Now
+from django.utils import timezone
 
-from vertex.scheduling import age_backoff, exponential_backoff
+from audit.models import Kit
+from vertex.scheduling import age_backoff, claim_due, exponential_backoff
 
 HOUR = timedelta(hours=1)
 
@@ -17,3 +22,32 @@ def test_exponential_backoff_grows_to_its_limit(retries, pause):
 @pytest.mark.parametrize(("age", "pause"), [(1, 2), (3, 3), (9, 4)])
 def test_age_backoff_stays_within_its_limits(age, pause):
     assert age_backoff(age, 2, 4) == pause
+
+
+def create_kits(**due_in_hours):
+    now = timezone.now()
+    Kit.objects.bulk_create(Kit(id=name, since=now, due_at=now + hours * HOUR) for name, hours in due_in_hours.items())
+
+
+def claim(limit):
+    return [name for (name,) in claim_due(Kit.objects.all(), "id", limit=limit, due_at=Now() + HOUR)]
+
+
+@pytest.mark.django_db
+def test_due_rows_are_claimed_once_and_the_oldest_first():
+    create_kits(a=-1, b=-3, c=-2, later=1)
+    assert [claim(2), claim(2), claim(2)] == [["b", "c"], ["a"], []]
+
+
+@pytest.mark.django_db(transaction=True)
+def test_locked_row_is_skipped():
+    def claim_on_another_connection():
+        try:
+            return claim(2)
+        finally:
+            connection.close()
+
+    create_kits(locked=-2, free=-1)
+    with ThreadPoolExecutor(1) as thread, transaction.atomic():
+        Kit.objects.select_for_update().get(id="locked")
+        assert thread.submit(claim_on_another_connection).result(timeout=20) == ["free"]

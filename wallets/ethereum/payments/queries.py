@@ -21,14 +21,3 @@ def watched_from(chain: int, sender: str, lowest: int) -> list[tuple[UUID, int, 
          WHERE chain = %s AND sender = %s AND nonce >= %s AND due_at IS NOT NULL ORDER BY began_at
     """
     return fetch(query, [chain, sender, lowest])
-
-
-def take_due(*, lease: float, limit: int) -> list[tuple[int, UUID]]:
-    """Return chain and id of some payments that are due. They are due again after `lease` seconds."""
-    query = """
-        UPDATE wallets_payment SET due_at = statement_timestamp() + %s * interval '1 second' WHERE id IN (
-            SELECT id FROM wallets_payment WHERE due_at <= statement_timestamp()
-             ORDER BY due_at LIMIT %s FOR UPDATE SKIP LOCKED
-        ) RETURNING chain, id
-    """
-    return fetch(query, [lease, limit])

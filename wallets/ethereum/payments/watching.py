@@ -18,10 +18,11 @@ from keys import clock
 from transactions.ethereum import parse_address
 from vertex.celery import enqueue
 from vertex.errors import ApiError
+from vertex.scheduling import age_backoff, claim_due
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.node import NodeError, NodeUnavailable, PendingCall
 from wallets.ethereum.params import TransactionRequest
-from wallets.ethereum.payments import approvals, nonces, orders, outcomes, queries, sending, signing
+from wallets.ethereum.payments import approvals, nonces, orders, outcomes, sending, signing
 from wallets.ethereum.payments.finality import finality_of
 from wallets.ethereum.payments.states import STUCK_AFTER
 from wallets.ethereum.payments.versions import versions_of
@@ -42,8 +43,8 @@ def sweep() -> None:
     """Have workers check the payments that are due."""
     if not settings.VERTEX_ETHEREUM_NODES:
         return
-    due = defaultdict(list)
-    for chain, payment_id in queries.take_due(lease=_LEASE, limit=_AT_ONCE):
+    due, again_at = defaultdict(list), Now() + timedelta(seconds=_LEASE)
+    for chain, payment_id in claim_due(Payment.objects.all(), "chain", "id", limit=_AT_ONCE, due_at=again_at):
         due[chain].append(str(payment_id))
     for ids in due.values():  # one task for each chain, so that a silent node holds few threads
         enqueue(watch_task, ids, expires=_LEASE)
@@ -75,10 +76,10 @@ def watch_task(ids: list[str]) -> None:
 
 def _pause(payment: Payment, now: datetime) -> timedelta:
     if payment.used_at is not None:
-        return min(LONGEST_PAUSE, max(nonces.SOON, (now - payment.used_at) * 4))
+        return age_backoff((now - payment.used_at) * 4, nonces.SOON, LONGEST_PAUSE)
     since = payment.ordered_at or payment.began_at or payment.created_at
     is_urgent = payment.order or (payment.signed is not None and not (payment.is_accepted or payment.refusal))
-    return min(LONGEST_PAUSE / 5 if is_urgent else LONGEST_PAUSE, max(nonces.SOON, (now - since) / 4))
+    return age_backoff((now - since) / 4, nonces.SOON, LONGEST_PAUSE / 5 if is_urgent else LONGEST_PAUSE)
 
 
 def _chain_for(payment: Payment, now: datetime, asked: dict[bytes, PendingCall]) -> ChainClient:
