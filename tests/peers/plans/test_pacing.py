@@ -192,3 +192,15 @@ def test_index_outside_the_plan_makes_no_parties(scene):
     scene.approve(plan := scene.waiting("move", "joining", keys=5))
     scene.deliver("b", Start(plan.id, 0, [AttemptRoom(5, uuid4(), {})]))
     assert plan.keys.exclude(share=None).count() == 2
+
+
+def test_sweep_wakes_a_due_open_plan_and_postpones_it_by_five_sweeps(scene):
+    due, ended = approved(scene), approved(scene)
+    Plan.objects.filter(id=ended.id).update(ended_at=timezone.now())
+    waking.wake_reliably(due.id)
+    waking.wake_reliably(ended.id)
+    woken()
+    waking.sweep()
+    due.refresh_from_db()
+    assert woken() == {str(due.id)}
+    assert (due.due_at - timezone.now()).total_seconds() == pytest.approx(10, abs=3)
