@@ -140,7 +140,7 @@ class Reshare(models.Model):
     # The keygen ids of the parties with a receipt that their vertex has not signed.
     unsigned = models.JSONField(default=list, db_default=[])
     alarms = models.JSONField(default=list)  # problems that an operator must look at now (reshare.engine.alarms)
-    # The holders' steps that already have an audit event (reshare.account.events).
+    # The holders' steps that already have an audit event (reshare.history.events).
     logged_steps = models.JSONField(default=list, db_default=[])
     created_at = models.DateTimeField(auto_now_add=True)
     committed_at = models.DateTimeField(null=True)

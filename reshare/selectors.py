@@ -19,10 +19,10 @@ from keys.names import verified_names
 from keys.receipts import receipts
 from keys.selectors import fields_of, public_key_hex, seen_by
 from mpc.identity import encode_keygen_id
-from reshare.account.events import quorums_of
-from reshare.account.selectors import Account, Participant, account_of
-from reshare.account.timeline import timeline_of
 from reshare.engine.recovery_options import options_for
+from reshare.history.events import quorums_of
+from reshare.history.selectors import Account, Participant, account_of
+from reshare.history.timeline import timeline_of
 from reshare.models import Move, Reshare
 from reshare.orders import decisions
 from reshare.possession.selectors import held_step, holder_data, open_holders, vote_deadline

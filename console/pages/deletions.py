@@ -42,8 +42,8 @@ from mpc.identity import decode_keygen_id
 from peers.models import Plan
 from peers.plans.facts import reason_of
 from peers.plans.state import read
-from reshare.account.holders import OldShare
-from reshare.account.selectors import account_of
+from reshare.history.holders import OldShare
+from reshare.history.selectors import account_of
 from reshare.models import Reshare
 
 _ENDED = (Reshare.State.ABORTED, *Reshare.OVER)

@@ -39,7 +39,7 @@ from keys.safeguards import lost_periods
 from keys.selectors import public_key_hex
 from node.health import CHECKS, readiness
 from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
-from reshare.account.selectors import account_of
+from reshare.history.selectors import account_of
 from reshare.models import Reshare
 from reshare.orders.kept_backups import asked_reshares
 from wallets.ethereum.payments.states import unmined

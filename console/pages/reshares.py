@@ -34,7 +34,7 @@ from console.toolkit.wording.parties import change_of, keygen_ids, party_ids, qu
 from console.toolkit.wording.plans import LOST, phase_badge
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from reshare import selectors
-from reshare.account.selectors import account_of
+from reshare.history.selectors import account_of
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES, suspended
 from reshare.services.receive_receipts import bundle_of, receive

@@ -14,7 +14,7 @@ from peers.plans.content import parse
 from peers.plans.members import Members
 from peers.plans.progress import is_uncertain, refusal_of, report_of
 from peers.plans.state import read
-from reshare.account.selectors import account_of
+from reshare.history.selectors import account_of
 from reshare.models import MovedKey, Reshare
 from reshare.possession.selectors import open_holders
 from reshare.selectors import progress

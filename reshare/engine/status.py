@@ -8,7 +8,6 @@ from django.db import transaction
 from audit import services as audit
 from mpc.identity import encode_keygen_id
 from reshare import webhook_events
-from reshare.account.events import record_steps, unlogged_steps
 from reshare.engine import deletions, queries
 from reshare.engine.alarms import alarms_of
 from reshare.engine.holdings import awaits_failures, update_holdings
@@ -16,6 +15,7 @@ from reshare.engine.losses import Losses, losses_of, report_change
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.suspension import update_suspension
 from reshare.engine.unsigned_receipts import expected_in, unsigned_parties
+from reshare.history.events import record_steps, unlogged_steps
 from reshare.models import Reshare
 from reshare.orders import attempt_orders, moves
 from reshare.rule.facts import conflicts

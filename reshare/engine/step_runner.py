@@ -26,11 +26,11 @@ from keystore import KeystoreUnavailable, keystore
 from mpc.identity import Identity, encode_keygen_id
 from mpc.reshare import ReshareResult
 from reshare import webhook_events
-from reshare.account.holders import AUTOMATIC
 from reshare.engine import deletions, queries
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates
 from reshare.evidence.certificates import CertificateKind
+from reshare.history.holders import AUTOMATIC
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.possession.messages import ANNOUNCEMENT

@@ -9,7 +9,7 @@ from keys.serializers.answer_fields import Hex, KeygenId
 from keys.serializers.people import DecisionSerializer
 from keys.validation.fields import StrictBooleanField, StrictCharField, StrictDictField, StrictListField
 from keys.validation.unknown_fields import RequestSerializer
-from reshare.account.serializers import ErasureAnswer
+from reshare.history.serializers import ErasureAnswer
 from reshare.ledger.files import FORMAT, MAX_ENTRIES
 from vertex.openapi import with_values
 

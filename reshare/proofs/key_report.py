@@ -7,7 +7,7 @@ from audit.declarations import WHOLE_KEY
 from audit.exposure import as_listed
 from keys.kits.custodians import fingerprint
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
-from reshare.account.holders import Vote, conduct_of
+from reshare.history.holders import Vote, conduct_of
 from reshare.proofs import outcomes
 from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
 from reshare.proofs.findings import Remnant, open_quorums, remnants_of

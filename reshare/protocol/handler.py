@@ -33,7 +33,6 @@ from mpc.protocol import Checkpoint, Frame, Protocol, Rng
 from mpc.quorums import Role as QuorumRole
 from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
 from reshare import webhook_events
-from reshare.account.events import quorums_of
 from reshare.engine import challenges
 from reshare.engine.executor import advance
 from reshare.engine.holdings import store_new_shares
@@ -41,6 +40,7 @@ from reshare.engine.status import awaits_decision, missing_receipts
 from reshare.erasure_progress import erasures_of
 from reshare.evidence import other_attempts, preimages
 from reshare.evidence.counting import attempt_of
+from reshare.history.events import quorums_of
 from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
 from reshare.orders.moves import approved_key, check_still_approved

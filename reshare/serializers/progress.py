@@ -14,8 +14,8 @@ from keys.validation.fields import (
     StrictCharField,
 )
 from keys.validation.unknown_fields import RequestSerializer
-from reshare.account.serializers import OldHolderAnswer, TimelineEntryAnswer
 from reshare.engine.alarms import Alarm
+from reshare.history.serializers import OldHolderAnswer, TimelineEntryAnswer
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES
 from reshare.possession.serializers import NewHolderAnswer

@@ -15,9 +15,9 @@ from keys.receipts import receipts
 from keys.receipts.receipts import Bundle
 from mpc.errors import ProtocolError
 from mpc.reshare import HelloComplete, ReshareStatement, verify_hellos
-from reshare.account.events import quorums_of
 from reshare.engine.snapshot import OLD_STATES
 from reshare.evidence import other_attempts, preimages
+from reshare.history.events import quorums_of
 from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
 from vertex.errors import ApiError

@@ -13,7 +13,7 @@ from cluster.peers import introduce
 from tests.browser.axe import violations
 from tests.browser.test_console import signed_in
 from tests.browser.widths import misfits
-from tests.reshare.account.pages import counts
+from tests.reshare.history.pages import counts
 from tests.vertices.outside import keygen, new_party, parallel_map, renewed, reshare_body, room, sign, until
 
 pytestmark = pytest.mark.long

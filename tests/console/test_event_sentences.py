@@ -9,7 +9,7 @@ from django.db import OperationalError
 from audit.models import Event
 from audit.services import events as appending
 from console.toolkit.wording.events import SENTENCES, names_for, sentence
-from reshare.account.events import HOLDER_STEPS
+from reshare.history.events import HOLDER_STEPS
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind

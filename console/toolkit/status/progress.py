@@ -14,7 +14,7 @@ from console.toolkit.lists.deletion_filters import remaining
 from console.toolkit.wording.labels import Text, badge, joined
 from console.toolkit.wording.parties import is_verified, parties_text, vertex_labels
 from console.toolkit.wording.vertices import Vertices
-from reshare.account.selectors import account_of
+from reshare.history.selectors import account_of
 from reshare.models import Move, Reshare
 from reshare.services.move_keys import UNSIGNED
 

@@ -14,9 +14,9 @@ from console.toolkit.wording.new_holders import NewHolderTexts
 from console.toolkit.wording.parties import change_of, is_verified, keygen_ids, parties_text, vertex_label
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
-from reshare.account.holders import ErasureCause, OldShare, Vote
-from reshare.account.selectors import ERASED, Account, Participant
-from reshare.account.timeline import Step, timeline_of
+from reshare.history.holders import ErasureCause, OldShare, Vote
+from reshare.history.selectors import ERASED, Account, Participant
+from reshare.history.timeline import Step, timeline_of
 from reshare.models import Reshare
 
 _CLAIM_EXPECTED = timedelta(minutes=10)  # after a peer's erasure; older releases never send one

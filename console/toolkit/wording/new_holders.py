@@ -12,8 +12,8 @@ from django.utils.html import format_html
 from console.toolkit.wording.labels import Text, badge, counted
 from console.toolkit.wording.parties import parties_text, vertex_label
 from keys import clock
-from reshare.account.selectors import Account
 from reshare.evidence.counting import attempt_of
+from reshare.history.selectors import Account
 from reshare.models import Reshare
 from reshare.possession.messages import ShareState
 from reshare.possession.status import Loss, NewHolder, holders_now, shares_left

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from console.toolkit.wording.events import SENTENCES
 from keys.safeguards.lost_events import HARMLESS, STOPPING
 from keys.sessions.handler import _handlers
-from reshare.account.events import HOLDER_STEPS
+from reshare.history.events import HOLDER_STEPS
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind

@@ -12,7 +12,7 @@ from keys.models import Receipt
 from mpc.identity import encode_keygen_id
 from reshare.models import Reshare
 from tests.console.pages import visible
-from tests.reshare.account.pages import counts, deletion_url, element, holders, reshare_url
+from tests.reshare.history.pages import counts, deletion_url, element, holders, reshare_url
 from tests.reshare.ledger.histories import CONFIRMED, REJECTED, History, gives_the_key
 
 

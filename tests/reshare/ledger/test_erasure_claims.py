@@ -34,7 +34,7 @@ from reshare.services.decommission import decommission
 from reshare.services.write_proof import report_about
 from tests.decided import abort
 from tests.life import RELAY
-from tests.reshare.account.pages import deletion_url, element, reshare_url, timeline
+from tests.reshare.history.pages import deletion_url, element, reshare_url, timeline
 from tests.reshare.ledger.test_proofs import proof_at
 
 THEN, SHOWN = datetime(2040, 1, 2, 3, 4, 5, tzinfo=UTC), "2040-01-02 03:04:05"

@@ -12,7 +12,7 @@ from keys.accounts.sessions import REFRESH
 from reshare.models import Reshare
 from reshare.possession.status import holders_now
 from tests.keystore.conftest import vault  # noqa: F401
-from tests.reshare.account.pages import counts, element, reshare_url
+from tests.reshare.history.pages import counts, element, reshare_url
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.matrix import LOSS_BY_NAME, OLD, QUORUMS, STEPS, WAYS, Case, Trial, signs, stored_shares
 from tests.reshare.possession.scene import audit_report

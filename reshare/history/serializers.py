@@ -6,8 +6,8 @@ from rest_framework import serializers
 
 from keys.serializers import help_texts
 from keys.serializers.answer_fields import Hex, KeygenId
-from reshare.account.holders import ErasureCause, OldShare, Vote
-from reshare.account.timeline import Step
+from reshare.history.holders import ErasureCause, OldShare, Vote
+from reshare.history.timeline import Step
 from vertex.openapi import with_values
 
 

@@ -6,11 +6,11 @@ from typing import Any, NamedTuple
 from audit import peer_names
 from audit import services as audit
 from mpc.identity import encode_keygen_id
-from reshare.account.holders import OldShare, Vote, conduct_of
-from reshare.account.selectors import doubtful_among
-from reshare.account.timeline import VOTE_STEPS, Step
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence.counting import counted_receipts
+from reshare.history.holders import OldShare, Vote, conduct_of
+from reshare.history.selectors import doubtful_among
+from reshare.history.timeline import VOTE_STEPS, Step
 from reshare.models import Reshare
 
 HOLDER_STEPS = (Step.PENDING, *VOTE_STEPS.values(), Step.ERASED)  # each has an event, such as `holder.pending`

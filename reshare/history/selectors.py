@@ -16,10 +16,10 @@ from keys.models import Receipt as StoredReceipt
 from keys.receipts.signed import CONFIRMED, DELETED, FAILED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
 from mpc.identity import encode_keygen_id
-from reshare.account.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
 from reshare.engine.queries import decisions_about_each
 from reshare.engine.unsigned_receipts import expected_signers, unsigned_among
 from reshare.evidence.counting import counted_receipts
+from reshare.history.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
 from reshare.models import Reshare
 from reshare.proofs.erasures import erases_original, is_about_copy
 

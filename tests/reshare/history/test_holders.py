@@ -7,12 +7,12 @@ from cryptography.hazmat.primitives.asymmetric import ec
 
 from console.toolkit.wording.accounts import AccountTexts
 from keys.receipts.signed import Receipt
-from reshare.account.holders import Conduct, OldShare, Vote, conduct_of
-from reshare.account.selectors import Account, Participant
-from reshare.account.timeline import timeline_of
+from reshare.history.holders import Conduct, OldShare, Vote, conduct_of
+from reshare.history.selectors import Account, Participant
+from reshare.history.timeline import timeline_of
 from reshare.models import Reshare
 from reshare.proofs import outcomes
-from tests.reshare.account.pages import plain
+from tests.reshare.history.pages import plain
 
 PARTY, RID, NOW = b"p" * 32, b"r" * 32, datetime(2027, 1, 1, tzinfo=UTC)
 VERTEX = ec.generate_private_key(ec.SECP256R1())

@@ -18,8 +18,8 @@ from reshare.possession import reports
 from reshare.possession.messages import Report, ShareState
 from reshare.services.reconcile import reconcile
 from tests.console.pages import buttons, visible
-from tests.reshare.account.pages import counts, deletion_url, element, plain, reshare_url
 from tests.reshare.console import submit_decision
+from tests.reshare.history.pages import counts, deletion_url, element, plain, reshare_url
 from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
 
 pytestmark = pytest.mark.check

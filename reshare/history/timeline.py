@@ -6,8 +6,8 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
-from reshare.account.holders import Conduct, OldShare, Vote
-from reshare.account.selectors import Account, Participant
+from reshare.history.holders import Conduct, OldShare, Vote
+from reshare.history.selectors import Account, Participant
 from reshare.models import Reshare
 
 _SIMULTANEOUS = timedelta(milliseconds=100)

@@ -10,8 +10,8 @@ from reshare.engine.executor import advance
 from reshare.models import Reshare
 from reshare.selectors import reshare_detail
 from tests.console.pages import buttons, visible
-from tests.reshare.account.pages import counts, deletion_url, element, holders, plain, reshare_url, timeline
 from tests.reshare.console import submit_decision
+from tests.reshare.history.pages import counts, deletion_url, element, holders, plain, reshare_url, timeline
 
 
 @pytest.fixture(autouse=True)
