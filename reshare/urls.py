@@ -9,9 +9,9 @@ from reshare.ledger import views as ledger
 
 def _routes(scheme: str) -> list[object]:
     return [
-        path(f"{scheme}/reshare/existing-party", views.Existing.as_view(scheme=scheme)),
-        path(f"{scheme}/reshare/new-party", views.Joining.as_view(scheme=scheme)),
-        path(f"{scheme}/reshare/departing-party", views.Departing.as_view(scheme=scheme)),
+        path(f"{scheme}/reshare/existing-party", views.ExistingPartyView.as_view(scheme=scheme)),
+        path(f"{scheme}/reshare/new-party", views.NewPartyView.as_view(scheme=scheme)),
+        path(f"{scheme}/reshare/departing-party", views.DepartingPartyView.as_view(scheme=scheme)),
         path(f"{scheme}/delete-key-share/<str:key_id>", views.Delete.as_view(scheme=scheme)),
         path(f"{scheme}/backup/import-key-share", restoring_views.BackupImport.as_view(scheme=scheme)),
     ]

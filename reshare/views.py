@@ -56,7 +56,7 @@ _OF_A_QUORUM = (*_OF_A_RESHARE, "bad_n_and_t_params", "policy_validation_failed"
 _OF_A_VOTE = ("not_found", "already_voted", "deletion_not_ready", "policy_validation_failed")
 
 
-class Existing(RoomCall):
+class ExistingPartyView(RoomCall):
     """POST /{s}/reshare/existing-party"""
 
     @protocol_call(ReshareSerializer, KeyIdAnswer, *_OF_A_QUORUM)
@@ -80,7 +80,7 @@ class Existing(RoomCall):
         return perform_call(request, action=f"{self.scheme}.reshare", start=start, cancel=session_cancel)
 
 
-class Joining(RoomCall):
+class NewPartyView(RoomCall):
     """POST /{s}/reshare/new-party"""
 
     @protocol_call(JoiningSerializer, KeyIdAnswer, *_OF_A_RESHARE, "bad_n_and_t_params", *possible_errors("join"))
@@ -102,7 +102,7 @@ class Joining(RoomCall):
         return perform_call(request, action=f"{self.scheme}.join", start=start, cancel=session_cancel)
 
 
-class Departing(RoomCall):
+class DepartingPartyView(RoomCall):
     """POST /{s}/reshare/departing-party"""
 
     @protocol_call(ReshareSerializer, KeyIdAnswer, *_OF_A_QUORUM)

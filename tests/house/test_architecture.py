@@ -22,10 +22,10 @@ def test_named_files_and_functions_exist():
     named = re.findall(r"`(\w+/[\w/]+\.py):?([\w.]*)`", FOLDER_ROW.sub("", PAGE))
     for folder, row in FOLDER_ROW.findall(PAGE):
         named += [(folder + file, "") for file in re.findall(r"`([\w/]+\.py)`", row)]
-    assert {("reshare/views.py", "Existing.post"), ("keys/signing/batch.py", "")} <= set(named)
+    assert {("reshare/views.py", "ExistingPartyView.post"), ("keys/signing/batch.py", "")} <= set(named)
     assert [place for place in named if not exists(*place)] == []
 
 
 def test_missing_file_or_function_is_noticed():
     assert not exists("reshare/view.py", "")
-    assert not exists("reshare/views.py", "Existing.get")
+    assert not exists("reshare/views.py", "ExistingPartyView.get")
