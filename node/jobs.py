@@ -80,7 +80,7 @@ def _request_reconciliation() -> None:
 
 
 def _request_recovery() -> None:
-    if recover_shares.missing_shares().exists():
+    if recover_shares.recoverable_shares().exists():
         enqueue(recover_task)
 
 

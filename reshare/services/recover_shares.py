@@ -31,7 +31,7 @@ _AT_ONCE = 100
 _NOT_ABANDONED = (*Reshare.OPEN, Reshare.State.COMPLETE, Reshare.State.CLEAN)
 
 
-def missing_shares() -> QuerySet[KeyShare]:
+def recoverable_shares() -> QuerySet[KeyShare]:
     """Return this vertex's shares that are suspended as missing, or that it has reported as missing."""
     suspended = KeyShare.objects.exclude(suspended="").filter(suspended=KeyShare.MISSING)
     reports = ShareReport.objects.filter(state=ShareState.MISSING)
@@ -43,7 +43,7 @@ def missing_shares() -> QuerySet[KeyShare]:
 
 def recover_missing() -> None:
     """Bring back the missing shares that open again, and tell their other holders. Each call tries a random sample."""
-    for share in missing_shares().select_related("identity").order_by("?")[:_AT_ONCE]:
+    for share in recoverable_shares().select_related("identity").order_by("?")[:_AT_ONCE]:
         if share.is_missing and keystore().keys.exists(str(share.data_key)):
             _recover(share, was=share.state)
             share.refresh_from_db(fields=["suspended"])
