@@ -1,6 +1,5 @@
 """Tests that memory counts as cleared only after every process that could know the secret has ended."""
 
-import os
 import shutil
 import signal
 import subprocess
@@ -44,8 +43,7 @@ def _worker(vertex, settings):
 
 def replace_worker():
     """Give this process the lock of a new one."""
-    os.close(directory_epochs()._directory._fd)
-    epochs_of.cache_clear()
+    epochs_of.cache_clear()  # this closes the directory, which releases its lock
     directory_epochs()
 
 
