@@ -13,7 +13,10 @@ PROTOCOL = "protocol"
 
 
 def dispatch(kind: str, session_id: UUID) -> None:
-    """Have a worker run this session. The task is sent by name, because the apps' `tasks.py` are in higher layers."""
+    """Have a worker run this session, for example in `reshare.tasks.reshare_task`, whose name is "protocol.reshare".
+
+    The task is sent by name, because the apps' `tasks.py` are in higher layers.
+    """
     if queue_of(kind) == signature_queue.NAME:
         signature_queue.push(session_id)
     else:

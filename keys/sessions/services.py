@@ -237,7 +237,7 @@ def _announce(session: ProtocolSession, actor: str, data: list[dict[str, Any]]) 
     audit.record_each(
         action=f"{session.kind}.requested", actor=actor, subject=subject, data=[about | details for details in data]
     )
-    if session.woken:
+    if session.woken:  # a signature or export; other sessions are dispatched by `room_full`
         dispatch_on_commit(session)
 
 
@@ -259,6 +259,8 @@ def process_join_answer(session: ProtocolSession, joined: Joined) -> None:
 
 def room_full(*, url: str, room: str, filled: int | None, size: int | None) -> None:
     """Mark the sessions of a full room as ready, and ask a worker to run them.
+
+    The request that fills the room calls this through `join_room`. At the other vertices, `listen` does.
 
     ``size`` is the number of parties in the room. The session may not know it yet, because this news can arrive before
     the relay's answer to this party's own join.
