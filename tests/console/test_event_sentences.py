@@ -31,6 +31,8 @@ WITHOUT_NAME = {
     "decision.proposed",
     "deletion.confirmed",
     "deletion.rejected",
+    "holder.share_found",
+    "holder.share_missing",
     "operation.cancelled",
     "share.not_restored",
 }
