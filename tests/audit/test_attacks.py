@@ -19,7 +19,7 @@ from audit.models import AuditHead, Event
 from audit.services import head_sign
 from tests.audit.logged import KEY, OTHER, PEM, append, as_owner, peer_head_line, rechain, sign, verify
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 UPDATE = "UPDATE audit_event SET"
 CHANGED, MISSING, DOES_NOT_FOLLOW = "was changed", "is missing", "does not follow"

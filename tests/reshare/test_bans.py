@@ -26,7 +26,7 @@ from tests.reshare.console import propose_on_page, submit_decision, text_of
 from tests.reshare.requests import departing_request, existing_request, old_party, refresh_request, request_fields
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 
 @pytest.fixture(autouse=True)

@@ -16,7 +16,7 @@ from tests.mpc.simulator import Lie, change, edit
 from tests.reshare.requests import reshare
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 
 def lie_in_set_up(liar: Party, victim: Party) -> Lie:

@@ -32,7 +32,7 @@ from tests.reshare.attempts import (
 )
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 
 @pytest.fixture(autouse=True)

@@ -11,7 +11,7 @@ from tests.keys.policed import bind, passes, rule
 from tests.reshare.requests import new_parties, refresh, refresh_request, request_fields, reshare, run_all
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 
 def test_peers_refresh_counts_once_when_it_deals_and_not_for_the_owner(vertex):

@@ -35,7 +35,7 @@ from tests.reshare.requests import (
 )
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 
 def bind(party: Party, kind: str, **parameters: Any) -> None:

@@ -205,7 +205,7 @@ def allowed(validator: Any, raw: bytes) -> bool:
 @pytest.mark.parametrize(
     ("name", "way"),
     [
-        pytest.param(name, way, marks=() if "/reshare/" in WITH_BODY[name][1] else pytest.mark.long)
+        pytest.param(name, way, marks=pytest.mark.check if "/reshare/" in WITH_BODY[name][1] else ())
         for name, way in WAYS
     ],
 )

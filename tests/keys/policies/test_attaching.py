@@ -9,7 +9,7 @@ from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.cases import new_key
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 ATTACH, DETACH = "POST /admin/policies/attach-policy-to-key", "POST /admin/policies/detach-policy-from-key"
 

@@ -28,7 +28,7 @@ from vertex.celery import app
 from vertex.errors import ApiError
 from vertex.waiting_places import WaitingPlaces
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 OURS, OTHER = ec.generate_private_key(ec.SECP256R1()), ec.generate_private_key(ec.SECP256R1())
 RSA = rsa.generate_private_key(public_exponent=65537, key_size=2048)

@@ -25,7 +25,7 @@ from tests.peers.made import new_peer
 from transactions.ethereum.unsigned import MAX_SIZE
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 TERMS: Fields = {"id": UUID(int=1), "max_fee": str(FEE)}
 ASSETS = [COIN | {"approve_above": "0"}, COIN | {"chain": 10, "approve_above": "0"}]

@@ -23,7 +23,7 @@ from tests.life import Vertex, in_parallel
 from tests.reshare.requests import new_parties, refresh
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 DAY, YEAR = 86_400, 366 * 86_400
 PAYMENT: Fields = {"msg": dynamic(value=6 * 10**17), "hash_algo": "keccak256"}

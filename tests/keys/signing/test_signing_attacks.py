@@ -36,7 +36,7 @@ from tests.mpc.simulator import Lie, change, edit, flipped, key
 from tests.reshare.attempts import public
 from tests.reshare.test_whole_life import new_party, reshare
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 WORKERS = 6
 

@@ -42,7 +42,7 @@ from tests.mpc.simulator import (
     wrong_field,
 )
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 PARTIES = identities("ABC")
 CULPRIT, VICTIM, BYSTANDER = (one.public for one in PARTIES)

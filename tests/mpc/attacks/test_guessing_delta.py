@@ -14,7 +14,7 @@ from mpc.ot.extension import extend, verify
 from tests.mpc.attacks.guessing import GUESSES, cheating
 from tests.mpc.pairs import set_up
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 PAIR = set_up("guessing")
 

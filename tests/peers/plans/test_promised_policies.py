@@ -15,7 +15,7 @@ from tests.keys.policed import decide_waiting_call, rule
 from tests.peers.plans.scene import JUDGING
 from vertex.errors import ApiError
 
-pytestmark = pytest.mark.long
+pytestmark = pytest.mark.check
 
 ANN = "operator:ann"
 TIGHTENINGS = {

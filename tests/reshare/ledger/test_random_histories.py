@@ -14,8 +14,8 @@ from tests.reshare.ledger.pages import CHECKS, Visit
 from tests.reshare.ledger.sites import NAMES
 
 pytestmark = pytest.mark.check
-# The seed and the number of random steps. CI runs the beginnings `lost_original` and `forged_erasure`.
-RUNS = [(5, 2), (6, 2), *(pytest.param(seed, 8, marks=pytest.mark.long) for seed in range(60))]
+# The seed and the number of random steps. CI runs the beginning `forged_erasure`.
+RUNS = [(6, 2), *(pytest.param(seed, 8, marks=pytest.mark.long) for seed in range(60))]
 
 
 def places(shares):

@@ -23,7 +23,7 @@ from tests.decided import abort, confirm, decide
 from tests.reshare.moves import approve, ask, reject, wanted
 from tests.reshare.requests import new_parties, refresh, reshare
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["operators"]
 TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d"
