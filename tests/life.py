@@ -28,6 +28,7 @@ from keys.models import ApiUser, KeyShare, Operation, ProtocolSession, Receipt
 from keys.requests import ImportRequest, KeygenRequest
 from keys.sessions import evidence, relays, replay, rooms, services, signature_queue, worker
 from keys.sessions.handler import queue_of
+from keys.sessions.start import Participant
 from keys.shares.identities import identity_create
 from keys.signing.start import start_signing
 from mpc.identity import encode_keygen_id
@@ -193,7 +194,7 @@ class Party:
 
 def keygen_request(*, num_parties, threshold, keygen_ids, **party):
     """Start a key generation. `party` has the fields of a `Participant`."""
-    start_keygen(services.Participant(**party), KeygenRequest(num_parties, threshold, keygen_ids))
+    start_keygen(Participant(**party), KeygenRequest(num_parties, threshold, keygen_ids))
 
 
 def import_request(*, num_parties, threshold, keygen_ids, user, key_id, scheme, room, operation, dealt=None, **more):
@@ -201,7 +202,7 @@ def import_request(*, num_parties, threshold, keygen_ids, user, key_id, scheme, 
     if dealt is not None:
         more |= {"private_key": dealt.key, "key_format": "scalar", "chain_code": dealt.chain_code}
     request = ImportRequest(quorum=KeygenRequest(num_parties, threshold, keygen_ids), **more)
-    start_import(services.Participant(user, key_id, scheme, room, operation), request)
+    start_import(Participant(user, key_id, scheme, room, operation), request)
 
 
 class Killed(BaseException):
@@ -267,7 +268,7 @@ class Vertex:
         operation, scheme = self.operation(party), party.share.scheme
         fields = {"key_id": party.key_id, "msg": signed, "hash_algo": "none", "derivation_path": path, **more}
         where = rooms.Room(room, None, operation.deadline, size=room_size)
-        start_signing(services.Participant(party.user, party.key_id, scheme, where, operation), fields)
+        start_signing(Participant(party.user, party.key_id, scheme, where, operation), fields)
         return operation
 
     def sign(self, parties: list[Party], signed: bytes = bytes(range(32)), **more: Any) -> list[Operation]:
@@ -290,7 +291,7 @@ class Vertex:
         where = rooms.Room(room, None, operation.deadline)
 
         def export():
-            exporter = services.Participant(party.user, party.key_id, party.share.scheme, where, operation)
+            exporter = Participant(party.user, party.key_id, party.share.scheme, where, operation)
             start_export(exporter, export_to=to.keygen_id, expected_pubkey=None, answer_to=answer_to)
 
         with_approval(export)

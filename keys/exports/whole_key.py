@@ -25,7 +25,8 @@ from keys.safeguards.stopping import check_running
 from keys.selectors import public_key_hex
 from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
-from keys.sessions.services import Participant, SessionSpec, in_flight, leave, open_session
+from keys.sessions.services import in_flight, leave
+from keys.sessions.start import Participant, SessionSpec, open_session
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keys.shares.permissions import require

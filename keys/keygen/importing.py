@@ -15,7 +15,7 @@ from keys.models import ProtocolSession
 from keys.requests import ImportRequest
 from keys.selectors import keygen_id
 from keys.sessions.lease import Lease
-from keys.sessions.services import Participant
+from keys.sessions.start import Participant
 from keys.shares.identities import identity_open
 from mpc.errors import Malformed
 from mpc.identity import decode_keygen_id

@@ -5,7 +5,8 @@ from django.conf import settings
 from keys.keygen.handler import KeygenParams
 from keys.models import KeyShare
 from keys.requests import KeygenRequest
-from keys.sessions.services import Participant, SessionSpec, in_flight, join_room, session_transaction
+from keys.sessions.services import in_flight
+from keys.sessions.start import Participant, SessionSpec, join_room, session_transaction
 from keys.shares import bans
 from keys.shares.permissions import require
 from keys.signing.offers import refuse_old_partners

@@ -13,7 +13,8 @@ from keys.policies.counts import Planned
 from keys.requests import SignRequest
 from keys.sessions.params import SigningItem, SignParams
 from keys.sessions.rooms import Room, group_of
-from keys.sessions.services import Participant, SessionSpec, open_session, report_refusal
+from keys.sessions.services import report_refusal
+from keys.sessions.start import Participant, SessionSpec, open_session
 from keys.signing.outcomes import Ending, count, counting_errors, outcome_of
 from keys.signing.start import check_request, start_signing
 from vertex.errors import ApiError

@@ -16,8 +16,9 @@ from keys.serializers.ethereum import check_ethereum_fields
 from keys.sessions.params import SigningItem, SignParams
 from keys.sessions.psbts import psbt_params
 from keys.sessions.rooms import group_of
-from keys.sessions.services import Participant, SessionSpec, open_session, session_cancel
+from keys.sessions.services import session_cancel
 from keys.sessions.signing_requests import digests_of, unfinished_error
+from keys.sessions.start import Participant, SessionSpec, open_session
 from keys.shares.permissions import require
 from keys.signing.outcomes import counting_errors, outcome_of
 from keys.signing.steps import SigningStep

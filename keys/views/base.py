@@ -25,7 +25,8 @@ from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation
 from keys.selectors import READERS, page_after
 from keys.sessions.rooms import Room
-from keys.sessions.services import Participant, report_refusal
+from keys.sessions.services import report_refusal
+from keys.sessions.start import Participant
 from keys.validation.fields import PageSerializer, stray_in_uuid
 from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.views.authentication import principal_in, user_in

@@ -18,7 +18,8 @@ from keys.selectors import public_key_hex
 from keys.sessions.dispatch import PROTOCOL
 from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
-from keys.sessions.services import Participant, SessionSpec, in_flight, leave, session_transaction
+from keys.sessions.services import in_flight, leave
+from keys.sessions.start import Participant, SessionSpec, session_transaction
 from keys.shares.identities import identity_open
 from keys.shares.kits import record_kit
 from keys.shares.permissions import require

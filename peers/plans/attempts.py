@@ -14,7 +14,8 @@ from keys.sessions import failover, relay_health
 from keys.sessions.refusals import send_refusal
 from keys.sessions.relay_health import Service
 from keys.sessions.rooms import Room, rejoin
-from keys.sessions.services import Participant, process_join_answer, report_refusal, session_fail
+from keys.sessions.services import process_join_answer, report_refusal, session_fail
+from keys.sessions.start import Participant
 from peers.kits.handler import kit_session_open
 from peers.letters.plan_kinds import AttemptRoom
 from peers.models import PlannedKey

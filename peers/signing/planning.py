@@ -15,7 +15,7 @@ from django.conf import settings
 from keys.models import KeyShare
 from keys.sessions import lateness, relay_health
 from keys.sessions.rooms import Room
-from keys.sessions.services import new_session, session_store
+from keys.sessions.start import new_session, session_store
 from keys.shares.generations import present_share
 from keys.signing.batch import MAX_SHARED
 from peers.signing import queries

@@ -13,7 +13,7 @@ from keys.policies.check import Denied
 from keys.policies.counts import Planned
 from keys.sessions.params import SigningItem
 from keys.sessions.rooms import Room
-from keys.sessions.services import new_session, session_store
+from keys.sessions.start import new_session, session_store
 from keys.shares.generations import BEHIND, recent_share_ids
 from keys.shares.permissions import require
 from keys.signing.batch import MAX_SHARED

@@ -15,7 +15,8 @@ from keys.models import KeyShare
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.sessions.faults import LEAVER_LISTED, PARTIES_DO_NOT_FIT, CallMismatch
 from keys.sessions.relays import resolve
-from keys.sessions.services import Participant, SessionSpec, in_flight, join_room, session_transaction
+from keys.sessions.services import in_flight
+from keys.sessions.start import Participant, SessionSpec, join_room, session_transaction
 from keys.shares import bans
 from keys.shares.kits import certificates_of_share
 from keys.shares.permissions import require

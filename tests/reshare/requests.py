@@ -4,7 +4,7 @@ from functools import partial
 from typing import Any
 
 from keys.sessions.rooms import Room
-from keys.sessions.services import Participant
+from keys.sessions.start import Participant
 from reshare.models import Reshare
 from reshare.services.start_reshare import RefreshRequest, ReshareRequest, Role, start_refresh, start_reshare
 from tests.life import Party, Vertex

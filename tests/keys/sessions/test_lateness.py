@@ -20,7 +20,7 @@ from django.test.utils import CaptureQueriesContext
 from audit.names import TypedName
 from keys.calls.answers import unfinished_error
 from keys.models import Operation, PairState, PartyName, ProtocolSession
-from keys.sessions import lateness, relays, replay, runner, services, timing, worker
+from keys.sessions import lateness, relays, replay, rooms, runner, services, timing, worker
 from keys.sessions.lease import claim
 from keys.sessions.sweep import sweep
 from keys.signing.handler import SignHandler
@@ -131,7 +131,7 @@ def parties_for(vertex, kind):
 
 def join_without_worker(party):
     """Join as `listen` does for a session that no worker takes."""
-    services.process_join_answer(session_of(party), services.join(session_of(party)))
+    services.process_join_answer(session_of(party), rooms.join(session_of(party)))
 
 
 BY_RELAY = ", according to the relay"
@@ -259,7 +259,7 @@ def wait_until(condition):
 def sign_in_full_room(vertex, parties):
     room = ask(vertex, "sign", parties, "abc", 3)
     for party in parties:
-        services.join(session_of(party))
+        rooms.join(session_of(party))
     services.room_full(url=RELAY, room=room, filled=1, size=3)
     vertex.relay.rooms[room].joined_at = dict.fromkeys(vertex.relay.rooms[room].joined, 1)
     return room

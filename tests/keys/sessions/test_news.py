@@ -49,7 +49,7 @@ def test_join_is_repeated_if_its_answer_was_not_stored(vertex: Vertex, others: i
     # Simulate a web process that died before it stored the relay's answer.
     parties, room = [vertex.party(name) for name in "ab"], vertex.room(2)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(services, "process_join_answer", lambda *_: None)
+        patch.setattr("keys.sessions.start.process_join_answer", lambda *_: None)
         vertex.ask_keygen(parties[0], parties, 2, room)
     session = ProtocolSession.objects.get()
     for party in parties[1 : 1 + others]:
@@ -70,7 +70,7 @@ def test_join_is_repeated_if_its_answer_was_not_stored(vertex: Vertex, others: i
 def test_session_fails_if_its_repeated_join_is_refused(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
     party, room = vertex.party("a"), vertex.room(2)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(services, "process_join_answer", lambda *_: None)
+        patch.setattr("keys.sessions.start.process_join_answer", lambda *_: None)
         vertex.ask_keygen(party, [party, vertex.party("b")], 2, room)
     monkeypatch.setattr(vertex.relay, "join", Mock(side_effect=RelayRefused("room_full", "the room is full")))
     ProtocolSession.objects.update(poll_at="2020-01-01T00:00:00Z")

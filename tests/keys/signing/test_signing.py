@@ -21,7 +21,8 @@ from keys.safeguards.stopping import stop
 from keys.sessions import worker
 from keys.sessions.lease import Lease, LeaseLost
 from keys.sessions.rooms import Room
-from keys.sessions.services import Participant, room_full
+from keys.sessions.services import room_full
+from keys.sessions.start import Participant
 from keys.sessions.worker import api_error
 from keys.shares.bans import destroy_banned_pairs
 from keys.shares.storage import pairs_open, share_row_from_journal, share_store

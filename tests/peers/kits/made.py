@@ -11,7 +11,7 @@ from keys.kits import custodians as offline
 from keys.kits.files import CHALLENGE, blocks_in
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.lease import Lease
-from keys.sessions.services import Participant
+from keys.sessions.start import Participant
 from keys.shares.identities import identity_import
 from mpc.kit.header import FORMAT, Certificate, Header, consent_to
 from mpc.kit.making import AskConsent, ReleasePart
