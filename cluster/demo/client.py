@@ -15,16 +15,16 @@ POLL = 0.1  # seconds between two requests for a state
 PATIENCE = 180.0  # seconds without progress after which a step counts as hung
 
 
-def user_at(vertex: processes.Vertex) -> Vertex:
+def user_at(vertex: processes.Vertex, name: str = "demo") -> Vertex:
     """Create a user at a vertex and return a client with its API key."""
     with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
-        return Vertex(vertex.url, admin.create_user("demo").api_key)
+        return Vertex(vertex.url, admin.create_user(name).api_key)
 
 
 @contextmanager
-def quorum_of(cluster: Cluster) -> Iterator[Quorum]:
+def quorum_of(cluster: Cluster, user: str = "demo") -> Iterator[Quorum]:
     """Yield a client that calls all vertices of a cluster, with a new user at each."""
-    with Quorum({vertex.name: user_at(vertex) for vertex in cluster.vertices}) as quorum:
+    with Quorum({vertex.name: user_at(vertex, user) for vertex in cluster.vertices}) as quorum:
         yield quorum
 
 

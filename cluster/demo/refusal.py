@@ -11,7 +11,7 @@ from cluster.demo.story import Story, check
 
 def refused_erasure(story: Story, cluster: Cluster) -> None:
     """Reshare a 2-of-2 key from A and C to A and D, whose keystore loses the new share before the confirmation."""
-    with quorum_of(cluster) as quorum:
+    with quorum_of(cluster, "savings") as quorum:
         with story.step("D joins a 2-of-2 key, and its keystore loses the new share") as show:
             wallet = Wallet(quorum, quorum.keygen("ecdsa", 2, ["a", "c"]))
             data_keys = cluster.vertex("d").keystore / "keys"
