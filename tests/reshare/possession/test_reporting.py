@@ -20,6 +20,7 @@ from reshare.possession import reports
 from reshare.possession.messages import Report, ShareState
 from reshare.services.reconcile import reconcile
 from tests.api import admin, error_of  # noqa: F401
+from tests.decided import abort
 from tests.reshare.possession.scene import age, audit_report, lose_new_share, old_states, row_at
 from tests.reshare.possession.test_moves import hold
 
@@ -58,6 +59,20 @@ def test_api_and_client_name_the_holder_that_a_confirmation_waits_for(sites, hel
     Console(file=(printed := io.StringIO()), width=200).print(progress_table(progress))
     for text in ("new holder d: not responding since", "a: confirmation held", f"vertex-client waive {view.rid} a"):
         assert text in printed.getvalue()
+
+
+def test_client_says_who_must_still_reject_a_reshare_with_a_lost_share(sites, held, admin):  # noqa: F811
+    lose_new_share(sites, held, "d")
+    sites.down.clear()
+    sites.vote(held, "a", abort)
+    views = {}
+    for name in "ab":
+        sites.become(name)
+        views[name] = read(answers.Reshare)(json.loads(admin.call(f"GET /reshares/{held[name]}").content))
+    progress = Progress.from_views(views["a"].rid, views, {})
+    Console(file=(printed := io.StringIO()), width=200).print(progress_table(progress))
+    assert f"to reject: vertex-client abort {progress.rid} b\n" in printed.getvalue()
+    assert " lost " in printed.getvalue()
 
 
 def test_notification_names_the_silent_holder(held):

@@ -87,7 +87,9 @@ def progress_table(progress: Progress, *, refresh: bool = False) -> Group:
         voted = _voted(party, progress.position_of(party))
         if party.vote is None and progress.held.get(party.vertex or "") == "confirmation":
             voted = Text("held", style="yellow")
-        cells = [_mark(party.stored), voted, _mark(party.deleted), _mark(party.knows)]
+        is_lost = (holder := progress.holder_of(party)) is not None and holder.status == "lost"
+        stored = Text("lost", style="red") if is_lost else _mark(party.stored)
+        cells = [stored, voted, _mark(party.deleted), _mark(party.knows)]
         table.add_row(Text(party.name, style="bold"), Text(party.role, style="dim"), *cells)
     return Group(_headline(progress), table, *_holders(progress), *_more(progress, refresh), *_holds(progress))
 
@@ -133,11 +135,12 @@ def _holds(progress: Progress) -> Iterator[Text]:
     for name, step in progress.held.items():
         effect = "it has not voted yet" if step == "confirmation" else "it keeps its old share"
         yield Text(printable(f"{name}: {step} held until the new shares are proved, so {effect}"), style="yellow")
-    if not (progress.held and progress.blocking):
+    if not progress.blocking:
         return
     deadline = f". Otherwise it is aborted at {utc(time)} UTC" if (time := progress.vote_deadline) else ""
-    yield Text(f"  to wait: do nothing, and the reshare continues once the shares are proved{deadline}")
-    rejecting = [name for name, step in progress.held.items() if step == "confirmation"]
+    yield Text(f"  the reshare continues only if the shares are proved{deadline}")
+    unvoted = (party for party in progress.parties if party.deleted is False and party.vote is None)
+    rejecting = [party.vertex for party in unvoted if party.vertex] if progress.state == "voting" else []
     waiving = [name for name in progress.held if open_waiver(progress.views[name])]
     for action, command, names in (("reject", "abort", rejecting), ("stop waiting", "waive", waiving)):
         if names:
