@@ -207,7 +207,7 @@ def _deletion_url(deletion: Any) -> str:
 
 def _ledger_alarms() -> list[Item]:
     url = reverse("admin:audit_deletion_changelist")
-    erasures = [(capfirst(notice.problem), notice.remedy, notice.since) for notice in notices()]
+    erasures = [(capfirst(notice.problem), notice.remedy.removesuffix("."), notice.since) for notice in notices()]
     return [Item(title, "", advice, since, url) for title, advice, since in (*ledger.alarms(), *erasures)]
 
 
