@@ -1,7 +1,7 @@
 """Tests of `vertex worker`, with a program in place of Celery that runs the statements which a test sends it."""
 
+import multiprocessing.connection
 import os
-import select
 import signal
 import socket
 
@@ -142,7 +142,7 @@ def test_sighup_asks_for_a_successor_and_ends_no_worker(next_worker, target):
 def test_sighup_waits_for_a_starting_worker(listener, next_worker):
     old = next_worker()
     old.run("os.kill(os.getppid(), signal.SIGHUP)")
-    assert select.select([listener], [], [], 0.5)[0] == []
+    assert multiprocessing.connection.wait([listener], 0.5) == []  # select() fails for descriptors above 1023
     old.say(supervisor.READY)
     assert next_worker().is_left_alone()
 
