@@ -40,7 +40,7 @@ def test_overview_doctor_and_metrics_agree(case, monkeypatch, capsys):
     monkeypatch.setattr(doctor, "CHECKS", {"erasures": doctor.CHECKS["erasures"]})
     values = [sample.value for gauge in (*ledger.erasures(), *ledger.rotation()) for sample in gauge.samples]
     assert (values[:3], any(values[3:])) == (gauges, False)
-    assert [text in f"{item.title} {item.detail}" for item in overview._ledger_alarms()] == ([True] if text else [])
+    assert [text in f"{item.title} {item.detail}." for item in overview._ledger_alarms()] == ([True] if text else [])
     if any(gauges):
         with pytest.raises(CommandError, match="1 problem"):
             call_command("doctor")
