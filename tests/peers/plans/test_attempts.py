@@ -26,8 +26,8 @@ def test_simultaneous_starts_open_one_session_and_refuse_no_room(scene, settings
         _open_session(state, key, share, room, parties)
 
     monkeypatch.setattr(attempts, "_open_session", open_after_the_other_thread)
-    for name in "join", "process_join_answer", "send_refusal", "connection":
-        monkeypatch.setattr(services, name, Mock())
+    for name in "start.join", "start.process_join_answer", "start.connection", "services.send_refusal":
+        monkeypatch.setattr(f"keys.sessions.{name}", Mock())
     scene.deliver("b", Start(plan.id, 0, [AttemptRoom(0, uuid4(), {})]))
     assert list(ProtocolSession.objects.values_list("relay", flat=True)) == ["http://two.test"]
     assert (services.send_refusal.called, plan.keys.get().error) == (False, "")
