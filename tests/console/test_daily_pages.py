@@ -32,7 +32,7 @@ TEXTS = {
     ),
     "move_leaving": (["You will no longer sign", f"agreed to this change. {WHY}", f"{ABC} 2 of b, c, d"], [RULE]),
     "move_joining": (["You get a share", WHY, TOTAL, "Only b vouches", "for signatures b and c"], [RULE]),
-    "deletion": (["Note, as things stand now: 1 old share", "stored, yours too", ABC], ["Id of d"]),
+    "deletion": (["Note, as things stand now: 1 old share", "Confirm only if", ABC], ["Id of d"]),
     "payment": (["pay 2 ETH to", "can't be taken back", "your own records"], ["Key id"]),
     "kit": (["can take all funds", "Approve only if", "safe3, owned by c"], ["Fingerprint of b"]),
     "healthy_key": (
