@@ -43,5 +43,5 @@ LABEL org.opencontainers.image.title=Vertex \
     org.opencontainers.image.revision=$REVISION
 USER vertex
 EXPOSE 8000 8900
-HEALTHCHECK --interval=15s --start-period=60s CMD ["python", "-m", "vertex.probe", "web"]
+HEALTHCHECK --interval=15s --start-period=60s CMD ["python", "-m", "vertex.probe", "web", "--started"]
 CMD ["python", "-m", "server", "web", "--host", "0.0.0.0"]

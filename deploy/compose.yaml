@@ -68,7 +68,7 @@ services:
     secrets: [database_url, redis_url, secret_key, relay_api_key, relay_allowed, relay_certificate, private_ca, master_key, master_key_other, mail_url]
     volumes: ["keystore:/keystore"] # this volume must never be copied, snapshotted or backed up
     stop_grace_period: 35s # `vertex worker` waits up to 30 s for running work
-    healthcheck: { test: [CMD, python, -m, vertex.probe, worker], interval: 15s, start_period: 60s }
+    healthcheck: { test: [CMD, python, -m, vertex.probe, worker, --started], interval: 15s, start_period: 60s }
     depends_on: *after-migration
 
   listen:
@@ -78,7 +78,7 @@ services:
       <<: *environment
       VERTEX_SIEM_HEADER_FILE: /run/secrets/siem_header # for the VERTEX_SIEM_URL in vertex.env
     secrets: [database_url, redis_url, secret_key, relay_api_key, relay_allowed, relay_certificate, private_ca, siem_header]
-    healthcheck: { test: [CMD, python, -m, vertex.probe, listen], interval: 15s, start_period: 60s }
+    healthcheck: { test: [CMD, python, -m, vertex.probe, listen, --started], interval: 15s, start_period: 60s }
     depends_on: *after-migration
 
   # Migrates the database as the tables' owner, then ends. In a new database it also creates the first operators.

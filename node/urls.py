@@ -10,6 +10,7 @@ import wallets.urls
 from node.health import Live, Ready, Version
 from node.metrics import Metrics
 from node.openapi_views import Docs, Schema
+from node.startup import Started
 
 handler400 = "vertex.errors.bad_request"
 handler404 = "vertex.errors.not_found"
@@ -23,6 +24,7 @@ urlpatterns = [
     path("console/", include("console.urls")),
     path("console/", admin.site.urls),
     path("health/live", Live.as_view()),
+    path("health/started", Started.as_view()),
     path("health/ready", Ready.as_view()),
     path("version", Version.as_view()),
     path("metrics", Metrics.as_view()),

@@ -100,6 +100,7 @@ def _worker_ready(sender: Any, **kwargs: Any) -> None:
     Thread(target=RootKeyWatch().run, name="root-key", daemon=True).start()
     replacement = Replacement()
     replacement.start()
+    probe.mark_started()
 
     def end(**_: Any) -> None:
         shutdown.finish()

@@ -1,6 +1,8 @@
-"""`python -m vertex.probe web|relay|worker|listen`: exit with 0 if this container's process works.
+"""`python -m vertex.probe web|relay|worker|listen [--started]`: exit with 0 if this container's process works.
 
 A worker and `listen` answer no calls. They update a file every few seconds instead, even if Redis is down.
+
+With `--started`, the process must also have reached its servers once (`node.startup`).
 """
 
 import math
@@ -14,6 +16,8 @@ from tempfile import gettempdir
 PORTS = {"web": 8000, "relay": 8900}
 TIMEOUT = 5.0  # seconds in which `web` or the relay must answer
 FILE = Path(gettempdir()) / "vertex-alive"
+STARTED = Path(gettempdir()) / "vertex-started"
+STARTED_PATHS = {"web": "/health/started", "relay": "/health/ready"}
 INIT_STAT = Path("/proc/1/stat")
 LONGEST_SILENCE = 30.0  # seconds without an update after which a process counts as hanging
 
@@ -23,14 +27,35 @@ def touch() -> None:
     FILE.touch()
 
 
+def mark_started() -> None:
+    """Record that this worker or `listen` has reached its servers."""
+    STARTED.touch()
+
+
 def works(process: str) -> bool:
     """Return whether this container's process answers, or has updated its file within `LONGEST_SILENCE` seconds."""
+    return _answers(process, "/health/live") if process in PORTS else _is_recent(FILE, LONGEST_SILENCE)
+
+
+def has_started(process: str) -> bool:
+    """Return whether this container's process works, and has reached its servers."""
+    if process in PORTS:
+        return _answers(process, STARTED_PATHS[process])
+    return works(process) and _is_recent(STARTED, math.inf)
+
+
+def _is_recent(file: Path, seconds: float) -> bool:
     try:
-        if process not in PORTS:
-            # Kubernetes keeps /tmp when it restarts a container, so the file may be from a process that has crashed.
-            return time.time() - FILE.stat().st_mtime < min(LONGEST_SILENCE, _container_age())
+        # Kubernetes keeps /tmp when it restarts a container, so the file may be from a process that has crashed.
+        return time.time() - file.stat().st_mtime < min(seconds, _container_age())
+    except OSError:
+        return False
+
+
+def _answers(process: str, path: str) -> bool:
+    try:
         connection = HTTPConnection("127.0.0.1", PORTS[process], timeout=TIMEOUT)
-        connection.request("GET", "/health/live")
+        connection.request("GET", path)
         return connection.getresponse().status == 200
     except OSError:
         return False
@@ -46,4 +71,5 @@ def _container_age() -> float:
 
 
 if __name__ == "__main__":
-    sys.exit(0 if works(*sys.argv[1:]) else 1)
+    check = has_started if "--started" in sys.argv[2:] else works
+    sys.exit(0 if check(sys.argv[1]) else 1)

@@ -219,6 +219,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "audit_head": (Vertex.audit_head(), "GET /audit/head", None),
     "identity_pubkey": (Vertex.identity_pubkey(), "GET /identity-pubkey", None),
     "live": (Vertex.live(), "GET /health/live", None),
+    "started": (Vertex.started(), "GET /health/started", None),
     "ready": (Vertex.ready(), "GET /health/ready", None),
     "version": (Vertex.version(), "GET /version", None),
     "metrics": (Vertex.metrics(), "GET /metrics", None),

@@ -22,6 +22,7 @@ def test_sigterm_ends_the_process_even_if_the_database_fails_at_the_same_moment(
     monkeypatch.setattr(listen, "relay_urls", list)
     monkeypatch.setattr(listen, "_terminated", Event())
     handlers = {}
+    monkeypatch.setattr("node.startup.mark_when_started", Mock())
     monkeypatch.setattr(signal, "signal", handlers.__setitem__)
 
     def query(*_):

@@ -1,10 +1,12 @@
 """Servers that a test may break, and the means to connect the vertex's code to them."""
 
 import os
+import re
+import secrets
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any
-from urllib.parse import urlsplit
+from urllib.parse import quote, urlsplit
 
 import psycopg
 import pytest
@@ -50,6 +52,26 @@ def using_database(url: str) -> Iterator[Any]:
         connections["default"] = usual
         database.close()
         database.close_pool()
+
+
+def with_password(url: str, password: str) -> str:
+    """Return the URL with another password."""
+    return re.sub(r"(?<=://)(?:([^:@/]*)(?::[^@]*)?@)?", rf"\1:{password}@", url, count=1)
+
+
+@pytest.fixture
+def application_role(transactional_db: None) -> Iterator[tuple[str, str]]:
+    """The name of a new role without any rights, and the URL with which it logs in to the test database."""
+    role, password = f"app_{secrets.token_hex(4)}", secrets.token_hex(16)
+    entry = connections["default"].settings_dict
+    with connections["default"].cursor() as cursor:
+        cursor.execute(f"CREATE ROLE {role} LOGIN PASSWORD '{password}'")
+    yield (
+        role,
+        f"postgresql://{role}:{password}@{quote(entry['HOST'], safe='')}:{entry['PORT'] or 5432}/{entry['NAME']}",
+    )
+    with connections["default"].cursor() as cursor:
+        cursor.execute(f"DROP OWNED BY {role}; DROP ROLE {role}")
 
 
 @contextmanager

@@ -103,6 +103,7 @@ READING_COMMANDS = {
     "audit_verify",
     "backup_open",
     "card",
+    "check_servers",
     "doctor",
     "keystore_check",
     "verify_moves",

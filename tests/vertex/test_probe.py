@@ -16,6 +16,7 @@ from vertex import probe
 @pytest.fixture(autouse=True)
 def file(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(probe, "FILE", tmp_path / "alive")
+    monkeypatch.setattr(probe, "STARTED", tmp_path / "started")
     return tmp_path / "alive"
 
 
@@ -37,7 +38,7 @@ def web(monkeypatch: pytest.MonkeyPatch) -> Iterator[HTTPServer]:
 
 
 def test_web_is_healthy_while_it_answers(web: HTTPServer, monkeypatch: pytest.MonkeyPatch) -> None:
-    assert probe.works("web")
+    assert (probe.works("web"), probe.has_started("web")) == (True, False)
     monkeypatch.setattr(Web, "status", 503)
     assert not probe.works("web")
 
@@ -64,3 +65,13 @@ def test_heartbeat_from_before_the_containers_start_does_not_count(monkeypatch: 
         monkeypatch.setattr(probe, "INIT_STAT", Path(f"/proc/{first_process.pid}/stat"))
         assert not probe.works("worker")
     assert probe.works("worker"), "a host may hide other users' processes"
+
+
+def test_start_counts_for_the_whole_life_of_its_container_and_no_longer(monkeypatch: pytest.MonkeyPatch) -> None:
+    probe.touch()
+    assert not probe.has_started("worker")
+    probe.mark_started()
+    os.utime(probe.STARTED, (time.time() - 600,) * 2)
+    for container_age, has_started in ((601, True), (599, False)):
+        monkeypatch.setattr(probe, "_container_age", lambda age=container_age: age)
+        assert (probe.works("worker"), probe.has_started("worker")) == (True, has_started)

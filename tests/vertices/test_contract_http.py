@@ -42,6 +42,7 @@ def test_body_of_another_type_or_above_the_limit_is_refused(cluster: Cluster) ->
 def test_open_routes_need_no_token(cluster: Cluster) -> None:
     anonymous = Caller(cluster.vertices[0].url, None)
     assert anonymous.ok("GET /health/live") == {"status": "live"}
+    assert anonymous.ok("GET /health/started") == {"status": "started"}
     assert anonymous.ok("GET /health/ready") == {"status": "ready"}
     assert set(anonymous.ok("GET /version")) == {"version", "protocol_version", "relay_api_version"}
     assert anonymous.ok("GET /identity-pubkey").startswith("-----BEGIN PUBLIC KEY-----\n")

@@ -1,6 +1,6 @@
 # Each file in /run/secrets, with the variable that names it and the only processes that get it.
-database_url: { variable: DATABASE_URL_FILE, processes: [web, worker, listen] }
-owner_database_url: { variable: DATABASE_URL_FILE, processes: [migrate] }
+database_url: { variable: DATABASE_URL_FILE, processes: [web, worker, listen, migrate] }
+owner_database_url: { variable: DATABASE_URL_FILE, processes: [migrate] } # overrides the variable, because it sorts later
 redis_url: { variable: REDIS_URL_FILE, processes: [web, worker, listen, migrate] }
 secret_key: { variable: VERTEX_SECRET_KEY_FILE, processes: [web, worker, listen, migrate] }
 relay_api_key: { variable: VERTEX_RELAY_API_KEY_FILE, processes: [web, worker, listen] }

@@ -5,7 +5,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand
 
-from node import listen
+from node import listen, startup
 
 
 class Command(BaseCommand):
@@ -14,4 +14,5 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         # Without a handler, the first process of a container ignores SIGTERM.
         signal.signal(signal.SIGTERM, listen.terminate)
+        startup.mark_when_started()
         listen.run()

@@ -72,10 +72,10 @@ class Pod:
         return True
 
     def wait_started(self) -> None:
-        """Wait as long as the startup probe allows."""
+        """Wait until the pod is ready, for as long as the startup probe allows."""
         probe = self.container["startupProbe"]
         for _ in range(probe["failureThreshold"]):
-            if self.passes("startupProbe"):
+            if self.passes("startupProbe") and self.passes("readinessProbe"):
                 return
             assert self.inspect()["State"]["Running"], f"{self.name} has exited"
             time.sleep(probe["periodSeconds"])

@@ -79,11 +79,19 @@ def test_each_selector_finds_only_the_pods_of_its_process(name):
     assert release.by_process("PodDisruptionBudget").keys() == release.pods.keys() - {"migrate"}
 
 
-@pytest.mark.parametrize(("name", "process"), [("least", "web"), ("relay", "relay")])
-def test_server_stays_in_its_service_while_another_part_is_down(name, process):
+@pytest.mark.parametrize(
+    ("name", "process", "routes"), [("least", "web", "live started live"), ("relay", "relay", "ready live live")]
+)
+def test_server_joins_its_service_after_reaching_its_servers_and_stays_during_outages(name, process, routes):
     container = render(name).container(process)
     paths = [container[probe]["httpGet"]["path"] for probe in ("startupProbe", "readinessProbe", "livenessProbe")]
-    assert paths == ["/health/live"] * 3
+    assert paths == [f"/health/{route}" for route in routes.split()]
+
+
+@pytest.mark.parametrize("process", ["worker", "listen"])
+def test_process_that_waits_for_its_servers_is_not_ready_and_not_restarted(process):
+    probes = {name: each for name, each in render("least").container(process).items() if name.endswith("Probe")}
+    assert [name for name, probe in probes.items() if "--started" in probe["exec"]["command"]] == ["readinessProbe"]
 
 
 @pytest.mark.parametrize(("name", "replicas"), [("least", 1), ("pkcs11", 1), ("shared", 3)])

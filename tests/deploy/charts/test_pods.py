@@ -161,6 +161,21 @@ def test_standby_listener_passes_its_probes_and_stops_cleanly(node, parties):
     assert (standby.passes("livenessProbe"), standby.stop()) == (True, 0)
 
 
+def test_pods_with_a_wrong_password_stay_alive_but_never_become_ready(node, parties):
+    file = node.folder / "alpha/secrets/database_url"
+    right = file.read_text()
+    file.write_text(right.replace(urlsplit(right).password, "wrong"))
+    try:
+        job, *pods = (node.play(vertex_release(node), process) for process in ("migrate", "web", "worker", "listen"))
+    finally:
+        file.write_text(right)
+    assert job.exit_code() == 1
+    for pod in pods:
+        until(lambda pod=pod: pod.passes("startupProbe"), True, pause=1)
+        assert (pod.passes("livenessProbe"), pod.passes("readinessProbe"), pod.stop()) == (True, False, 0)
+        podman("pod", "stop", pod.name)  # frees its DNS name
+
+
 def test_restarted_container_does_not_pass_on_its_predecessors_heartbeat(node):
     """An emptyDir outlives a container. `sleep` stands in for a process that is still starting."""
     pod = node.play(vertex_release(node), "listen", command=["sleep", "infinity"])

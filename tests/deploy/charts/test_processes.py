@@ -25,6 +25,7 @@ ONLY_IN_CHARTS = {
     "siem_url",
     "siem_header",
 }
+CHECK_SERVERS = " && DATABASE_URL_FILE=/run/secrets/database_url python manage.py check_servers"
 SIEM = {"siem_url", "siem_header"}
 VAULT = {"vault_role_id", "vault_secret_id", "vault_ca"}
 
@@ -103,12 +104,15 @@ def test_processes_get_the_commands_and_the_secrets_of_the_compose_files(name):
     of_image = json.loads(re.search(r"^CMD (.*)", (CHECKOUT / "Dockerfile").read_text(), re.MULTILINE)[1])
     for process in release.pods:
         container, service = release.container(process), services[process]
+        if process == "migrate":
+            service["command"][-1] += CHECK_SERVERS
+            service["secrets"].append("database_url")
         assert container["command"] == service.get("command", of_image)
         assert release.files(process).keys() - ONLY_IN_CHARTS - VAULT == set(service["secrets"]) - ONLY_IN_CHARTS
         if process in probe.PORTS:
             assert [port["containerPort"] for port in container["ports"]] == [probe.PORTS[process]]
         elif process != "migrate":
-            assert ["CMD", *container["livenessProbe"]["exec"]["command"]] == service["healthcheck"]["test"]
+            assert ["CMD", *container["readinessProbe"]["exec"]["command"]] == service["healthcheck"]["test"]
 
 
 @pytest.mark.parametrize(("files", "user"), [(VAULT, "worker"), (SIEM, "listen"), ({"oidc_secret"}, "web")])
@@ -127,8 +131,9 @@ def test_file_can_come_from_another_secret_and_key():
     assert (files["owner_database_url"], files["redis_url"]) == (("owner", "uri"), ("alpha", "redis_url"))
 
 
-def test_migration_without_first_operators_only_migrates():
-    assert render("pkcs11").container("migrate")["command"] == ["sh", "-c", "python manage.py migrate --no-input"]
+def test_migration_without_first_operators_only_migrates_and_tests_the_passwords():
+    script = f"python manage.py migrate --no-input{CHECK_SERVERS}"
+    assert render("pkcs11").container("migrate")["command"] == ["sh", "-c", script]
 
 
 def test_every_setting_has_its_place_in_a_chart():

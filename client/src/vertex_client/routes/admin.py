@@ -111,6 +111,11 @@ class AdminRoutes:
         return Call("GET", "/health/live", read(Health), idempotent=True)
 
     @Route
+    def started(self) -> Call[Health]:
+        """Check that the vertex's process has reached its database and Redis once. Raises VertexError `not_ready`."""
+        return Call("GET", "/health/started", read(Health), idempotent=True)
+
+    @Route
     def ready(self) -> Call[Health]:
         """Check that the vertex can run protocols. Raises VertexError `not_ready`, which names what is missing."""
         return Call("GET", "/health/ready", read(Health), idempotent=True)

@@ -190,23 +190,26 @@ securityContext:
 {{- end }}
 
 {{/*
-The port and the probes of a server. No probe asks /health/ready, which fails in all pods at once when another part
-is down. The Service would then lose the console, /metrics, and the answers that name that part.
+The port and the probes of a server. A pod becomes ready only after it has reached its servers, so that one with a wrong
+password replaces no other. It then stays ready during outages, or the Service would lose the console, /metrics, and
+the errors that name the cause. The relay has no /health/started, so only its startup probe checks its Redis.
 */}}
 {{- define "mpc.server" -}}
+{{- $isRelay := eq .process "relay" -}}
 ports: [{ name: http, containerPort: {{ .port }} }]
-startupProbe: { httpGet: { path: /health/live, port: http }, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 60 }
-readinessProbe: { httpGet: { path: /health/live, port: http }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }
+startupProbe: { httpGet: { path: /health/{{ ternary "ready" "live" $isRelay }}, port: http }, periodSeconds: 2, timeoutSeconds: 5, failureThreshold: 60 }
+readinessProbe: { httpGet: { path: /health/{{ ternary "live" "started" $isRelay }}, port: http }, periodSeconds: 5, timeoutSeconds: 5, failureThreshold: 3 }
 livenessProbe: { httpGet: { path: /health/live, port: http }, periodSeconds: 15, timeoutSeconds: 5, failureThreshold: 4 }
 {{- /* Proxies learn only after some seconds that a pod ends. */}}
 lifecycle: { preStop: { exec: { command: [sleep, "5"] } } }
 {{- end }}
 
-{{/* The probes of a process that answers no calls. Its pod is ready once the first probe has passed. */}}
+{{/* The probes of a process that answers no calls. One that waits for its servers is not ready, but is never restarted. */}}
 {{- define "mpc.heartbeat" -}}
-{{- $probe := list "python" "-m" "vertex.probe" .process | toJson -}}
-startupProbe: { exec: { command: {{ $probe }} }, periodSeconds: 5, timeoutSeconds: 10, failureThreshold: 120 }
-livenessProbe: { exec: { command: {{ $probe }} }, periodSeconds: 15, timeoutSeconds: 10, failureThreshold: 4 }
+{{- $probe := list "python" "-m" "vertex.probe" .process -}}
+startupProbe: { exec: { command: {{ toJson $probe }} }, periodSeconds: 5, timeoutSeconds: 10, failureThreshold: 120 }
+readinessProbe: { exec: { command: {{ append $probe "--started" | toJson }} }, periodSeconds: 10, timeoutSeconds: 10, failureThreshold: 3 }
+livenessProbe: { exec: { command: {{ toJson $probe }} }, periodSeconds: 15, timeoutSeconds: 10, failureThreshold: 4 }
 {{- end }}
 
 {{/*

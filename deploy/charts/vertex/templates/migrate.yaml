@@ -5,6 +5,8 @@
 {{- if .Values.files.operators }}
   {{- $script = print $script " && python manage.py ensure_operators --first < /run/secrets/operators" }}
 {{- end }}
+{{- /* A StatefulSet ends its worker before it starts the next one, so a wrong password must fail this hook. */}}
+{{- $script = print $script " && DATABASE_URL_FILE=/run/secrets/database_url python manage.py check_servers" }}
 {{- $migrate := dict "root" . "process" "migrate" "job" true "grace" 10 "settings" (include "vertex.settings" . | fromJson) }}
 {{- $_ := set $migrate "command" (list "sh" "-c" $script) }}
 {{- $_ := set $migrate "egress" .Values.networkPolicy.servers }}
