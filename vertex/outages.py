@@ -27,12 +27,16 @@ def cause_of_outage(exc: BaseException | None) -> str:
     match exc:
         case Busy() | OperationalError(__cause__=Busy()):
             return "this vertex is busy: its database connection pool is exhausted"
+        case OperationalError() | psycopg.OperationalError() if "authentication failed" in str(exc):
+            return "this vertex's database has refused its password"
         case OperationalError() | InterfaceError() | psycopg.OperationalError():
             return "this vertex's database is not responding"
         case ProgrammingError(__cause__=psycopg.errors.UndefinedTable() | psycopg.errors.InsufficientPrivilege()):
             return "this vertex's database is missing tables or permissions, possibly because it is being restored"
         case ProgrammingError(__cause__=psycopg.errors.UndefinedColumn()):
             return "this vertex's database is missing a column, possibly because it has not been migrated"
+        case redis.AuthenticationError():
+            return "this vertex's Redis has refused its password"
         case redis.OutOfMemoryError():
             return "this vertex's Redis is full"
         case kombu_exceptions.OperationalError():

@@ -24,8 +24,8 @@ from psycopg.pq import ConnStatus, DiagnosticField, ExecStatus, Format, Transact
 from psycopg.pq.abc import PGresult
 from psycopg.types.json import set_json_loads
 
-from vertex.postgres import queries
-from vertex.postgres.watch import Watch
+from vertex.postgres import logins, queries
+from vertex.postgres.watch import Watch, is_refusal
 
 MAX_STATEMENTS = 300  # maximum number of prepared statements of a connection; further ones are not prepared
 _ARRAYS: dict[type, Any] = {bytes: psycopg.postgres.types["bytea"], str: psycopg.postgres.types["text"]}
@@ -65,6 +65,18 @@ class Connection(psycopg.Connection[Any]):
 
     @classmethod
     def connect(cls, conninfo: str = "", **options: Any) -> Self:
+        """Return a new connection. If the server refuses the login, try a rotated one (`vertex.postgres.logins`)."""
+        try:
+            return cls._connect_to_writable(conninfo, **options)
+        except psycopg.OperationalError as error:
+            if not is_refusal(error) or (login := logins.rotated_login(options)) is None:
+                raise
+        made = cls._connect_to_writable(conninfo, **options | login)
+        logins.keep_login(login)
+        return made
+
+    @classmethod
+    def _connect_to_writable(cls, conninfo: str, **options: Any) -> Self:
         """Return a new connection. With `target_session_attrs=read-write`, raise ReadOnly if only replicas respond.
 
         libpq can't choose the writable host, because PgBouncer keeps announcing the role in which it first found its

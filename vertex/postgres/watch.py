@@ -29,6 +29,11 @@ POOLED_STRIKES = 24  # the same if a pooler keeps the question waiting, as it do
 _FROM_SERVER = ":  "
 
 
+def is_refusal(error: psycopg.OperationalError) -> bool:
+    """Return whether a connection has failed because a server answered and refused it."""
+    return _FROM_SERVER in str(error)
+
+
 class Watch:
     """The state of one connection's calls. Enter it for as long as a call waits for the server."""
 
@@ -138,7 +143,7 @@ def _working(server: str, watches: list[Watch]) -> tuple[list[Watch], int]:
     try:
         connection = connect_briefly(server)
     except psycopg.OperationalError as error:  # a server that refuses the login, for example if it is full, still works
-        return watches if _FROM_SERVER in str(error) else [], STRIKES
+        return watches if is_refusal(error) else [], STRIKES
     with suppress(psycopg.Error), closing(connection):
         sessions = queries.working_sessions(connection)
         return [watch for watch in watches if watch.session in sessions], STRIKES
