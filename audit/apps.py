@@ -1,3 +1,4 @@
+import sys
 from typing import Any
 
 from django.apps import AppConfig
@@ -21,5 +22,12 @@ class AuditConfig(AppConfig):
 def grant_app_role(**kwargs: Any) -> None:
     """Grant the application's database role its rights on new tables. Django calls this after each `migrate`."""
     from audit.grants import grant
+    from audit.queries import role_exists
 
-    grant(settings.VERTEX_APP_ROLE)
+    role = settings.VERTEX_APP_ROLE
+    if role and not grant(role) and not role_exists(role):
+        sys.stderr.write(
+            f"Warning: the database role {role} does not exist, so no role may use the tables except their owner. "
+            "Create it, or set VERTEX_APP_ROLE to the role in the vertex's DATABASE_URL. "
+            "Then run `vertex grant_app_role`.\n"
+        )

@@ -172,6 +172,11 @@ def may_delete_events() -> bool:
         return bool(cursor.fetchone()[0])
 
 
+def role_exists(role: str) -> bool:
+    """Return whether the server has this role."""
+    return bool(execute("SELECT FROM pg_roles WHERE rolname = %s", [role]))
+
+
 def is_other_role(role: str) -> bool:
     """Return whether this role exists, and is not the role of the connection."""
     with connection.cursor() as cursor:

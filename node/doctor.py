@@ -76,6 +76,8 @@ def notes() -> Iterator[str]:
 def _failed(check: str, error: Exception) -> Fault:
     """Return the fault for a check that has raised an error. A server's error is shown only at its own check."""
     what = f"{type(error).__name__}: {error}"
+    if check != "database" and isinstance(error.__cause__, psycopg.errors.InsufficientPrivilege):
+        return Fault("not checked (permission denied)", "fix the `database` check first")
     for name, errors, setting in _SERVERS:
         if isinstance(error, errors):
             if name == check:
@@ -118,6 +120,12 @@ def _database() -> Iterator[Fault]:
     except ReadOnly as error:
         yield Fault(str(error), server_checks.FIND_PRIMARY)
         return
+    if role := queries.role_without_grants():
+        yield Fault(
+            f"the database role {role} may not use the vertex's tables",
+            f"run `vertex grant_app_role` as the tables' owner, with VERTEX_APP_ROLE={role}, and keep that setting",
+        )
+        return
     executor = MigrationExecutor(connection)
     if executor.migration_plan(executor.loader.graph.leaf_nodes()):
         yield Fault("the database has unapplied migrations", "run `vertex migrate` as the tables' owner")
@@ -129,9 +137,11 @@ def _database() -> Iterator[Fault]:
             "turn it on in postgresql.conf or in your provider's settings; "
             "if the provider doesn't allow that, use another database: docs/run/availability.md",
         )
-    if queries.role_owns_tables():
+    if roles := queries.roles_above_the_event_log():
         yield Fault(
-            "this process has permission to rewrite the event log", "set DATABASE_URL to a role that owns no tables"
+            f"this process has permission to rewrite the event log, as the role {roles[0]}",
+            "set DATABASE_URL to a role that owns nothing and belongs to no other role: "
+            "docs/run/availability.md#a-hosted-database",
         )
     if queries.changes_are_unarchived():
         yield Fault(

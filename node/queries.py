@@ -44,11 +44,30 @@ def pgbouncer_settings(console: psycopg.Connection[Any]) -> dict[str, str]:
     return {name: value for name, value, *_ in psycopg.ClientCursor(console).execute("SHOW CONFIG")}
 
 
-def role_owns_tables() -> bool:
-    """Return whether this process's database role owns any table of the vertex."""
-    with connection.cursor() as cursor:
-        cursor.execute("SELECT bool_or(tableowner = current_user) FROM pg_tables WHERE schemaname = 'public'")
-        return bool(cursor.fetchone()[0])
+def roles_above_the_event_log() -> list[str]:
+    """Return the roles that this process has or can switch to, and that can change or drop the event log.
+
+    The owner of a schema or database can drop its tables. Before PostgreSQL 16, CREATEROLE can join any other role.
+    """
+    query = """
+        SELECT rolname FROM pg_roles WHERE pg_has_role(session_user, oid, 'MEMBER') AND (
+               rolsuper OR rolcreaterole AND current_setting('server_version_num')::int < 160000
+            OR has_table_privilege(oid, to_regclass('audit_event'), 'UPDATE, DELETE, TRUNCATE, TRIGGER')
+            OR oid IN (SELECT relowner FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relkind = 'r'
+                       UNION SELECT nspowner FROM pg_namespace WHERE nspname = 'public'
+                       UNION SELECT datdba FROM pg_database WHERE datname = current_database()))
+         ORDER BY rolname <> session_user, starts_with(rolname, 'pg_'), rolname
+    """
+    return [name for (name,) in fetch(query)]
+
+
+def role_without_grants() -> str | None:
+    """Return this process's database role if it may not read one of the vertex's tables."""
+    query = """
+        SELECT current_user FROM pg_class WHERE relnamespace = 'public'::regnamespace AND relname = ANY(%s)
+           AND NOT has_table_privilege(oid, 'SELECT') LIMIT 1
+    """
+    return next((name for (name,) in fetch(query, [sorted(connection.introspection.django_table_names())])), None)
 
 
 def changes_are_unarchived() -> bool:
