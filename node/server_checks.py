@@ -14,6 +14,7 @@ import redis
 from django.conf import settings
 from django.db import connection
 from psycopg.conninfo import make_conninfo
+from redis.exceptions import ClusterCrossSlotError, ClusterDownError, MovedError
 
 from keys import clock
 from keys.messages.daily_limit import PACED
@@ -81,6 +82,12 @@ def _lacking_keepalives(parameters: dict[str, Any]) -> str:
 
 def redis_faults() -> Iterator[tuple[str, str]]:
     """Yield the faults of Redis."""
+    if _is_cluster():
+        yield (
+            "Redis runs in cluster mode, which workers can't use",
+            "use a server without it. In Azure Managed Redis, choose the NoCluster policy",
+        )
+        return
     try:
         liveness.check_writable()
     except redis.ReadOnlyError:
@@ -94,6 +101,15 @@ def redis_faults() -> Iterator[tuple[str, str]]:
         yield "Redis does not report its eviction policy", "allow this user to run INFO (ACL rule +info)"
     elif policy != "noeviction":
         yield f"Redis evicts queued work when it is full (maxmemory-policy {policy})", "set maxmemory-policy noeviction"
+
+
+def _is_cluster() -> bool:
+    """Return whether Redis refuses a command with keys in two hash slots. A proxy may hide the mode in INFO."""
+    try:
+        liveness.connection().sunion([f"{settings.VERTEX_NAME}:{{{slot}}}" for slot in "ab"])
+    except redis.ResponseError as error:
+        return isinstance(error, ClusterCrossSlotError | ClusterDownError | MovedError)
+    return False
 
 
 def _eviction_policy() -> str | None:

@@ -131,6 +131,16 @@ def test_probe_and_doctor_report_a_full_redis_and_blame_no_process(wire: Wire, m
     assert liveness.connection().keys() == []
 
 
+@pytest.mark.parametrize("slots", [range(16_384), range(0)], ids=["one shard", "another shard's keys"])
+def test_doctor_reports_cluster_mode(own_redis: Any, slots: range) -> None:
+    with valkey("cluster-enabled yes", f"cluster-port {reserve_port()}") as port:
+        own_redis.REDIS_URL = f"redis://127.0.0.1:{port}/0"
+        if slots:
+            liveness.connection().execute_command("CLUSTER ADDSLOTS", *slots)
+        [fault] = doctor.CHECKS["redis"]()
+    assert ("cluster mode" in fault.what, "NoCluster" in fault.mend) == (True, True)
+
+
 NO_CONFIG, EVICTS = 'rename-command CONFIG ""', "maxmemory-policy allkeys-lru"
 RESTRICTIONS = {
     "renamed CONFIG": ([NO_CONFIG], []),
