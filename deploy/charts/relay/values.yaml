@@ -31,6 +31,9 @@ relay:
 # true: your proxy sends all requests of a room to the same pod (docs/run/availability.md), so there may be several.
 routesByRoom: false
 
+# Seconds that the server keeps an idle connection, if not 75. Use 620 behind Google's or AWS's load balancer.
+keepAlive: 0
+
 podLabels: {}
 podAnnotations: {}
 

@@ -81,6 +81,9 @@ migrate:
   nodeSelector: {}
   tolerations: []
 
+# Seconds that the server keeps an idle connection, if not 75. Use 620 behind Google's or AWS's load balancer.
+keepAlive: 0
+
 podLabels: {}
 podAnnotations: {}
 

@@ -248,3 +248,11 @@ def test_only_workers_get_their_selinux_label():
     labels = {process: pod["spec"]["securityContext"].get("seLinuxOptions") for process, pod in release.pods.items()}
     assert labels == {"worker": {"level": "s0:c123,c456"}, "web": None, "listen": None, "migrate": None}
     kubernetes_validate.validate(release.workloads["worker"], OLDEST, strict=True)
+
+
+@pytest.mark.parametrize(("name", "server"), [("least", "web"), ("relay", "relay")])
+def test_keep_alive_reaches_only_the_server(name, server):
+    release = render(name, "keepAlive: 620")
+    arguments = {process: release.container(process).get("args") for process in release.pods}
+    assert arguments == dict.fromkeys(release.pods) | {server: ["--keep-alive", "620"]}
+    assert "args" not in render(name).container(server)

@@ -142,6 +142,9 @@ spec:
     - name: {{ .process }}
       {{- include "mpc.container" . | nindent 6 }}
       command: {{ toJson .command }}
+      {{- if and .port $values.keepAlive }}
+      args: ["--keep-alive", "{{ int $values.keepAlive }}"]
+      {{- end }}
       env:
         {{- /* Kubernetes would replace $(NAME) in a value. It reads $$ as $. */}}
         {{- range $name, $value := $variables }}
