@@ -98,7 +98,8 @@ def left_out(suites: Collection[str]) -> str:
     if not found:
         return ""
     tests = "; ".join(dict.fromkeys(package.tests for package in found))
-    return f"Left out: {tests}. To run these tests too: sudo {' '.join((*INSTALL, *(each.name for each in found)))}"
+    command = " ".join((*INSTALL, *(each.name for each in found)))
+    return f"Left out: {tests}. To run these tests too: sudo apt-get update && sudo {command}"
 
 
 if __name__ == "__main__":

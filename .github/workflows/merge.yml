@@ -24,6 +24,7 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           suite: check
+          vectors: ${{ vars.VECTORS_REPOSITORY }}
       - run: .ci/run
       - if: failure()
         uses: actions/upload-artifact@v6

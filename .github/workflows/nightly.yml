@@ -42,9 +42,13 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           suite: ${{ matrix.suite }}
+          vectors: ${{ vars.VECTORS_REPOSITORY }}
       - run: make check-long
         env:
           SUITES: ${{ matrix.suite }}
+      - if: matrix.suite == 'check'
+        name: Require the standards' test vectors
+        run: test -d "$VERTEX_VECTORS"
       - uses: actions/upload-artifact@v6
         with:
           name: responses-${{ matrix.suite }}
