@@ -50,10 +50,11 @@ class Decision(models.Model):
     state = models.CharField(max_length=8, choices=State.choices, default=State.PROPOSED)
     statement = models.JSONField()  # the facts that operators were shown
     statement_hash = models.BinaryField(max_length=32)
-    reason = models.CharField(max_length=1000, default="", blank=True)
+    reason = models.CharField(max_length=1000, default="", blank=True)  # the last one that an operator has given
     user_id = models.UUIDField(null=True)  # the API user whose key or call the decision is about
     asked_by = models.CharField(max_length=200)  # the operator or API user who asked for the change
     proposed_by = models.CharField(max_length=200, null=True)  # the first operator, if two must decide
+    proposed_reason = models.CharField(max_length=1000, default="", db_default="", blank=True)
     decided_by = models.CharField(max_length=200, null=True)
     decided_at = models.DateTimeField(null=True)
     # An operator has approved without the optional statement that exports are destroyed. Earlier releases required it.

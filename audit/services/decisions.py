@@ -314,7 +314,7 @@ def _propose(decision: Decision, answer: OperatorAnswer, agreement: Agreement) -
     approves = answer.in_person and answer.statement_hash is not None and not agreement.approval_error(answer.actor)
     if agreement.first is None and decision.asked_by == decision.proposed_by:  # that operator has lost the role
         decision.asked_by = answer.actor
-    decision.proposed_by, decision.reason = answer.actor, answer.reason
+    decision.proposed_by, decision.proposed_reason, decision.reason = answer.actor, answer.reason, answer.reason
     decision.save()
     signals.decision_proposed.send(sender=Decision, decision=decision)
     _record("decision.proposed", decision, answer.actor, answer.proof, approves=approves)
@@ -323,6 +323,8 @@ def _propose(decision: Decision, answer: OperatorAnswer, agreement: Agreement) -
 
 def _end(decision: Decision, state: Decision.State, answer: OperatorAnswer) -> None:
     decision.state, decision.decided_by, decision.decided_at = state, answer.actor, queries.now()
+    if decision.proposed_by is not None:  # an earlier release may have stored the proposal
+        decision.proposed_reason = decision.proposed_reason or decision.reason
     decision.reason = answer.reason or decision.reason
     decision.save()
 
@@ -337,6 +339,8 @@ def _record(action: str, decision: Decision, actor: str, proof: Proof | None = N
         "reason": decision.reason,
         **more,
     }
+    if decision.decided_by is not None and decision.proposed_reason:
+        data["proposed_reason"] = decision.proposed_reason
     if decision.keeps_exports:
         data["exports_destroyed"] = False
     if proof is not None:

@@ -117,6 +117,7 @@ class DeleteShare(DecisionKind):
             actor=decision.decided_by or "",
             reason=decision.reason,
             proposed_by=decision.proposed_by,
+            proposed_reason=decision.proposed_reason,
             exports_destroyed=bool(decision.statement["exports"]),  # each operator has confirmed the condition
         )
 
@@ -139,7 +140,13 @@ class DeleteShare(DecisionKind):
 
 @transaction.atomic
 def deletion_confirm(
-    *, deletion_id: UUID, actor: str, reason: str, proposed_by: str | None = None, exports_destroyed: bool = False
+    *,
+    deletion_id: UUID,
+    actor: str,
+    reason: str,
+    proposed_by: str | None = None,
+    proposed_reason: str = "",
+    exports_destroyed: bool = False,
 ) -> Deletion:
     """Confirm the deletion of this vertex's old share, after operators or a policy have allowed it.
 
@@ -155,8 +162,8 @@ def deletion_confirm(
         deletion.exports_destroyed = True
     _decide(deletion, _STATE.CONFIRMED, actor, reason)
     signals.deletion_confirmed.send(sender=Deletion, deletion=deletion, actor=actor, previous=previous)
-    exports = deletion.exports_destroyed
-    _record("deletion.confirmed", deletion, actor, proposed_by=proposed_by, exports_destroyed=exports)
+    proposal = _proposal(proposed_by, proposed_reason)
+    _record("deletion.confirmed", deletion, actor, **proposal, exports_destroyed=deletion.exports_destroyed)
     return deletion
 
 
@@ -174,8 +181,13 @@ def deletion_reject(*, deletion_id: UUID, actor: str, reason: str) -> Deletion:
     proposal = open_proposal(kind=DeleteShare.name, subject=str(deletion_id))
     _decide(deletion, _STATE.ABORTED, actor, reason)
     signals.deletion_rejected.send(sender=Deletion, deletion=deletion, actor=actor, previous=previous)
-    _record("deletion.rejected", deletion, actor, proposed_by=proposal.proposed_by if proposal else None)
+    first = _proposal(proposal.proposed_by, proposal.reason) if proposal else _proposal(None, "")
+    _record("deletion.rejected", deletion, actor, **first)
     return deletion
+
+
+def _proposal(actor: str | None, reason: str) -> dict[str, str | None]:
+    return {"proposed_by": actor} | ({"proposed_reason": reason} if reason else {})
 
 
 def _own_locked(deletion_id: UUID) -> Deletion:

@@ -187,13 +187,15 @@ class DecisionAdmin(ExportingAdmin):
     csv_name = "decisions"
     csv_times = ("created_at", "decided_at")
     csv_columns = ("decision", "id", "created_at", "kind", "state", "proposed_by", "decided_by", "decided_at", "reason")
+    csv_added_columns = ("proposed_reason", "asked_by", "subject")
 
     def matches(self, text: str) -> Q:
         return decisions_for(text)
 
     def csv_rows(self, rows: list[Decision]) -> Iterable[Sequence[object]]:
+        columns = (*self.csv_columns[1:], *self.csv_added_columns)
         for row, reading in zip(rows, readings_of(list(map(Case.of, rows))), strict=True):
-            yield plain(reading.heading), *(getattr(row, name) for name in self.csv_columns[1:])
+            yield plain(reading.heading), *(getattr(row, name) for name in columns)
 
     def heading(self, decision: Any) -> str:
         """Return the sentence about who asks for what."""
@@ -277,6 +279,7 @@ class DecisionAdmin(ExportingAdmin):
             "media": self.media,
             "decision_kind": DECISION_KINDS[case.kind] if case else None,
             "past": decision if decision is not None and decision.state != State.PROPOSED else None,
+            "first": decision,
             "open_until": case.statement.get("open_until") if case else None,
             "reading": reading,
             "warnings": reading.page_warnings() if reading else (),

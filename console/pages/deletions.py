@@ -19,7 +19,7 @@ from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
-from audit.models import Deletion
+from audit.models import Decision, Deletion
 from audit.names import names_of
 from audit.services import DeleteShare
 from audit.statement import DeletionStatement
@@ -188,6 +188,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     """Return the template's variables about a deletion. `page` is None if the share is another vertex's."""
     statement, proposal = DeletionStatement.parse(deletion.statement), page.proposal if page else None
     case = Case.of(proposal) if proposal is not None else Case(DeleteShare.name, str(deletion.pk), {})
+    first = _ended_proposal(deletion)
     people = (deletion.decided_by or "", *(export.caller for export in statement.exports))
     asks = deletion.own and deletion.state == Deletion.State.PENDING
     is_open = asks or (page is not None and page.question is not None)
@@ -240,7 +241,15 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         "refreshes": not is_open and not has_ended,
         "reject_warning": _reject_warning(statement, reshare, is_held=is_held) if asks or is_held else "",
         "past": deletion if deletion.decided_by else None,
+        "first": first,
     }
+
+
+def _ended_proposal(deletion: Deletion) -> Decision | None:
+    """Return the decision that has the first operator's answer, for the last decision about a deletion."""
+    state = Decision.State.REJECTED if deletion.decision == "rejected" else Decision.State.TAKEN
+    ended = Decision.objects.filter(kind=DeleteShare.name, subject=str(deletion.pk), state=state)
+    return ended.filter(decided_by=deletion.decided_by).order_by("decided_at").last()
 
 
 def _own(deletion: Deletion) -> Deletion | None:
