@@ -5,6 +5,8 @@ something that was forbidden, or hides a copy of a key. In doubt, it belongs the
 uses this.
 """
 
+from audit import reshare_events
+
 
 def _by_kind(kinds_by_reason: dict[str, str]) -> dict[str, str]:
     return {kind: reason for reason, kinds in kinds_by_reason.items() for kind in kinds.split()}
@@ -69,24 +71,18 @@ HARMLESS = _by_kind(
             audit.head_conflict audit.log_replaced party.downgraded peer.unfinished
             webhook.created webhook.disabled webhook.retried""",
         "The journal holds the vote. Without a vote, the deletion waits for a confirmation.": "deletion.confirmed",
-        "The signers keep their receipts, and the journal holds what this party did because of them.": """
-            receipts.received reshare.told""",
+        "The signers keep their receipts, and the journal holds what this party did because of them.": (
+            "receipts.received"
+        ),
         "The journal holds this vertex's declarations, and no permission depends on those of others.": """
             holding.declared holding.destroyed holding.disputed""",
         "The journal holds the kit. Without its drills, a kit only counts as less protection.": """
             kit.recorded kit.drilled""",
-        "It shows the progress of a reshare, which follows from the journal and the receipts.": """
-            reshare.began reshare.running reshare.voting reshare.committed reshare.complete reshare.clean
-            reshare.superseded reshare.alarms reshare.lost reshare.found
-            holder.pending holder.confirmed holder.rejected holder.aborted holder.disputed holder.erased""",
-        "The keystore holds each promise, vote, new share and erasure. The commit rule is safe under restores.": """
-            reshare.stored reshare.failed reshare.confirmed reshare.aborted reshare.promised reshare.deleted
-            reshare.completed reshare.adopt reshare.reissue reshare.erase reshare.attest reshare.retire reshare.resume
-            reshare.remake_row reshare.drop_row reshare.deal reshare.supersede reshare.store reshare.fail
-            reshare.activate reshare.announce reshare.accept_completed reshare.accept_confirmed
-            reshare.accept_following reshare.accept_gone reshare.accept_ordered reshare.park
-            reshare.discard_superseded reshare.discard_unanimous reshare.discard_failed reshare.discard_parked
-            reshare.confirm reshare.confirm_gone reshare.abort reshare.abort_failed reshare.abort_late reshare.answer
-            reshare.propose reshare.give_up reshare.book""",
+        "It shows the progress of a reshare, which follows from the journal and the receipts.": " ".join(
+            [*reshare_events.STATES, *reshare_events.HOLDERS]
+        ),
+        "The keystore holds each promise, vote, new share and erasure. The commit rule is safe under restores.": (
+            " ".join([*reshare_events.RECEIPTS, *reshare_events.STEPS, "reshare.failed"])
+        ),
     }
 )

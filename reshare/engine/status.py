@@ -110,6 +110,18 @@ def awaits_decision(row: Reshare, view: View) -> bool:
     return undecided and rid in view.facts.stored and row.state == State.VOTING
 
 
+def record_causes(snapshot: Snapshot) -> None:
+    """Record the holders' votes and erasures. Call this before the steps that these permit, to keep the log's order."""
+    for row in snapshot.rows.values():
+        steps = unlogged_steps(row, snapshot, expected_in(row, snapshot))
+        if steps.markers:
+            markers = [*row.logged_steps, *steps.markers]
+            with transaction.atomic(savepoint=False), audit.recorded_last():
+                queries.update_attempt_later(row, {"logged_steps": markers})
+                record_steps(row, steps)
+            row.logged_steps = markers
+
+
 def update_status(snapshot: Snapshot) -> list[Reshare]:
     """Store the state, times, conflicts, alarms and deletion table of each attempt in which this party takes part.
 
@@ -148,8 +160,9 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         alarms = alarms_of(row, attempt, state, snapshot.view, now, is_lost=losses.is_final, holders=holders)
         if alarms != row.alarms:
             changes["alarms"] = alarms
-        if steps := unlogged_steps(row, snapshot, signers):
-            changes["logged_steps"] = [*row.logged_steps, *(step.marker for step in steps)]
+        steps = unlogged_steps(row, snapshot, signers)
+        if steps.markers:
+            changes["logged_steps"] = [*row.logged_steps, *steps.markers]
         with transaction.atomic(savepoint=False), audit.recorded_last():
             if attempt.digest is not None:
                 deletions.update_from_receipts(row, attempt, snapshot.view)
@@ -159,6 +172,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             record_steps(row, steps)
             if "state" in changes:
                 webhook_events.state_changed(row, state)
+            if "state" in changes and state != State.COMMITTED:  # `record_steps` has recorded the commit
                 data: dict[str, Any] = {"rid": row.attempt, "gid": snapshot.view.gid.hex()}
                 audit.record(action=f"reshare.{state}", actor="system", subject=str(row.id), data=data)
             if "lost_at" in changes:

@@ -10,6 +10,7 @@ from cryptography.hazmat.primitives.asymmetric.ec import EllipticCurvePrivateKey
 from django.db import transaction
 from django.utils import timezone
 
+from audit import reshare_events
 from audit import services as audit
 from audit.models import Deletion
 from keys.models import KeyShare, PartyIdentity
@@ -98,9 +99,14 @@ class StepRunner:
     def _row(self, rid: bytes) -> Reshare:
         return self._snapshot.rows[rid]
 
-    def _event(self, what: str, **data: Any) -> None:
+    @property
+    def _name(self) -> str:
+        """The name of the transition in events."""
+        return self._move.transition.name.replace(" ", "_")
+
+    def _event(self, action: str, **data: Any) -> None:
         audit.record(
-            action=f"reshare.{what}",
+            action=action,
             actor="system",
             subject=str(self._row(self._rid).id) if self._rid else self._snapshot.view.gid.hex(),
             data={"gid": self._snapshot.view.gid.hex(), "rid": self._rid.hex(), **data, **self._evidence()},
@@ -147,8 +153,10 @@ class StepRunner:
             if changed.get("old_share") == Old.SUPERSEDED or changed.get("new_share") == New.ACTIVE:
                 party = self._snapshot.old_share or self._row(self._rid)
                 generation_changed.send(sender=KeyShare, key_id=party.identity_id)
+            if changed and self._name == "erase" and (accepted := self._snapshot.view.acceptor.accepted):
+                changed["rid"] = accepted.rid.hex()
             if changed:
-                self._event(self._move.transition.name.replace(" ", "_"), **changed)
+                self._event(f"reshare.{self._name}", **changed)
 
     def _sign_given_up(self) -> str:
         """Return this party's signature (hex) on the statement that it has given up its share of this generation.
@@ -304,7 +312,8 @@ class StepRunner:
         )
         with transaction.atomic(savepoint=False):
             if receipts.store(encoded, receipts.parse(encoded), own=True):
-                self._event(str(receipt.kind).lower(), k=receipt.k)
+                data = {"rid": receipt.rid.hex(), "k": receipt.k, "step": self._name}
+                self._event(reshare_events.receipt_type(receipt.kind), **data)
 
     def _body_of(self, receipt: Receipt, row: Reshare | None) -> dict[str, Any]:
         match receipt.kind:

@@ -1,4 +1,4 @@
-"""The audit events that name a reshare's quorums and each old holder's steps."""
+"""The audit events that name a reshare's quorums and each old holder's steps, and that mark its commit."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, NamedTuple
@@ -14,6 +14,8 @@ from reshare.history.timeline import VOTE_STEPS, Step
 from reshare.models import Reshare
 
 HOLDER_STEPS = (Step.PENDING, *VOTE_STEPS.values(), Step.ERASED)  # each has an event, such as `holder.pending`
+
+_COMMITTED = "committed"  # the marker of the event `reshare.committed`
 
 
 class HolderEvent(NamedTuple):
@@ -38,24 +40,41 @@ def quorums_of(row: Reshare) -> dict[str, Any]:
     }
 
 
-def unlogged_steps(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> list[HolderEvent]:
-    """Return the holders' steps that have no event yet."""
+class NewSteps(NamedTuple):
+    """The holders' steps that have no event yet, and whether the attempt's commit has none."""
+
+    holders: list[HolderEvent]
+    is_committed: bool
+
+    @property
+    def markers(self) -> list[str]:
+        """The new entries of `Reshare.logged_steps`."""
+        return [*(event.marker for event in self.holders), *([_COMMITTED] if self.is_committed else [])]
+
+
+def unlogged_steps(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> NewSteps:
+    """Return the steps that an attempt's receipts show, and that have no event yet."""
     if row.ended_at is not None and not row.logged_steps:
-        return []  # an earlier release has finished it, and new events would carry today's date
-    return [event for event in _steps(row, snapshot, expected) if event.marker not in row.logged_steps]
+        return NewSteps([], False)  # an earlier release has finished it, and new events would carry today's date
+    holders = [event for event in _steps(row, snapshot, expected) if event.marker not in row.logged_steps]
+    is_known = row.committed_at is not None or _COMMITTED in row.logged_steps
+    return NewSteps(holders, row.rid in snapshot.view.facts.committed and not is_known)
 
 
-def record_steps(row: Reshare, events: list[HolderEvent]) -> None:
-    """Append the events to the log. Store their markers in the same transaction."""
-    holders = _keygen_ids(row.old_parties)
-    names = peer_names.holders_of({holders[event.position] for event in events})
+def record_steps(row: Reshare, steps: NewSteps) -> None:
+    """Append the events to the log, causes first. The caller stores their markers in the same transaction."""
+    holders, subject = _keygen_ids(row.old_parties), str(row.id)
+    names = peer_names.holders_of({holders[event.position] for event in steps.holders})
     for step in HOLDER_STEPS:
+        if step == Step.ERASED and steps.is_committed:
+            about = {"rid": row.attempt, "gid": bytes(row.gid or b"").hex()}
+            audit.record(action="reshare.committed", actor="system", subject=subject, data=about)
         data = [
             {"rid": row.attempt, "holder": holders[event.position], **event.details}
-            for event in events
+            for event in steps.holders
             if event.step == step
         ]
-        audit.record_each(action=f"holder.{step}", actor="system", subject=str(row.id), data=data, names=names)
+        audit.record_each(action=f"holder.{step}", actor="system", subject=subject, data=data, names=names)
 
 
 def _steps(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> Iterator[HolderEvent]:

@@ -166,6 +166,6 @@ def ensure_row(
             },
         )
         if created:
-            data = {"rid": row.attempt, "k": attempt.k, **quorums_of(row)}
+            data = {"rid": row.attempt, "k": attempt.k, "d": row.deletions_required, **quorums_of(row)}
             audit.record(action="reshare.told", actor="system", subject=str(row.id), data=data)
     return row

@@ -7,6 +7,7 @@ import pytest
 from django.db import OperationalError
 
 from audit.models import Event
+from audit.reshare_events import BOOKKEEPING, receipt_type
 from audit.services import events as appending
 from console.toolkit.wording.events import SENTENCES, names_for, sentence
 from reshare.history.events import HOLDER_STEPS
@@ -42,12 +43,28 @@ SESSIONS = ("keygen", "import", "sign", "export", "reshare", "kit")
 def test_every_event_has_a_sentence() -> None:
     composed = {f"{kind}.{end}" for kind in SESSIONS for end in ("requested", "failed")}
     composed |= {f"reshare.{step.name.replace(' ', '_')}" for step in TABLE}
-    composed |= {f"reshare.{kind.lower()}" for kind in Kind}
+    composed |= {receipt_type(kind) for kind in Kind}
     composed |= {f"reshare.{state}" for state in Reshare.State if state != Reshare.State.WAITING}
     composed |= {f"holder.{step}" for step in HOLDER_STEPS}
     recorded = {*CALLS, *WORKER_EVENTS, *TESTED_ELSEWHERE, *composed}
     assert recorded - SENTENCES.keys() == set()
     assert SENTENCES.keys() - recorded == {"reshare.drop_row"}, "only earlier releases record this kind"
+    assert set(BOOKKEEPING) <= recorded
+
+
+@pytest.mark.parametrize(
+    ("action", "data", "expected"),
+    [
+        ("reshare.aborted", {}, "it is aborted: too many holders voted against it"),
+        ("reshare.aborted", {"k": 1}, "This vertex voted to abort it"),  # as releases up to 0.5.0 recorded a vote
+        ("reshare.failed", {"k": 1}, "This vertex reported that it could not store its new share, in it"),
+        ("reshare.voted_abort", {"k": 1, "step": "abort_late"}, "This vertex voted to abort it because it timed out"),
+        ("reshare.book", {"ledger": "aborted"}, "The list of old shares was updated for it"),
+    ],
+)
+def test_sentence_has_one_meaning(action: str, data: dict[str, Any], expected: str) -> None:
+    event = Event(action=action, actor="system", subject="id", data=data)
+    assert re.sub(r"<[^>]+>|[“”]", "", sentence(event, {"id": "it"})) == expected
 
 
 @pytest.mark.parametrize("action", CALLS)

@@ -13,6 +13,7 @@ from django.conf import settings
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 
+from audit import reshare_events
 from audit.models import Event
 from audit.names import TypedName, names_of
 from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
@@ -25,63 +26,6 @@ from keys.address_book.wording import Wording
 from keys.effects import effects_in
 from keys.models import KeyShare
 
-_RESHARE = {
-    # Changes of the attempt's state
-    "running": "{subject} is running",
-    "voting": "{subject}: every holder has responded, and the old holders are now voting",
-    "committed": "{subject} is decided: enough holders have confirmed",
-    "complete": "{subject} is complete: the new shares can sign",
-    "clean": "{subject} is finished: there is an erasure receipt for every old share",
-    "superseded": "{subject} was superseded by another change",
-    "lost": "{subject} has ended: the shares that remain are recorded as lost",
-    "found": "{subject} no longer counts a share as lost",
-    # Receipts that this vertex has signed
-    "stored": "This vertex has stored its new share, in {subject}",
-    "failed": "This vertex's part in {subject} failed",
-    "confirmed": "This vertex voted for {subject}",
-    "aborted": "This vertex voted to abort {subject}, or it was aborted",
-    "promised": "This vertex promised to take part in {subject}",
-    "deleted": "This vertex confirmed that its old share is erased, in {subject}",
-    "completed": "This vertex confirmed that {subject} is complete",
-    # Steps of the commit rule that change a share or the ledger
-    "adopt": "This vertex recovered receipts for {subject} that were missing from its restored keystore",
-    "reissue": "This vertex signed its receipts about {subject} again",
-    "erase": "This vertex erased its old share of {subject}",
-    "attest": "This vertex recorded the proof that its old share is erased, in {subject}",
-    "retire": "The old share of {subject} is being replaced",
-    "resume": "The old share of {subject} is in use again, because the change was aborted",
-    "remake_row": "The new share's database record was recreated for {subject}",
-    "drop_row": "The new share from {subject} was dropped because the keystore no longer has it",
-    "deal": "This vertex made new shares from its old one, for {subject}",
-    "supersede": "This vertex made new shares from its old one again, for {subject}",
-    "store": "The new share from {subject} is stored and waiting to be activated",
-    "fail": "The new share could not be created in {subject}",
-    "activate": "The new share from {subject} can now sign",
-    "announce": "This vertex told the other holders that {subject} is complete",
-    "accept_completed": "This vertex gave up its old share, because {subject} is complete elsewhere",
-    "accept_confirmed": "This vertex gave up its old share, because enough holders have confirmed {subject}",
-    "accept_following": "This vertex gave up its old share, because other holders gave up theirs in {subject}",
-    "accept_gone": "This vertex gave up its old share in {subject}, because too few others are left to use it",
-    "accept_ordered": "This vertex gave up its old share in {subject}, as its operators decided",
-    "park": "The new share was set aside because {subject} was aborted",
-    "discard_superseded": "The new share was destroyed: another change superseded {subject}",
-    "discard_unanimous": "The new share was destroyed: every holder aborted {subject}",
-    "discard_failed": "The new share was destroyed: {subject} failed",
-    "discard_parked": "The new share of {subject} was destroyed, as the operators decided",
-    "confirm": "This vertex voted for {subject}, as its operators or its policy decided",
-    "confirm_gone": "This vertex voted for {subject}, because its old share no longer exists",
-    "abort": "This vertex voted to abort {subject}, as its operators decided",
-    "abort_failed": "This vertex voted to abort {subject}, because a holder could not store its new share",
-    "abort_late": "This vertex voted to abort {subject} because it timed out",
-    "answer": "This vertex answered a proposal to carry on {subject}",
-    "propose": "This vertex proposed to carry on {subject}",
-    "give_up": "This vertex gave up its share of {subject} at its owner's request",
-    "book": "The deletion of the old share was recorded, for {subject}",
-    # Other events
-    "began": "{subject} began",
-    "told": "Another holder told this vertex about {subject}",
-    "alarms": "The alarms of {subject} changed from “{before}” to “{standing}”",
-}
 _REQUESTED = {
     "keygen": "{actor} asked to generate {subject}, {threshold} of {parties}",
     "import": "{actor} asked to import {subject}",
@@ -99,7 +43,7 @@ _FAILED = {
     "reshare": "New shares of {subject} could not be made: {message}",
 }
 SENTENCES: dict[str, str] = {
-    **{f"reshare.{what}": text for what, text in _RESHARE.items()},
+    **reshare_events.SENTENCES,
     **{f"{kind}.requested": text for kind, text in _REQUESTED.items()},
     **{f"{kind}.failed": text for kind, text in _FAILED.items()},
     "reshare.failed": "New shares could not be made: {subject}",
@@ -129,10 +73,6 @@ SENTENCES: dict[str, str] = {
     "decision.rejected": "{actor} rejected: “{kind}”, {subject}",
     "decision.taken": "{actor} decided: “{kind}”, {subject}",
     "decision.used": "{actor} made the call that the operators had approved: “{kind}”, {subject}",
-    "deletion.confirmed": "{actor} confirmed the deletion of the old share of {key_id}",
-    "deletion.password_refused": "The password of {actor} did not confirm a decision about {subject}",
-    "deletion.proposed": "{actor} proposed the deletion of the old share of {key_id}",
-    "deletion.rejected": "{actor} rejected the deletion of the old share of {key_id}",
     "erasure.memory_cleared": "Erased secrets are gone from the memory of the workers (erasures: {erasures})",
     "erasure.root_key_rotated": "The previous root key was destroyed in the TPM (erasures: {erasures})",
     "export.done": "The whole key {subject} was exported",
@@ -192,12 +132,6 @@ SENTENCES: dict[str, str] = {
     "refresh.skipped": "This vertex skipped the scheduled refresh of {subject}: {reason}",
     "kit.recorded": "This vertex has recorded a recovery kit of {subject}, for {threshold} of {custodians} custodians",
     "kit.drilled": "{actor} added the drill of custodian {number} for a recovery kit of {subject}",
-    "holder.pending": "The deletion of the old share at {holder} is pending, in {subject}",
-    "holder.confirmed": "{holder} confirmed the deletion of its old share, in {subject}",
-    "holder.rejected": "{holder} rejected {subject}",
-    "holder.aborted": "{holder} voted to abort {subject}",
-    "holder.disputed": "A receipt in the name of {holder} conflicts with another or may be forged, in {subject}",
-    "holder.erased": "{holder} signed a receipt that its old share is erased, in {subject}",
     "holding.declared": "This vertex has recorded a copy of {subject} at {party} ({what})",
     "holding.disputed": "The vertex of {party} disputes a statement about its share or copy of {subject} ({what})",
     "holding.destroyed": "{party} declared that its copy or unused share of {subject} is destroyed ({what})",
@@ -242,6 +176,8 @@ _ERASURE_CAUSES = {
     "ordered": ". It had voted against, but its operators then ordered the erasure",
     "followed": ". It followed the other holders without confirming",
 }
+# Steps that explain a vote better than the sentence of its receipt does.
+_VOTING_STEPS = ("confirm_gone", "abort", "abort_failed", "abort_late")
 _GID = re.compile("[0-9a-f]{64}")
 _TAG = re.compile("<[^>]*>")
 _WAITS = "The rule “{rule}” required approval for a call ({action}) by {actor} with {subject}"
@@ -275,7 +211,10 @@ def vocabularies_for(events: Iterable[Event]) -> Mapping[str, Vocabulary]:
 
 def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabulary] | None = None) -> SafeString:
     """Return an event as a sentence in HTML. `names` is the result of `names_for`, `known` of `vocabularies_for`."""
-    text = SENTENCES.get(event.action, f"{{actor}}: {event.action.replace('_', ' ')}, {{subject}}")
+    action = reshare_events.present_type(event.action, event.data)
+    if action in reshare_events.RECEIPTS and event.data.get("step") in _VOTING_STEPS:
+        action = f"reshare.{event.data['step']}"
+    text = SENTENCES.get(action, f"{{actor}}: {event.action.replace('_', ' ')}, {{subject}}")
     if event.action == "policy.denied" and event.data.get("rule") is None:
         text = _DENIED_BY_NO_RULE
     if event.action == "policy.denied" and event.data.get("waits"):
