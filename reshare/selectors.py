@@ -4,6 +4,7 @@ import re
 from collections import Counter
 from collections.abc import Collection
 from contextlib import suppress
+from dataclasses import asdict
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
@@ -21,6 +22,7 @@ from keys.selectors import fields_of, public_key_hex, seen_by
 from mpc.identity import encode_keygen_id
 from reshare.engine.recovery_options import options_for
 from reshare.history.events import quorums_of
+from reshare.history.reasons import OwnDecision
 from reshare.history.selectors import Account, Participant, account_of
 from reshare.history.timeline import timeline_of
 from reshare.models import Move, Reshare
@@ -132,8 +134,15 @@ def reshare_line(row: Reshare) -> dict[str, Any]:
     }
 
 
-def reshare_detail(row: Reshare, account: Account | None = None) -> dict[str, Any]:
-    """Return the data of one reshare for its own page: quorums, progress, decisions, and how long nobody could sign."""
+def _own_decision(decision: OwnDecision, with_reasons: bool) -> dict[str, Any]:
+    return asdict(decision) | ({} if with_reasons else {"reason": None, "proposed_reason": None})
+
+
+def reshare_detail(row: Reshare, account: Account | None = None, *, with_reasons: bool = False) -> dict[str, Any]:
+    """Return the data of one reshare for its own page: quorums, progress, decisions, and how long nobody could sign.
+
+    Operators write their reasons for each other and for auditors, so an API user must not get them.
+    """
     pause = pause_of(row)
     options = options_for(row)
     account = account or account_of(row)
@@ -148,6 +157,8 @@ def reshare_detail(row: Reshare, account: Account | None = None) -> dict[str, An
         **quorums_of(row),
         **steps,
         "old_holders": list(map(_old_holder, account.old_holders)),
+        "asked_by": account.reasons.asked_by,
+        "own_decisions": [_own_decision(decision, with_reasons) for decision in account.reasons.decisions],
         "new_holders": list(map(holder_data, open_holders(row))),
         "held": held_step(row),
         "vote_deadline": vote_deadline(row),

@@ -167,7 +167,7 @@ class ReshareView(ApiView):
         The response shows which parties have stored, voted and deleted, and what is still needed.
         """
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
-        return Response(selectors.reshare_detail(row))
+        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
 
 
 class ConfirmDeletion(OperatorDecision):
@@ -185,7 +185,7 @@ class ConfirmDeletion(OperatorDecision):
         answer = operator_answer(request, fields, acknowledged=fields["exports_destroyed"])
         audit.decide(kind=audit.DeleteShare.name, subject=str(deletion.id), answer=answer)
         row.refresh_from_db()
-        return Response(selectors.reshare_detail(row))
+        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
 
 
 class AbortView(OperatorDecision):
@@ -198,7 +198,7 @@ class AbortView(OperatorDecision):
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         attempt_orders.abort(row=row, answer=operator_answer(request, valid(VoteSerializer, request.data)))
         row.refresh_from_db()
-        return Response(selectors.reshare_detail(row))
+        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
 
 
 class Decide(OperatorDecision):
@@ -224,7 +224,7 @@ class Decide(OperatorDecision):
         fields = valid(DecisionSerializer, request.data)
         audit.decide(kind=self.decision, subject=str(row.id), answer=operator_answer(request, fields))
         row.refresh_from_db()
-        return Response(selectors.reshare_detail(row))
+        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
 
 
 class WaiveView(OperatorDecision):
@@ -244,7 +244,7 @@ class WaiveView(OperatorDecision):
         answer = operator_answer(request, fields, acknowledged=fields["checked_with_holders"])
         audit.decide(kind=Waive.name, subject=str(row.id), answer=answer)
         row.refresh_from_db()
-        return Response(selectors.reshare_detail(row))
+        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
 
 
 class Receipts(ApiView):

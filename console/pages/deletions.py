@@ -15,7 +15,7 @@ from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import URLPattern
 from django.utils.functional import SimpleLazyObject
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
@@ -31,23 +31,31 @@ from console.summaries.reshares import deletion_change, party_names, with_signed
 from console.summaries.words import key_text
 from console.toolkit.lists.admins import names_on
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
-from console.toolkit.lists.deletion_filters import REMAINING, CompanyFilter, RemainingFilter, held_by, reasons_of
+from console.toolkit.lists.deletion_filters import (
+    REMAINING,
+    CompanyFilter,
+    RemainingFilter,
+    StateFilter,
+    held_by,
+    reasons_of,
+)
+from console.toolkit.lists.old_shares import ADDED_COLUMNS, rows_of
 from console.toolkit.lists.period import CreationFilter
-from console.toolkit.wording.accounts import OLD_SHARES, AccountTexts
+from console.toolkit.wording.accounts import OLD_SHARES, VOTES, AccountTexts, asked_by_text
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import as_sentence, badge
+from console.toolkit.wording.labels import as_sentence, badge, joined
 from console.toolkit.wording.parties import UNVERIFIED, is_verified, vertex_label
-from console.toolkit.wording.summaries import Case, asker, readings_of
+from console.toolkit.wording.summaries import Case, readings_of
 from mpc.identity import decode_keygen_id
 from peers.models import Plan
 from peers.plans.facts import reason_of
 from peers.plans.state import read
-from reshare.history.holders import OldShare
+from reshare.history.holders import OldShare, Vote
+from reshare.history.reasons import OwnDecision, Reasons
 from reshare.history.selectors import account_of
 from reshare.models import Reshare
 
 _ENDED = (Reshare.State.ABORTED, *Reshare.OVER)
-_EXPORTED = ("state", "created_at", "confirmed_at", "erased_at", "decided_by", "keygen_id", "id", "decision")
 _HEADINGS = {
     OldShare.PENDING: "is waiting for the holders' votes",
     OldShare.DUE: "will be erased",
@@ -80,16 +88,27 @@ class DeletionAdmin(ExportingAdmin):
     """The console's list of old shares to delete. Operators decide only about this vertex's shares."""
 
     empty_text = "When a quorum change or a refresh replaces shares, the old ones appear here until they are erased."
-    list_display = ["key", "generation", "state_badge", "whose", "decided", "listed_since", "erased_at"]
-    list_filter = [CompanyFilter, "state", RemainingFilter, "own", CreationFilter]
+    list_display = ["key", "generation", "state_badge", "whose", "asked_by", "decided", "listed_since", "erased"]
+    list_filter = [CompanyFilter, ("state", StateFilter), RemainingFilter, "own", CreationFilter]
     search_fields = ["id", "attempt", "key_id"]
-    search_help_text = "Key, company or id"
+    search_help_text = "Key, company, id or part of a reason"
     ordering = ["-own", "-created_at"]
     order_text = "This vertex's shares first, then other holders', both newest first"
     list_before_template = "console/parts/whole_ledger.html"
     csv_name = "old-shares"
     csv_times = ("created_at", "confirmed_at", "erased_at")
-    csv_columns = ("key", "public_key", "generation", "company", "remaining", "rid", *_EXPORTED)
+    csv_columns: tuple[str, ...] = (
+        "key",
+        "public_key",
+        "generation",
+        "company",
+        "remaining",
+        "rid",
+        "state",
+        *csv_times,
+    )
+    csv_columns += ("decided_by", "keygen_id", "id", "decision")
+    csv_added_columns = ADDED_COLUMNS
 
     def matches(self, text: str) -> Q:
         """Return the condition for the old shares with this id, company or party."""
@@ -100,21 +119,32 @@ class DeletionAdmin(ExportingAdmin):
     def get_changelist_instance(self, request: HttpRequest) -> ChangeList:
         found = super().get_changelist_instance(request)
         reasons, holders = reasons_of(found.result_list), _holders(found.result_list)
-        for row in found.result_list:
-            row.remaining, row.holder = reasons.get(row.pk), holders.get(row.keygen_id)
+        for row, shown in zip(found.result_list, rows_of(found.result_list), strict=True):
+            row.remaining, row.holder, row.shown = reasons.get(row.pk), holders.get(row.keygen_id), shown
         return found
 
     def csv_rows(self, rows: list[Any]) -> Iterable[Sequence[object]]:
         names, reasons = names_of(identifier for row in rows for identifier in self.ids_in(row)), reasons_of(rows)
         holders = _holders(rows)
-        for row in rows:
+        for row, shown in zip(rows, rows_of(rows), strict=True):
             row.names, name = names, settings.VERTEX_NAME if row.own else holders.get(row.keygen_id)
             company = name if is_verified(name) else plain(vertex_label(name, unknown=UNVERIFIED))
             key = self.key(row), row.statement["key"]["public_key"], row.statement["key"]["generation"]
-            yield *key, company, reasons.get(row.pk), row.attempt, *(getattr(row, column) for column in _EXPORTED)
+            progress = (
+                reasons.get(row.pk),
+                row.attempt,
+                shown.state,
+                row.created_at,
+                shown.confirmed_at,
+                shown.erased_at,
+            )
+            decision = shown.decided_by, row.keygen_id, row.id, shown.decision
+            yield *key, company, *progress, *decision, *shown.added_cells()
 
     @display(description="state")
     def state_badge(self, row: Any) -> SafeString:
+        if row.shown.old_share == OldShare.KEPT:
+            return format_html("{} {}", badge(row.shown.state), badge(*OLD_SHARES[OldShare.KEPT]))
         if row.remaining and row.state == Deletion.State.ERASED:
             return badge(*REMAINING[row.remaining])
         state = badge(f"{row.held} held", "warn") if row.held else badge(row.state)
@@ -131,7 +161,8 @@ class DeletionAdmin(ExportingAdmin):
         return super().changelist_view(request, {**(extra_context or {}), "ledger": shown})
 
     def ids_in(self, deletion: Deletion) -> Iterable[str]:
-        return str(deletion.key_id or ""), bytes(deletion.gid).hex(), deletion.keygen_id, deletion.decided_by or ""
+        people = deletion.requested_by, deletion.decided_by or ""
+        return str(deletion.key_id or ""), bytes(deletion.gid).hex(), deletion.keygen_id, *people
 
     @display(description="old share of")
     def key(self, deletion: Deletion) -> str:
@@ -147,9 +178,24 @@ class DeletionAdmin(ExportingAdmin):
         return badge("this vertex", "busy") if deletion.own else vertex_label(deletion.holder, unknown=UNVERIFIED)
 
     @display(description="decision")
-    def decided(self, deletion: Deletion) -> SafeString | str:
-        who = actor_name(deletion.decided_by, names_on(deletion))
-        return format_html("{}: {}", who, deletion.decision) if deletion.decision else who
+    def decided(self, deletion: Any) -> SafeString | str:
+        shown, names = deletion.shown, names_on(deletion)
+        if shown.decision is None:
+            return VOTES[shown.vote][0] if shown.vote not in (None, Vote.NONE) else "–"
+        if not deletion.own or shown.decided_by is None:
+            return ": ".join(filter(None, (shown.decided_by, shown.decision)))
+        answers = shown.own_decision.answers if shown.own_decision else [(shown.decided_by, deletion.reason)]
+        people = joined(actor_name(actor, names) for actor, _ in answers)
+        quoted = format_html_join("", '<small class="vx-stakes">“{}”</small>', ((text,) for _, text in answers if text))
+        return format_html('<span class="vx-summary">{}: {}{}</span>', people, shown.decision, quoted)
+
+    @display(description="asked by")
+    def asked_by(self, deletion: Any) -> SafeString | str:
+        return actor_name(deletion.shown.asked_by, names_on(deletion))
+
+    @display(description="erased at")
+    def erased(self, deletion: Any) -> datetime | str:
+        return deletion.shown.erased_at or "–"
 
     @display(description="deletion requested", ordering="created_at")
     def listed_since(self, deletion: Deletion) -> datetime:
@@ -189,14 +235,16 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     statement, proposal = DeletionStatement.parse(deletion.statement), page.proposal if page else None
     case = Case.of(proposal) if proposal is not None else Case(DeleteShare.name, str(deletion.pk), {})
     first = _ended_proposal(deletion)
-    people = (deletion.decided_by or "", *(export.caller for export in statement.exports))
+    reshares = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)).select_related("identity")
+    reshare = min(reshares, key=lambda row: row.old_share_id != deletion.key_id, default=None)
+    account = account_of(reshare) if reshare is not None else None
+    reasons = account.reasons if account else Reasons(deletion.requested_by)
+    people = (deletion.decided_by or "", *reasons.actors, *(export.caller for export in statement.exports))
     asks = deletion.own and deletion.state == Deletion.State.PENDING
     is_open = asks or (page is not None and page.question is not None)
     (reading,) = readings_of([replace(case, statement=deletion.statement, is_open=is_open)], people)
     names = with_signed(reading.case.names, reading.case.loaded["signed"])
-    reshares = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt)).select_related("identity")
-    reshare = min(reshares, key=lambda row: row.old_share_id != deletion.key_id, default=None)
-    texts = AccountTexts(account_of(reshare), names) if reshare is not None else None
+    texts = AccountTexts(account, names) if account is not None else None
     plans = Plan.objects.filter(keys__share=deletion.key_id, keys__room__in=reshares.values("session__room"))
     plan = plans.exclude(reason="").first() if deletion.own else None
     has_ended = (
@@ -218,7 +266,8 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     is_held = deletion.held == Deletion.Held.CONFIRMATION
     return {
         **(page.context() if page is not None and (proposal is not None or not is_abandoned) else {}),
-        "asked_by": asker(deletion.requested_by, names),
+        "asked_by": asked_by_text(reasons, names),
+        "earlier_decisions": _earlier(reasons) if deletion.own else (),
         "heading": reading.heading if asks else stated,
         "state": badge("held", "warn") if deletion.held else badge(*OLD_SHARES[share]),
         "stakes": reading.stakes if asks else "",
@@ -243,6 +292,12 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         "past": deletion if deletion.decided_by else None,
         "first": first,
     }
+
+
+def _earlier(reasons: Reasons) -> Sequence[OwnDecision]:
+    """Return the decisions other than the deletion's last one, which has a section of its own."""
+    last = next((decision for decision in reversed(reasons.decisions) if decision.about == "deletion"), None)
+    return [decision for decision in reasons.decisions if decision is not last]
 
 
 def _ended_proposal(deletion: Deletion) -> Decision | None:

@@ -28,7 +28,7 @@ from console.summaries.reshares import signed_names, with_signed
 from console.toolkit.drawings import Ring, ring
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, names_on
-from console.toolkit.wording.accounts import OLD_SHARES, AccountTexts
+from console.toolkit.wording.accounts import OLD_SHARES, AccountTexts, asked_by_text
 from console.toolkit.wording.labels import Fact, Text, badge, facts, plain_name, quoted
 from console.toolkit.wording.parties import change_of, keygen_ids, party_ids, quorum_text
 from console.toolkit.wording.plans import LOST, phase_badge
@@ -102,7 +102,7 @@ class ReshareAdmin(GrowingAdmin):
     list_display = ["key", "title", "state_badge", "alarm_badges", "part", "created_at"]
     list_filter = ["state", "role"]
     search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
-    search_help_text = "Key, or id of a quorum change"
+    search_help_text = "Key, id of a quorum change, or part of a reason"
     list_select_related = ["old_share", "new_share"]
     ordering = ["-created_at"]
 
@@ -175,12 +175,14 @@ class ReshareAdmin(GrowingAdmin):
         account = account_of(row)
         detail = selectors.reshare_detail(row, account)
         signed = signed_names(Reshare.objects.filter(id=row.id)).get(row.attempt, {}) if row.moved_id else {}
-        names = with_signed(names_of(party["keygen_id"] for party in detail["parties"]), signed)
+        parties = [party.keygen_id for party in account.participants]
+        names = with_signed(names_of([*parties, *account.reasons.actors]), signed)
         texts = AccountTexts(account, names)
         return {
             **_headings(row, detail, names),
             **_rings(texts),
             "texts": texts,
+            "asked_by": asked_by_text(account.reasons, names),
             "hold": hold_of(texts.new, deletion),
             "row": row,
             "remains": row.state not in Reshare.OPEN and remain_of([row.identity_id]),

@@ -50,21 +50,29 @@ def expected_in(row: Reshare, snapshot: Snapshot) -> dict[bytes, str]:
 
 
 def expected_signers(
-    row: Reshare, signed: Collection[Receipt], *, rids: Container[bytes], old_share_id: UUID | None
+    row: Reshare,
+    signed: Collection[Receipt],
+    *,
+    rids: Container[bytes],
+    old_share_id: UUID | None,
+    making: Collection[Receipt] | None = None,
 ) -> dict[bytes, str]:
     """Return the digits of the vertex that must sign each party's receipts about an attempt, where that is known.
 
-    `signed` are the receipts about the old generation, and `rids` all attempts to replace it.
+    `signed` are the receipts about the old generation, and `rids` all attempts to replace it. To save a query, pass
+    the STORED receipts of the reshare that made this generation as `making`.
     """
     known = first_signers(receipt for receipt in signed if receipt.subject == row.rid and _opens_attempt(receipt))
     known |= first_signers(receipt for receipt in signed if is_keygen_receipt(receipt) and receipt.subject not in rids)
-    if old_share_id is not None:
+    if making is not None:
+        known |= first_signers(making)
+    elif old_share_id is not None:
         known |= _signers_of_reshared(old_share_id)
     elif any(receipt.kind == receipts.DELETED for receipt in signed):
         # A vertex that has left and joined again has no old share, but may have seen an absent party store its own.
         for rid in Reshare.objects.filter(new_gid=row.gid).values_list("rid", flat=True)[:1]:
-            making = receipts.find(bytes(rid or b""))
-            known |= first_signers(receipt for _, receipt in making if receipt.kind == receipts.STORED)
+            earlier = receipts.find(bytes(rid or b""))
+            known |= first_signers(receipt for _, receipt in earlier if receipt.kind == receipts.STORED)
     return known
 
 

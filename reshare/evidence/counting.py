@@ -46,7 +46,8 @@ def rule_receipts(row: Reshare, signed: Iterable[receipts.Receipt]) -> Iterable[
 def counted_receipts(row: Reshare, signed: Iterable[receipts.Receipt]) -> list[receipts.Receipt]:
     """Return the receipts that the commit rule counts for an attempt, with their bodies."""
     about = [receipt for receipt in signed if (receipt.subject, receipt.gid) == (row.rid, row.gid)]
-    attempt, statement = attempt_of(row), preimages.statement_of(row) if about else None
+    has_stored = any(receipt.kind == receipts.STORED for receipt in about)
+    attempt, statement = attempt_of(row), preimages.statement_of(row) if has_stored else None
     facts = ((receipt, rule_receipt(receipt, row, statement)) for receipt in about)
     return [receipt for receipt, fact in facts if fact is not None and counts_for(fact, attempt)]
 

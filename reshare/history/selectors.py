@@ -6,7 +6,7 @@ events were archived.
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from audit.models import Deletion, Holding
@@ -20,8 +20,10 @@ from reshare.engine.queries import decisions_about_each
 from reshare.engine.unsigned_receipts import expected_signers, unsigned_among
 from reshare.evidence.counting import counted_receipts
 from reshare.history.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
+from reshare.history.reasons import Reasons, reasons_for
 from reshare.models import Reshare
 from reshare.proofs.erasures import erases_original, is_about_copy
+from reshare.proofs.outcomes import DecisionRecord
 
 State = Reshare.State
 ERASED = (OldShare.ERASED, OldShare.COPY_ERASED)
@@ -78,6 +80,7 @@ class Account:
     reshare: Reshare
     participants: list[Participant]
     receipts: Sequence[Receipt] = ()
+    reasons: Reasons = field(default_factory=Reasons)
 
     @property
     def old_holders(self) -> list[Participant]:
@@ -112,23 +115,70 @@ class Account:
         return [party.keygen_id for party in self.participants if party.vote in votes]
 
 
+@dataclass
+class _Evidence:
+    """The stored evidence about one generation of shares."""
+
+    arrivals: list[tuple[Receipt, datetime]] = field(default_factory=list)
+    making: list[Receipt] = field(default_factory=list)  # the STORED receipts of the reshare that made it
+    holdings: list[Holding] = field(default_factory=list)
+    claims: list[Claim] = field(default_factory=list)
+
+
 def account_of(row: Reshare) -> Account:
     """Return the account of a reshare."""
-    stored = StoredReceipt.objects.filter(gid=row.gid).order_by("id") if row.rid else StoredReceipt.objects.none()
-    arrivals = [(parse_unverified(bytes(receipt.encoded)), receipt.received_at) for receipt in stored]
-    signed = [receipt for receipt, _ in arrivals]
-    receipts = counted_receipts(row, signed)
+    return accounts_of([row])[0]
+
+
+def accounts_of(rows: Sequence[Reshare], *, with_new_shares: bool = True) -> list[Account]:
+    """Return the account of each reshare. Load the rows with their `identity`.
+
+    Without `with_new_shares`, the accounts lack the STORED receipts, which take a query and milliseconds to verify. The
+    number of queries is then fixed.
+    """
+    if not rows:
+        return []
+    evidence, records = _evidence([row for row in rows if row.rid]), decisions_about_each([row.id for row in rows])
+    return [
+        Account(row, *_participants(row, evidence[bytes(row.gid or b"")], found, with_new_shares), reasons)
+        for row, found, reasons in zip(rows, records, reasons_for(rows, records), strict=True)
+    ]
+
+
+def _evidence(rows: Sequence[Reshare]) -> defaultdict[bytes, _Evidence]:
+    found: defaultdict[bytes, _Evidence] = defaultdict(_Evidence)
+    gids = {bytes(row.gid or b"") for row in rows}
+    stored = StoredReceipt.objects.order_by("id")
+    for gid, encoded, time in stored.filter(gid__in=gids).values_list("gid", "encoded", "received_at"):
+        found[bytes(gid)].arrivals.append((parse_unverified(bytes(encoded)), time))
+    earlier = Reshare.objects.filter(new_gid__in=gids).values_list("rid", "new_gid")
+    made = {bytes(rid or b""): bytes(gid or b"") for rid, gid in earlier}
+    for rid, encoded in stored.filter(subject__in=made, kind=STORED).values_list("subject", "encoded"):
+        found[made[bytes(rid)]].making.append(parse_unverified(bytes(encoded)))
+    for holding in Holding.objects.filter(key_id__in={row.identity_id for row in rows}, gid__in=gids):
+        found[bytes(holding.gid)].holdings.append(holding)
+    for claim in claims_about(gids):
+        found[bytes.fromhex(claim.gid)].claims.append(claim)
+    return found
+
+
+def _participants(
+    row: Reshare, evidence: _Evidence, records: Sequence[DecisionRecord], with_new_shares: bool
+) -> tuple[list[Participant], list[Receipt]]:
+    """Return the parties of a reshare, and the receipts that count for it."""
+    signed = [receipt for receipt, _ in evidence.arrivals]
+    receipts = counted_receipts(row, (receipt for receipt in signed if with_new_shares or receipt.kind != STORED))
     rids = {bytes(row.rid or b""), *(receipt.subject for receipt in signed if receipt.k > 0)}
-    unsigned = doubtful_among(receipts, expected_signers(row, signed, rids=rids, old_share_id=row.old_share_id))
+    expected = expected_signers(row, signed, rids=rids, old_share_id=row.old_share_id, making=evidence.making)
+    unsigned = doubtful_among(receipts, expected)
     received: defaultdict[bytes, dict[str, datetime]] = defaultdict(dict)
-    times = {id(receipt): time for receipt, time in arrivals}
+    times = {id(receipt): time for receipt, time in evidence.arrivals}
     for receipt in receipts:
         received[receipt.party].setdefault(receipt.kind, times[id(receipt)])
-    [records] = decisions_about_each([row.id])
-    holdings = list(Holding.objects.filter(key_id=row.identity_id, gid=row.gid))
+    holdings = [holding for holding in evidence.holdings if holding.key_id == row.identity_id]
     suspect = set(map(id, unsigned))
     deletions = [receipt for receipt in receipts if receipt.kind == DELETED and id(receipt) not in suspect]
-    claims = _claims(bytes(row.gid or b""), deletions) if deletions else {}
+    claims = _claims(evidence.claims, deletions)
 
     participants = []
     for party in map(bytes.fromhex, sorted({*row.old_parties, *row.new_parties})):
@@ -148,13 +198,12 @@ def account_of(row: Reshare) -> Account:
         old_share = _old_share(row, conduct, held)
         claim = claims.get(party.hex()) if old_share in ERASED else None
         participants.append(Participant(*common, conduct, old_share, has_copies, claim, is_held))
-    return Account(row, participants, receipts)
+    return participants, receipts
 
 
-def _claims(gid: bytes, deletions: Sequence[Receipt]) -> dict[str, Claim]:
+def _claims(found: Sequence[Claim], deletions: Sequence[Receipt]) -> dict[str, Claim]:
     """Return the newest claim by party (hex). A peer's claim counts only if the same vertex has signed the erasure."""
     signers = {(receipt.party.hex(), signer) for receipt in deletions if (signer := signer_of(receipt))}
-    found = claims_about([gid])
     return {claim.party: claim for claim in found if not claim.signature or (claim.party, claim.signer()) in signers}
 
 

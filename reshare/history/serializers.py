@@ -82,6 +82,27 @@ class OldHolderAnswer(serializers.Serializer[Any]):
     )
 
 
+class OwnDecisionAnswer(serializers.Serializer[Any]):
+    about = serializers.CharField(
+        help_text=with_values(
+            "What was decided.",
+            deletion="The deletion of this vertex's old share.",
+            move="The quorum change that this reshare belongs to.",
+            request="A quorum change of the same shares, from which this vertex was absent.",
+        )
+    )
+    approved = serializers.BooleanField(help_text="False for a rejection.")
+    time = serializers.DateTimeField(help_text="When it was decided.")
+    proposed_by = serializers.CharField(allow_null=True, help_text="The first operator, if there were two.")
+    proposed_reason = serializers.CharField(
+        allow_null=True, allow_blank=True, help_text="The first operator's reason. Null for API users."
+    )
+    decided_by = serializers.CharField(help_text="Who approved or rejected. `system` stands for the key's policy.")
+    reason = serializers.CharField(
+        allow_null=True, allow_blank=True, help_text="The last reason that was given. Null for API users."
+    )
+
+
 class TimelineEntryAnswer(serializers.Serializer[Any]):
     time = serializers.DateTimeField(help_text="When this vertex learned of the step.")
     step = serializers.ChoiceField(

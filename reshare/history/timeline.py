@@ -6,7 +6,7 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
-from reshare.history.holders import Conduct, OldShare, Vote
+from reshare.history.holders import OldShare, Vote
 from reshare.history.selectors import Account, Participant
 from reshare.models import Reshare
 
@@ -81,8 +81,8 @@ def _steps_of(party: Participant) -> Iterator[Entry]:
         yield Entry(party.received[FAILED], Step.FAILED, party)
     if party.conduct is None:
         return
-    if party.conduct.vote in VOTE_STEPS:
-        yield Entry(_vote_time(party, party.conduct), VOTE_STEPS[party.conduct.vote], party)
+    if (time := vote_time(party)) is not None:
+        yield Entry(time, VOTE_STEPS[party.conduct.vote], party)
     if DELETED in party.received and OldShare.DISPUTED not in (party.old_share, party.conduct.erasure):
         yield Entry(party.received[DELETED], Step.ERASED, party)
     elif DELETED in party.received and party.vote != Vote.DISPUTED:
@@ -92,7 +92,9 @@ def _steps_of(party: Participant) -> Iterator[Entry]:
         yield from (Entry(fact.time, step, party) for step, fact in facts.items() if fact.time)
 
 
-def _vote_time(party: Participant, conduct: Conduct) -> datetime:
-    """Return when the vote arrived, or when the operators decided if no worker has signed the vote yet."""
+def vote_time(party: Participant) -> datetime | None:
+    """Return when a holder's vote arrived, or when the operators decided if no worker has signed the vote yet."""
+    if (conduct := party.conduct) is None or conduct.vote not in VOTE_STEPS:
+        return None
     signed = [time for kind, time in party.received.items() if kind in (CONFIRMED, ABORTED, DELETED)]
     return min(signed) if signed else max(record.time for record in conduct.decisions.values() if record is not None)

@@ -98,6 +98,7 @@ class KeyEvidence:
     held: list[Held] = field(default_factory=list)
     undealt: dict[str, ReshareLine] = field(default_factory=dict)  # attempts without a description, by rid
     unsigned_decisions: dict[DecisionRecord, str] = field(default_factory=dict)  # each with its attempt's rid
+    explained: list[tuple[Start, ReshareLine]] = field(default_factory=list)  # the lines that name who asked, or why
     has_unmoved_shares: bool = False
     kits: dict[bytes, Header] = field(default_factory=dict)  # by id
     named_reshares: set[str] = field(default_factory=set)  # the rids that the file must have
@@ -172,6 +173,8 @@ class Evidence:
         key.unsigned_decisions |= dict.fromkeys(line.unsigned_decisions, line.rid)
         if start is not None and line.new_holders is not None:
             key.holders.append((start, line.rid, line.new_holders))
+        if start is not None and (line.asked_by or line.reasons):
+            key.explained.append((start, line))
         if line.preimage is None:
             if line.receipts or line.decisions:
                 raise BadProof("the signed description of the reshare (preimage) is missing")

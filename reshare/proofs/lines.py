@@ -139,6 +139,13 @@ class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
     missing: MissingShares | None = None  # releases up to 0.5.0 neither write nor read this
 
 
+class GivenReason(Struct, frozen=True):
+    """The reason that one of the writer's operators has given for a decision."""
+
+    actor: str
+    text: str
+
+
 class ReshareLine(_Line, frozen=True, tag="reshare"):
     """An attempt. It has no `preimage` and no receipts if the writer has not seen the end of its dealing.
 
@@ -156,6 +163,8 @@ class ReshareLine(_Line, frozen=True, tag="reshare"):
     unsigned_decisions: list[DecisionRecord] = []
     unsigned: list[Id] = []
     new_holders: HolderClaims | None = None  # releases up to 0.5.0 neither write nor read this
+    asked_by: str | None = None  # nor this
+    reasons: list[GivenReason] = []  # nor these, which are about the deletion
 
     @property
     def is_given_up(self) -> bool:
@@ -185,6 +194,7 @@ class MoveLine(_Line, frozen=True, tag="move", omit_defaults=True):
     unsigned_decisions: list[DecisionRecord]
     keys: list[MovedLine]
     request_reason: RequestReason | None = None
+    reasons: list[GivenReason] = []  # releases up to 0.5.0 neither write nor read these
 
 
 class End(_Line, frozen=True, tag="end"):

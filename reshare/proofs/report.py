@@ -8,7 +8,7 @@ from reshare.proofs.erasure_report import erasure_blocks
 from reshare.proofs.evidence import Evidence
 from reshare.proofs.holder_report import holder_blocks, holder_warnings
 from reshare.proofs.key_report import KeyReport
-from reshare.proofs.lines import MoveLine
+from reshare.proofs.lines import GivenReason, MoveLine, ReshareLine, Start
 from reshare.proofs.outcomes import DecisionRecord
 from reshare.proofs.words import Block, Cards, Section, claimed, decision_text, when
 
@@ -138,10 +138,22 @@ def _claims(evidence: Evidence, keys: Sequence[KeyReport]) -> Iterator[Block]:
             for rid, line in key.key.undealt.items()
         ]
         decided = [f"Reshare {rid[:12]}: {_unsigned(decision)}" for decision, rid in key.key.unsigned_decisions.items()]
+        decided += [text for start, line in key.key.explained for text in _explanation(start, line)]
         if undealt or decided:
             yield Block(f"Key {key.title}", (*undealt, *decided))
         yield from holder_blocks(key)
         yield from erasure_blocks(key)
+
+
+def _explanation(start: Start, line: ReshareLine) -> Iterator[str]:
+    where = f"Reshare {line.rid[:12]} at {claimed(start.vertex)}:"
+    if line.asked_by:
+        yield f"{where} asked for by {claimed(line.asked_by)}."
+    yield from (f"{where} {_reason(given)}" for given in line.reasons)
+
+
+def _reason(given: GivenReason) -> str:
+    return f"{claimed(given.actor.removeprefix('operator:'))} gave the reason {claimed(given.text)}."
 
 
 def _move(move: MoveLine, complete: set[tuple[str, str]], titles: dict[str, str]) -> Block:
@@ -156,6 +168,7 @@ def _move(move: MoveLine, complete: set[tuple[str, str]], titles: dict[str, str]
     if (given := move.request_reason) is not None:
         reasons.append(f"The reason, in the words of {claimed(given.given_by)}: {claimed(given.text)}")
     decisions = list(map(_unsigned, move.unsigned_decisions)) or ["The writer's operators have not decided."]
+    decisions += map(_reason, move.reasons)
     return Block(f"Move {claimed(move.move_id)} of {when(move.time)}: {result}", (*reasons, *decisions))
 
 

@@ -15,7 +15,7 @@ from keys.validation.fields import (
 )
 from keys.validation.unknown_fields import RequestSerializer
 from reshare.engine.alarms import Alarm
-from reshare.history.serializers import OldHolderAnswer, TimelineEntryAnswer
+from reshare.history.serializers import OldHolderAnswer, OwnDecisionAnswer, TimelineEntryAnswer
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES
 from reshare.possession.serializers import NewHolderAnswer
@@ -172,6 +172,10 @@ class ReshareAnswer(ReshareLineAnswer):
     )
     parties = PartyAnswer(many=True, help_text="The receipts that this vertex has from each old and new party.")
     old_holders = OldHolderAnswer(many=True, help_text="How each old holder voted, and what happened to its share.")
+    asked_by = serializers.CharField(
+        allow_null=True, help_text="Who asked this vertex for the reshare. Null if it only received the receipts."
+    )
+    own_decisions = OwnDecisionAnswer(many=True, help_text="This vertex's approvals and rejections, oldest first.")
     new_holders = NewHolderAnswer(
         many=True,
         help_text="Whether each new holder still has its share. Empty until the shares are computed, and after the "

@@ -1,7 +1,7 @@
 """The proof for auditors about a move, a key or a period, and this vertex's report about it."""
 
 from collections import defaultdict
-from collections.abc import Collection, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from functools import cached_property
@@ -10,8 +10,10 @@ from uuid import UUID
 
 from django.conf import settings
 from django.db.models import Q, QuerySet
+from msgspec.structs import replace
 
 from audit.models import Decision, Holding
+from audit.names import describe_actor
 from audit.peer_names import former_cards, peers_by_digits
 from audit.services.decisions import REQUEST_REASON
 from keys import clock, vertex_identity
@@ -27,6 +29,7 @@ from keys.shares.kits import certificates_of
 from mpc.identity import decode_keygen_id, encode_keygen_id
 from reshare.engine.queries import decisions_about_each
 from reshare.evidence.preimages import verified_statement
+from reshare.history.reasons import OwnDecision, reasons_for
 from reshare.ledger.entries import GenerationEvidence
 from reshare.ledger.selectors import KeyLedger, ledgers_with_missing_shares
 from reshare.models import Move, MovedKey, Reshare, SharingOrder
@@ -73,7 +76,9 @@ def proof_of(scope: Scope) -> str:
     names = _names({party for key in keys.values() for party in key.parties}, moved, ledger)
     cards = [EndedCard(card.name, card.digits, card.ended_at, card.replaced_by) for card in former_cards()]
     start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text, cards)
-    return lines.encode([start, *(key.line(names) for key in keys.values()), *_reshares(rows), *_moves(moved, rows)])
+    with_reasons = scope.user is None  # operators don't write them for API users
+    history = [*_reshares(rows, with_reasons), *_moves(moved, rows, with_reasons)]
+    return lines.encode([start, *(key.line(names) for key in keys.values()), *history])
 
 
 def report_about(proof: str) -> Report:
@@ -222,7 +227,7 @@ def _new_holders(row: Reshare) -> lines.HolderClaims | None:
     return lines.HolderClaims(holders, held_step(row), waivers) if holders or waivers else None
 
 
-def _reshares(rows: Sequence[Reshare]) -> Iterator[ReshareLine]:
+def _reshares(rows: Sequence[Reshare], with_reasons: bool) -> Iterator[ReshareLine]:
     described = Statement.objects.filter(digest__in=[row.digest for row in rows if row.digest])
     preimages = {bytes(statement.digest): bytes(statement.preimage) for statement in described}
     stored = defaultdict(list)
@@ -232,9 +237,21 @@ def _reshares(rows: Sequence[Reshare]) -> Iterator[ReshareLine]:
     accepted = defaultdict[bytes, set[str]](set)
     for order in SharingOrder.objects.filter(gid__in=[row.gid for row in rows], kind=SharingOrder.Kind.AGREE):
         accepted[bytes(order.gid)].update(order.about.get("unsigned", ()))
-    for row, records in zip(rows, decisions_about_each([row.id for row in rows]) if rows else (), strict=True):
+    decided = decisions_about_each([row.id for row in rows]) if rows else []
+    explained = reasons_for(rows, decided)
+    askers = {actor: describe_actor(actor) for actor in {reasons.asked_by for reasons in explained} if actor}
+    for row, records, reasons in zip(rows, decided, explained, strict=True):
         unsigned = accepted[_gid(row)].union(row.unsigned if row.identity_id else ())
-        yield _reshare(row, preimages.get(bytes(row.digest or b"")), stored[row.attempt], records, unsigned)
+        line = _reshare(row, preimages.get(bytes(row.digest or b"")), stored[row.attempt], records, unsigned)
+        given = _given(decision for decision in reasons.decisions if with_reasons and decision.about == "deletion")
+        yield replace(line, asked_by=askers.get(reasons.asked_by or ""), reasons=given)
+
+
+def _given(decisions: Iterable[OwnDecision]) -> list[lines.GivenReason]:
+    answers = (answer for decision in decisions for answer in decision.answers)
+    return [
+        lines.GivenReason(actor, text) for actor, text in answers if text and actor.startswith(("operator", "admin"))
+    ]
 
 
 def _reshare(
@@ -262,13 +279,13 @@ def _reshare(
     )
 
 
-def _moves(moved: Sequence[MovedKey], rows: Sequence[Reshare]) -> Iterator[MoveLine]:
+def _moves(moved: Sequence[MovedKey], rows: Sequence[Reshare], with_reasons: bool) -> Iterator[MoveLine]:
     last = {row.moved_id: row.attempt for row in sorted(rows, key=lambda row: row.completed_at is not None)}
     keys = defaultdict(list)
     for key in moved:
         reason = key.refused or (None if key.move.state == Move.State.APPROVED else f"it is {key.move.state}")
         keys[key.move].append(MovedLine(_named_key(key), last.get(key.pk), reason))
-    records = defaultdict(list)
+    records, given = defaultdict(list), defaultdict[UUID, list[lines.GivenReason]](list)
     decisions = Decision.objects.filter(kind="move", subject__in=list(map(str, keys))).defer("statement")
     for row in decisions.order_by("decided_at"):
         if row.decided_by and row.decided_at:
@@ -276,10 +293,11 @@ def _moves(moved: Sequence[MovedKey], rows: Sequence[Reshare]) -> Iterator[MoveL
             records[UUID(row.subject)].append(
                 DecisionRecord(str(row.id), "move", *decided, bytes(row.statement_hash).hex())
             )
+            given[UUID(row.subject)] += _given([OwnDecision.of(row, "move")] if with_reasons else [])
     stated = decisions.values_list("subject", f"statement__{REQUEST_REASON}")
-    reasons = {UUID(subject): RequestReason(**given) for subject, given in stated if given}
+    reasons = {UUID(subject): RequestReason(**reason) for subject, reason in stated if reason}
     for move, found in keys.items():
-        yield MoveLine(str(move.id), move.created_at, records[move.id], found, reasons.get(move.id))
+        yield MoveLine(str(move.id), move.created_at, records[move.id], found, reasons.get(move.id), given[move.id])
 
 
 def connecting_attempts(

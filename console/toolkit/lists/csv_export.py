@@ -35,11 +35,11 @@ class ExportingAdmin(GrowingAdmin):
 
     csv_name: ClassVar[str]
     csv_columns: ClassVar[Sequence[str]]
-    csv_times: ClassVar[Sequence[str]]  # the fields that get a further column `<name>_utc`, for spreadsheets
+    csv_times: ClassVar[Sequence[str]]  # the columns that get a further column `<name>_utc`, for spreadsheets
     csv_added_columns: ClassVar[Sequence[str]] = ()  # they follow the times, so that released columns keep their places
     who_exports = "You need permission to view this list in order to export it."
 
-    def csv_rows(self, rows: list[Any]) -> Iterable[Sequence[object]]:
+    def csv_rows(self, rows: list[Any]) -> Iterable[Sequence[Any]]:
         """Return the values of `csv_columns` and `csv_added_columns` for each row, with a fixed number of queries."""
         raise NotImplementedError
 
@@ -66,10 +66,11 @@ class ExportingAdmin(GrowingAdmin):
             return TemplateResponse(request, "bad_list.html", {"problem": " ".join(errors).strip()}, status=400)
         chunks = in_chunks(found.queryset.order_by(*self.get_ordering(request)))
         first = len(self.csv_columns)
+        times = [self.csv_columns.index(name) for name in self.csv_times]
         rows = (
-            (*cells[:first], *(SheetTime.of(getattr(row, name)) for name in self.csv_times), *cells[first:])
+            (*cells[:first], *(SheetTime.of(cells[index]) for index in times), *cells[first:])
             for chunk in chunks
-            for row, cells in zip(chunk, self.csv_rows(chunk), strict=True)
+            for cells in self.csv_rows(chunk)
         )
         columns = (*self.csv_columns, *(f"{name}_utc" for name in self.csv_times), *self.csv_added_columns)
         return csv_response(request, self.csv_name, columns, rows)

@@ -77,6 +77,20 @@ class CompanyFilter(admin.SimpleListFilter):
         return queryset.filter(found)
 
 
+class StateFilter(admin.ChoicesFieldListFilter):
+    """A filter by state. All shares of an attempt that was given up count as `aborted`, as the list shows them."""
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Deletion]) -> QuerySet[Deletion] | None:
+        if not self.lookup_val:
+            return queryset
+        # Such an attempt has erased nothing, unless it was committed.
+        erased = Q(state=Deletion.State.ERASED)
+        given_up = Q(state__in=(State.ABORTED, State.SUPERSEDED))
+        kept = _of(given_up & Q(committed_at=None)) | (_of(given_up) & ~erased)
+        chosen = Q(state__in=self.lookup_val)
+        return queryset.filter(chosen | kept if Deletion.State.ABORTED in self.lookup_val else chosen & ~kept)
+
+
 class RemainingFilter(admin.SimpleListFilter):
     """A filter that separates overdue shares from those that may still exist."""
 

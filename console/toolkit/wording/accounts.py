@@ -12,9 +12,11 @@ from django.utils.html import format_html
 from console.toolkit.wording.labels import Text, badge, bold, counted, joined
 from console.toolkit.wording.new_holders import NewHolderTexts
 from console.toolkit.wording.parties import change_of, is_verified, keygen_ids, parties_text, vertex_label
+from console.toolkit.wording.summaries import asker
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
 from reshare.history.holders import ErasureCause, OldShare, Vote
+from reshare.history.reasons import Reasons
 from reshare.history.selectors import ERASED, Account, Participant
 from reshare.history.timeline import Step, timeline_of
 from reshare.models import Reshare
@@ -22,7 +24,7 @@ from reshare.models import Reshare
 _CLAIM_EXPECTED = timedelta(minutes=10)  # after a peer's erasure; older releases never send one
 _ROLES = {"remaining": "stays", "joining": "joins", "departing": "leaves"}
 # The text and the colour of each badge.
-_VOTES = {
+VOTES = {
     Vote.NONE: ("no vote received", "gone"),
     Vote.CONFIRMED: ("confirmed", "busy"),
     Vote.REJECTED: ("rejected", "bad"),
@@ -128,7 +130,7 @@ class AccountTexts:
             return party.old_share is None, not is_verified(name), name or ""
 
         for party in sorted(self.account.participants, key=order):
-            vote = badge(*_VOTES[party.vote]) if party.vote else ""
+            vote = badge(*VOTES[party.vote]) if party.vote else ""
             vote = badge("held", "warn") if party.is_held else vote
             share = badge(*OLD_SHARES[party.old_share]) if party.old_share else ""
             new = badge(party.new_share) if party.new_share else ""
@@ -216,6 +218,11 @@ class AccountTexts:
         if step == Step.ERASED and (party.erasure_cause != ErasureCause.CONFIRMED or party.has_copies):
             return self.share_note(party)
         return _vote_note(party) if step in (Step.CONFIRMED, Step.REJECTED, Step.ABORTED) else ""
+
+
+def asked_by_text(reasons: Reasons, names: Mapping[str, str]) -> Text:
+    """Return who asked this vertex for a reshare."""
+    return asker(reasons.asked_by, names) if reasons.asked_by else "Nobody here: this vertex was absent"
 
 
 def _vote_note(party: Participant) -> Text:

@@ -4,6 +4,7 @@ import ast
 import re
 from collections.abc import Iterator
 
+from audit.reshare_events import receipt_type
 from console.toolkit.wording.events import SENTENCES
 from keys.safeguards.lost_events import HARMLESS, STOPPING
 from keys.sessions.handler import _handlers
@@ -22,7 +23,6 @@ VALUES = {
     "session.kind": [kind for kind, _ in _handlers],
     "state": [state for state in Reshare.State.values if state != Reshare.State.WAITING],
     "step": HOLDER_STEPS,
-    "what": [*(step.name.replace(" ", "_") for step in TABLE), *(kind.lower() for kind in Kind)],
 }
 
 
@@ -50,6 +50,7 @@ def kinds_in(source: str) -> Iterator[str]:
 def test_every_kind_of_event_has_one_class() -> None:
     sources = (path.read_text() for app in APPS for path in (CHECKOUT / app).rglob("*.py"))
     recorded = {kind for source in sources if RECORDER.search(source) for kind in kinds_in(source)}
+    recorded |= {*(f"reshare.{step.name.replace(' ', '_')}" for step in TABLE), *map(receipt_type, Kind)}
     classed = STOPPING.keys() | HARMLESS.keys()
     assert (recorded | SENTENCES.keys()) - classed == set(), (
         "give these kinds a class in keys/safeguards/lost_events.py"

@@ -61,6 +61,19 @@ class NewHolder:
 
 
 @dataclass(frozen=True)
+class OwnDecision:
+    """An approval or rejection at this vertex. `proposed_by` is the first operator. API users get no reasons."""
+
+    about: Literal["deletion", "move", "request"] | str
+    approved: bool
+    time: datetime
+    proposed_by: str | None
+    proposed_reason: str | None
+    decided_by: str
+    reason: str | None
+
+
+@dataclass(frozen=True)
 class TimelineEntry:
     """A step of a reshare. `keygen_id` is None if the step concerns the whole reshare."""
 
@@ -148,6 +161,8 @@ class Reshare(ReshareLine):
     new_holders: tuple[NewHolder, ...] = field(default=(), kw_only=True)
     held: Literal["confirmation", "erasure"] | str | None = field(default=None, kw_only=True)
     vote_deadline: datetime | None = field(default=None, kw_only=True)
+    asked_by: str | None = field(default=None, kw_only=True)
+    own_decisions: tuple[OwnDecision, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.6.0
 
 
 @dataclass(frozen=True)

@@ -1,0 +1,149 @@
+"""Tests of what an auditor finds in the exported files, the lists, the API and the report, with two operators."""
+
+import json
+from datetime import timedelta
+
+import pytest
+from django.db.models import F
+
+from audit import log
+from audit.models import Decision, Deletion
+from keys.models import KeyShare
+from keys.shares.erasure import share_key_exists
+from reshare.engine.executor import advance
+from reshare.models import Reshare
+from reshare.proofs.rendering import as_html
+from reshare.selectors import reshare_detail
+from reshare.services.proof_scopes import scope_of
+from reshare.services.write_proof import proof_of, report_about
+from tests.audit.trail_checker import Export, check_trails
+from tests.console.pages import visible
+from tests.console.test_typed_input import found, list_of
+from tests.reshare.console import submit_decision
+from tests.reshare.history.pages import deletion_url, element, reshare_url
+
+FIRST = "Board minute 7, ticket CHG-2000"
+BOTH = [("operator:operator", FIRST), ("operator:approver", "ok")]
+
+
+@pytest.fixture(autouse=True)
+def _key(sites, settings):
+    sites.generate()
+    settings.VERTEX_TWO_PERSON = True
+
+
+def answer(sites, name, group, **fields):
+    client = sites.console(name, group)
+    submit_decision(client, deletion_url(Deletion.objects.filter(own=True).latest("created_at")), **fields)
+    sites.run()
+
+
+def confirm(sites, name):
+    answer(sites, name, "operator", reason=FIRST)
+    answer(sites, name, "approver", reason="ok")
+
+
+def outvote_b(sites):
+    """Replace c by d. c confirms, b rejects, and a confirms."""
+    sites.deal("abd")
+    confirm(sites, "c")
+    answer(sites, "b", "operator", decision="reject", reason="Not agreed, see INC-77")
+    confirm(sites, "a")
+
+
+def exports_of(sites):
+    exports = {}
+    for name in "abcd":
+        client = sites.visitor(name)
+        files = (client.get(f"{list_of(model)}csv/").getvalue().decode() for model in (Deletion, Decision))
+        exports[name] = Export("\n".join(log.export()), *files)
+    return exports
+
+
+def check(sites, exports):
+    def share_exists(name, key_id):
+        sites.become(name)
+        return share_key_exists(KeyShare.objects.get(id=key_id))
+
+    return check_trails(exports, share_exists)
+
+
+def expire(sites):
+    for name in "abcd":
+        sites.become(name)
+        Reshare.objects.update(began_at=F("began_at") - timedelta(days=8))
+        for row in Reshare.objects.all():
+            advance(bytes(row.identity.public), bytes(row.gid))
+    sites.run()
+
+
+@pytest.mark.check
+def test_exported_files_show_an_expired_and_an_outvoted_reshare(sites):
+    sites.deal("ab")
+    confirm(sites, "a")
+    expire(sites)
+    outvote_b(sites)
+
+    expired, outvoted = check(sites, exports_of(sites)).values()
+    assert (expired.votes, expired.erased) == ({"a": "confirmed", "b": "aborted", "c": "aborted"}, {})
+    assert (expired.answers, expired.outcome) == ({"a": BOTH}, dict.fromkeys("abc", "aborted"))
+    assert outvoted.votes == {"a": "confirmed", "b": "rejected", "c": "confirmed"}
+    assert outvoted.answers == {"a": BOTH, "b": [("operator:operator", "Not agreed, see INC-77")], "c": BOTH}
+    assert (sorted(outvoted.erased), outvoted.outcome) == ([*"abc"], dict.fromkeys("abcd", "clean"))
+    assert (sorted(outvoted.asked_by), outvoted.asked_by["a"]) == ([*"abcd"], f"user:{sites.at('a').user.id}")
+
+    client = sites.visitor("a")
+    for state, attempt in (("aborted", "aborted"), ("erased", "clean")):
+        rows = Deletion.objects.filter(attempt=Reshare.objects.get(state=attempt).attempt)
+        assert found(client, Deletion, state__exact=state) == {row.pk for row in rows}
+
+
+@pytest.mark.long
+def test_checker_notices_wrong_files(sites):
+    outvote_b(sites)
+    exports = exports_of(sites)
+    lines = exports["b"].log.splitlines()
+    actions = [json.loads(line).get("action") for line in lines]
+    last_vote = max(number for number, action in enumerate(actions) if action == "holder.confirmed")
+    late = "\n".join([*lines[:last_vote], *lines[last_vote + 1 :], lines[last_vote]])
+    for name, changes, error in (
+        ("b", {"log": late}, "comes before enough confirmations"),
+        ("a", {"old_shares": exports["a"].old_shares.replace('"rejected"', '"none"')}, "row of"),
+        ("a", {"decisions": exports["a"].decisions.replace(FIRST, "")}, "a, reshare"),
+    ):
+        with pytest.raises(AssertionError, match=error):
+            check(sites, exports | {name: exports[name]._replace(**changes)})
+    with pytest.raises(AssertionError, match="keystore contradicts"):
+        check_trails(exports, lambda name, key_id: True)
+
+
+@pytest.mark.long
+def test_every_view_has_who_asked_and_both_reasons(sites):
+    outvote_b(sites)
+    client, row = sites.visitor("a"), Reshare.objects.get()
+    page = element(client.get(reshare_url(row)), 'id="reasons"', "section")
+    assert f"The API user a operator proposed it: {FIRST} approver approved the deletion on" in page
+    listed = visible(client.get(list_of(Deletion)))
+    for text in (
+        f"operator and approver: confirmed “{FIRST}” “ok”",
+        "one operator: rejected",
+        "two operators: confirmed",
+    ):
+        assert text in listed
+
+    detail = reshare_detail(row, with_reasons=True)
+    [decision] = detail["own_decisions"]
+    assert detail["asked_by"] == f"user:{row.user_id}"
+    assert [
+        (decision["proposed_by"], decision["proposed_reason"]),
+        (decision["decided_by"], decision["reason"]),
+    ] == BOTH
+    report = as_html(report_about(proof_of(scope_of(share=row.new_share))))
+    for text in (
+        "asked for by [the API user a]",
+        f"[operator] gave the reason [{FIRST}]",
+        "[approver] gave the reason",
+    ):
+        assert text in report
+    for_user = proof_of(scope_of(user=row.user, share=row.new_share)) + str(reshare_detail(row))
+    assert FIRST not in for_user
