@@ -46,6 +46,7 @@ from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
 from keys.safeguards import host_changes, stopping
 from keys.sessions import services as sessions
+from keys.sessions import start
 from keys.sessions.attendance import missing_parties_error
 from keys.sessions.lease import Lease
 from keys.sessions.rooms import Room
@@ -183,9 +184,9 @@ def session(kind: str, share: KeyShare, **fields: Any) -> ProtocolSession:
 
 def session_requested() -> Act:
     share = new_share()
-    party = sessions.Participant(share.user, share.id, share.scheme, Room("r", None, timezone.now()), None, "admin")
-    spec = sessions.SessionSpec(kind="sign", params={}, min_size=2, max_size=3, events=[{}])
-    return lambda: sessions.open_session(party, spec)
+    party = start.Participant(share.user, share.id, share.scheme, Room("r", None, timezone.now()), None, "admin")
+    spec = start.SessionSpec(kind="sign", params={}, min_size=2, max_size=3, events=[{}])
+    return lambda: start.open_session(party, spec)
 
 
 def siem_removed() -> Act:
