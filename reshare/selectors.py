@@ -15,10 +15,11 @@ from audit.names import uuids_in
 from audit.peer_names import with_peers
 from keys.accounts.tokens import TokenPrincipal
 from keys.erasures.selectors import claim_data
-from keys.models import ProtocolSession
+from keys.models import KeyShare, ProtocolSession
 from keys.names import verified_names
 from keys.receipts import receipts
 from keys.selectors import fields_of, public_key_hex, seen_by
+from keys.validation.key_ids import KeyId, PublicKey
 from mpc.identity import encode_keygen_id
 from reshare.engine.recovery_options import options_for
 from reshare.history.events import quorums_of
@@ -39,6 +40,19 @@ def reshares_seen_by(principal: TokenPrincipal) -> QuerySet[Reshare]:
     """Return the reshares that this principal may read: a user's own, or all for admins."""
     rows = Reshare.objects.select_related("identity", "session", "old_share", "new_share", "user__owner")
     return seen_by(principal, rows)
+
+
+def filter_reshares(
+    rows: QuerySet[Reshare], *, key_id: KeyId | None = None, state: str | None = None, rid: bytes | None = None
+) -> QuerySet[Reshare]:
+    """Return the reshares that match all given filters. `key_id` is an old share, a new share or a public key."""
+    if key_id is not None:
+        is_meant = Q(public_key__in=key_id.stored_forms) if isinstance(key_id, PublicKey) else Q(id=key_id)
+        shares = list(KeyShare.objects.filter(is_meant).values_list("id", flat=True))
+        rows = rows.filter(Q(old_share__in=shares) | Q(new_share__in=shares))
+    if state is not None:
+        rows = rows.filter(state=state)
+    return rows if rid is None else rows.filter(rid=rid)
 
 
 def reshare_of(rows: QuerySet[Reshare], name: str) -> Reshare:

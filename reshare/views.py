@@ -1,7 +1,10 @@
 """API routes that change a key's quorum in a room, or delete a share."""
 
+from contextlib import suppress
 from datetime import datetime
+from http import HTTPStatus
 
+from django.db import DatabaseError
 from drf_spectacular.utils import OpenApiParameter, extend_schema
 from rest_framework.request import Request
 from rest_framework.response import Response
@@ -17,10 +20,10 @@ from keys.serializers.people import DecisionSerializer
 from keys.sessions.rooms import Room
 from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
-from keys.validation.fields import PageSerializer
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     ApiView,
+    CallResponse,
     OperatorDecision,
     RoomCall,
     UserView,
@@ -32,9 +35,16 @@ from keys.views.base import (
 )
 from keys.views.decisions import check_exports_destroyed
 from reshare import selectors
+from reshare.models import Reshare
 from reshare.orders import attempt_orders
 from reshare.orders.decisions import Waive
-from reshare.serializers.progress import ReshareAnswer, ReshareListAnswer, VoteSerializer, WaiverSerializer
+from reshare.serializers.progress import (
+    ReshareAnswer,
+    ReshareListAnswer,
+    ResharePageSerializer,
+    VoteSerializer,
+    WaiverSerializer,
+)
 from reshare.serializers.start import JoiningSerializer, ReshareSerializer
 from reshare.services import delete_share
 from reshare.services.receive_receipts import bundle_of, receive
@@ -56,7 +66,23 @@ _OF_A_QUORUM = (*_OF_A_RESHARE, "bad_n_and_t_params", "policy_validation_failed"
 _OF_A_VOTE = ("not_found", "already_voted", "deletion_not_ready", "policy_validation_failed")
 
 
-class ExistingPartyView(RoomCall):
+class ReshareCall(RoomCall):
+    """A request that starts this vertex's part in a reshare."""
+
+    links_reshare = True  # for the OpenAPI document
+
+
+def with_reshare_link(response: CallResponse) -> Response:
+    """Add the `Link` header that points to the request's reshare, if it has one."""
+    if response.operation_id is None or response.status_code == HTTPStatus.SERVICE_UNAVAILABLE:
+        return response
+    with suppress(DatabaseError):  # the outcome matters more to the caller than the link
+        for reshare_id in Reshare.objects.filter(session__operation=response.operation_id).values_list("id", flat=True):
+            response["Link"] = f'</reshares/{reshare_id}>; rel="related"'
+    return response
+
+
+class ExistingPartyView(ReshareCall):
     """POST /{s}/reshare/existing-party"""
 
     @protocol_call(ReshareSerializer, KeyIdAnswer, *_OF_A_QUORUM)
@@ -77,10 +103,11 @@ class ExistingPartyView(RoomCall):
             with self.participant(Room.from_fields(fields, deadline), operation) as party:
                 start_reshare(party, reshare)
 
-        return perform_call(request, action=f"{self.scheme}.reshare", start=start, cancel=session_cancel)
+        response = perform_call(request, action=f"{self.scheme}.reshare", start=start, cancel=session_cancel)
+        return with_reshare_link(response)
 
 
-class NewPartyView(RoomCall):
+class NewPartyView(ReshareCall):
     """POST /{s}/reshare/new-party"""
 
     @protocol_call(JoiningSerializer, KeyIdAnswer, *_OF_A_RESHARE, "bad_n_and_t_params", *possible_errors("join"))
@@ -99,10 +126,11 @@ class NewPartyView(RoomCall):
             with self.participant(Room.from_fields(fields, deadline), operation) as party:
                 start_reshare(party, reshare)
 
-        return perform_call(request, action=f"{self.scheme}.join", start=start, cancel=session_cancel)
+        response = perform_call(request, action=f"{self.scheme}.join", start=start, cancel=session_cancel)
+        return with_reshare_link(response)
 
 
-class DepartingPartyView(RoomCall):
+class DepartingPartyView(ReshareCall):
     """POST /{s}/reshare/departing-party"""
 
     @protocol_call(ReshareSerializer, KeyIdAnswer, *_OF_A_QUORUM)
@@ -120,7 +148,8 @@ class DepartingPartyView(RoomCall):
             with self.participant(Room.from_fields(fields, deadline), operation) as party:
                 start_reshare(party, reshare)
 
-        return perform_call(request, action=f"{self.scheme}.leave", start=start, cancel=session_cancel)
+        response = perform_call(request, action=f"{self.scheme}.leave", start=start, cancel=session_cancel)
+        return with_reshare_link(response)
 
 
 class Delete(UserView):
@@ -150,10 +179,14 @@ class Delete(UserView):
 class Reshares(ApiView):
     """GET /reshares"""
 
-    @extend_schema(parameters=[PageSerializer], responses=ReshareListAnswer)
+    @extend_schema(parameters=[ResharePageSerializer], responses=ReshareListAnswer)
     def get(self, request: Request) -> Response:
         """List reshares, oldest first. Users see their own, admins see all."""
-        return paged(request, selectors.reshares_seen_by(principal_in(request)), selectors.reshare_line)
+        query = valid(ResharePageSerializer, request.query_params.dict())
+        filters = {name: query[name] for name in ("key_id", "state", "rid") if name in query}
+        rows = selectors.filter_reshares(selectors.reshares_seen_by(principal_in(request)), **filters)
+        kept = {name: request.query_params.dict()[name] for name in filters}
+        return paged(request, rows, selectors.reshare_line, serializer=ResharePageSerializer, **kept)
 
 
 class ReshareView(ApiView):

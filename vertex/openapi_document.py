@@ -27,6 +27,12 @@ _HEADERS: dict[str, dict[str, Any]] = {
         "description": "The ID that you sent, or a generated one. It also appears in logs and events.",
         "schema": {"type": "string", "pattern": "^[A-Za-z0-9._-]{1,64}$"},
     },
+    "Link": {
+        "description": "The reshare that this request has started in its room, to follow with `GET`. An error has this "
+        "header too if the reshare had begun.",
+        "required": False,
+        "schema": {"type": "string", "pattern": '^</reshares/[0-9a-f-]{36}>; rel="related"$'},
+    },
     "Location": {
         "description": "Path to poll for the state of the operation or decision.",
         "schema": {"type": "string", "pattern": "^/(operations|decisions)/[0-9a-f-]{36}$"},
@@ -120,6 +126,8 @@ class ContractSchema(AutoSchema):
                 self._describe_path_parameter(parameter)
         for status, response in operation["responses"].items():
             response["headers"] = _headers(status)
+            if getattr(self.view, "links_reshare", False):
+                response["headers"]["Link"] = {"$ref": "#/components/headers/Link"}
             response["description"] = response["description"] or ("Accepted" if status == "202" else "Success")
         operation["responses"] |= self._error_responses()
         return operation

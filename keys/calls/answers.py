@@ -37,6 +37,7 @@ class Answer:
 
     body: Any = field(repr=False)  # it may contain a secret
     status: int = 200
+    operation_id: UUID | None = field(default=None, compare=False)  # set by `performing.conclude`
 
 
 @dataclass(frozen=True)

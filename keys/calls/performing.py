@@ -10,6 +10,7 @@ waits for that commit or makes it fail.
 import time
 from collections.abc import Callable
 from contextlib import nullcontext, suppress
+from dataclasses import replace
 from datetime import datetime
 from typing import Any, TypeVar
 from uuid import UUID
@@ -131,7 +132,7 @@ def conclude(
             cancel(operation.id)
         return answers.answer_of(operation, answer_key, unfinished=unfinished)
 
-    return _on_rows(answer, operation)
+    return replace(_on_rows(answer, operation), operation_id=operation.id)
 
 
 def _on_rows(work: Callable[[], T], operation: Operation, *, until: float = 0.0) -> T:

@@ -113,6 +113,12 @@ class RoomCall(UserView):
             yield Participant(user_in(self.request), room.key_id, self.scheme, room, operation)
 
 
+class CallResponse(Response):
+    """The response to a call, with the id of the operation that did its work. For a retry, that is the first call's."""
+
+    operation_id: UUID | None = None
+
+
 def perform_call(
     request: Request,
     *,
@@ -122,7 +128,7 @@ def perform_call(
     unfinished: Unfinished = answers.unfinished_error,
     answer_key: AnswerKey | None = None,
     at_once: bool = False,
-) -> Response:
+) -> CallResponse:
     """Answer a request whose work a worker finishes. `performing.perform` describes the arguments.
 
     With `at_once`, the call is asynchronous whatever its caller prefers.
@@ -193,12 +199,15 @@ def _digest(request: Request, action: str) -> bytes:
     return call_digest(action, body, query=list(request.query_params.lists()), path=request.parser_context["kwargs"])
 
 
-def _response(answer: Answer | Pending) -> Response:
+def _response(answer: Answer | Pending) -> CallResponse:
     if isinstance(answer, Answer):
         again = {"Retry-After": str(RETRY_AFTER)} if answer.status in (429, 503) else None
-        return Response(answer.body, status=answer.status, headers=again)
-    headers = {"Location": f"/operations/{answer.operation_id}", "Preference-Applied": "respond-async"}
-    return Response({"operation_id": str(answer.operation_id)}, status=202, headers=headers)
+        response = CallResponse(answer.body, status=answer.status, headers=again)
+    else:
+        headers = {"Location": f"/operations/{answer.operation_id}", "Preference-Applied": "respond-async"}
+        response = CallResponse({"operation_id": str(answer.operation_id)}, status=202, headers=headers)
+    response.operation_id = answer.operation_id
+    return response
 
 
 def valid(serializer: type[Serializer[Any]], data: Any) -> dict[str, Any]:

@@ -28,6 +28,7 @@ from reshare import move_views
 from reshare.serializers.moves import MoveAnswer
 from reshare.services.move_keys import move_detail
 from reshare.services.start_reshare import check_refresh, start_refresh
+from reshare.views import ReshareCall, with_reshare_link
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER, protocol_call, refuses
 
@@ -98,7 +99,7 @@ class Keygen(RoomCall):
         return perform_call(request, action=action, start=invite_peers, unfinished=progress.unfinished_error)
 
 
-class Refresh(RoomCall):
+class Refresh(ReshareCall):
     """POST /{s}/refresh"""
 
     @protocol_call(named.RefreshSerializer, named.RefreshedAnswer, *OF_OLD_KEYS)
@@ -123,7 +124,7 @@ class Refresh(RoomCall):
             requests.refresh_request(caller, share=share)
 
         if "room_uuid" in fields:
-            return perform_call(request, action=action, start=start_in_room, cancel=session_cancel)
+            return with_reshare_link(perform_call(request, action=action, start=start_in_room, cancel=session_cancel))
         return perform_call(request, action=action, start=invite_peers, unfinished=progress.unfinished_error)
 
 

@@ -10,8 +10,11 @@ from keys.serializers.answer_fields import Hex, KeygenId, PartyNames
 from keys.serializers.people import DecisionSerializer
 from keys.validation.fields import (
     HexField,
+    PageSerializer,
     StrictBooleanField,
     StrictCharField,
+    StrictChoiceField,
+    StrictKeyIdField,
 )
 from keys.validation.unknown_fields import RequestSerializer
 from reshare.engine.alarms import Alarm
@@ -68,6 +71,16 @@ class PartyAnswer(serializers.Serializer[Any]):
         allow_null=True,
         help_text="Whether it has acknowledged that the reshare is complete. Null for a departing party.",
     )
+
+
+class ResharePageSerializer(PageSerializer):
+    key_id = StrictKeyIdField(
+        required=False,
+        help_text="Only list the reshares that replace or create this share. A public key in hex finds all reshares "
+        "of that key.",
+    )
+    state = StrictChoiceField(Reshare.State.values, required=False, help_text="Only list reshares in this state.")
+    rid = HexField(max_bytes=32, required=False, help_text="Only list the reshare with this `rid`.")
 
 
 class QuorumAnswer(serializers.Serializer[Any]):

@@ -46,3 +46,32 @@ def test_new_shares_become_active_after_two_of_three_deletions(vertex, new_user,
     assert states() == (["confirmed", "pending", "pending"], {"quarantined"})
     confirm_in_admin(parties[1])
     assert states() == (["erased", "erased", "erased"], {"active"})
+
+
+def test_caller_can_follow_its_reshare_by_link_and_filters(vertex, new_user, monkeypatch):
+    monkeypatch.setattr("keys.sessions.turns.reconciled", lambda: True)
+    a, b = (new_user(name) for name in "ab")
+    keys, links = [vertex.keygen("ab", 2, "ed25519") for _ in range(2)], []
+    for parties in keys:
+        room = vertex.room(2)
+        quorum = {"room_uuid": room, "new_threshold": 2, "keygen_ids": [party.keygen_id for party in parties]}
+        bodies = [quorum | {"key_id": str(party.key_id)} for party in parties]
+        route = "POST /ed25519/reshare/existing-party"
+        links.append(a.call(route, bodies[0], prefer="respond-async", idempotency_key=room).headers["Link"])
+        b.call(route, bodies[1], prefer="respond-async")
+        run_tasks(vertex, room)
+        replayed = a.call(route, bodies[0], idempotency_key=room)
+        assert (list(replayed.json()), replayed.headers["Link"]) == (["key_id"], links[-1])
+    first, second = (a.call(f"GET {link[1:].partition('>')[0]}").json() for link in links)
+    assert (second["old_key_id"], second["key_id"]) == (str(keys[1][0].key_id), replayed.json()["key_id"])
+
+    def listed(query, user=a):
+        return [line["reshare_id"] for line in user.call(f"GET /reshares?{query}").json()["results"]]
+
+    for query in (*(f"key_id={first[name]}" for name in ("key_id", "old_key_id", "public_key")), f"rid={first['rid']}"):
+        assert listed(query) == [first["reshare_id"]]
+    assert (len(listed("state=voting")), listed("state=clean")) == (2, [])
+    assert listed(f"key_id={first['key_id']}", b) == []
+    assert "state=voting" in a.call("GET /reshares?state=voting&limit=1").json()["next"]
+    for query in ("state=done", "key_id=first", "rid=xyz"):
+        assert a.call(f"GET /reshares?{query}").status_code == 400

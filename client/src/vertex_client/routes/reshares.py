@@ -113,9 +113,20 @@ class ReshareRoutes:
         return Call("POST", path(scheme, "refresh"), read(KeyId), body, creates=True)
 
     @Route
-    def reshares(self, *, limit: int | None = None, after: str | None = None) -> Call[Page[ReshareLine]]:
-        """List the caller's reshares, in order of creation. Admins see all."""
-        query = without_none(limit=limit, after=after)
+    def reshares(
+        self,
+        *,
+        key_id: str | None = None,
+        state: str | None = None,
+        rid: str | None = None,
+        limit: int | None = None,
+        after: str | None = None,
+    ) -> Call[Page[ReshareLine]]:
+        """List the caller's reshares, in order of creation. Admins see all.
+
+        `key_id` is an old share, a new share or a public key. Vertices before 0.6.0 ignore the three filters.
+        """
+        query = without_none(key_id=key_id, state=state, rid=rid, limit=limit, after=after)
         return Call("GET", "/reshares", read(Page[ReshareLine]), query=query, idempotent=True)
 
     @Route
