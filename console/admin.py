@@ -7,6 +7,7 @@ from audit import names
 from audit.services import DeleteShare
 from console.pages.addresses import NamedAddressAdmin
 from console.pages.backups import BackupPage
+from console.pages.bulk_deletions import BulkDeletionPage
 from console.pages.custodians import CustodianAdmin
 from console.pages.decisions import PAGES, DecisionAdmin
 from console.pages.deletions import DeletionAdmin, DeletionPage
@@ -32,6 +33,7 @@ from keys.exports.backup_decision import ShareBackup
 from peers.kits.decision import MakeKit
 from peers.plans.decisions import NewKey, PlannedMove
 from reshare.orders.backups_decision import BackupsDestroyed
+from reshare.orders.bulk_decision import DeleteShares
 
 __all__ = [
     "ApiKeyAdmin",
@@ -61,7 +63,9 @@ __all__ = [
 register_summarisers()
 names.register(generation_names)
 PAGES.update({NewKey.name: TermsPage, PlannedMove.name: TermsPage, MakeKit.name: KitPage, ShareBackup.name: BackupPage})
-PAGES.update({DeleteShare.name: DeletionPage, BackupsDestroyed.name: OldBackupsPage})
+PAGES.update(
+    {DeleteShare.name: DeletionPage, DeleteShares.name: BulkDeletionPage, BackupsDestroyed.name: OldBackupsPage}
+)
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

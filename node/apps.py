@@ -141,10 +141,11 @@ def _bind_decisions() -> None:
     from reshare.ledger.decisions import DESTROYED
     from reshare.ledger.losses import FOUND, LOST
     from reshare.orders.backups_decision import BackupsDestroyed
+    from reshare.orders.bulk_decision import DeleteShares
     from reshare.orders.decisions import CHOICES
     from wallets.ethereum.payments import orders
 
-    shares = DeleteShare(), LiftBans(), LetAct(), ShareBackup()
+    shares = DeleteShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup()
     access = StartDecision(), NewApiKey(), OperatorGroups(), RemovePasskeys()
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
     reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed(), DESTROYED, LOST, FOUND

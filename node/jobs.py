@@ -38,7 +38,7 @@ from peers.plans.orders import delete_old_plans
 from peers.schedule import starting
 from peers.signing import awaited, replies, unfinished
 from reshare.engine.losses import wake_lost
-from reshare.orders import wake
+from reshare.orders import bulk_deletions, wake
 from reshare.orders.kept_backups import review_decisions
 from reshare.services import clean_up, recover_shares, restore_backup
 from reshare.tasks import reconcile_task, recover_task
@@ -105,6 +105,7 @@ JOBS = (
     Job("webhooks", webhooks.schedule_due_deliveries),
     Job("audit-heads", compare_heads),
     Job("reshares", wake.sweep, needs=Reconciled.FULLY),
+    Job("bulk-deletions", bulk_deletions.confirm_next, needs=Reconciled.FULLY),
     Job("signing-requests", replies.sweep),  # also without peers, because the last one may just have been removed
     Job("plans", waking.sweep),
     Job("scheduled-refreshes", starting.sweep),

@@ -8,6 +8,7 @@ import uuid
 from django.db import models
 from django.db.models import Q
 
+from audit.models import Decision, Deletion
 from keys.models import ApiUser, KeyShare, PartyIdentity, ProtocolSession
 
 
@@ -206,6 +207,51 @@ class Reshare(models.Model):
     def attempt(self) -> str:
         """The `rid` in hex. It is empty until all hello messages have arrived."""
         return bytes(self.rid).hex() if self.rid is not None else ""
+
+
+class BulkDeletion(models.Model):
+    """Deletions of old shares that operators confirm with one decision (`reshare.orders.bulk_deletions`)."""
+
+    id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
+    change = models.JSONField()  # the `QuorumChange` that all of them have in common
+    decision = models.OneToOneField(Decision, null=True, on_delete=models.PROTECT, related_name="+")  # the approval
+    created_at = models.DateTimeField(auto_now_add=True)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return str(self.id)
+
+
+class BulkDeletionItem(models.Model):
+    """One deletion that an operator has selected. It is `waiting` until it is confirmed or left out for good."""
+
+    class State(models.TextChoices):
+        WAITING = "waiting"
+        CONFIRMED = "confirmed"
+        NOT_PENDING = "not_pending"
+        NOT_READY = "not_ready"
+        ELSEWHERE = "elsewhere"
+        BACKUPS = "backups"
+        ALARM = "alarm"
+        NO_PROOF = "no_proof"
+        DIFFERENT = "different"
+        CHANGED = "changed"
+        CANCELLED = "cancelled"
+
+    bulk = models.ForeignKey(BulkDeletion, on_delete=models.CASCADE, related_name="items", db_index=False)
+    deletion = models.ForeignKey(Deletion, on_delete=models.PROTECT, related_name="bulk_items")
+    state = models.CharField(max_length=12, choices=State.choices)
+    facts = models.JSONField(null=True)  # its part of the statement; None if it was left out from the start
+
+    class Meta:
+        default_permissions = ()
+        constraints = [models.UniqueConstraint(fields=["bulk", "deletion"], name="one_item_per_bulk_and_deletion")]
+        indexes = [models.Index(fields=["bulk"], name="bulk_item_waiting", condition=Q(state="waiting"))]
+
+    def __str__(self) -> str:
+        return str(self.deletion_id)
 
 
 class ProofChallenge(models.Model):

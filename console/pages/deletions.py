@@ -10,7 +10,7 @@ from django.conf import settings
 from django.contrib import admin
 from django.contrib.admin.views.main import ChangeList
 from django.core.exceptions import PermissionDenied
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.http import Http404, HttpRequest, HttpResponse
 from django.template.response import TemplateResponse
 from django.urls import URLPattern
@@ -24,6 +24,7 @@ from audit.names import names_of
 from audit.services import DeleteShare
 from audit.statement import DeletionStatement
 from console.pages import ledger
+from console.pages.bulk_deletions import open_bulk_deletion
 from console.pages.decisions import DecisionPage
 from console.pages.holds import ask_on_opening, hold_of
 from console.pages.receipts import urls as receipt_urls
@@ -54,6 +55,7 @@ from reshare.history.holders import OldShare, Vote
 from reshare.history.reasons import OwnDecision, Reasons
 from reshare.history.selectors import account_of
 from reshare.models import Reshare
+from reshare.orders.bulk_deletions import MAX_DELETIONS
 
 _ENDED = (Reshare.State.ABORTED, *Reshare.OVER)
 _HEADINGS = {
@@ -95,6 +97,7 @@ class DeletionAdmin(ExportingAdmin):
     ordering = ["-own", "-created_at"]
     order_text = "This vertex's shares first, then other holders', both newest first"
     list_before_template = "console/parts/whole_ledger.html"
+    actions = ["confirm_selected"]
     csv_name = "old-shares"
     csv_times = ("created_at", "confirmed_at", "erased_at")
     csv_columns: tuple[str, ...] = (
@@ -149,6 +152,10 @@ class DeletionAdmin(ExportingAdmin):
             return badge(*REMAINING[row.remaining])
         state = badge(f"{row.held} held", "warn") if row.held else badge(row.state)
         return format_html("{} {}", state, badge(*REMAINING[row.remaining]) if row.remaining else "")
+
+    @admin.action(description=f"Confirm deletions (at most {MAX_DELETIONS})", permissions=["propose"])
+    def confirm_selected(self, request: HttpRequest, chosen: QuerySet[Deletion]) -> HttpResponse | None:
+        return open_bulk_deletion(request, chosen)
 
     def get_urls(self) -> list[URLPattern]:
         return [*receipt_urls(), *super().get_urls()]

@@ -72,9 +72,6 @@ class OperatorAdmin(ReadOnlyAdmin):
     def state(self, operator: Operator) -> SafeString:
         return badge("active" if operator.is_active else "disabled")
 
-    def has_propose_permission(self, request: HttpRequest) -> bool:
-        return request.user.has_perm(PROPOSE)
-
     @admin.action(description="Disable", permissions=["propose"])
     def disable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> None:
         for_each(request, chosen, lambda operator: operator_disable(operator, actor=actor(request)), "disabled")

@@ -2,6 +2,7 @@
 
 from console.summaries import (
     access,
+    bulk_deletions,
     calls,
     cards,
     holdings,
@@ -22,6 +23,7 @@ def register_summarisers() -> None:
     for kind in CALLS:
         register(kind.name, calls.call_summary, load=calls.load_calls)
     register("deletion", reshares.deletion_summary, load=reshares.load_deletions)
+    register("bulk_deletion", bulk_deletions.bulk_deletion_summary)
     for name in reshares.ORDERS:
         register(name, reshares.order_summary, load=reshares.load_reshares)
     register("waive", reshares.waiver_summary, load=reshares.load_reshares)

@@ -23,7 +23,7 @@ from keys.models import Message, Operator, Recipient
 from node.notices.notice import Notice, quoted
 from node.notices.subjects import key_of_payment, listed, move_in_words, names_in
 from reshare.models import Reshare
-from reshare.orders import kept_backups
+from reshare.orders import bulk_deletions, kept_backups
 from vertex.errors import ApiError
 from wallets.models import Payment
 
@@ -124,10 +124,11 @@ def waiting_decisions(now: datetime) -> Iterator[Notice]:
 def _deletions() -> dict[str, tuple[datetime, list[datetime]]]:
     """Return the time from which each old share waits for operators, and the end of its reshare's open vote.
 
-    The shares of a move that wait for the decision about their backups are left out.
+    Those that wait for a bulk deletion, or for the decision about a move's backups, are left out.
     """
     unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)  # the condition of an index
     pending = unerased.filter(state=Deletion.State.PENDING).order_by("created_at")
+    pending = pending.exclude(id__in=bulk_deletions.covered_items().values("deletion"))
     ready = list(pending.values_list("id", "attempt", "key_id", "ready_at"))
     rows = Reshare.objects.filter(rid__in=[bytes.fromhex(attempt) for _, attempt, *_ in ready])
     keeping = rows.filter(moved__keeps_exports=True, moved__refused="").values_list("rid", "old_share")

@@ -21,16 +21,18 @@ EXPORT_STANDS = f"""(found.kind = 'whole key' OR NOT EXISTS (
     SELECT FROM {_BACKUPS} WHERE copied.id = found.share_id AND held.ended_at IS NOT NULL))"""
 # The standing exports of the key `moved`, if its operators have not stated their destruction.
 _KEPT = f"keys_shareexport AS found WHERE moved.keeps_exports AND found.share_id = moved.share_id AND {EXPORT_STANDS}"
-# The number of deletions that `move` may confirm now. The parameters are `at_once` and `unanswered`.
-_PLACES = """
-    SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun
-     WHERE begun.state IN ('voting', 'committed')
-       AND (SELECT move_id FROM reshare_movedkey WHERE id = begun.moved_id) = move.id
+# The condition that the attempt `begun` counts against the pace of deletions. The parameter is `unanswered`.
+_TAKES_PLACE = """begun.state IN ('voting', 'committed')
        AND (begun.state = 'committed'
             OR (begun.orders ? 'confirm' AND NOT begun.alarms ? 'share_missing' AND EXISTS (
                 SELECT FROM audit_deletion WHERE attempt = encode(begun.rid, 'hex') AND held = 'confirmation'))
             OR (begun.orders -> 'confirm' ->> 'at')::timestamptz > statement_timestamp() - %s * interval '1 second')
 """
+# The number of deletions that `move` may confirm now. The parameters are `at_once` and `unanswered`.
+_PLACES = f"""
+    SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun
+     WHERE {_TAKES_PLACE} AND (SELECT move_id FROM reshare_movedkey WHERE id = begun.moved_id) = move.id
+"""  # noqa: S608 - all parts are constants
 # The deletions that wait for a move's confirmation, as many as it may confirm now. Each move has at least one row.
 _READY = f"""
     SELECT {{move}}, {{moved}}, moved.deletion,
@@ -262,6 +264,20 @@ def lock_move_later(move_id: UUID) -> None:
 def move_has_place(move_id: UUID, *, at_once: int, unanswered: int) -> bool:
     """Return whether a move is approved and has a free place, counted as in `ready_deletions`."""
     return bool(execute(_HAS_PLACE, [at_once, unanswered, move_id]))
+
+
+def free_bulk_places(*, at_once: int, unanswered: int) -> int:
+    """Return how many deletions all approved bulk deletions together may confirm now, counted as for a move."""
+    query = f"""
+        SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun WHERE {_TAKES_PLACE} AND EXISTS (
+            SELECT FROM audit_deletion AS deletion
+              JOIN reshare_bulkdeletionitem AS item ON item.deletion_id = deletion.id
+              JOIN reshare_bulkdeletion AS bulk ON bulk.id = item.bulk_id
+             WHERE attempt = encode(begun.rid, 'hex') AND key_id = begun.old_share_id
+               AND item.facts IS NOT NULL AND bulk.decision_id IS NOT NULL)
+    """  # noqa: S608 - all parts are constants
+    [(places,)] = fetch(query, [at_once, unanswered])
+    return int(places)
 
 
 def try_lock_deletion(deletion_id: UUID) -> bool:

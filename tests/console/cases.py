@@ -31,6 +31,7 @@ from mpc.identity import encode_keygen_id
 from peers.models import Peer, PeerParty
 from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey, Reshare, ShareReport
+from reshare.orders import bulk_deletions
 from reshare.services import move_keys
 from tests.keys.policies.test_ethereum import dynamic
 from tests.peers.made import new_keys, new_own_card, new_peer
@@ -133,6 +134,11 @@ def _backups_destroyed(key: KeyShare) -> Decision:
     return asked("backups_destroyed", made.subject, "system")
 
 
+def _bulk_deletion(key: KeyShare) -> Decision:
+    ready_deletion(reshare(key))
+    return asked("bulk_deletion", bulk_deletions.select(Deletion.objects.all()).id)
+
+
 def _schedule(key: KeyShare) -> Decision:
     changed(key, policy=(limits := policy("Limits")))
     return asked("refresh_schedule", str(limits.id), refresh_every_days=30, confirms_refresh=True)
@@ -216,6 +222,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "delete": lambda key: call(key, "delete"),
     "reshare": lambda key: reshare_call(key, "abd"),
     "deletion": deletion,
+    "bulk_deletion": _bulk_deletion,
     "move": lambda key: move([changed(key, policy=policy("Limits"))]),
     "backups_destroyed": _backups_destroyed,
     "supersede": lambda key: asked("supersede", reshare(key).id),

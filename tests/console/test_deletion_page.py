@@ -226,7 +226,7 @@ def test_rows_cannot_be_added_changed_or_deleted(group: str, model: str) -> None
     client = client_of(group)
     answer = client.get(reverse(f"admin:audit_{model}_changelist"))
     assert answer.status_code == 200
-    assert 'name="action"' not in answer.content.decode()
+    assert "delete_selected" not in answer.content.decode()
     assert client.post(reverse(f"admin:audit_{model}_add"), {}).status_code == 403
     assert client.post(reverse(f"admin:audit_{model}_delete", args=[deletion.pk]), {"post": "yes"}).status_code in (
         302,

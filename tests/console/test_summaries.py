@@ -41,6 +41,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "delete": (f"{USER} delete this vertex's share of {KEY}.", "can't be recovered", QUORUMS[:1]),
     "reshare": (f"{USER} change the quorum of {KEY}: {CHANGE}.", "can't be taken back", [*QUORUMS, PUBLIC_KEY]),
     "deletion": (f"{CHANGE}. Delete this vertex's old share of {KEY}?", "can't be recovered", QUORUMS),
+    "bulk_deletion": (f"{CHANGE}. Delete this vertex's old share of 1 key?", "can't be recovered", QUORUMS),
     "move": (
         f"{USER} change the quorum of 1 key: {CHANGE}.",
         "can't be undone",

@@ -6,7 +6,7 @@ from uuid import UUID
 
 # A transaction must not wait for a row of one table while it holds a row of a later one.
 ORDER = """
-    account wallets_payment peers_owncard peers_plan reshare_move keys_partyidentity
+    account wallets_payment peers_owncard peers_plan reshare_move reshare_bulkdeletion keys_partyidentity
     keys_keyshare keys_apikey peers_peer peers_standingapproval keys_apiuser keys_policy keys_rule
     keys_countedrequest keys_rulecount keys_pairstate keys_receipt keys_peerhead audit_deletion
     keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey reshare_sharingorder audit_holding
@@ -25,6 +25,7 @@ PARENTS = {
     "audit_decision": {
         "peers_plan",
         "reshare_move",
+        "reshare_bulkdeletion",
         "audit_deletion",
         "reshare_reshare",
         "peers_owncard",
@@ -40,6 +41,7 @@ PARENTS = {
     "peers_plannedkey": {"peers_plan"},
     "peers_signingrequest": {"requests_of_key"},
     "peers_standingapproval": {"peers_peer"},
+    "reshare_bulkdeletionitem": {"reshare_bulkdeletion"},
     "wallets_paymentrecord": {"wallets_paymentcursor"},
     "wallets_versionrequest": {"wallets_payment"},
     "wallets_paymentterm": {"wallets_paymentcursor"},

@@ -63,8 +63,9 @@ from mpc.sign import Signature
 from mpc.wire import decode
 from reshare.engine import missing_shares
 from reshare.ledger.kits import add_drills
-from reshare.models import Move, Reshare
+from reshare.models import BulkDeletion, Move, Reshare
 from reshare.orders import moves
+from reshare.orders.bulk_decision import DeleteShares
 from reshare.possession import reports
 from reshare.possession.messages import Report, ShareState
 from reshare.protocol.handler import ReshareHandler
@@ -491,6 +492,11 @@ def move_paused() -> Act:
     return lambda: moves.pause(move, actor="admin")
 
 
+def bulk_deletion_cancelled() -> Act:
+    subject = str(BulkDeletion.objects.create(change={}).id)
+    return transaction.atomic(lambda: DeleteShares().reject(subject, audit.OperatorAnswer("admin", "no")))
+
+
 CALLS: dict[str, Callable[[], Act]] = {
     "user.created": lambda: lambda: users.user_create(name="x", owner=None, actor="admin"),
     "api_key.created": api_key_created,
@@ -552,6 +558,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "audit.sealed": log_sealed,
     "key.expired": key_expired,
     "move.paused": move_paused,
+    "bulk_deletion.cancelled": bulk_deletion_cancelled,
     **POLICY_CALLS,
     **PEER_CHANGES,
     **PLAN_CHANGES,

@@ -51,6 +51,7 @@ DECIDED_AT_THE_CONSOLE = {
     "audit.Decision change_view",
     "audit.Deletion change_view",
     "audit.Deletion changelist_view",
+    "audit.Deletion confirm_selected",
     "keys.ApiUser make_key",
     "keys.KeyShare add_view",
     "keys.KeyShare change_view",
@@ -70,6 +71,7 @@ DECIDED_AT_THE_CONSOLE = {
 AT_THE_CONSOLE = {
     "peers",
     "backups_destroyed",
+    "bulk_deletion",
     "token_decimals",
     "new_key",
     "operator_groups",

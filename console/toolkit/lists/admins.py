@@ -24,6 +24,7 @@ from unfold.decorators import display
 
 from audit.names import names_of
 from audit.searching import MAX_SEARCH, bytes_of, cleaned, pattern, spellings
+from audit.services.people import PROPOSE
 from console.toolkit.lists.search_terms import TOO_MANY_KEYS, is_incomplete, terms_of
 from console.toolkit.wording.labels import badge, short
 from reshare.models import Reshare
@@ -179,6 +180,9 @@ class ReadOnlyAdmin(ModelAdmin):
     def get_readonly_fields(self, request: HttpRequest, obj: Model | None = None) -> Any:
         """Return all fields, because the page is read-only."""
         return self.get_fields(request, obj)
+
+    def has_propose_permission(self, request: HttpRequest) -> bool:
+        return request.user.has_perm(PROPOSE)
 
     def has_add_permission(self, request: HttpRequest) -> bool:
         return False

@@ -1,0 +1,114 @@
+"""The page on which operators confirm the deletions that they have selected in the list of old shares."""
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django.contrib import messages
+from django.db.models import QuerySet
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
+from django.utils.html import format_html
+
+from audit.models import Deletion
+from audit.risks import Risk, ranked
+from audit.services import DeleteShare
+from console.pages.decisions import DecisionPage, decision_url
+from console.pages.holds import ask_on_opening
+from console.summaries.words import key_text
+from console.toolkit.wording.labels import Text, counted
+from console.toolkit.wording.summaries import Case, readings_of
+from reshare.models import BulkDeletion, BulkDeletionItem, Reshare
+from reshare.orders import bulk_deletions, moves
+from vertex.errors import ApiError
+
+State = BulkDeletionItem.State
+_WHY_LEFT_OUT: dict[str, str] = {
+    State.NOT_PENDING: "It was decided separately, or its reshare no longer needs this vote.",
+    State.NOT_READY: "Not every new holder has stored its share yet.",
+    State.ELSEWHERE: "Another bulk deletion or a quorum change already covers it.",
+    State.BACKUPS: "This share has backups, which you must destroy at the right time.",
+    State.ALARM: "Its reshare has an alarm.",
+    State.NO_PROOF: "A new holder has not proved that it can use its share.",
+    State.DIFFERENT: "Its holders or thresholds differ from the others', or a holder is not a known peer.",
+    State.CHANGED: "Its facts have changed since it was selected.",
+    State.CANCELLED: "An operator cancelled this bulk deletion.",
+}
+
+
+def open_bulk_deletion(request: HttpRequest, chosen: QuerySet[Deletion]) -> HttpResponse | None:
+    """Go to the page that lists the selected deletions. Nothing is proposed until an operator submits its form."""
+    try:
+        bulk = bulk_deletions.select(chosen)
+    except ApiError as error:
+        messages.error(request, f"Nothing was confirmed: {error}.")
+        return None
+    return HttpResponseRedirect(decision_url(bulk_deletions.KIND, str(bulk.id)))
+
+
+class KeyLine(NamedTuple):
+    """A selected deletion, with the name of its key and the warnings that its own page shows."""
+
+    item: BulkDeletionItem
+    key: Text
+    warnings: list[Risk]
+
+    @property
+    def why_left_out(self) -> str:
+        return _WHY_LEFT_OUT.get(self.item.state, "")
+
+
+class BulkDeletionPage(DecisionPage):
+    """The decision about many old shares. After the approval, it shows how far their confirmations are."""
+
+    def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
+        self.bulk = BulkDeletion.objects.get(id=UUID(subject))
+        if self.bulk.decision_id is None:
+            bulk_deletions.review(self.bulk.id)
+        super().__init__(request, kind=kind, subject=subject)
+
+    def done(self) -> str:
+        number = self.bulk.items.filter(state__in=(State.WAITING, State.CONFIRMED)).count()
+        return f"Confirmed: this vertex now votes for {counted(number, 'deletion')}, a few at a time."
+
+    def context(self) -> dict[str, Any]:
+        lines = _lines(list(self.bulk.items.select_related("deletion").order_by("id")))
+        covered = [line for line in lines if not line.why_left_out]
+        waiting = [line for line in covered if line.item.state == State.WAITING]
+        is_approved = self.bulk.decision_id is not None
+        if not is_approved:
+            self._ask_for_proofs()
+        return super().context() | {
+            "above_facts": "console/parts/bulk_deletion.html",
+            "covered": covered,
+            "left_out": [line for line in lines if line.why_left_out],
+            "is_approved": is_approved,
+            "number_waiting": len(waiting),
+            "warnings": _counted_warnings(waiting),
+            "reject_warning": "Cancelling casts no vote. The deletions that are not confirmed yet stay pending.",
+        }
+
+    def _ask_for_proofs(self) -> None:
+        """Ask about the first keys only, because all have the same holders and many challenges would slow them down."""
+        first = bulk_deletions.in_turn(self.bulk.items.all()).values_list("deletion__attempt", flat=True)
+        ask_on_opening(self.request, Reshare.objects.filter(rid__in=list(map(bytes.fromhex, first[: moves.AT_ONCE]))))
+
+
+def _lines(items: Sequence[BulkDeletionItem]) -> list[KeyLine]:
+    cases = [
+        Case(DeleteShare.name, str(item.deletion_id), item.deletion.statement, is_open=item.state == State.WAITING)
+        for item in items
+    ]
+    return [
+        KeyLine(item, key_text(texts.case, str(item.deletion.key_id)), texts.warnings if texts.case.is_open else [])
+        for item, texts in zip(items, readings_of(cases), strict=True)
+    ]
+
+
+def _counted_warnings(lines: Sequence[KeyLine]) -> list[Risk]:
+    """Return each of the keys' warnings once, so that none is overlooked far down the list."""
+    counts = Counter(risk for line in lines for risk in line.warnings)
+    return ranked(
+        risk._replace(text=format_html("{} of {}: {}", number, counted(len(lines), "key"), risk.text))
+        for risk, number in counts.items()
+    )

@@ -1,0 +1,52 @@
+"""The decision about a bulk deletion."""
+
+from collections.abc import Mapping
+from typing import Any
+from uuid import UUID
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import DecisionKind, OperatorAnswer, Question
+from reshare.models import BulkDeletion, BulkDeletionItem
+from reshare.orders import bulk_deletions
+from vertex.errors import ApiError
+
+State = BulkDeletionItem.State
+
+
+class DeleteShares(DecisionKind):
+    """The decision to confirm many deletions. Rejecting it casts no vote, so the deletions stay pending."""
+
+    name = bulk_deletions.KIND
+    title = "Confirm these deletions"
+    meaning = (
+        "This vertex then votes for each deletion, a few keys at a time. It keeps each old share until the new holders "
+        "have proved their shares and enough old holders have confirmed. Confirm only if your company has agreed to "
+        "this change for all of these keys."
+    )
+    reject_title = "Cancel this bulk deletion"
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        bulk = bulk_deletions.locked(UUID(subject))
+        if bulk.decision_id is not None:
+            raise ApiError("already_voted", "this bulk deletion was already approved")
+        if not self.may_reject(subject):
+            raise ApiError("deletion_not_ready", "all of the selected deletions are left out")
+        owners = bulk.items.filter(facts__isnull=False).values_list("deletion__owner", flat=True).distinct()
+        involved = frozenset[str]().union(*map(audit.owner_actors, owners))
+        return Question(bulk_deletions.statement_of(bulk), involved=involved)
+
+    def carry_out(self, decision: Decision) -> None:
+        BulkDeletion.objects.filter(id=UUID(decision.subject)).update(decision=decision)
+
+    def lock(self, subject: str) -> None:
+        bulk_deletions.locked(UUID(subject))
+
+    def may_reject(self, subject: str) -> bool:
+        return BulkDeletionItem.objects.filter(bulk=UUID(subject), state=State.WAITING).exists()
+
+    def reject(self, subject: str, answer: OperatorAnswer) -> None:
+        """Leave out the deletions that are not confirmed yet. This also works after the approval."""
+        number = BulkDeletionItem.objects.filter(bulk=UUID(subject), state=State.WAITING).update(state=State.CANCELLED)
+        data = {"deletions": number, "reason": answer.reason}
+        audit.record(action="bulk_deletion.cancelled", actor=answer.actor, subject=subject, data=data)

@@ -1,0 +1,249 @@
+"""Two operators confirm many deletions with one form each, through the admin action."""
+
+from datetime import timedelta
+
+import pytest
+from django.utils import timezone
+
+from audit.models import Decision, Deletion, Event
+from keys.models import ApiUser, KeyShare, Operator, ShareExport
+from peers.models import PeerParty
+from reshare.models import BulkDeletion, BulkDeletionItem, Move, MovedKey, Reshare, ShareReport
+from reshare.orders import bulk_deletions, moves
+from tests.audit.console import PASSWORD, client_of
+from tests.console import cases
+from tests.console.pages import visible
+from tests.decided import abort, decide
+from tests.peers.made import new_peer
+from tests.reshare.console import submit_decision
+from tests.reshare.requests import reshare
+
+LIST = "/console/audit/deletion/"
+
+
+def choose(deletions, operator="operator"):
+    form = {"action": "confirm_selected", "index": 0, "_selected_action": [each.pk for each in deletions]}
+    return client_of(operator).post(LIST, form, follow=True)
+
+
+def page_for(deletions):
+    return choose(deletions).redirect_chain[-1][0]
+
+
+def approve(url):
+    submit_decision(client_of("operator"), url, reason="Ticket CHG-7")
+    return submit_decision(client_of("approver"), url, reason="Checked by phone")
+
+
+def states(deletions):
+    return [Deletion.objects.get(pk=each.pk).state for each in deletions]
+
+
+def items(deletions):
+    return [BulkDeletionItem.objects.filter(deletion=each).latest("id").state for each in deletions]
+
+
+def row_of(deletion):
+    return Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt), old_share=deletion.key_id)
+
+
+@pytest.fixture
+def pending(operators, settings):
+    """Return a function that adds a pending deletion. In its reshare, gamma leaves and delta joins by default."""
+    settings.VERTEX_TWO_PERSON = True
+    peers = {name[0]: new_peer(name) for name in ("beta", "gamma", "delta")}
+
+    def add(new="abd", **fields):
+        number = KeyShare.objects.count() + 1
+        parties = {name: bytes([number, ord(name)]) * 16 for name in "abgdx"}
+        PeerParty.objects.bulk_create(PeerParty(party=parties[name], peer=peer) for name, peer in peers.items())
+        with pytest.MonkeyPatch.context() as patch:
+            patch.setattr(cases, "PARTIES", parties)
+            same = {"gid": bytes([number]) * 32, "public_key": bytes([2, number]) + bytes(31)}
+            key = cases.new_key(f"Key <{number}>", **same)
+            return cases.ready_deletion(cases.reshare(key, new, rid=bytes([number]) * 32, **same | fields))
+
+    return add
+
+
+def test_two_forms_confirm_real_reshares_a_few_at_a_time(vertex, operators, settings, monkeypatch):
+    settings.VERTEX_TWO_PERSON = True
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    keys = [vertex.keygen("ab", 2, "ed25519") for _ in range(2)]
+    rows = [reshare(vertex, parties, [], 2)[0] for parties in keys]
+    deletions = [Deletion.objects.get(key_id=parties[0].key_id) for parties in keys]
+
+    url = page_for(deletions)
+    submit_decision(client_of("operator"), url, reason="Ticket CHG-7")
+    bulk_deletions.confirm_next()
+    assert states(deletions) == ["pending"] * 2
+
+    submit_decision(client_of("approver"), url, reason="Checked by phone")
+    for _ in range(2):
+        bulk_deletions.confirm_next()
+    assert sorted(states(deletions)) == ["confirmed", "pending"]
+    vertex.run()
+    bulk_deletions.confirm_next()
+    vertex.run()
+
+    assert [Reshare.objects.get(id=row.id).state for row in rows] == ["clean"] * 2
+    events = Event.objects.filter(action="deletion.confirmed")
+    assert {event.subject for event in events} == {str(each.pk) for each in deletions}
+    assert {(event.data["proposed_by"], event.actor) for event in events} == {
+        ("operator:operator", "operator:approver")
+    }
+
+
+def _put_in_move(deletion):
+    move = Move.objects.create(state="paused")
+    row_of(deletion).update(moved=MovedKey.objects.create(move=move, new_parties=[], new_threshold=2, facts={}))
+
+
+def _report(deletion, **fields):
+    row_of(deletion).update(new_gid=b"n" * 32)
+    ShareReport.objects.create(gid=b"n" * 32, party=bytes.fromhex(row_of(deletion).get().new_parties[-1]), **fields)
+
+
+OBSTACLES = {
+    "backup": ("backups", lambda row: ShareExport.objects.create(share_id=row.key_id, caller="x", kind="backup")),
+    "alarm": ("alarm", lambda row: row_of(row).update(alarms=["two_faces"])),
+    "lost holder": ("no_proof", lambda row: _report(row, state="missing")),
+    "holder that can't be asked": ("no_proof", lambda row: row_of(row).update(new_gid=b"n" * 32)),
+    "waiver": ("no_proof", lambda row: row_of(row).update(waivers={"00": {"status": "silent"}})),
+    "rejection": ("not_pending", lambda row: abort(row_of(row).get())),
+    "aborted reshare": ("not_pending", lambda row: row_of(row).update(state="aborted")),
+    "paused move": ("elsewhere", _put_in_move),
+}
+
+
+@pytest.mark.parametrize("answers_before", range(3))
+@pytest.mark.parametrize("obstacle", OBSTACLES)
+def test_obstacle_leaves_out_only_its_deletion_whenever_it_appears(pending, obstacle, answers_before):
+    expected, cause = OBSTACLES[obstacle]
+    deletions = [pending(), pending()]
+    if answers_before == 0:
+        cause(deletions[0])
+    subject = page_for(deletions).split("/")[-2]
+    for number, operator in enumerate(("operator", "approver"), 1):
+        decide("bulk_deletion", subject, f"operator:{operator}")
+        if answers_before == number:
+            cause(deletions[0])
+    bulk_deletions.confirm_next()
+    assert items(deletions) == [expected, "confirmed"]
+    assert [state == "confirmed" for state in states(deletions)] == [False, True]
+
+
+def test_page_lists_what_changed_between_the_approvals_and_never_covers_it(pending):
+    deletions = [pending(), pending(), pending()]
+    url = page_for(deletions)
+    submit_decision(client_of("operator"), url)
+    row_of(deletions[0]).update(alarms=["hung"])
+    Deletion.objects.filter(pk=deletions[1].pk).update(statement=deletions[1].statement | {"digest": "ff"})
+
+    page = client_of("approver").get(url)
+    assert "Key <" not in page.content.decode()
+    for part in ("Left out: 2 keys", "Key <1>” Its reshare has an alarm", "Covered: 1 key", "gamma leaves and delta"):
+        assert part in visible(page)
+    row_of(deletions[0]).update(alarms=[])
+    assert "votes for 1 deletion," in submit_decision(client_of("approver"), url).content.decode()
+    bulk_deletions.confirm_next()
+    assert (items(deletions), states(deletions)) == (["alarm", "changed", "confirmed"], ["pending"] * 2 + ["confirmed"])
+
+
+@pytest.mark.parametrize("other", [{"new": "abg"}, {"new_threshold": 3}, {"deletions_required": 3}, {"new": "abx"}])
+def test_deletions_must_have_the_same_holders_and_thresholds(pending, other):
+    deletions = [pending(**other), pending(), pending()]
+    choose(deletions)
+    assert items(deletions) == ["different", "waiting", "waiting"]
+
+
+def test_unidentified_party_matches_no_other(pending):
+    deletions = [pending("abx"), pending("abx")]
+    assert "1 of 1 key: A share goes to" in visible(choose(deletions))
+    assert items(deletions) == ["waiting", "different"]
+
+
+def test_holder_that_is_no_longer_verified_leaves_its_deletion_out(pending):
+    deletions = [pending(), pending()]
+    approve(page_for(deletions))
+    PeerParty.objects.filter(party=bytes([1, ord("d")]) * 16).delete()
+    bulk_deletions.confirm_next()
+    assert items(deletions) == ["changed", "confirmed"]
+
+
+def test_selection_above_the_limit_is_refused(pending, monkeypatch):
+    monkeypatch.setattr(bulk_deletions, "MAX_DELETIONS", 2)
+    page = choose([pending() for _ in range(3)]).content.decode()
+    assert "you selected 3 old shares, but one decision can cover at most 2" in page
+    assert not BulkDeletion.objects.exists()
+
+
+def test_second_operator_who_selects_the_same_rows_finds_the_proposal(pending):
+    deletions = [pending(), pending()]
+    url = page_for(deletions)
+    assert not Decision.objects.exists(), "a program that approves all open decisions must not find a selection"
+    submit_decision(client_of("operator"), url)
+    assert choose(deletions, "approver").redirect_chain[-1][0] == url
+
+
+def test_viewer_can_neither_select_nor_confirm(pending):
+    deletions = [pending()]
+    choose(deletions, "viewer")
+    assert not BulkDeletion.objects.exists()
+    form = {"decision": "confirm", "reason": "x", "password": PASSWORD}
+    assert client_of("viewer").post(page_for(deletions), form).status_code == 403
+
+
+def test_owner_of_any_key_can_not_be_the_approver(pending):
+    first = pending()
+    ApiUser.objects.update(owner=Operator.objects.get(username="approver"))
+    deletions = [first, pending()]
+    assert "another operator must approve it" in approve(page_for(deletions)).content.decode()
+    bulk_deletions.confirm_next()
+    assert states(deletions) == ["pending"] * 2
+
+
+@pytest.mark.parametrize("is_approved", [False, True])
+def test_cancelling_casts_no_vote_and_stops_the_queue(pending, monkeypatch, is_approved):
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    deletions = [pending(), pending()]
+    url = page_for(deletions)
+    approve(url) if is_approved else submit_decision(client_of("operator"), url)
+    bulk_deletions.confirm_next()
+    submit_decision(client_of("operator"), url, decision="reject", reason="Wrong keys")
+    monkeypatch.setattr(moves, "AT_ONCE", 10)
+    bulk_deletions.confirm_next()
+    assert states(deletions) == ["confirmed" if is_approved else "pending", "pending"]
+    assert Event.objects.get(action="bulk_deletion.cancelled").data["reason"] == "Wrong keys"
+    assert page_for(deletions[1:]) != url
+    assert items(deletions[1:]) == ["waiting"]
+
+
+def test_pace_is_shared_by_all_bulk_deletions_and_an_unanswered_vote_frees_its_place(pending, monkeypatch):
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    deletions = [pending(), pending(), pending()]
+    for deletion in deletions:
+        approve(page_for([deletion]))
+    for _ in range(2):
+        bulk_deletions.confirm_next()
+    assert states(deletions) == ["confirmed", "pending", "pending"]
+    monkeypatch.setattr(moves, "UNANSWERED", -60)
+    bulk_deletions.confirm_next()
+    row_of(deletions[1]).update(state="committed")
+    bulk_deletions.confirm_next()
+    assert states(deletions) == ["confirmed", "confirmed", "pending"]
+
+
+def test_confirmation_ends_a_separate_proposal(pending):
+    decide("deletion", (deletion := pending()).pk, "operator:operator")
+    approve(page_for([deletion]))
+    bulk_deletions.confirm_next()
+    assert not Decision.objects.filter(state="proposed").exists()
+
+
+def test_only_unanswered_selections_are_deleted_after_a_week(pending):
+    answered, _ = page_for([pending()]), page_for([pending()])
+    submit_decision(client_of("operator"), answered)
+    BulkDeletion.objects.update(created_at=timezone.now() - timedelta(days=8))
+    new = page_for([pending()])
+    assert {str(bulk.id) for bulk in BulkDeletion.objects.all()} == {url.split("/")[-2] for url in (answered, new)}
