@@ -8,7 +8,9 @@ Failed guesses never block a valid token, so nobody can lock out its owner. Unth
 """
 
 import math
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from dataclasses import dataclass
 from functools import lru_cache
 from ipaddress import IPv6Address, ip_address
 from typing import Any
@@ -42,6 +44,13 @@ if wait == 0 and tonumber(ARGV[3]) > 0 then
 end
 return math.ceil(wait)
 """
+# A Lua script that puts one call back into a bucket. It has the same KEYS and ARGV.
+_REFUND = """
+if redis.call('EXISTS', KEYS[1]) == 1 then
+    redis.call('DECRBY', KEYS[1], string.format('%.0f', tonumber(ARGV[1])))
+end
+return 0
+"""
 
 
 def take_calls(bucket: str, rate: Rate, *, calls: int = 1) -> float:
@@ -49,11 +58,15 @@ def take_calls(bucket: str, rate: Rate, *, calls: int = 1) -> float:
 
     `calls=0` returns the seconds until the next call is possible.
     """
+    return _run(_TAKE, bucket, rate, calls)
+
+
+def _run(script: str, bucket: str, rate: Rate, calls: int = 1) -> float:
     arguments = [1e6 * rate.seconds / rate.count, rate.count, calls]
     # The rate is part of the name, so that a changed rate applies at once.
     name = f"{settings.VERTEX_NAME}:rate:{rate.count}/{rate.seconds}:{bucket}"
     try:
-        return int(redis_commands.send(("EVAL", _TAKE, 1, name, *arguments), timeout=TIMEOUT)[0]) / 1e6
+        return int(redis_commands.send(("EVAL", script, 1, name, *arguments), timeout=TIMEOUT)[0]) / 1e6
     except redis.RedisError:
         logger.exception("throttle_unavailable")
         return 0.0
@@ -99,24 +112,55 @@ def provider_wait(request: HttpRequest) -> int:
     A browser in which an operator has signed in before has a limit of its own.
     """
     browser, _ = _known(request)
-    return _sign_in_wait(browser or address_of(request))
+    limit: Rate | None = settings.VERTEX_GUESS_RATE
+    return math.ceil(take_calls(f"sign-in:{browser or address_of(request)}", limit)) if limit else 0
 
 
-def password_wait(request: HttpRequest, username: str) -> int:
-    """Count an attempt to sign in with a password. Return 0, or the seconds to wait if there were too many."""
+class TooManyPasswords(Exception):
+    """A password may not be checked now. The message tells the operator how long to wait."""
+
+    def __init__(self, seconds: float) -> None:
+        whole = math.ceil(seconds)
+        wait = f"{math.ceil(whole / 60)} minutes" if whole > 90 else f"{max(whole, 2)} seconds"
+        super().__init__(f"There were too many wrong passwords. Try again in {wait}.")
+
+
+@dataclass(slots=True)
+class PasswordAttempt:
+    """One check of a password. It counts towards the limits unless the caller clears `is_wrong`."""
+
+    is_wrong: bool = True
+
+
+@contextmanager
+def password_attempt(request: HttpRequest, username: str) -> Iterator[PasswordAttempt]:
+    """Limit wrong passwords: check the password inside this block. Raise TooManyPasswords if the caller must wait.
+
+    The attempt is counted first and refunded afterwards, so that parallel requests can't exceed the limit.
+    """
+    attempt, counted = PasswordAttempt(), []
+    try:
+        for bucket, rate in _password_limits(request, username):
+            if wait := take_calls(bucket, rate):
+                attempt.is_wrong = False
+                raise TooManyPasswords(wait)
+            counted.append((bucket, rate))
+        yield attempt
+    finally:
+        if not attempt.is_wrong:
+            for bucket, rate in counted:
+                _run(_REFUND, bucket, rate)
+
+
+def _password_limits(request: HttpRequest, username: str) -> list[tuple[str, Rate]]:
     limit: Rate | None = settings.VERTEX_PASSWORD_RATE
     if limit is None:
-        return 0
+        return []
     browser, name = _known(request)
     if browser and name == username:
-        return math.ceil(take_calls(f"password:browser:{browser}", limit))
-    by_address = _sign_in_wait(address_of(request))
-    return by_address or math.ceil(take_calls(f"password:name:{username[:150]}", limit))
-
-
-def _sign_in_wait(caller: str) -> int:
-    limit: Rate | None = settings.VERTEX_GUESS_RATE
-    return math.ceil(take_calls(f"sign-in:{caller}", limit)) if limit else 0
+        return [(f"password:browser:{browser}", limit)]
+    by_address = [(f"sign-in:{address_of(request)}", settings.VERTEX_GUESS_RATE)] if settings.VERTEX_GUESS_RATE else []
+    return [*by_address, (f"password:name:{username[:150]}", limit)]
 
 
 def _known(request: HttpRequest) -> tuple[str, str]:

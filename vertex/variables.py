@@ -275,7 +275,7 @@ SETTINGS = {
     #: The rate limit for unknown tokens per IP address (per /64 for IPv6). Further attempts get 429, but valid tokens
     #: still work.
     "VERTEX_GUESS_RATE": Setting(rate, Rate(30, 60)),
-    #: The rate limit for password attempts per operator. Known browsers are counted separately, so an attacker can't
+    #: The rate limit for wrong passwords per operator. Known browsers are counted separately, so an attacker can't
     #: lock an operator out.
     "VERTEX_PASSWORD_RATE": Setting(rate, Rate(20, 3_600)),
 }

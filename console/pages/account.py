@@ -28,7 +28,7 @@ from keys.accounts.sessions import signed_in_recently
 from keys.messages.recipients import address_set, recipient_test
 from keys.models import ApiKey, Operator, Passkey, Recipient
 from vertex.errors import ApiError
-from vertex.throttles import password_wait
+from vertex.throttles import TooManyPasswords, password_attempt
 
 MAX_DAYS = 90
 REMOVED = "passkey.removed"
@@ -204,10 +204,14 @@ class PasswordPage(PasswordChangeView):
         operator = cast("Operator", request.user)
         if not operator.may_use_password:
             raise PermissionDenied
-        if wait := password_wait(request, operator.username):
-            messages.error(request, f"There were too many attempts. Try again in {wait} seconds.")
+        form = self.get_form()
+        try:
+            with password_attempt(request, operator.username) as attempt:
+                attempt.is_wrong = form.has_error("old_password", "password_incorrect")
+        except TooManyPasswords as error:
+            messages.error(request, str(error))
             return HttpResponseRedirect(request.path)
-        return super().post(request, *args, **kwargs)
+        return self.form_valid(form) if form.is_valid() else self.form_invalid(form)
 
     def get_context_data(self, **kwargs: Any) -> dict[str, Any]:
         return admin.site.each_context(self.request) | super().get_context_data(**kwargs)

@@ -1,6 +1,6 @@
 """Signing in to the console: with a password or the OpenID provider, and then with a passkey if the operator has one.
 
-Guesses of passwords are limited by address and by name. A browser in which the operator has signed in before has a
+Wrong passwords are limited by address and by name. A browser in which the operator has signed in before has a
 limit of its own. So an attacker's guesses can't lock the operator out.
 """
 
@@ -17,7 +17,7 @@ from unfold.forms import AuthenticationForm
 from audit import passkeys
 from keys.accounts.sessions import IDLE
 from keys.models import Operator
-from vertex.throttles import KNOWN, KNOWN_FOR, password_wait
+from vertex.throttles import KNOWN, KNOWN_FOR, TooManyPasswords, password_attempt
 
 PASSKEY_URL = "/console/login/passkey/"
 BACKEND = "django.contrib.auth.backends.ModelBackend"
@@ -29,13 +29,15 @@ class SignInForm(AuthenticationForm):
     """The form with name and password."""
 
     def clean(self) -> dict[str, Any]:
-        username = self.cleaned_data.get("username", "")
-        if wait := password_wait(self.request, username):
-            raise ValidationError(f"There were too many attempts. Try again in {wait} seconds.")
         if not _hashing.acquire(blocking=False):
             raise ValidationError("Too many people are signing in right now. Try again.")
         try:
-            return super().clean()
+            with password_attempt(self.request, self.cleaned_data.get("username", "")) as attempt:
+                cleaned = super().clean()  # raises ValidationError for a wrong password
+                attempt.is_wrong = False
+                return cleaned
+        except TooManyPasswords as error:
+            raise ValidationError(str(error)) from error
         finally:
             _hashing.release()
 

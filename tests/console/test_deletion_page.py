@@ -14,6 +14,7 @@ from pytest_django import Settings
 
 from audit.models import Deletion, Event, Segment
 from audit.services import record, statement_hash
+from console.toolkit.forms.decision import MAX_WRONG
 from console.toolkit.wording.labels import badge, short
 from tests.audit.conftest import no_signal_receivers  # noqa: F401
 from tests.audit.console import PASSWORD, client_of
@@ -165,8 +166,22 @@ def test_guesses_of_a_password_are_counted_over_all_sessions(settings: Settings)
     deletion = ready_deletion()
     for _ in range(3):
         client_of("approver").post(url(deletion), form(deletion, password="guess"))
-    client_of("approver").post(url(deletion), form(deletion))
-    assert state(deletion) == "pending"
+    client, events = client_of("approver"), Event.objects.count()
+    for _ in range(MAX_WRONG):
+        page = visible(client.post(url(deletion), form(deletion), follow=True))
+        assert re.search(r"too many wrong passwords. Try again in 20 minutes", page)
+        assert "incorrect" not in page
+    assert (state(deletion), Event.objects.count()) == ("pending", events)
+    assert client.get(url(deletion)).status_code == 200, "waiting must not sign the operator out"
+
+
+def test_correct_passwords_do_not_count_towards_the_limit(settings: Settings) -> None:
+    client = client_of("approver")
+    for number in range(settings.VERTEX_PASSWORD_RATE.count + 2):
+        deletion = ready_deletion(party=bytes([number]) * 32)
+        client.post(url(deletion), form(deletion))
+        assert state(deletion) == "confirmed", number
+    assert not Event.objects.filter(action__endswith="password_refused").exists()
 
 
 def test_exports_are_listed_and_must_be_acknowledged_as_destroyed() -> None:

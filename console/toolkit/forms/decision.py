@@ -20,7 +20,7 @@ from audit import passkey_proofs, passkeys
 from audit.services import OperatorAnswer, Question, record, statement_hash
 from audit.services.decisions import KIT_RISK
 from console.toolkit.forms.fresh import fresh_number, use_number
-from vertex.throttles import password_wait
+from vertex.throttles import TooManyPasswords, password_attempt
 
 MAX_WRONG = 5
 _WRONG = "vertex_wrong_answers"
@@ -112,7 +112,13 @@ class DecisionForm(forms.Form):
         Sign the operator out after `MAX_WRONG` wrong passwords or signatures.
         """
         request = self._request
-        if self._is_signed() if self.confirms_with == "passkey" else self._has_password():
+        try:
+            confirmed = self._is_signed() if self.confirms_with == "passkey" else self._has_password()
+        except TooManyPasswords as error:  # the password was not checked, so it is not recorded as wrong
+            self.add_error("password", str(error))
+            messages.error(request, f"Nothing was decided. {error}")
+            return False
+        if confirmed:
             request.session.pop(_WRONG, None)
             return True
         about: dict[str, Any] = {"actor": actor_of(request), "subject": self._subject, "data": {"page": "console"}}
@@ -150,10 +156,10 @@ class DecisionForm(forms.Form):
         )
 
     def _has_password(self) -> bool:
-        name = self._request.user.get_username()
-        return not password_wait(self._request, name) and self._request.user.check_password(
-            self.cleaned_data["password"]
-        )
+        operator = self._request.user
+        with password_attempt(self._request, operator.get_username()) as attempt:
+            attempt.is_wrong = not operator.check_password(self.cleaned_data["password"])
+        return not attempt.is_wrong
 
     def _is_signed(self) -> bool:
         """Return whether the operator's passkey has signed the answer and the facts. A signature is valid only once."""

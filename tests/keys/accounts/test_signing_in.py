@@ -1,6 +1,6 @@
 """Tests of signing in to the console: sessions, limits on guesses, tokens, and who may use a password."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from datetime import timedelta
 from threading import BoundedSemaphore
 from typing import Any
@@ -17,7 +17,6 @@ from keys.accounts import sessions, signing_in
 from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.models import ConsoleSession, Operator
 from tests.api import PASSWORD, Api, error_of
-from vertex import liveness
 from vertex.rates import Rate
 
 pytestmark = pytest.mark.long
@@ -27,12 +26,8 @@ NewOperator = Callable[..., tuple[Operator, Api]]
 
 
 @pytest.fixture(autouse=True)
-def few_guesses(settings: Any) -> Iterator[None]:
+def few_guesses(settings: Any) -> None:
     settings.VERTEX_PASSWORD_RATE = Rate(3, 3600)
-    settings.VERTEX_GUESS_RATE = Rate(1000, 60)
-    yield
-    for name in liveness.connection().keys(f"{settings.VERTEX_NAME}:*"):
-        liveness.connection().delete(name)
 
 
 def enter(username: str, password: str = PASSWORD, browser: Client | None = None, **headers: str) -> Client:
@@ -119,12 +114,31 @@ def test_guesses_of_an_address_are_limited_for_all_names_together(new_operator: 
         assert ("too many attempts" in answer.content.decode()) == refused
 
 
+def test_correct_passwords_count_towards_no_limit(new_operator: NewOperator, settings: Any) -> None:
+    settings.VERTEX_GUESS_RATE = Rate(3, 3600)
+    new_operator("olga", "approver")
+    for _ in range(5):
+        assert is_signed_in(browser := enter("olga"))
+    for _ in range(5):
+        weak = {"old_password": PASSWORD, "new_password1": "short", "new_password2": "short"}
+        assert "too short" in browser.post("/console/password_change/", weak).content.decode()
+
+
+def test_correct_password_does_not_forgive_wrong_ones(new_operator: NewOperator) -> None:
+    new_operator("olga", "approver")
+    for number in range(3):
+        assert is_signed_in(enter("olga"))
+        enter("olga", f"guess {number}")
+    assert not is_signed_in(enter("olga"))
+
+
 def test_few_passwords_are_checked_at_the_same_time(new_operator: NewOperator, monkeypatch: pytest.MonkeyPatch) -> None:
     new_operator("olga", "approver")
     places = BoundedSemaphore(1)
     monkeypatch.setattr(signing_in, "_hashing", places)
     with places:
-        assert not is_signed_in(enter("olga"))
+        for _ in range(4):  # these attempts check no password, so they don't count as wrong
+            assert not is_signed_in(enter("olga"))
     assert is_signed_in(enter("olga"))
 
 
