@@ -27,16 +27,17 @@ MAX_PARTIES = 32
 MAX_RELAYS = 4
 # Database connections of all vertices together. PostgreSQL allows 200, but tests and migrations need some too.
 CONNECTIONS = 160
+# A cluster has production's defaults, including its rate limits, except that one person can decide.
 COMMON_SETTINGS = {
     "VERTEX_ALLOWED_HOSTS": "127.0.0.1,localhost",
     "VERTEX_INSECURE_HTTP": "1",
     "VERTEX_TWO_PERSON": "0",
     "VERTEX_DEBUG": "0",
-    # These rate limits are never reached. They are set so that benchmarks include the time for counting calls.
-    "VERTEX_RATE": "100000000/min",
-    "VERTEX_GUESS_RATE": "100000000/min",
-    "VERTEX_PASSWORD_RATE": "100000000/min",
 }
+# Pass these as `settings` to get all of production's defaults.
+PRODUCTION = {"VERTEX_TWO_PERSON": "1"}
+# The value that lifts a rate limit. Calls are still counted, so benchmarks include the time for that.
+UNLIMITED = "100000000/min"
 
 
 def check_settings(settings: Mapping[str, str], run_dir: Path) -> None:
@@ -80,7 +81,7 @@ class Cluster:
     """A context manager that runs a cluster. Use it in the main thread, because its processes end with that thread.
 
     * `run_dir`: the folder for keystores and logs. Keystores and logs of an earlier cluster are deleted.
-    * `settings`: environment variables for all vertices.
+    * `settings`: environment variables for all vertices, such as `PRODUCTION` or `{"VERTEX_RATE": UNLIMITED}`.
     * `relays`: the number of relays. All vertices may use all of them, and the first is their default.
     * `operators`: whether the consoles get accounts. Without them, vertices start a third faster.
     * `worker_mode`: how new vertices run their workers.

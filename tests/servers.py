@@ -15,19 +15,14 @@ from collections.abc import Generator, Iterator
 from contextlib import closing
 
 import pytest
+import redis
 
 from cluster.embedded import EmbeddedServers, Servers, open_servers
 from cluster.queries import ensure_role
 
 EMBEDDED_FLAG = "VERTEX_TEST_EMBEDDED"
-DEFAULTS = {
-    "VERTEX_NAME": "test",
-    "VERTEX_INSECURE_HTTP": "1",
-    "VERTEX_TWO_PERSON": "0",
-    "VERTEX_RATE": "100000000/min",
-    "VERTEX_GUESS_RATE": "100000000/min",
-    "VERTEX_PASSWORD_RATE": "100000000/min",
-}
+# All other settings have production's defaults. A test that needs the two-person rule uses the `production` fixture.
+DEFAULTS = {"VERTEX_NAME": "test", "VERTEX_INSECURE_HTTP": "1", "VERTEX_TWO_PERSON": "0"}
 SERVERS = pytest.StashKey[EmbeddedServers]()
 
 
@@ -45,6 +40,25 @@ def cluster_servers() -> Iterator[Servers]:
     """
     with closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers:
         yield servers
+
+
+@pytest.fixture
+def production(settings) -> None:
+    """Give the vertex in this process all of production's defaults. For a cluster, see `cluster.cluster.PRODUCTION`."""
+    settings.VERTEX_TWO_PERSON = True
+
+
+@pytest.fixture(scope="session")
+def _rate_counters() -> Iterator[redis.Redis]:
+    with redis.Redis.from_url(os.environ["REDIS_URL"]) as client:
+        yield client
+
+
+@pytest.fixture(autouse=True)
+def fresh_rate_limits(_rate_counters: redis.Redis) -> None:
+    """Forget the calls of earlier tests. A test that exceeds a limit by itself sets that limit to None."""
+    if names := _rate_counters.keys("*:rate:*"):
+        _rate_counters.delete(*names)
 
 
 def _worker_redis() -> None:

@@ -24,7 +24,7 @@ from cluster.bench import (
     vault_start,
 )
 from cluster.bench.figures import say
-from cluster.cluster import Cluster
+from cluster.cluster import UNLIMITED, Cluster
 from cluster.vertex import WorkerMode
 
 # `make bench` runs `cpu`, `rest` and these parts. They share a cluster, so those that introduce peers come last.
@@ -65,6 +65,7 @@ def main() -> int:
             Cluster(
                 parties,
                 arguments.run_dir or Path(temporary),
+                settings={"VERTEX_RATE": UNLIMITED},
                 worker_mode=mode,
                 operators=alone is growth,
                 say=say,

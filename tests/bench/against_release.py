@@ -17,6 +17,7 @@ from cluster.bench import move, service
 from cluster.bench.figures import Figure, say
 from cluster.bench.payments import RULES, check_signature, payment
 from cluster.caller import new_room
+from cluster.cluster import UNLIMITED
 from tests.upgrade.checkout import export, resolve
 from tests.upgrade.installation import FourCompanies
 from tests.upgrade.releases import RELEASES, release_of
@@ -32,6 +33,11 @@ WAYS = {
 BAR = 1.1
 TAIL = 2.0  # seconds after a turn in which `listen` still lists its payments
 _NONCES = count()
+
+
+class Unthrottled(FourCompanies):
+    def settings_of(self, name):
+        return {"VERTEX_RATE": UNLIMITED}
 
 
 def _sign(shares):
@@ -97,7 +103,7 @@ def main():
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder, ExitStack() as stack:
         old = export(resolve(arguments.commit), Path(folder, "source"))
-        both = [stack.enter_context(FourCompanies(release, old, Path(folder, name))) for name in ("today", "release")]
+        both = [stack.enter_context(Unthrottled(release, old, Path(folder, name))) for name in ("today", "release")]
         both[0].upgrade_relay()
         for name in "abcd":
             both[0].upgrade(name)

@@ -15,7 +15,7 @@ import uvloop
 
 from cluster.bench.figures import Figure, say
 from cluster.bench.sustained import LoadTimes, Signers
-from cluster.cluster import Cluster
+from cluster.cluster import UNLIMITED, Cluster
 
 CLIENTS, SECONDS, SIGNERS = 32, 20.0, 2
 
@@ -51,7 +51,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
 if __name__ == "__main__":
     with (
         tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder,
-        Cluster(3, Path(folder), worker_mode="overwriting", say=say) as running,
+        Cluster(3, Path(folder), settings={"VERTEX_RATE": UNLIMITED}, worker_mode="overwriting", say=say) as running,
     ):
         for figure in measure(running):
             figure.show()

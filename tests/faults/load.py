@@ -17,6 +17,7 @@ from pathlib import Path
 from typing import Any
 
 from cluster.bench.figures import Figure
+from cluster.cluster import UNLIMITED
 from cluster.vertex import WORKER
 from tests.faults.life import Life, Member, World
 from tests.faults.proxy import HONEST, Disturbance
@@ -169,7 +170,9 @@ def main() -> int:
 
     with (
         tempfile.TemporaryDirectory(prefix="vertex-load-") as temporary,
-        FaultyCluster(3, arguments.run_dir or Path(temporary), seed=0, settings={}, say=say) as cluster,
+        FaultyCluster(
+            3, arguments.run_dir or Path(temporary), seed=0, settings={"VERTEX_RATE": UNLIMITED}, say=say
+        ) as cluster,
     ):
         load = Load(World(cluster, PATIENCE), say, arguments.scale)
         Supervisor(cluster, say).run([load.run])

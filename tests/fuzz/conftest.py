@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from cluster.cluster import Cluster
+from cluster.cluster import UNLIMITED, Cluster
 from cluster.embedded import Servers
 from tests.servers import cluster_servers
 from tests.vertices.outside import Caller, in_parallel
@@ -50,6 +50,7 @@ def target(cluster_servers: Servers, tmp_path_factory: pytest.TempPathFactory) -
     generated yet.
     """
     settings = {"VERTEX_SYNC_TIMEOUT": "1", "VERTEX_ASYNC_TIMEOUT": "60"}
+    settings |= {"VERTEX_RATE": UNLIMITED, "VERTEX_GUESS_RATE": UNLIMITED}  # a throttled request would test nothing
     with Cluster(1, tmp_path_factory.mktemp("fuzz"), servers=cluster_servers, settings=settings, say=print) as cluster:
         [vertex] = cluster.vertices
         admin = Caller(vertex.url, vertex.admin_token)

@@ -1,8 +1,9 @@
 """Tests of the limits on calls with one token, and on wrong tokens from one address. Redis counts both."""
 
 import socket
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 from typing import Any
 from unittest.mock import Mock
 
@@ -10,22 +11,21 @@ import pytest
 from django.test import RequestFactory
 from rest_framework.request import Request
 
+from cluster.cluster import COMMON_SETTINGS, PRODUCTION
 from tests.api import Api, error_of
+from tests.servers import DEFAULTS
 from vertex import liveness, throttles
 from vertex.rates import Rate, rate
-from vertex.throttles import address_of, take_calls
+from vertex.throttles import TooManyPasswords, address_of, password_attempt, take_calls
+from vertex.variables import SETTINGS
 
 pytestmark = pytest.mark.django_db
 TOO_MANY = (429, "too_many_requests")
 
 
 @pytest.fixture(autouse=True)
-def empty(settings: Any) -> Iterator[None]:
+def low_limits(settings: Any) -> None:
     settings.VERTEX_RATE = settings.VERTEX_GUESS_RATE = Rate(3, 3600)
-    yield
-    names = liveness.connection().keys(f"{settings.VERTEX_NAME}:rate:*")
-    if names:
-        liveness.connection().delete(*names)
 
 
 @pytest.fixture
@@ -134,6 +134,17 @@ def test_parallel_processes_share_one_limit(settings: Any) -> None:
     assert 0 < liveness.connection().pttl(f"{settings.VERTEX_NAME}:rate:20/3600:shared") <= 3_600_001
 
 
+def test_passwords_that_are_still_being_checked_count_as_wrong(settings: Any) -> None:
+    """Otherwise parallel requests could all pass the limit before the first of them is counted."""
+    settings.VERTEX_PASSWORD_RATE, request = Rate(2, 3600), RequestFactory().get("/")
+    for _ in range(2):
+        with ExitStack() as running:
+            for _ in range(2):
+                running.enter_context(password_attempt(request, "olga")).is_wrong = False
+            with pytest.raises(TooManyPasswords, match="30 minutes"), password_attempt(request, "olga"):
+                pass
+
+
 def test_limit_is_refilled_evenly(settings: Any) -> None:
     limit, half_an_hour = Rate(2, 3600), 1800
     assert [take_calls("filling", limit) for _ in range(2)] == [0, 0]
@@ -151,3 +162,11 @@ def test_silent_redis_lets_a_call_pass_after_a_short_time_limit(settings: Any, m
         settings.REDIS_URL = f"redis://127.0.0.1:{silent.getsockname()[1]}"
         assert take_calls("silent", Rate(1, 1)) == 0
     assert [call.kwargs for call in send.call_args_list] == [{"timeout": throttles.TIMEOUT}]
+
+
+def test_clusters_and_tests_differ_from_production_only_in_the_two_person_rule() -> None:
+    """A limit that is lifted for all tests hides the faults that operators would meet."""
+    needed_on_loopback = {"VERTEX_NAME", "VERTEX_ALLOWED_HOSTS", "VERTEX_INSECURE_HTTP"}
+    for given in (COMMON_SETTINGS, DEFAULTS):
+        for name, text in (given | PRODUCTION).items():
+            assert name in needed_on_loopback or SETTINGS[name].kind(text) == SETTINGS[name].default, name

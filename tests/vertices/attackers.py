@@ -26,10 +26,10 @@ POST = b"POST /create-room HTTP/1.1\r\nHost: localhost\r\nContent-Length: 1000\r
 
 @contextmanager
 def attackable(run_dir: Path, servers: Servers | None = None) -> Iterator[tuple[Cluster, str]]:
-    """Yield two vertices that limit unknown tokens as in production, and the host of a server that never answers."""
+    """Yield two vertices, and the host of a server that never answers."""
     with socket.create_server(("127.0.0.1", 0), backlog=4096) as listener:
         silent = f"127.0.0.1:{listener.getsockname()[1]}"
-        settings = {"VERTEX_WEBHOOK_HOSTS": silent, "VERTEX_RULE_HOSTS": silent, "VERTEX_GUESS_RATE": "30/min"}
+        settings = {"VERTEX_WEBHOOK_HOSTS": silent, "VERTEX_RULE_HOSTS": silent}
         with Cluster(2, run_dir, servers=servers, settings=settings) as started:
             yield started, silent
 

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from cluster.cluster import Cluster
+from cluster.cluster import UNLIMITED, Cluster
 from cluster.embedded import Servers
 from tests.servers import cluster_servers
 from tests.vertices.listener import Listener
@@ -62,6 +62,7 @@ def cluster(
         "VERTEX_WEBHOOK_HOSTS": listener.host,
         "VERTEX_RULE_HOSTS": listener.host,
         "VERTEX_MAX_UNUSED_KEYS": "50",
+        "VERTEX_GUESS_RATE": UNLIMITED,  # the contract tests send an unknown token to every route
     }
     with MixedCluster(6, run_dir, servers=cluster_servers, settings=settings, say=print) as started:
         yield started
