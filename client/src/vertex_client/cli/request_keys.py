@@ -1,20 +1,17 @@
 """The options by which `sign` and `psbt` sign their requests."""
 
-import shlex
-import subprocess
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
-from typing import IO, Annotated, cast
+from typing import Annotated
 
 import typer
 
 from vertex_client.request_keys import VALID_FOR, NeedsPassword, RequestKey, RequestSigner
+from vertex_input.commands import CommandFailed, output_of, words_of
 from vertex_input.errors import InputError
 from vertex_input.files import decode
 from vertex_input.signed_requests import MAX_LIFE
-
-MAX_OUTPUT = 65_536  # bytes from --request-command; the longest JWS fits in any encoding
 
 KeyFiles = Annotated[
     list[Path] | None, typer.Option(help="Sign the request with this private key (PEM). Repeat it for more keys")
@@ -50,29 +47,10 @@ def _key_in(file: Path) -> RequestKey:
 
 def _run(command: str, claims: bytes) -> str:
     try:
-        words = shlex.split(command)
-    except ValueError as error:
-        raise InputError(f"--request-command can't be parsed: {error}") from None
-    if not words:
-        raise InputError("--request-command is empty: specify a program, or remove the option")
-    try:
-        process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
-    except OSError as error:
-        raise InputError(f"--request-command can't start {words[0]}: {error.strerror}") from None
-    with process:
-        try:
-            # Valid claims fit into the pipe's buffer, so this doesn't block if the program prints before it reads.
-            with suppress(BrokenPipeError), cast("IO[bytes]", process.stdin) as stdin:
-                stdin.write(claims)
-            output = cast("IO[bytes]", process.stdout).read(MAX_OUTPUT + 1)
-            if len(output) > MAX_OUTPUT:
-                fault = f"printed more than {MAX_OUTPUT:,} bytes, so nothing was requested. It must print only the JWS"
-                raise InputError(f"--request-command: {words[0]} {fault}")
-        except BaseException:
-            process.kill()
-            raise
-    if process.returncode:
-        raise InputError(
-            f"--request-command: {words[0]} exited with status {process.returncode}, so nothing was requested"
-        )
+        words = words_of(command)
+        output = output_of(words, claims)
+    except CommandFailed as error:
+        raise InputError(f"--request-command: {error}, so nothing was requested") from None
+    except InputError as error:
+        raise InputError(f"--request-command {error}") from None
     return decode(output, f"the output of {words[0]}").strip()
