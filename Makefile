@@ -23,7 +23,7 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0 VERTEX_DOTENV=
 
 .PHONY: help dev servers install demo test check test-and-check check-long release-check image image-test drill model cluster bench coverage mutants faults soak fuzz load \
-	fuzz-readers screenshots upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-generators lock-chains clean
+	fuzz-readers screenshots upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-generators lock-chains lock-cloud clean
 
 PRINT_PYTHON = python="$(PYTHON)"; "$$python" -I -c "" 2>/dev/null \
 	|| { echo "'$$python' is not an installed Python 3. Debian: apt-get install python3-venv" >&2; exit 1; }; \
@@ -257,6 +257,10 @@ lock-generators: $(INSTALLED)
 ## Update the lock of the programs that tests/chains/ runs. It needs uv.
 lock-chains: $(INSTALLED)
 	$(PY) -m tests.chains.programs lock
+
+## Update the locks of the programs that tests/cloud/ runs. It needs uv.
+lock-cloud: $(INSTALLED)
+	$(PY) -m tests.cloud.programs lock
 
 ## Delete .venv, builds and caches. Keeps .env and the data of `make dev`.
 clean:

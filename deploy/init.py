@@ -59,6 +59,11 @@ def _parser(prog: str) -> argparse.ArgumentParser:
         action="store_true",
         help="declare that this host's disk is never copied, snapshotted or backed up",
     )
+    vertex.add_argument(
+        "--master-key-command",
+        metavar="COMMAND",
+        help="a program in the workers' image that prints the master key, which is then not generated or stored here",
+    )
     vertex.set_defaults(make=make_vertex)
 
     relay = kinds.add_parser("relay", parents=[common], help="set up a relay, which forwards messages between vertices")

@@ -8,20 +8,26 @@ from deploy import questions, vertex_relays
 from deploy.credentials import django_password, new_password, new_secret, postgres_password
 from deploy.directory import about_certificate, check_new, common_files, env_file, write
 from deploy.questions import InvalidAnswer, RelayAccess, ask, ask_yes_no, host_of
+from vertex_input.errors import InputError
+from vertex_input.kinds import key_command
 
 CERTIFICATE_DAYS = 800  # some browsers refuse certificates with a longer life
 COPIES = ("deploy/compose.yaml", "deploy/proxy.cfg", "deploy/backup.sh", "deploy/roles.sh")
 _NO_PASSKEYS = (
     "Browsers don't allow passkeys on an IP address. To use them, give the vertex a host name, such as localhost."
 )
+_NEEDS_COMMAND = (
+    "First add the master key's command to the image, and mount the encrypted key: docs/run/keystore.md#a-cloud-kms"
+)
 
 
 def make_vertex(options: argparse.Namespace) -> list[str]:
     """Write the directory of a vertex, or change an existing one's relays. Return instructions for the operator."""
-    directory = options.directory
+    directory, command = options.directory, options.master_key_command
     changes_relays = options.remove_relay or options.default_relay is not None
     if (directory / "vertex.env").exists():
-        if options.url or options.name or options.operator or options.uncopied or not (options.relay or changes_relays):
+        is_for_new = options.url or options.name or options.operator or options.uncopied or command is not None
+        if is_for_new or not (options.relay or changes_relays):
             raise InvalidAnswer(
                 f"{directory} exists and is not empty: choose a new directory. To change the relays of this vertex, "
                 "give only --relay, --remove-relay or --default-relay"
@@ -32,6 +38,8 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
             f"{directory} has no vertex.env: specify an existing vertex's directory to change its relays"
         )
     check_new(directory)
+    if command is not None:
+        _check_key_command(command)
     url = ask("url", options.url, "Address of this vertex, such as https://vertex.example.org", questions.url)
     host = host_of(url)
     guess = "" if questions.is_address(host) else host.split(".")[0]
@@ -58,6 +66,8 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         **vertex_relays.settings_of(relays),
     }
     keystore = {"VERTEX_KEYSTORE": "/keystore/vertex", "VERTEX_KEYSTORE_UNCOPIED": str(int(uncopied))}
+    if command:
+        keystore["VERTEX_MASTER_KEY_COMMAND"] = command
     database = {
         "POSTGRES_DB": "vertex",
         "POSTGRES_USER": "vertex_owner",
@@ -72,7 +82,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "secrets/admin_token": new_secret(),
         "secrets/backup_password": backup,
         "secrets/database_url": f"postgresql://vertex_app:{application}@postgres/vertex",
-        "secrets/master_key": new_secret(),
+        "secrets/master_key": "" if command else new_secret(),
         "secrets/master_key_other": "",
         "secrets/metrics_token": new_secret(),
         "secrets/operators": msgspec.json.encode(first_operators).decode(),
@@ -87,6 +97,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
     return [
         *vertex_relays.about_files(relays, name),
         f"{directory} is ready. Start the vertex there: docker compose up -d",
+        *([_NEEDS_COMMAND] if command else []),
         *([vertex_relays.about_relays(relays)] if len(relays) > 1 else []),
         f"Console: {url}/console/. Save the operators' passwords, which are stored nowhere else:",
         *(f"  {person}  {password}" for person, password in passwords.items()),
@@ -95,6 +106,15 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         f"To email approvers, put the mail server's URL in {directory}/secrets/mail_url. See docs/run/console.md.",
         *about_certificate(directory, "the proxy and web"),
     ]
+
+
+def _check_key_command(command: str) -> None:
+    try:
+        key_command(command)
+    except InputError as error:
+        raise InvalidAnswer(f"--master-key-command {error}") from None
+    if "'" in command or "\\" in command or not command.isprintable():  # worker.env has it in single quotes
+        raise InvalidAnswer("--master-key-command can't contain ', \\ or control characters: use a script")
 
 
 def _ask_for_relays() -> list[RelayAccess]:

@@ -14,6 +14,7 @@ from django.dispatch import receiver
 from keystore.base import Keystore, KeystoreClosed
 from keystore.epochs import Epochs, epochs_of
 from keystore.files import FileKeystore
+from keystore.master_keys import printed_key
 from keystore.pin_guard import PinGuard
 from keystore.pkcs11 import Pkcs11Keystore
 from keystore.sealing import MasterKeys
@@ -35,6 +36,8 @@ class Config:
     path: str
     master_key: str = field(repr=False)
     other_master_key: str = field(repr=False)
+    master_key_command: str
+    other_master_key_command: str
     tpm: str
     pkcs11: TokenAccess
     vault: VaultAccess
@@ -53,6 +56,11 @@ def keystore() -> Keystore:
     """
     # The process id is part of the cache key because locks, connections and logins don't survive a fork.
     return _open(_read_settings(), os.getpid())
+
+
+def fetch_master_keys() -> None:
+    """Run the commands that print the master keys, unless this process has already. Raises KeystoreClosed."""
+    _masters(_read_settings())
 
 
 def directory_epochs() -> Epochs:
@@ -96,9 +104,14 @@ def _open(config: Config, process: int) -> Keystore:
 
 
 def _masters(config: Config) -> MasterKeys:
-    if not config.master_key:
+    current, other = config.master_key, config.other_master_key
+    if config.master_key_command:
+        current = printed_key("VERTEX_MASTER_KEY_COMMAND", config.master_key_command)
+    if not current:
         raise KeystoreClosed("VERTEX_MASTER_KEY is not set; run this in a worker's environment")
-    return MasterKeys(_key(config.master_key), _key(config.other_master_key) if config.other_master_key else None)
+    if config.other_master_key_command:
+        other = printed_key("VERTEX_MASTER_KEY_OTHER_COMMAND", config.other_master_key_command)
+    return MasterKeys(_key(current), _key(other) if other else None)
 
 
 def _files(config: Config, masters: MasterKeys) -> Keystore:
@@ -154,6 +167,8 @@ def _read_settings() -> Config:
         path=values.VERTEX_KEYSTORE,
         master_key=values.VERTEX_MASTER_KEY,
         other_master_key=values.VERTEX_MASTER_KEY_OTHER,
+        master_key_command=values.VERTEX_MASTER_KEY_COMMAND,
+        other_master_key_command=values.VERTEX_MASTER_KEY_OTHER_COMMAND,
         tpm=values.VERTEX_TPM,
         pkcs11=TokenAccess(
             module=values.VERTEX_PKCS11_MODULE,

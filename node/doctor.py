@@ -23,6 +23,7 @@ from keys.erasures.alarms import notices, root_key_loss
 from keys.models import Operator, Recipient, Stop
 from keys.safeguards import lost_periods
 from keystore import KeystoreError, keystore
+from keystore.master_keys import has_master_key, has_other_master_key
 from keystore.vault import VaultKeystore
 from node import arithmetic_check, multiplication_check, queries, relay_check, server_checks
 from node.clock_check import has_unread_clocks, read_offsets, wrong_clocks
@@ -290,11 +291,11 @@ def _multiplication() -> Iterator[Fault]:
 
 def _is_quick() -> bool:
     """Return whether to leave out the keystore's records, because reading them all can take minutes in Vault."""
-    return settings.VERTEX_KEYSTORE_KIND == "vault" and not settings.VERTEX_MASTER_KEY_OTHER
+    return settings.VERTEX_KEYSTORE_KIND == "vault" and not has_other_master_key()
 
 
 def _keystore() -> Iterator[Fault]:
-    if not settings.VERTEX_MASTER_KEY:
+    if not has_master_key():
         return
     try:
         call_command("keystore_check", quick=_is_quick())
@@ -309,7 +310,7 @@ def _keystore() -> Iterator[Fault]:
 
 
 def _keystore_advice() -> str:
-    is_partial = settings.VERTEX_MASTER_KEY and _is_quick()
+    is_partial = has_master_key() and _is_quick()
     return "Its records were not checked: `vertex keystore_check` reads them all." if is_partial else ""
 
 
@@ -346,7 +347,7 @@ UNCHECKED: dict[str, tuple[Callable[[], bool], str]] = {
     "siem": (lambda: siem.backlog() is None, "No SIEM is in use"),
     "messages": (lambda: not Recipient.objects.exists(), "No mail address or chat channel is in use"),
     "people": (lambda: not settings.VERTEX_TWO_PERSON, "VERTEX_TWO_PERSON is off"),
-    "keystore": (lambda: not settings.VERTEX_MASTER_KEY, "Run this command in a worker, which has the master key"),
+    "keystore": (lambda: not has_master_key(), "Run this command in a worker, which has the master key"),
 }
 # Further advice of checks that have found no fault.
 ADVICE: dict[str, Callable[[], str]] = {

@@ -6,10 +6,9 @@ from contextlib import suppress
 from functools import cache
 from uuid import uuid4
 
-from django.conf import settings
-
 from keys.sessions import relays
 from keys.sessions.inboxes import address_at
+from keystore.master_keys import has_master_key
 from peers.letters.sending import channel_to
 from peers.models import Peer
 from relay.client import TOO_OLD, Message, RelayRefused, RelayUnavailable
@@ -102,7 +101,7 @@ def unreachable_peers() -> Iterator[str]:
 
     Only a worker can find that out, because the addresses of the peers' letterboxes are computed with the keystore.
     """
-    if len(relays.urls()) == 1 or not settings.VERTEX_MASTER_KEY:
+    if len(relays.urls()) == 1 or not has_master_key():
         return
     ways = {peer.name: channel_to(peer) for peer in Peer.objects.filter(suspended_at=None).order_by("name")}
     for url in [url for url, error in probe_all().items() if error is None] if ways else ():

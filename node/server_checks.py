@@ -20,6 +20,7 @@ from keys import clock
 from keys.messages.daily_limit import PACED
 from keys.messages.sending import waiting
 from keys.models import Operator, Rule, WebhookEndpoint
+from keystore.master_keys import has_master_key
 from node import queries
 from vertex import certificate_faults, liveness, postgres
 from vertex.postgres.prepared import Connection
@@ -151,7 +152,7 @@ def refused_certificates() -> Iterator[tuple[str, str]]:
 
 def message_faults() -> Iterator[tuple[str, str]]:
     """Yield the fault and its remedy for each recipient whose messages fail, or are not attempted."""
-    is_worker = bool(settings.VERTEX_MASTER_KEY)  # only workers need the mail server
+    is_worker = has_master_key()  # only workers need the mail server
     if (
         is_worker
         and not settings.VERTEX_MAIL_URL

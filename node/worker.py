@@ -19,6 +19,7 @@ from keys.safeguards.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
 from keystore.base import RootKeyError
+from keystore.opening import fetch_master_keys
 from keystore.root_keys import DONT_RESTART
 from node import arithmetic_check
 from node.replacement import Replacement
@@ -45,6 +46,7 @@ def _worker_init(**kwargs: Any) -> None:
     # Celery sets its handler later, and a container's first process ignores a signal without one.
     usual = signal.signal(signal.SIGTERM, lambda *_: sys.exit())
     try:
+        fetch_master_keys()  # a signal may interrupt this, and the command must not inherit blocked signals
         despite_outages(_uninterrupted()(_prepare), until=math.inf)
     except RootKeyError as error:
         raise SystemExit(f"this worker can't use its keystore: {error}. {DONT_RESTART}") from error

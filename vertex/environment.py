@@ -36,7 +36,11 @@ def load(variables: Mapping[str, str]) -> Environment:
 def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
     """Yield each contradiction with the names of its settings."""
     value = env.values.get
-    is_worker = bool(value("VERTEX_MASTER_KEY"))
+    is_worker = bool(value("VERTEX_MASTER_KEY") or value("VERTEX_MASTER_KEY_COMMAND"))
+
+    for plain in ("VERTEX_MASTER_KEY", "VERTEX_MASTER_KEY_OTHER"):
+        if value(plain) and value(command := f"{plain}_COMMAND"):
+            yield (command, plain), f"{command} and {plain} are both set: keep only one of them"
 
     backup, key = names = ("VERTEX_BACKUP", "VERTEX_BACKUP_PUBLIC_KEY")
     if value(backup) == "encrypted" and is_worker and not value(key):

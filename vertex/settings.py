@@ -26,6 +26,9 @@ VERTEX_KEYSTORE: str = env("VERTEX_KEYSTORE")
 VERTEX_MASTER_KEY: str = env("VERTEX_MASTER_KEY")
 # A second master key during a rotation. It decrypts existing files, but encrypts no new ones.
 VERTEX_MASTER_KEY_OTHER: str = env("VERTEX_MASTER_KEY_OTHER")
+# Commands that print these two keys instead (keystore.master_keys).
+VERTEX_MASTER_KEY_COMMAND: str = env("VERTEX_MASTER_KEY_COMMAND")
+VERTEX_MASTER_KEY_OTHER_COMMAND: str = env("VERTEX_MASTER_KEY_OTHER_COMMAND")
 VERTEX_KEYSTORE_KIND: str = env("VERTEX_KEYSTORE_KIND")
 # Set to 1 to confirm that nothing copies or snapshots the keystore's volume. Otherwise workers log a warning.
 VERTEX_KEYSTORE_UNCOPIED: bool = env("VERTEX_KEYSTORE_UNCOPIED")

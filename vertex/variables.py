@@ -19,6 +19,7 @@ from vertex_input.kinds import (
     authority_file,
     certificate_file,
     hex_key,
+    key_command,
     path,
 )
 from vertex_input.values import switch
@@ -177,6 +178,10 @@ SETTINGS = {
     "VERTEX_MASTER_KEY": optional(hex_key, secret=True),
     #: A second master key, used for decryption during a key rotation.
     "VERTEX_MASTER_KEY_OTHER": optional(hex_key, secret=True),
+    #: A program that prints the master key, instead of `VERTEX_MASTER_KEY`. It has no shell, and 30 seconds.
+    "VERTEX_MASTER_KEY_COMMAND": optional(key_command),
+    #: The same for `VERTEX_MASTER_KEY_OTHER`.
+    "VERTEX_MASTER_KEY_OTHER_COMMAND": optional(key_command),
     #: Declares that the keystore directory is never copied or snapshotted. Without it, workers log a warning.
     "VERTEX_KEYSTORE_UNCOPIED": optional(switch, False),
     #: The minimum interval between worker restarts, which clear erased shares from memory.

@@ -69,6 +69,21 @@ def test_vertex_reads_addresses_and_scheme_from_its_proxy(tmp_path: Path, access
     assert {"VERTEX_PROXIES='1'", "VERTEX_PUBLIC_URL='https://alpha.test'"} <= set(settings)
 
 
+def test_vertex_with_a_master_key_command_stores_no_master_key(tmp_path: Path, access: Path) -> None:
+    command = 'sops decrypt "/run/secrets/$master key"'
+    assert make_vertex(tmp_path / "alpha", access, **{"master-key-command": command}) == 0
+    assert main(["update", "alpha"]) == 0
+    files = read(tmp_path / "alpha")
+    assert (files["secrets/master_key"], "MASTER_KEY" in files["vertex.env"]) == ("", False)
+    assert read_env(files["worker.env"], "worker.env")["VERTEX_MASTER_KEY_COMMAND"] == command
+
+
+@pytest.mark.parametrize("command", [" ", "echo " + "ab" * 32, "a | b", "sops 'a'", "a\nVERTEX_DEBUG=1", 'a "b'])
+def test_unusable_master_key_command_creates_nothing(tmp_path: Path, access: Path, command: str, capsys) -> None:
+    assert make_vertex(tmp_path / "alpha", access, **{"master-key-command": command}) == 1
+    assert ("--master-key-command" in capsys.readouterr().err, (tmp_path / "alpha").exists()) == (True, False)
+
+
 def test_only_a_new_vertex_refuses_the_old_multiplication(tmp_path: Path, access: Path) -> None:
     make_vertex(tmp_path / "alpha", access)
     file, line = tmp_path / "alpha/vertex.env", "VERTEX_CORRECTED_ONLY='1'\n"

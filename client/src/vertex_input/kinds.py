@@ -7,6 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from vertex_input import files, values
+from vertex_input.commands import words_of
 from vertex_input.environment import about_file, one_line
 from vertex_input.errors import InputError
 
@@ -118,6 +119,16 @@ def hex_key(text: str) -> str:
     if not re.fullmatch("[0-9a-f]{64}", digits):
         raise InputError("must be 32 bytes in hex (64 characters, 0-9 and a-f)")
     return digits
+
+
+def key_command(text: str) -> str:
+    """Return a command that prints a key. Other processes can read its arguments, so it must not contain the key."""
+    words = words_of(one_line(text))
+    if any(re.fullmatch("(0x)?[0-9a-f]{64}", word.lower()) for word in words):
+        raise InputError("contains a key: name a program that prints it, such as `sops decrypt FILE`")
+    if {"|", "<", ">", "&&", ";"} & set(words):
+        raise InputError("runs with no shell: put pipes and redirections into a script")
+    return text
 
 
 def path(text: str) -> str:

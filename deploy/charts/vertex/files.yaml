@@ -6,6 +6,8 @@ secret_key: { variable: VERTEX_SECRET_KEY_FILE, processes: [web, worker, listen,
 relay_api_key: { variable: VERTEX_RELAY_API_KEY_FILE, processes: [web, worker, listen] }
 master_key: { variable: VERTEX_MASTER_KEY_FILE, processes: [worker] }
 master_key_other: { variable: VERTEX_MASTER_KEY_OTHER_FILE, processes: [worker] }
+master_key_encrypted: { processes: [worker] }
+master_key_other_encrypted: { processes: [worker] }
 operators: { processes: [migrate] }
 admin_token: { variable: VERTEX_ADMIN_TOKEN_FILE, processes: [web] }
 metrics_token: { variable: VERTEX_METRICS_TOKEN_FILE, processes: [web] }

@@ -26,8 +26,10 @@ files:
   redis_url: true
   secret_key: true
   relay_api_key: true
-  master_key: true
+  master_key: true # false with VERTEX_MASTER_KEY_COMMAND in keystore.settings
   master_key_other: false
+  master_key_encrypted: false # name it in that command: sops decrypt /run/secrets/master_key_encrypted
+  master_key_other_encrypted: false # the same for VERTEX_MASTER_KEY_OTHER_COMMAND
   operators: true # the first operators, as input of `vertex ensure_operators`
   admin_token: false
   metrics_token: false
@@ -51,6 +53,10 @@ files:
 keystore:
   kind: "" # required: files, vault, or pkcs11, which needs an image with the vendor's library
   settings: {} # of workers only, such as VERTEX_VAULT_URL or VERTEX_KEYSTORE_UNCOPIED
+  # The workers' own service account, RELEASE-worker, which your cloud can allow to decrypt the master key.
+  serviceAccount:
+    enabled: false
+    annotations: {} # such as eks.amazonaws.com/role-arn. Azure also needs azure.workload.identity/use in podLabels
   # For files and pkcs11. Choose a block device that is never copied, snapshotted or backed up, and never NFS.
   volume:
     existingClaim: "" # by default the chart makes a claim, which outlives the release
@@ -104,7 +110,7 @@ networkPolicy:
       ports: [{ port: 53, protocol: UDP }, { port: 53, protocol: TCP }]
   servers: [] # required: rules for PostgreSQL and Redis
   outside: [] # required: rules for each relay, and any mail server, chat, webhooks, rule servers, chains' nodes, SIEM and OpenID provider
-  keystore: [] # rules of workers only, for Vault or an HSM
+  keystore: [] # rules of workers only, for Vault, an HSM, or a KMS and the cloud's identity service
 
 ingress:
   enabled: false

@@ -12,6 +12,7 @@ from keys.models import BoxKey, KeyShare, Node, PairState, PartyIdentity, Protoc
 from keys.vertex_identity import known_node
 from keystore import Keystore, KeystoreError, keystore
 from keystore.files import FileKeystore
+from keystore.master_keys import has_other_master_key
 from keystore.root_keys import State
 
 _HOLDERS = (KeyShare, PairState, PartyIdentity, ProtocolSession, Node, BoxKey)
@@ -51,7 +52,7 @@ class Command(BaseCommand):
             self.stdout.write(
                 "a root key rotation is unfinished: workers should resume it, so run `doctor` if they don't"
             )
-        if stale and (settings.VERTEX_MASTER_KEY_OTHER or not state.previous):
+        if stale and (has_other_master_key() or not state.previous):
             self.stdout.write(
                 f"{len(stale)} records are still encrypted with the other master key: keep that key and run "
                 "keystore_rotate"

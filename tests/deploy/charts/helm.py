@@ -22,6 +22,7 @@ SETS = {
     "shared": ("vertex", "shared"),
     "pkcs11": ("vertex", "pkcs11"),
     "vault": ("vertex", "vault", "extras"),
+    "kms": ("vertex", "kms"),
     "relay": ("relay",),
     "relays": ("relay", "relays", "extras"),
 }

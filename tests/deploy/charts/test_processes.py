@@ -126,6 +126,21 @@ def test_workers_count_as_upgraded_only_if_no_old_pod_can_run_beside_them(name, 
     assert render(name).environment("worker").get("VERTEX_WORKERS_UPGRADED") == stated
 
 
+def test_only_workers_get_the_encrypted_master_key_its_command_and_the_service_account(secrets, tmp_path):
+    release = render("kms")
+    account = release.by_process("ServiceAccount")["worker"]["metadata"]
+    assert list(account["annotations"]) == ["eks.amazonaws.com/role-arn"]
+    for process, pod in release.pods.items():
+        variables = in_pod(release, process, secrets["vertex"] | {"master_key_encrypted": "{}"}, tmp_path / process)
+        env, files = environment.read(variables), [name for name in release.files(process) if "master_key" in name]
+        found = (files, bool(env("VERTEX_MASTER_KEY_COMMAND")), pod["spec"].get("serviceAccountName"))
+        assert found == (
+            (["master_key_encrypted"], True, account["name"]) if process == "worker" else ([], False, None)
+        )
+        assert (env.problems, env("VERTEX_MASTER_KEY")) == ({}, "")
+    assert not render("least").by_process("ServiceAccount")
+
+
 def test_file_can_come_from_another_secret_and_key():
     files = render("vault").files("migrate")
     assert (files["owner_database_url"], files["redis_url"]) == (("owner", "uri"), ("alpha", "redis_url"))

@@ -60,6 +60,8 @@ SPELLINGS = {
         (",", f"{LONG},short", f"{LONG} {KEY}", f"{LONG};{KEY}", f"# the key of alpha\n{KEY}", f"#{LONG}\n{KEY}"), NO
     ),
     "path": {"/srv/a b": "/srv/a b", "keystore": "keystore", "~/keystore": NO, "-----BEGIN CERTIFICATE-----": NO},
+    "key_command": {text: text for text in ("sops decrypt /a", "print-key 'a b' --all")}
+    | each((KEY, f"echo {KEY}", "a | b", 'a "b'), NO),
     "certificate_file": {"/dev/null": "/dev/null", "/nonexistent": NO, "/": NO, __file__: NO},
     "authority_file": {certifi.where(): certifi.where()} | each(("/dev/null", "/nonexistent", "/", __file__), NO),
     "http_url": _NO_URLS

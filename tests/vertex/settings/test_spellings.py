@@ -73,6 +73,9 @@ def test_mistyped_name_of_each_setting_is_recognised():
 
 def test_each_variable_reaches_its_setting():
     given = {name: valid(name) for name in variables.SETTINGS if name != "VERTEX_METRICS_TOKEN"}
+    for name in ("VERTEX_MASTER_KEY_COMMAND", "VERTEX_MASTER_KEY_OTHER_COMMAND"):  # they exclude the plain keys
+        text, meant = given.pop(name)
+        assert load(**{name: text})[name] == meant
     loaded = load(**{name: text for name, (text, _) in given.items()})
     assert loaded["DATABASES"]["default"]["NAME"] == given.pop("DATABASE_URL")[1]["NAME"]
     for name, (_, meant) in given.items():

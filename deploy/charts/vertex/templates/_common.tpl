@@ -68,7 +68,8 @@ labels:
 {{/*
 The template of a pod. It also takes `command`, `settings`, and `grace` (seconds from SIGTERM to SIGKILL).
 A server has a `port`, a `job` has no probes, and the owner of a keystore's volume has its `claim`.
-`prepare` is a command that runs first, with that volume and without secrets.
+`prepare` is a command that runs first, with that volume and without secrets. `hasAccount` gives the pod the
+service account of the same name.
 */}}
 {{- define "mpc.pod" -}}
 {{- $values := .root.Values }}
@@ -88,6 +89,10 @@ metadata:
     {{- include "mpc.labels" (dict "root" .root "process" .process "labels" $values.podLabels) | nindent 4 }}
   annotations: {{ toJson $annotations }}
 spec:
+  {{- if .hasAccount }}
+  serviceAccountName: {{ include "mpc.name" . }}
+  {{- end }}
+  {{- /* Clouds mount their own token for a KMS. This one would be for Kubernetes' API. */}}
   automountServiceAccountToken: false
   enableServiceLinks: false
   restartPolicy: {{ if .job }}Never{{ else }}Always{{ end }}

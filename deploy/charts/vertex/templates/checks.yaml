@@ -31,6 +31,16 @@
   {{- end }}
 {{- end }}
 
+{{- if eq (empty $files.master_key) (empty $keystore.settings.VERTEX_MASTER_KEY_COMMAND) }}
+  {{- fail "workers need one master key: set either files.master_key or keystore.settings.VERTEX_MASTER_KEY_COMMAND" }}
+{{- end }}
+{{- if and $files.master_key_other $keystore.settings.VERTEX_MASTER_KEY_OTHER_COMMAND }}
+  {{- fail "the other master key is set twice: remove files.master_key_other or VERTEX_MASTER_KEY_OTHER_COMMAND" }}
+{{- end }}
+{{- if and $keystore.serviceAccount.enabled .Values.networkPolicy.enabled (not .Values.networkPolicy.keystore) }}
+  {{- fail "workers could not reach the KMS: add rules for it and the identity service to networkPolicy.keystore" }}
+{{- end }}
+
 {{/* With a wrong kind, new shares would be stored in a weaker place than the operator believes. */}}
 {{- range $name, $given := merge dict $keystore.settings $files }}
   {{- range $kind := list "vault" "pkcs11" }}

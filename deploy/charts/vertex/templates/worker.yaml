@@ -19,6 +19,16 @@
     {{- $_ := set $worker "prepare" (list "sh" "-c" (printf "if %s; then %s; fi" $isOpen $close)) }}
   {{- end }}
 {{- end }}
+{{- if $keystore.serviceAccount.enabled }}
+  {{- $_ := set $worker "hasAccount" true }}
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  {{- include "mpc.metadata" $worker | nindent 2 }}
+  annotations: {{ toJson $keystore.serviceAccount.annotations }}
+automountServiceAccountToken: false
+---
+{{- end }}
 {{ include "mpc.workload" $worker }}
 ---
 {{ include "mpc.networkPolicy" $worker }}
