@@ -2,6 +2,7 @@
 
 import os
 import re
+import socket
 import time
 from functools import lru_cache
 from typing import Any
@@ -12,6 +13,9 @@ import pycurl
 
 TOTAL_TIMEOUT = 60.0  # seconds in which the whole answer must arrive, not counting the wait for messages
 MAX_ANSWER = 32 << 20  # bytes; twice the relay's default limit on an answer
+# Seconds after which the kernel gives up a connection whose packets are not acknowledged. With a keepalive probe each
+# second, this also ends unused connections and long polls that a NAT or a load balancer has forgotten.
+UNACKNOWLEDGED = 3
 # Errors after which a request can be repeated, because the relay may be restarting or has closed an idle connection.
 _BROKEN = (
     pycurl.E_COULDNT_RESOLVE_HOST,
@@ -77,6 +81,8 @@ class Connection:
             pycurl.HTTP_VERSION: pycurl.CURL_HTTP_VERSION_1_1,
             pycurl.PROTOCOLS: pycurl.PROTO_HTTP | pycurl.PROTO_HTTPS,
             pycurl.PROXY: proxy or "",
+            pycurl.SOCKOPTFUNCTION: _detect_silence,
+            pycurl.DNS_CACHE_TIMEOUT: 0,  # if libcurl has to connect again, the relay may have moved
             pycurl.WRITEFUNCTION: self._transfer.chunks.append,
             pycurl.XFERINFOFUNCTION: self._transfer.is_stalled,
             pycurl.BUFFERSIZE: 1 << 16,
@@ -116,6 +122,16 @@ class Connection:
         reason = _REASONS.get(code) or re.sub(r" after \d+ ms", "", text)
         errno = self._curl.getinfo(pycurl.OS_ERRNO) if code == pycurl.E_COULDNT_CONNECT else 0
         return f"{reason}: {os.strerror(errno)}" if errno else reason
+
+
+def _detect_silence(descriptor: int, _purpose: int) -> int:
+    """Set the options of a new socket that `UNACKNOWLEDGED` describes."""
+    with socket.socket(fileno=os.dup(descriptor)) as copy:
+        copy.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+        copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPIDLE, 1)
+        copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_KEEPINTVL, 1)
+        copy.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, 1000 * UNACKNOWLEDGED)
+    return 0
 
 
 @lru_cache(maxsize=16)

@@ -147,6 +147,7 @@ class Transport:
                 connection = Connection(self._url, self._trust)
             answer = connection.request(method, path, headers, body, timeout=self._timeout, wait=wait)
         except ConnectionFailed as error:
+            idle.clear()  # the others have probably been lost too, and each would cost another timeout
             raise (_Restarting if error.broken else RelayUnavailable)(str(error)) from None
         idle.append(connection)
         return answer

@@ -203,6 +203,16 @@ def test_slow_answer_is_refused_and_its_connection_is_closed(
     assert first == interrupted != last
 
 
+def test_silent_connection_discards_all_unused_ones(fake_relay: FakeRelay) -> None:
+    url = f"http://127.0.0.1:{fake_relay.server_address[1]}"
+    fake_relay.body, fake_relay.pause = exchanged(GOOD), 3.0
+    idle = connection.idle_connections(url, None)
+    idle += [connection.Connection(url, None) for _ in range(20)]
+    with pytest.raises(RelayUnavailable, match="no data"):
+        exchange(Relay(url, "key", timeout=0.1))
+    assert idle == []
+
+
 def test_forked_process_uses_a_connection_of_its_own(fake_relay: FakeRelay) -> None:
     relay = fake_relay.answers_with(200, exchanged(GOOD))
     for _ in range(2):
