@@ -37,6 +37,7 @@ from peers.plans import waking
 from peers.plans.orders import delete_old_plans
 from peers.schedule import starting
 from peers.signing import awaited, replies, unfinished
+from relay.client import failing_fast
 from reshare.engine.losses import wake_lost
 from reshare.orders import bulk_deletions, wake
 from reshare.orders.kept_backups import review_decisions
@@ -144,10 +145,12 @@ def due_jobs(sweep_number: int, postponed: Collection[Job] = ()) -> list[Job]:
     return [job for job in JOBS if sweep_number % job.every == 0 or job in postponed]
 
 
+@failing_fast()
 def run_jobs(jobs: Iterable[Job]) -> list[Job]:
     """Run jobs and record their successes. Return those that have work left, or must wait for reconciliation.
 
-    Raise the error if PostgreSQL or Redis is down, because each remaining job would wait for its own timeout.
+    Raise the error if PostgreSQL or Redis is down, because each remaining job would wait for its own timeout. For the
+    same reason, all jobs together wait only once for a silent relay.
     """
     progress = Reconciled.FULLY if reconciled() else Reconciled.PARTLY if partly_reconciled() else Reconciled.NOT_YET
     conditions: dict[Callable[[], bool], bool] = {}

@@ -23,6 +23,7 @@ from relay.transport import (
     Transport,
     decode_response,
     exception_for,
+    failing_fast,
 )
 from relay.wire import (
     CLOCK_MARGIN,
@@ -84,6 +85,7 @@ __all__ = [
     "RelayRefused",
     "RelayUnavailable",
     "RoomExchange",
+    "failing_fast",
 ]
 
 LETTERS_BYTES = 8 << 20  # bytes of the letters in one request; half the relay's default limit on a body

@@ -4,6 +4,7 @@ import logging
 import time
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import cached_property, partial
 from http import HTTPStatus
 from typing import TypeVar
@@ -23,6 +24,7 @@ UPGRADE_NEEDED = "the relay is too old for this vertex: its operator must upgrad
 _GATEWAY = (502, 503, 504)  # a proxy's answers while the relay restarts
 T = TypeVar("T")
 log = logging.getLogger("relay.client")  # operators may filter their logs by this name
+_failures: ContextVar[dict[str, str] | None] = ContextVar("failures", default=None)  # by URL, within `failing_fast`
 
 
 class RelayUnavailable(Exception):
@@ -69,6 +71,16 @@ def exception_for(status: int, error: Error) -> RelayRefused | RelayUnavailable:
     if 400 <= status < 500 and status != HTTPStatus.TOO_MANY_REQUESTS:
         return RelayRefused(error.err_type, message)
     return (_Restarting if status in _GATEWAY else RelayUnavailable)(f"the relay returned {status}: {message}")
+
+
+@contextmanager
+def failing_fast() -> Iterator[None]:
+    """Once a relay was unavailable in this block, fail this thread's further calls to it without waiting again."""
+    token = _failures.set({})
+    try:
+        yield
+    finally:
+        _failures.reset(token)
 
 
 class Transport:
@@ -120,7 +132,7 @@ class Transport:
         the session.
         """
         begun, first_failure, remaining = time.monotonic(), None, 0
-        with self._log_failure():
+        with self._fail_fast(), self._log_failure():
             sent = [*self._headers, *headers, f"Content-Type: {kind}"]
             while True:
                 target = path
@@ -151,6 +163,18 @@ class Transport:
             raise (_Restarting if error.broken else RelayUnavailable)(str(error)) from None
         idle.append(connection)
         return answer
+
+    @contextmanager
+    def _fail_fast(self) -> Iterator[None]:
+        failures = _failures.get()
+        if failures and self._url in failures:
+            raise RelayUnavailable(failures[self._url])
+        try:
+            yield
+        except RelayUnavailable as error:
+            if failures is not None:
+                failures[self._url] = str(error)
+            raise
 
     @contextmanager
     def _log_failure(self) -> Iterator[None]:

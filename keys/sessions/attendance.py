@@ -45,12 +45,12 @@ def first_round_attendance(session: ProtocolSession, answered: Collection[bytes]
     return Attendance(found.answered, silent, by_relay=True) if len(silent) == absent else found
 
 
-def room_attendance(session: ProtocolSession, *, ask_relay: bool = True) -> Attendance | None:
+def room_attendance(session: ProtocolSession) -> Attendance | None:
     """Return the attendance of a room that this party has joined, or None if that is unknown.
 
     Nobody is absent if this party has not joined, or if the room has filled in time.
     """
-    room = parties_in_room(session) if ask_relay else None
+    room = parties_in_room(session)
     if room is None:
         return None
     if (own := room.joined.get(_own(session).hex())) is None:
@@ -82,9 +82,9 @@ def describe(attendance: Attendance | None) -> str:
     return f"; missing: {' and '.join(missing)}; answered: {listed(attendance.answered) or 'no other party'}{source}"
 
 
-def missing_parties_error(session: ProtocolSession, *, ask_relay: bool = True) -> WaitEnded:
+def missing_parties_error(session: ProtocolSession) -> WaitEnded:
     """Return the error for a session that has not begun in time. Its `cause` tells whether this vertex was late."""
-    attendance = room_attendance(session, ask_relay=ask_relay) if session.state == State.WAITING else Attendance()
+    attendance = room_attendance(session) if session.state == State.WAITING else Attendance()
     if attendance is None or attendance.is_incomplete:
         size = session.room_size or "?"
         cause, why = TIMED_OUT, f"not all {size} parties joined room {session.room} in time{describe(attendance)}"

@@ -298,8 +298,8 @@ def report_failure(
     cause: str | None = None,
     by_worker: bool = False,
     goes_on: bool = False,
-) -> bool:
-    """Report a failed session to the other parties. Return False if the relay does not answer.
+) -> None:
+    """Report a failed session to the other parties.
 
     Leave the room, unless the session ``goes_on`` to exchange receipts.
     """
@@ -308,13 +308,14 @@ def report_failure(
         # by the notice, because it learns the attempt from the receipt that follows.
         first_round = HELLO_ROUND + 1 if goes_on else HELLO_ROUND
         if not send_notice(session, cause or error.err_type, round=first_round, sign=by_worker):
-            return False
+            return
     refused = cause if cause in (TIMED_OUT, TOO_LATE, OLD_FORM) else _refusal_code(error)
-    return goes_on or leave(session, refused=refused)
+    if not goes_on:
+        leave(session, refused=refused)
 
 
-def leave(session: ProtocolSession, *, refused: str | None = None) -> bool:
-    """Tell the relay that this party no longer needs the room. Return False if the relay does not answer.
+def leave(session: ProtocolSession, *, refused: str | None = None) -> None:
+    """Tell the relay that this party no longer needs the room.
 
     If this party has refused the call, ``refused`` is the type of its error. The relay passes it on to the other
     parties.
@@ -329,7 +330,5 @@ def leave(session: ProtocolSession, *, refused: str | None = None) -> bool:
             size = session.room_size or 0 if session.state == State.JOINING else 0  # the room may not exist yet
             client.refuse(session.room, party=party, err_type=refused, group=group, room_size=size)
         client.done(session.room, party=party)
-    except (RelayRefused, RelayUnavailable) as error:
+    except (RelayRefused, RelayUnavailable):
         log.info("relay_not_told", session=str(session.id))
-        return isinstance(error, RelayRefused)
-    return True

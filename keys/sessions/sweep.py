@@ -19,7 +19,6 @@ from keys.sessions.services import (
     dispatch_on_commit,
     end_lost_session,
     process_join_answer,
-    report_failure,
     session_fail,
     wake,
 )
@@ -39,13 +38,10 @@ def _end_overdue_sessions() -> int:
     overdue = ProtocolSession.objects.filter(
         finished_at=None, state__in=UNSTARTED, lease_until=None, deadline__lt=Now()
     )
-    sessions, down = list(overdue.select_related("share__identity")[:500]), set[str]()
+    sessions = list(overdue.select_related("share__identity")[:500])
     for session in sessions:
-        error = missing_parties_error(session, ask_relay=session.relay not in down)
-        ended = session_fail(session_id=session.id, error=error, actor="system", tell=False)
-        # Ask a relay that is down only once, because each call would delay the sweep.
-        if ended and session.relay not in down and not report_failure(session, error, cause=error.cause):
-            down.add(session.relay)
+        error = missing_parties_error(session)
+        session_fail(session_id=session.id, error=error, actor="system", cause=error.cause)
     return len(sessions)
 
 

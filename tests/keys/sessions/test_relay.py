@@ -5,13 +5,16 @@ from typing import Any
 from unittest.mock import Mock
 
 import pytest
+from django.db.models import F
 from django.utils import timezone
 
 from keys.models import Operation, ProtocolSession
 from keys.sessions import services, worker
 from keys.sessions.handler import handler_of
 from keys.sessions.sweep import sweep
-from relay.client import Joined, Message, RelayRefused, RelayUnavailable
+from node import jobs
+from relay.client import Joined, Message, Relay, RelayRefused, RelayUnavailable
+from relay.connection import Connection, ConnectionFailed
 from relay.settings import FULL_LIFE, OTHER_FULL_LIFE
 from tests.keys.session_runs import session_of
 from tests.life import RELAY, Party, Vertex
@@ -103,6 +106,24 @@ def test_room_lost_before_it_was_full_is_restored_by_the_sweep(vertex: Vertex) -
     services.room_full(url=RELAY, room=name, filled=1, size=2)
     vertex.run()
     assert [party.state for party in parties] == ["active"] * 2
+
+
+def test_sweep_waits_once_for_a_silent_relay(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    parties = [vertex.party(name) for name in "abcd"]
+    for party in parties:
+        vertex.ask_keygen(party, parties, 2, vertex.room(4))
+    ProtocolSession.objects.update(poll_at="2020-01-01T00:00:00Z")
+    ProtocolSession.objects.filter(share__in=[party.key_id for party in parties[:2]]).update(deadline=F("created_at"))
+    monkeypatch.setattr(Connection, "request", request := Mock(side_effect=ConnectionFailed("silent", broken=False)))
+    for name in ("services", "relays", "rooms"):
+        monkeypatch.setattr(f"keys.sessions.{name}.relay", lambda url: Relay(url, "key"))
+    sweeping = [jobs.Job("sessions", sweep, needs=jobs.Reconciled.NOT_YET)]
+    jobs.run_jobs(sweeping)
+    assert request.call_count == 1
+    assert sorted(ProtocolSession.objects.values_list("state", flat=True)) == ["failed"] * 2 + ["waiting"] * 2
+    ProtocolSession.objects.update(poll_at="2020-01-01T00:00:00Z")
+    jobs.run_jobs(sweeping)
+    assert request.call_count == 2, "the next sweep asks again"
 
 
 @pytest.fixture
