@@ -14,6 +14,7 @@ from django.db.models import QuerySet
 
 from audit import services as audit
 from keys import clock
+from keys.erasures import queries
 from keys.erasures.epochs import DatabaseEpochs, old_release_advice, worker_epochs
 from keys.models import Erasure, KeyShare
 from keys.shares.erasure import session_keys_left
@@ -39,6 +40,7 @@ def still_erased(erasures: list[Erasure]) -> list[Erasure]:
 
 def advance() -> None:
     """Take the steps that are due. Each worker calls this regularly."""
+    _withdraw_reports()
     if not uncleared().exists():
         return
     with free_database_locks([LOCK]) as [is_mine]:
@@ -46,6 +48,18 @@ def advance() -> None:
             now = clock.now()
             _begin_epoch(now)
             _record_cleared()
+
+
+def _withdraw_reports() -> None:
+    """Make erasures pending again if a worker of an earlier epoch is back, because it had only lost its connection."""
+    if not isinstance(worker_epochs(), DatabaseEpochs) or not (held := queries.held_epochs()):
+        return
+    wrong = Erasure.objects.filter(is_only_reported=True, epoch__gt=min(held))
+    with transaction.atomic():
+        if erasures := list(wrong.select_for_update(skip_locked=True)[:BATCH]):
+            rows = Erasure.objects.filter(id__in=[erasure.id for erasure in erasures])
+            rows.update(memory_cleared_at=None, is_only_reported=False, is_announced=False, is_memory_announced=False)
+            _record("erasure.memory_uncleared", erasures)
 
 
 def _begin_epoch(now: datetime) -> None:
@@ -83,6 +97,10 @@ def _record_cleared() -> None:
     with transaction.atomic():
         rows = Erasure.objects.filter(id__in=[erasure.id for erasure in cleared])
         rows.update(memory_cleared_at=clock.now(), is_only_reported=is_only_reported)
-        data: dict[str, Any] = {"erasures": len(cleared), "only_reported": is_only_reported}
-        data["key_ids"] = sorted({str(erasure.share_id) for erasure in cleared if erasure.share_id})
-        audit.record(action="erasure.memory_cleared", actor="system", subject=settings.VERTEX_NAME, data=data)
+        _record("erasure.memory_cleared", cleared, only_reported=is_only_reported)
+
+
+def _record(action: str, erasures: list[Erasure], **more: Any) -> None:
+    key_ids = sorted({str(erasure.share_id) for erasure in erasures if erasure.share_id})
+    data = {"erasures": len(erasures), **more, "key_ids": key_ids}
+    audit.record(action=action, actor="system", subject=settings.VERTEX_NAME, data=data)

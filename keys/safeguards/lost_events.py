@@ -66,6 +66,7 @@ HARMLESS = _by_kind(
             share.found share.not_restored share.row_restored share.suspended share.suspension_lifted""",
         "The holder is challenged again before a vote or an erasure.": "holder.share_missing holder.share_found",
         "The erasure is pending again, so the step is repeated.": "erasure.memory_cleared erasure.root_key_rotated",
+        "The earlier worker is noticed again if it is still running.": "erasure.memory_uncleared",
         "The events are in the database again, and their file stays.": "audit.sealed",
         "It concerns an alarm or a notification, on which no permission depends.": """
             audit.head_conflict audit.log_replaced party.downgraded peer.unfinished

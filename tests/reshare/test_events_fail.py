@@ -606,7 +606,7 @@ def test_call_changes_nothing_if_its_event_cannot_be_written(
 
 TESTED_ELSEWHERE = {
     *("erasure.root_key_rotated", "keystore.tpm_disabled", "keystore.tpm_enabled"),  # see tests/tpm/test_facts.py
-    "erasure.memory_cleared",  # tested in tests/keys/erasures/test_memory.py
+    *("erasure.memory_cleared", "erasure.memory_uncleared"),  # tested in tests/keys/erasures/test_memory.py
     "authority.refused",  # tested in tests/keys/views/test_refusals.py
     "database.restored",  # tested in test_lost_periods.py
     # Recorded in the transaction of reshare.alarms. See tests/reshare/ledger/test_losses.py.

@@ -74,6 +74,7 @@ SENTENCES: dict[str, str] = {
     "decision.taken": "{actor} decided: “{kind}”, {subject}",
     "decision.used": "{actor} made the call that the operators had approved: “{kind}”, {subject}",
     "erasure.memory_cleared": "Erased secrets are gone from the memory of the workers (erasures: {erasures})",
+    "erasure.memory_uncleared": "A worker that may still hold erased secrets has reconnected (erasures: {erasures})",
     "erasure.root_key_rotated": "The previous root key was destroyed in the TPM (erasures: {erasures})",
     "export.done": "The whole key {subject} was exported",
     "identity.destroyed": "{actor} permanently removed this vertex from the key {subject}",

@@ -17,6 +17,7 @@ from keys.erasures import epochs, memory
 from keys.erasures.queries import record_erasure
 from keys.erasures.selectors import facts_of
 from keys.models import Erasure, KeyShare
+from keys.models.erasures import UNANNOUNCED
 from keystore import keystore
 from keystore.epochs import epochs_of
 from keystore.opening import directory_epochs
@@ -137,7 +138,7 @@ def test_reshare_records_each_share_but_begins_no_epoch_while_a_session_key_reve
     assert [state(share) for share in (readable, *erased)] == ["pending", "done", "done"]
 
 
-def test_workers_without_a_directory_only_report_the_fact(monkeypatch):
+def test_workers_without_a_directory_only_report_the_fact_and_withdraw_it_if_one_returns(monkeypatch):
     workers = [epochs.DatabaseEpochs()]
     monkeypatch.setattr(memory, "worker_epochs", lambda: workers[-1])
     monkeypatch.setattr(liveness, "ALIVE_FOR", 0)
@@ -152,6 +153,17 @@ def test_workers_without_a_directory_only_report_the_fact(monkeypatch):
         disconnect_old_worker()
         workers[0].keep_lock()
         assert state() == "pending"
+        disconnect_old_worker()
+        assert state() == "reported"
+        Erasure.objects.update(is_announced=True, is_memory_announced=True)
+        workers[0].keep_lock()
+        with monkeypatch.context() as patch:
+            patch.setattr(appending, "append", FullDisk(lambda event: True))
+            with pytest.raises(OperationalError):
+                memory.advance()
+        assert (state(), state()) == ("pending", "pending")
+        assert Erasure.objects.filter(UNANNOUNCED).exists(), "the peers must get the correction"
+        assert Event.objects.get(action="erasure.memory_uncleared").data["key_ids"] == [str(SHARE)]
         disconnect_old_worker()
         assert state() == "reported"
     finally:
