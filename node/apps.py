@@ -54,10 +54,13 @@ def _bind_tasks() -> None:
 
 
 def _bind_signals() -> None:
+    from celery.signals import worker_ready
+
     from audit.signals import decision_proposed, deletion_confirmed, deletion_rejected
     from keys.signals import callers_changed, database_restored, generation_changed, restored_share_agreed
     from keys.signing.steps import step_taken
     from keys.webhooks.events import announce_decision
+    from node import contact_checks
     from peers import admission, generations, revived
     from peers.parties import statements
     from peers.plans import waking
@@ -65,6 +68,7 @@ def _bind_signals() -> None:
     from reshare.orders.attempt_orders import order_abort, order_deletion
     from reshare.services.restore_backup import order_agreement
     from reshare.signals import batch_finished
+    from vertex.contacts import process_started
     from wallets.history.notes import note_step
 
     deletion_confirmed.connect(order_deletion)
@@ -76,6 +80,8 @@ def _bind_signals() -> None:
     callers_changed.connect(statements.on_callers_changed)
     database_restored.connect(revived.on_database_restored)
     step_taken.connect(note_step)
+    process_started.connect(contact_checks.watch_parts)
+    worker_ready.connect(contact_checks.start_in_worker)
     peer_admitted.connect(admission.peer_admitted)
     peer_barred.connect(admission.peer_barred)
 

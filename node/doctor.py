@@ -33,7 +33,7 @@ from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
 from reshare.engine.alarms import missing_shares
 from reshare.services.reconcile import NotDurable, check_durability
-from vertex import liveness
+from vertex import contacts, liveness
 from vertex.postgres.prepared import ReadOnly
 from vertex.version import VERSION
 from vertex_input.characters import escaped
@@ -180,6 +180,13 @@ def _processes() -> Iterator[Fault]:
     if liveness.alive("worker"):
         for queue in liveness.unserved_queues():
             yield Fault(f"no worker serves the `{queue}` queue", f"start a worker without -Q, or add {queue} to its -Q")
+    for report in contacts.reports():
+        for part in sorted(report.lost):
+            seconds = report.at - report.contacts[part].at
+            yield Fault(
+                f"the {report.process} process on {report.host} has not reached the {part} for {seconds:.0f} seconds",
+                "check that host's network; a replica that is better off does its work meanwhile",
+            )
     if fault := liveness.keystore_fault():
         yield Fault(
             f"a worker can't use its keystore: {fault}", "follow the advice in the message, or see docs/run/keystore.md"

@@ -13,7 +13,7 @@ from rest_framework.response import Response
 from rest_framework.views import APIView
 
 from node import queries, relay_check
-from vertex import liveness
+from vertex import contacts, liveness
 from vertex.errors import ApiError
 from vertex.openapi import Text, refuses
 from vertex.version import PROTOCOL_VERSION, RELAY_API_VERSION, VERSION
@@ -30,6 +30,8 @@ def _redis() -> bool:
 
 def _relay() -> bool:
     relay_check.check_any_works()
+    if clause := contacts.cut_off_clause():  # the other processes may be on other hosts
+        raise RuntimeError(clause)
     return True
 
 

@@ -1,6 +1,7 @@
 """The process `listen`. It receives news (`node.news`), runs jobs (`node.jobs`), and feeds the SIEM (`node.siem`).
 
-It also reports that it is alive. Only one such process of a vertex is active. The others stand by.
+It also reports that it is alive. Only one such process of a vertex is active. The others stand by, and
+one of them takes over if the active one ends, or reaches fewer relays (`vertex.contacts`).
 """
 
 import sys
@@ -23,13 +24,14 @@ from node.notices.watching import watch_notices
 from node.safely import call_safely
 from node.siem import feed_siem
 from peers.letters.letterboxes import check_letterboxes
-from vertex import metrics, probe
+from vertex import contacts, metrics, probe
 from vertex.liveness import record_interruption, set_reconciled, start_heartbeat
 from vertex.locks import ProcessLock
 from vertex.outages import is_backend_down
 
 log = structlog.get_logger()
 LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` can hold; the others wait
+ROLE = "listen"  # the queue that its replicas share in `vertex.contacts`
 RETRY_IN = 1.0  # seconds until the next try, if the lock is taken or a back end does not answer
 _terminated = Event()
 
@@ -44,6 +46,7 @@ def run() -> None:
     """Stand by until the lock is free, and then listen. Begin again if the lock is lost or a back end is down."""
     has_heartbeat = False
     metrics.counts.start("listen")
+    contacts.start("listen", [ROLE])
     log.info("listen_started")
     while not _terminated.is_set():
         try:
@@ -67,8 +70,8 @@ def run() -> None:
 
 
 def stand_by(lock: ProcessLock) -> None:
-    """Wait until this process holds the lock."""
-    while not lock.try_take():
+    """Wait until this process holds the lock. Leave it to a replica that reaches more."""
+    while contacts.yields(ROLE) or not lock.try_take():
         probe.touch()
         time.sleep(RETRY_IN)
 
@@ -76,8 +79,8 @@ def stand_by(lock: ProcessLock) -> None:
 def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
     """Receive the notifications for these inboxes, by their relay's URL, and queue due work regularly.
 
-    Return if the lock is lost because its connection broke. Another `listen` may then be active, so the caller must get
-    the lock again before it goes on.
+    Return if a replica should take over, or if the lock is lost because its connection broke. The caller must then
+    release the lock, and get it again before it goes on.
     """
     stop = Event()
     postponed: list[Job] = []
@@ -90,8 +93,10 @@ def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
     try:
         call_safely(check_letterboxes)
         for number in count():
-            if _terminated.is_set():
+            if _terminated.is_set() or contacts.yields(ROLE):
                 return
+            if contacts.cut_off_since():
+                record_interruption()  # the peers' answers can't arrive, so their silence is not their fault
             postponed = call_safely(partial(run_jobs, due_jobs(number, postponed))) or []
             lock.check_held()
             time.sleep(settings.VERTEX_SWEEP)

@@ -143,6 +143,10 @@ class Relay:
             text = f"the relay is too old: it has API version {found}, but this vertex needs {api_version}"
             raise RelayRefused(TOO_OLD, text)
 
+    def ping(self) -> None:
+        """Check that the relay is ready, and keep connections open for the next calls. It is not repeated or logged."""
+        self._transport.ping()
+
     def create_room(self, room_size: int) -> str:
         """Create a room for this number of parties and return its uuid."""
         return self._transport.call_json("POST", "/relay/rooms", {"room_size": room_size}, _ROOM).room_uuid

@@ -13,6 +13,7 @@ import pycurl
 
 TOTAL_TIMEOUT = 60.0  # seconds in which the whole answer must arrive, not counting the wait for messages
 MAX_ANSWER = 32 << 20  # bytes; twice the relay's default limit on an answer
+LONG_BODY = 16 << 10  # bytes; more than TCP sends in the first round trip of a new connection
 # Seconds after which the kernel gives up a connection whose packets are not acknowledged. With a keepalive probe each
 # second, this also ends unused connections and long polls that a NAT or a load balancer has forgotten.
 UNACKNOWLEDGED = 3
@@ -76,6 +77,7 @@ class Connection:
             raise ConnectionFailed("the address is invalid", broken=False)
         proxy = None if proxy_bypass(host) else getproxies().get(urlsplit(url).scheme)
         self._url, self._curl, self._transfer = url, pycurl.Curl(), _Transfer()
+        self.has_sent_much = False  # if so, TCP has opened its congestion window
         options: dict[int, Any] = {
             pycurl.NOSIGNAL: 1,  # required for threads
             pycurl.HTTP_VERSION: pycurl.CURL_HTTP_VERSION_1_1,
@@ -115,6 +117,8 @@ class Connection:
             raise ConnectionFailed(self._reason(*error.args), broken=error.args[0] in _BROKEN) from None
         answer = b"".join(transfer.chunks)
         transfer.chunks.clear()
+        is_same = not curl.getinfo(pycurl.NUM_CONNECTS)  # libcurl replaces a closed connection by itself
+        self.has_sent_much = len(body) > LONG_BODY or (self.has_sent_much and is_same)
         return curl.getinfo(pycurl.RESPONSE_CODE), answer
 
     def _reason(self, code: int, text: str) -> str:
@@ -136,7 +140,7 @@ def _detect_silence(descriptor: int, _purpose: int) -> int:
 
 @lru_cache(maxsize=16)
 def idle_connections(url: str, trust: str | None) -> list[Connection]:
-    """Return the unused connections to a relay. A thread takes one from the list, and puts it back after use."""
+    """Return the unused connections to a relay. A thread takes one from the end, and puts it back after use."""
     return []
 
 

@@ -2,11 +2,14 @@
 
 import logging
 import time
+from bisect import insort
+from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
 from functools import cached_property, partial
 from http import HTTPStatus
+from operator import attrgetter
 from typing import TypeVar
 
 import msgspec
@@ -19,9 +22,11 @@ MAX_ERR_MSG = 500  # characters of an error message that are kept
 REPEAT_FOR = 2.0  # seconds for which a failed call is repeated; a relay restarts in about one second
 RECOVERED_AFTER = 5.0  # seconds without a failure that end an outage in the log; a full relay fails only some calls
 REPEAT_EVERY = 0.1
+WARM = 2  # connections that `ping` keeps open; one is free while it uses the other
 TOO_OLD = "relay_too_old"  # the error type for a relay that doesn't know the route or a field of the request
 UPGRADE_NEEDED = "the relay is too old for this vertex: its operator must upgrade it"
 _GATEWAY = (502, 503, 504)  # a proxy's answers while the relay restarts
+_ANY = msgspec.json.Decoder()
 T = TypeVar("T")
 log = logging.getLogger("relay.client")  # operators may filter their logs by this name
 _failures: ContextVar[dict[str, str] | None] = ContextVar("failures", default=None)  # by URL, within `failing_fast`
@@ -92,6 +97,7 @@ class Transport:
         self._url, self._timeout, self._trust = base_url.rstrip("/"), timeout, trust
         self._logged_failure = ""  # the last failure, to log it only once; empty while the relay answers
         self._failed_at = 0.0
+        self._round_trips = deque[float](maxlen=8)  # seconds that the last pings took
         self._api_key, self._on_failure = api_key, on_failure
 
     @cached_property
@@ -108,6 +114,20 @@ class Transport:
         """Return a function that GETs a path on a new connection, without retries. It can raise ConnectionFailed."""
         connection = Connection(self._url, self._trust)
         return partial(connection.request, "GET", headers=self._headers, body=b"", timeout=self._timeout, wait=0)
+
+    @property
+    def round_trip(self) -> float:
+        """The seconds of the fastest recent ping, or 0 before the first."""
+        return min(self._round_trips.copy(), default=0.0)
+
+    def ping(self) -> None:
+        """Ask whether the relay is ready on each of the connections that the next calls will use."""
+        for depth in range(WARM, 0, -1):
+            begun = time.monotonic()
+            status, body = self._send("GET", "/health/ready", self._headers, b"", 0, depth=depth)
+            if status != HTTPStatus.OK:
+                decode_response(status, body, _ANY)
+            self._round_trips.append(time.monotonic() - begun)
 
     def call_json(self, method: str, path: str, body: object, decoder: _Decoder[T]) -> T:
         """Make a call with a JSON body."""
@@ -149,19 +169,24 @@ class Transport:
                     else:
                         time.sleep(REPEAT_EVERY)
 
-    def _send(self, method: str, path: str, headers: list[str], body: bytes, wait: float) -> tuple[int, bytes]:
-        """Send a request on an idle connection or on a new one. Return the answer's status and body."""
+    def _send(
+        self, method: str, path: str, headers: list[str], body: bytes, wait: float, *, depth: int = 1
+    ) -> tuple[int, bytes]:
+        """Send a request on the `depth`-th best idle connection, or on a new one. Return the answer's status and body.
+
+        Connections that have sent a long message are best, because the next one needs no slow start there.
+        """
         idle = idle_connections(self._url, self._trust)
         try:
             try:
-                connection = idle.pop()
+                connection = idle.pop(-depth)
             except IndexError:
                 connection = Connection(self._url, self._trust)
             answer = connection.request(method, path, headers, body, timeout=self._timeout, wait=wait)
         except ConnectionFailed as error:
             idle.clear()  # the others have probably been lost too, and each would cost another timeout
             raise (_Restarting if error.broken else RelayUnavailable)(str(error)) from None
-        idle.append(connection)
+        insort(idle, connection, key=attrgetter("has_sent_much"))
         return answer
 
     @contextmanager

@@ -17,7 +17,7 @@ from django.http import StreamingHttpResponse
 from vertex.wsgi import application as django  # this sets Django up, which the next imports need
 
 # isort: split
-from vertex import door, metrics
+from vertex import contacts, door, metrics
 from vertex.errors import CONSOLE
 from vertex.link import LINK, WatchedLink
 from vertex.requests import DROPPED_HEADERS
@@ -37,8 +37,9 @@ _console_threads = ThreadPoolExecutor(32, thread_name_prefix="console")
 
 
 def start() -> Callable[[Scope, Receive, Send], Awaitable[None]]:
-    """Begin to share this process's counts with the other processes, and return the application."""
+    """Begin to share this process's counts and contacts with the other processes, and return the application."""
     metrics.counts.start("web")
+    contacts.start("web")
     return application
 
 

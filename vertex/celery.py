@@ -18,7 +18,7 @@ from queue import Empty
 from typing import Any, Generic, Protocol, TypedDict, TypeVarTuple, Unpack
 
 import kombu
-from celery import Celery
+from celery import Celery, bootsteps
 from celery.app.amqp import AMQP
 from celery.signals import after_setup_logger
 from celery.worker import consumer
@@ -26,7 +26,7 @@ from django.conf import settings
 from django.db import transaction
 from kombu.transport import redis as kombu_redis
 
-from vertex import celery_command
+from vertex import celery_command, contacts
 
 celery_command.prepare()
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
@@ -113,7 +113,31 @@ class Consumer(consumer.Consumer):
         time.sleep(RECONNECT_AFTER)
 
 
+class Yielding(bootsteps.StartStopStep):
+    """A step of the consumer, which takes no tasks from the queues that this worker leaves to a replica."""
+
+    requires = ("celery.worker.consumer.tasks:Tasks",)
+    _timer: Any = None
+
+    def start(self, parent: Any) -> None:
+        self._timer = parent.timer.call_repeatedly(contacts.REPORT_EVERY, self._update, (parent,))
+
+    def stop(self, parent: Any) -> None:
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def _update(self, parent: Any) -> None:
+        tasks = parent.task_consumer
+        for name, queue in parent.app.amqp.queues.consume_from.items():
+            if contacts.yields(name):
+                tasks.cancel_by_queue(name)
+            elif not tasks.consuming_from(name):
+                tasks.add_queue(queue)
+                tasks.consume()
+
+
 app = Celery("vertex", amqp=Broker)
+app.steps["consumer"].add(Yielding)
 app.config_from_object("django.conf:settings", namespace="CELERY")
 app.autodiscover_tasks()
 app.set_default()  # or else Celery makes a second application for the threads of `web`

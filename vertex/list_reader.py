@@ -9,9 +9,10 @@ from typing import Any, ClassVar
 import structlog
 from celery.signals import worker_shutting_down
 
-from vertex import redis_commands, shutdown
+from vertex import contacts, redis_commands, shutdown
 from vertex.liveness import record_if_outage
 
+QUEUE = "sign"  # a worker reads both lists if its option `-Q` has this name
 WAIT = 1.0  # seconds for which a worker waits for an entry; less than `redis_commands.TIMEOUT`
 log = structlog.get_logger()
 
@@ -59,6 +60,9 @@ class ListReader(ABC):
     def _take(self) -> None:
         while not self._ending.is_set():
             self.wait_until_free()
+            if contacts.yields(QUEUE):
+                self._ending.wait(WAIT)
+                continue
             try:
                 popped, *answers = redis_commands.send(("BLPOP", self._key, WAIT), *self._also)
                 if popped and self._ending.is_set():

@@ -14,7 +14,7 @@ from celery.signals import worker_ready
 
 from keystore import keystore
 from keystore.vault import VaultKeystore
-from vertex import liveness, shutdown
+from vertex import contacts, liveness, shutdown
 from vertex.background_check import BackgroundCheck
 
 log = structlog.get_logger()
@@ -71,6 +71,8 @@ def watch_keystore(**kwargs: Any) -> None:
     def run() -> None:
         works = writes = True
         for number in count():
+            if works:  # a worker has also checked its keystore when it started
+                contacts.record(contacts.KEYSTORE, every=CHECK_EVERY)
             if ended.wait(CHECK_EVERY):
                 return
             works = check_keystore(failed_before=not works)

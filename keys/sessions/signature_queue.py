@@ -14,10 +14,10 @@ from django.conf import settings
 from django.db import connections
 
 from vertex import redis_commands
-from vertex.list_reader import ListReader
+from vertex.list_reader import QUEUE, ListReader
 from vertex.liveness import reconciled_command
 
-NAME = "sign"  # a worker reads the list if its option `-Q` has this name
+NAME = QUEUE
 log = structlog.get_logger()
 
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from django.conf import settings
 from django.db import IntegrityError, connection, transaction
+from django.db.models.functions import Now
 from django.utils.functional import cached_property
 
 from audit import services as audit
@@ -27,12 +28,13 @@ from keys.sessions.faults import (
     CallMismatch,
 )
 from keys.sessions.handler import is_replayed, makes_shares
-from keys.sessions.relays import resolve
+from keys.sessions.relays import name_of, resolve
 from keys.sessions.rooms import ROOM_REFUSALS, Room, RoomRefused, join, size_range
 from keys.sessions.services import dispatch_on_commit, process_join_answer, session_fail
 from keys.validation.key_ids import KeyId
 from mpc.identity import encode_keygen_id
 from relay.client import RelayRefused
+from vertex import contacts
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, new
 from vertex.requests import request_id
@@ -116,6 +118,9 @@ def join_room(party: Participant, spec: SessionSpec, session: ProtocolSession) -
     If joining fails, end the session and raise ApiError.
     """
     connection.close()
+    if contacts.is_left_to_listen(contacts.relay_part(name_of(session.relay))):
+        ProtocolSession.objects.filter(id=session.id).update(poll_at=Now())  # the next sweep joins
+        return
     try:
         joined = join(session)
     except ApiError as error:

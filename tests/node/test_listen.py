@@ -16,6 +16,7 @@ def test_sigterm_ends_the_process_even_if_the_database_fails_at_the_same_moment(
     settings.VERTEX_SWEEP = 0
     for name in ("ProcessLock", "Thread", "check_letterboxes", "connections", "metrics", "probe"):
         monkeypatch.setattr(listen, name, Mock())
+    monkeypatch.setattr(listen.contacts, "start", Mock())
     for name in ("record_interruption", "separate_inboxes", "set_reconciled", "start_heartbeat"):
         monkeypatch.setattr(listen, name, Mock())
     monkeypatch.setattr("node.safely.record_if_outage", Mock())

@@ -213,6 +213,18 @@ def test_silent_connection_discards_all_unused_ones(fake_relay: FakeRelay) -> No
     assert idle == []
 
 
+def test_ping_keeps_two_connections_open_and_calls_stay_on_the_one_that_has_sent_much(fake_relay: FakeRelay) -> None:
+    relay = fake_relay.answers_with(200, exchanged(GOOD))
+    relay.exchange(ROOM, party=ME, messages=[Message("s", 2, ME, OTHER, bytes(44_000))])
+    for _ in range(2):
+        relay.ping()
+        exchange(relay)
+    used, spare, *_ = fake_relay.clients
+    assert (spare != used, fake_relay.clients) == (True, [used, *[spare, used, used] * 2])
+    with pytest.raises(RelayUnavailable):
+        fake_relay.answers_with(503, b"").ping()
+
+
 def test_forked_process_uses_a_connection_of_its_own(fake_relay: FakeRelay) -> None:
     relay = fake_relay.answers_with(200, exchanged(GOOD))
     for _ in range(2):
