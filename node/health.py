@@ -6,6 +6,7 @@ from threading import Lock
 from typing import NamedTuple
 
 import structlog
+from django.db import connections
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
@@ -14,6 +15,7 @@ from rest_framework.views import APIView
 
 from node import queries, relay_check
 from vertex import contacts, liveness
+from vertex.background_check import BackgroundCheck
 from vertex.errors import ApiError
 from vertex.openapi import Text, refuses
 from vertex.version import PROTOCOL_VERSION, RELAY_API_VERSION, VERSION
@@ -21,6 +23,23 @@ from vertex.version import PROTOCOL_VERSION, RELAY_API_VERSION, VERSION
 logger = structlog.get_logger(__name__)
 
 _CACHED_FOR = 1.0  # seconds; anybody can call a probe, so results are cached
+DATABASE_PATIENCE = 4.0  # seconds; the connection itself takes 25 s to give up a silent server
+
+
+def _ask_database() -> None:
+    try:
+        queries.check_database()
+    finally:
+        connections.close_all()
+
+
+_database_check = BackgroundCheck(_ask_database, DATABASE_PATIENCE)
+
+
+def _database() -> bool:
+    if error := _database_check.start().error():
+        raise error
+    return True
 
 
 def _redis() -> bool:
@@ -54,7 +73,7 @@ def _keystore() -> bool:
 
 
 CHECKS: dict[str, Callable[[], bool]] = {
-    "database": queries.database_answers,
+    "database": _database,
     "redis": _redis,
     "relay": _relay,
     "reconciled": liveness.reconciled,
@@ -97,11 +116,11 @@ class Readiness:
                 self._lock.release()
         return dict(self._failing)
 
-    def passing(self) -> dict[str, bool]:
-        """Return for each of `CHECKS` whether it passes."""
-        failing = set(self.failing())
-        failing |= _IN_REDIS if "redis" in failing else set()
-        return {name: name not in failing for name in CHECKS}
+    def passing(self) -> dict[str, bool | None]:
+        """Return for each of `CHECKS` whether it passes, or None if that is unknown."""
+        failing = self.failing()
+        unknown = _IN_REDIS if "redis" in failing else ()
+        return {name: None if name in unknown else name not in failing for name in CHECKS}
 
     def _check(self) -> None:
         failing: dict[str, Failure] = {}

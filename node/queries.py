@@ -22,15 +22,14 @@ def has_unattended_work() -> bool:
     return bool(execute(_UNATTENDED))
 
 
-def database_answers() -> bool:
-    """Return True if the database answers and accepts changes. Otherwise raise Django's database error."""
+def check_database() -> None:
+    """Raise Django's database error unless the database answers and accepts changes."""
     with connection.cursor() as cursor:
         cursor.execute("SHOW transaction_read_only")
         is_writable = cursor.fetchone() == ("off",)
     if not is_writable:
         connection.connection.close()  # so that the pool connects again, perhaps to the new primary
         raise OperationalError("the database is read-only")
-    return True
 
 
 def server_process(database: psycopg.Connection[Any]) -> int:

@@ -37,7 +37,7 @@ from keys.erasures.alarms import notices, root_key_loss
 from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
 from keys.safeguards import lost_periods
 from keys.selectors import public_key_hex
-from node.health import CHECKS, readiness
+from node.health import readiness
 from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
 from reshare.history.selectors import account_of
 from reshare.models import Reshare
@@ -125,8 +125,10 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
 
 def _own_health() -> list[Health]:
     """Return the state of each part that this vertex needs."""
-    passing = readiness.passing()
-    return [(PARTS[name][0], "works", "good") if passing[name] else (*PARTS[name], "bad") for name in CHECKS]
+    states = {True: ("works", "good"), None: ("unknown without Redis", "warn")}
+    return [
+        (PARTS[name][0], *states.get(passes, (PARTS[name][1], "bad"))) for name, passes in readiness.passing().items()
+    ]
 
 
 def _decisions(request: HttpRequest) -> Iterator[Item]:

@@ -65,7 +65,7 @@ class Scrape(Collector):
     """All metrics of this vertex. Those of a failing source are left out, because monitoring matters most then."""
 
     def collect(self) -> Iterator[Metric]:
-        passing = health.readiness.passing()
+        passing = {name: bool(passes) for name, passes in health.readiness.passing().items()}
         yield gauges("vertex_info", "The release of this process", "version", {VERSION: 1})
         yield gauges("vertex_ready", "Whether each check of /health/ready passes", "check", passing)
         failed = 0

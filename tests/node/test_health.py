@@ -14,6 +14,7 @@ from mpc import params
 from node import doctor, health
 from tests.api import Api, error_of
 from vertex import liveness
+from vertex.background_check import BackgroundCheck
 from vertex.version import VERSION
 
 
@@ -49,7 +50,7 @@ def test_checks_that_need_redis_neither_wait_for_it_nor_hide_it(monkeypatch: pyt
     passing(monkeypatch, redis=Mock(side_effect=redis.TimeoutError()), worker=worker)
     assert (health.readiness.failing(), health.readiness.passing()["worker"], worker.called) == (
         ["redis"],
-        False,
+        None,
         False,
     )
 
@@ -96,6 +97,15 @@ def test_hanging_check_blocks_only_one_probe(monkeypatch: pytest.MonkeyPatch) ->
     assert blocked.is_alive()
     hangs.set()
     blocked.join()
+
+
+def test_silent_database_fails_the_probe_instead_of_holding_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    answers = Event()
+    passing(monkeypatch, database=health.CHECKS["database"])
+    monkeypatch.setattr(health.queries, "check_database", lambda: answers.wait(10))
+    monkeypatch.setattr(health, "_database_check", BackgroundCheck(health._ask_database, 0.01))
+    assert health.Readiness().failing() == ["database"]
+    answers.set()
 
 
 def test_real_checks_find_missing_services(db: None, settings: Any) -> None:

@@ -101,13 +101,13 @@ def test_pool_drops_its_other_connections_to_a_read_only_server(database: Any) -
 
 @pytest.mark.parametrize("query", ["", "?target_session_attrs=any"])
 def test_probe_and_doctor_report_a_read_only_database_until_it_is_writable(wire: Wire, query: str) -> None:
-    with using_database(database_url(wire.port, query=query)) as database:
+    with using_database(database_url(wire.port, query=query)):
         with read_only_database():
-            assert "read-only" in health._failure("database", health.CHECKS["database"])[1]
-            database.close()
+            with pytest.raises(OperationalError, match="read-only"):
+                health._ask_database()  # the probe's own thread would not use this database
             [fault] = doctor.CHECKS["database"]()
         assert (fault.what, "primary" in fault.mend) == ("the database is read-only", True)
-        assert health._failure("database", health.CHECKS["database"]) is None
+        health._ask_database()
 
 
 def test_url_can_allow_a_read_only_server(wire: Wire) -> None:
