@@ -15,6 +15,7 @@ from cluster.queries import end_connections
 from keys.sessions import relay_health
 from tests.api import admin, alice, anonymous, bob, new_operator, new_user  # noqa: F401
 from tests.audit.console import operators  # noqa: F401
+from tests.contacts import cut_off  # noqa: F401
 from tests.life import vertex  # noqa: F401
 from tests.locks.fixtures import lock_faults, locks_are_in_order  # noqa: F401
 from tests.migrated import share_migrations_of_test_database, shared_migrations  # noqa: F401

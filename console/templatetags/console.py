@@ -17,6 +17,7 @@ from console.toolkit.menu import CHANGES, TITLES, Menu, menu
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge, name_and_id, plain_state, short, whole, with_capital
 from console.toolkit.wording.parties import party_label
+from vertex.contacts import cut_off_clause
 
 register = template.Library()
 register.filter("badge", badge)
@@ -26,6 +27,7 @@ register.filter("short", short)
 register.filter("whole", whole)
 register.filter("actor", actor_name)
 register.filter("with_capital", stringfilter(with_capital))
+register.simple_tag(cut_off_clause)
 
 
 @register.filter

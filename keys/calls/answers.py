@@ -23,6 +23,7 @@ from audit.peer_names import name_peers_in
 from keys.calls import operations, sealed_secrets
 from keys.calls.sealed_secrets import AnswerKey
 from keys.models import Operation, ProtocolSession
+from vertex.contacts import cut_off_clause
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
@@ -55,6 +56,8 @@ def unfinished_error(operation_id: UUID) -> ApiError:
     running = ProtocolSession.objects.filter(operation_id=operation_id, state=ProtocolSession.State.RUNNING)
     present, awaits = running.values_list("round", "params__awaits").first() or (None, None)
     parties = awaits["parties"] if awaits and awaits["round"] == present else ""
+    if clause := cut_off_clause():  # the parties may have answered meanwhile
+        parties = f": {clause}"
     text = f"not finished in time{parties}; the request may still be in progress: see /operations/{operation_id}"
     return ApiError("executor_result", text, code=ErrorCode.IN_PROGRESS)
 

@@ -12,7 +12,10 @@ from keys.models import ProtocolSession
 from keys.sessions.faults import TIMED_OUT, TOO_LATE, Attendance, WaitEnded
 from keys.sessions.handler import handler_of, is_replayed
 from keys.sessions.lateness import name_parties
-from keys.sessions.rooms import PartyRefused, parties_in_room, refused_error
+from keys.sessions.relays import name_of
+from keys.sessions.rooms import PartyRefused, ask_for_parties, parties_in_room, refused_error
+from relay.client import Parties, RelayUnavailable
+from vertex.contacts import cut_off_clause
 
 State = ProtocolSession.State
 IN_TIME = 0.9  # the part of a call's wait in which others must join; below 1, because this party joins after its call
@@ -50,7 +53,10 @@ def room_attendance(session: ProtocolSession) -> Attendance | None:
 
     Nobody is absent if this party has not joined, or if the room has filled in time.
     """
-    room = parties_in_room(session)
+    return _attendance_in(parties_in_room(session), session)
+
+
+def _attendance_in(room: Parties | None, session: ProtocolSession) -> Attendance | None:
     if room is None:
         return None
     if (own := room.joined.get(_own(session).hex())) is None:
@@ -84,7 +90,13 @@ def describe(attendance: Attendance | None) -> str:
 
 def missing_parties_error(session: ProtocolSession) -> WaitEnded:
     """Return the error for a session that has not begun in time. Its `cause` tells whether this vertex was late."""
-    attendance = room_attendance(session) if session.state == State.WAITING else Attendance()
+    try:
+        is_waiting = session.state == State.WAITING
+        attendance = _attendance_in(ask_for_parties(session), session) if is_waiting else Attendance()
+    except RelayUnavailable:
+        silence = cut_off_clause() or f"relay {name_of(session.relay)} is not responding"
+        why = f"{silence}, so it is unknown which parties joined room {session.room}"
+        return WaitEnded(f"timed out before round 0: {why}; nothing was changed", TIMED_OUT)
     if attendance is None or attendance.is_incomplete:
         size = session.room_size or "?"
         cause, why = TIMED_OUT, f"not all {size} parties joined room {session.room} in time{describe(attendance)}"

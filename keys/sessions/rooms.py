@@ -177,16 +177,22 @@ def _until(left: timedelta) -> int:
     return math.ceil(time.time() + max(1.0, left.total_seconds()))
 
 
-def parties_in_room(session: ProtocolSession) -> Parties | None:
+def ask_for_parties(session: ProtocolSession) -> Parties | None:
     """Return the relay's unsigned list of the room's parties. It is empty if this party has not joined.
 
-    Return None if the relay doesn't answer, is too old, or has lost the room.
+    Return None if the relay is too old or has lost the room. Raise RelayUnavailable if it doesn't answer.
     """
     step_aside()
     try:
         return relay(session.relay).parties(session.room, party=bytes(session.share.identity.public).hex())
     except RelayRefused as refusal:
         return Parties(session.room_size or 1, {}) if refusal.err_type == "not_joined" else None
+
+
+def parties_in_room(session: ProtocolSession) -> Parties | None:
+    """Return the result of `ask_for_parties`, or None if the relay doesn't answer."""
+    try:
+        return ask_for_parties(session)
     except RelayUnavailable:
         return None
 

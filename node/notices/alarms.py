@@ -32,6 +32,7 @@ from reshare.ledger.selectors import ledgers_with_missing_shares
 from reshare.models import Reshare
 from reshare.proofs.words import survival_text
 from vertex import metrics
+from vertex.contacts import cut_off_clause
 from wallets.ethereum.payments.states import unmined
 from wallets.models import Payment
 
@@ -62,6 +63,7 @@ ALARMS = {
 }
 
 
+_ABOUT_SILENCE = ("hung", "deletions_overdue", "holder_silent", "old_quorum")  # news from other holders would end these
 _ADVICE = {
     "root_key_lost": f" {RESCUE}",
     "unrecoverable": f" {ADD_RECOVERY}",
@@ -81,6 +83,8 @@ class AlarmNotice(Notice):
 
     def text(self) -> str:
         advice = _ADVICE.get(self.alarm, "")
+        if self.alarm in _ABOUT_SILENCE and (clause := cut_off_clause()):
+            advice = f" This may be out of date, because {clause}."
         try:
             if self.alarm == "current_missing":
                 keys, holders, advice = _loss(UUID(self.about.partition(":")[0]))

@@ -3,6 +3,7 @@
 import re
 from datetime import timedelta
 from html import unescape
+from unittest.mock import Mock
 
 import pytest
 from django.contrib.auth import get_user_model
@@ -14,6 +15,7 @@ from audit.models import Deletion
 from keys.models import ApiUser, KeyShare, Operation
 from keys.safeguards import stopping
 from node import health
+from node.notices.alarms import AlarmNotice
 from reshare.models import Reshare
 from tests.audit.console import PASSWORD, client_of
 from tests.decided import decide
@@ -106,3 +108,23 @@ def test_reshare_page_sends_only_its_part_to_a_refresh(attempt: Attempt) -> None
     assert part.count("old share pending</title>") == 3
     Reshare.objects.filter(id=attempt.row("a").id).update(state="clean")
     assert "data-refresh" not in page("operator", url)
+
+
+def test_pages_and_alarms_about_other_holders_say_that_this_vertex_is_cut_off(attempt: Attempt, cut_off) -> None:
+    reshare = reverse("admin:reshare_reshare_change", args=[attempt.row("a").pk])
+    deletion = reverse("admin:audit_deletion_change", args=[Deletion.objects.filter(own=True)[0].pk])
+    alarm = Mock(alarm="deletions_overdue", about=str(attempt.row("a").pk), sentence="")
+
+    def warned() -> list[bool]:
+        texts = [*(page("operator", url) for url in ("/console/", reshare, deletion)), AlarmNotice.text(alarm)]
+        return ["has not reached its relay since" in text for text in texts]
+
+    assert warned() == [False] * 4
+    cut_off()
+    assert warned() == [True] * 4
+
+
+def test_parts_that_report_through_redis_are_unknown_without_it(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(health.readiness, "failing", lambda: ["redis"])
+    states = dict(re.findall("<span>(.*?)</span><span>(.*?)</span>", section(page("operator"), "health")))
+    assert {states[part] for part in ("Workers", "Listener", "Keystore", "Reconciliation")} == {"unknown without Redis"}

@@ -144,7 +144,6 @@ UNFILLED = {
     "export": ("export", "ab", 3, None, f"missing: c; answered: b{BY_RELAY}", "c"),
     "old relay, two": ("sign", "a", 2, OLD_RELAY, None, ""),
     "old relay, three": ("keygen", "ac", 3, OLD_RELAY, None, ""),
-    "relay is down": ("keygen", "ac", 3, RelayUnavailable("down"), None, ""),
 }
 
 
@@ -167,6 +166,20 @@ def test_room_that_does_not_fill_names_the_absent(
     assert (line["error"], line["cause"], line["missing"]) == ("executor_result", "timed_out", list(missing))
     assert line["waited"] > 0
     assert late() == {(name, "missing"): 1 for name in missing}
+
+
+@pytest.mark.parametrize("is_lasting", [False, True])
+def test_vertex_that_cannot_ask_the_relay_blames_nobody(vertex, cut_off, is_lasting):
+    a, *_ = parties = parties_for(vertex, "keygen")
+    room = ask(vertex, "keygen", parties, "ac", 3)
+    vertex.relay.down = RelayUnavailable("down")
+    if is_lasting:
+        cut_off()
+    cause = "this vertex has not reached its relay since .* UTC" if is_lasting else "relay relay.test is not responding"
+    assert bool(re.search(cause, unfinished_error(session_of(a).operation_id).message)) == is_lasting
+    assert services.session_cancel(session_of(a).operation_id)
+    assert re.search(f": {cause}, so it is unknown which parties joined room {room};", error_of(a, parties))
+    assert late() == {}
 
 
 def test_punctual_party_names_the_absent_one_and_that_one_learns_that_it_was_late(vertex):

@@ -16,6 +16,7 @@ from node import jobs
 from relay.client import Joined, Message, Relay, RelayRefused, RelayUnavailable
 from relay.connection import Connection, ConnectionFailed
 from relay.settings import FULL_LIFE, OTHER_FULL_LIFE
+from tests import contacts
 from tests.keys.session_runs import session_of
 from tests.life import RELAY, Party, Vertex
 
@@ -106,6 +107,17 @@ def test_room_lost_before_it_was_full_is_restored_by_the_sweep(vertex: Vertex) -
     services.room_full(url=RELAY, room=name, filled=1, size=2)
     vertex.run()
     assert [party.state for party in parties] == ["active"] * 2
+
+
+def test_listen_joins_the_room_for_a_web_process_that_is_cut_off(vertex: Vertex, monkeypatch, cut_off) -> None:
+    parties, name = [vertex.party("a"), vertex.party("b")], vertex.room(2)
+    monkeypatch.setattr("vertex.contacts._own", contacts.reporter({contacts.RELAY: 60}))
+    contacts.reporter({contacts.RELAY: 0}).report("listen", ["listen"])
+    vertex.relay.down = RelayUnavailable("down")
+    vertex.ask_keygen(parties[0], parties, 2, name)
+    vertex.relay.down = None
+    sweep()
+    assert vertex.relay.rooms[name].joined == [parties[0].identity.hex()]
 
 
 def test_sweep_waits_once_for_a_silent_relay(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
