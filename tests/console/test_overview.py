@@ -98,7 +98,8 @@ def test_first_page_counts_the_signature_calls_of_a_day() -> None:
     assert f"{KeyShare.objects.filter(state__in=('active', 'retiring')).count()} keys in use" in shown
 
 
-def test_reshare_page_sends_only_its_part_to_a_refresh(attempt: Attempt) -> None:
+def test_reshare_page_sends_only_its_part_to_a_refresh(attempt: Attempt, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("console.toolkit.wording.new_holders._ago", lambda *_: "")  # it changes each second
     url = reverse("admin:reshare_reshare_change", args=[attempt.row("a").id])
     whole, part = page("operator", url), page("operator", url, **{"X-Vertex-Refresh": "1"})
     assert 'data-refresh="3"' in part
