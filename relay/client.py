@@ -35,6 +35,7 @@ from relay.wire import (
     MAX_LETTERBOXES,
     MAX_LETTERS,
     MAX_ROOMS,
+    MAX_ROUND_TRIP,
     MAX_SIGNERS,
     MAX_WAIT,
     NAMED_HEADER,
@@ -42,6 +43,7 @@ from relay.wire import (
     PROTOCOL_SLOT,
     RELEASES_DIFFER,
     ROOM,
+    ROUND_TRIP_HEADER,
     SECONDS_HEADER,
     SIGNER_DIGITS,
     SIGNERS_HEADER,
@@ -147,6 +149,11 @@ class Relay:
         """Check that the relay is ready, and keep connections open for the next calls. It is not repeated or logged."""
         self._transport.ping()
 
+    @property
+    def round_trip(self) -> float:
+        """The seconds of the fastest recent `ping`, or 0 before the first."""
+        return self._transport.round_trip
+
     def create_room(self, room_size: int) -> str:
         """Create a room for this number of parties and return its uuid."""
         return self._transport.call_json("POST", "/relay/rooms", {"room_size": room_size}, _ROOM).room_uuid
@@ -199,6 +206,8 @@ class Relay:
         path, headers = f"{_room(room)}/join", [f"{SIGNERS_HEADER}: {named}"] if named else []
         if (seconds := math.ceil(until - time.time())) > 0:
             headers.append(f"{SECONDS_HEADER}: {seconds}")
+        if milliseconds := min(int(1000 * self.round_trip), MAX_ROUND_TRIP):
+            headers.append(f"{ROUND_TRIP_HEADER}: {milliseconds}")
         return self._transport.call(
             "POST", path, _JOINED, wait=wait or None, body=msgspec.json.encode(body), headers=headers
         )

@@ -22,6 +22,7 @@ from relay.wire import (
     MAX_SIGNERS,
     NAMED_HEADER,
     ROOM,
+    ROUND_TRIP_HEADER,
     SECONDS_HEADER,
     SIGNER_DIGITS,
     SIGNERS_HEADER,
@@ -45,6 +46,7 @@ _ROOMS: msgspec.msgpack.Decoder[RoomExchanges] = msgspec.msgpack.Decoder(RoomExc
 _LETTERS: msgspec.msgpack.Decoder[Letters] = msgspec.msgpack.Decoder(Letters)
 _LETTER_NUMBER = re.compile(LETTER_NUMBER.encode())
 _SECONDS = re.compile(rb"[1-9][0-9]{0,12}")
+_ROUND_TRIP = re.compile(rb"[0-9]{1,3}")
 _SIGNERS = re.compile(rb"([0-9a-f]{%d},?){0,%d}" % (SIGNER_DIGITS, MAX_SIGNERS))
 
 
@@ -92,7 +94,11 @@ async def join(request: Request) -> tuple[object, bytes]:
     signers = header(request.scope, SIGNERS_HEADER.lower().encode()) or b""
     if not _SIGNERS.fullmatch(signers):
         raise Refusal("bad_request_params", f"the {SIGNERS_HEADER} header is malformed")
-    asked = request.api_key, request.name, body, JoinHeaders(signers.decode(), _seconds_of(request, body))
+    round_trip = header(request.scope, ROUND_TRIP_HEADER.lower().encode()) or b"0"
+    if not _ROUND_TRIP.fullmatch(round_trip):
+        raise Refusal("bad_request_params", f"the {ROUND_TRIP_HEADER} header must be a whole number below 1000")
+    headers = JoinHeaders(signers.decode(), _seconds_of(request, body), int(round_trip))
+    asked = request.api_key, request.name, body, headers
     if not (query.wait or body.messages):
         return await request.store.join(*asked), JSON
     with Waiter(request.receive) as waiter:

@@ -45,10 +45,11 @@ _SLOT = msgspec.msgpack.Decoder(tuple[str, int, str, str])
 
 
 class JoinHeaders(NamedTuple):
-    """The value of a join's header `SIGNERS_HEADER` (or empty), and the seconds for which the party waits."""
+    """A join's `SIGNERS_HEADER` (or empty), the seconds for which the party waits, and its `ROUND_TRIP_HEADER`."""
 
     signers: str
     seconds: int
+    round_trip: int = 0
 
 
 class Store:
@@ -130,6 +131,7 @@ class Store:
             self._settings.max_rooms,
             int(join.group is msgspec.UNSET),
             headers.signers,
+            headers.round_trip,
         )
         err_type, refused_by = split_refusal(refused)
         answer = Joined(
@@ -263,7 +265,9 @@ class Store:
     async def parties(self, api_key: str, uuid: str, party: str) -> Parties:
         """Return the room's parties, if the API key acts for `party` in it. This works after the room has ended too."""
         size, *flat = await self._run("parties", api_key, uuid, party)
-        return Parties(int(size), {each.decode(): int(at) for each, at in zip(flat[::2], flat[1::2], strict=True)})
+        found = list(zip(flat[::3], flat[1::3], flat[2::3], strict=True))
+        joined = {each.decode(): int(at) for each, at, _ in found}
+        return Parties(int(size), joined, {each.decode(): int(trip) for each, _, trip in found if trip})
 
     async def put_letterboxes(self, api_key: str, inbox: str, letterboxes: Sequence[str]) -> None:
         """Replace the inbox's letterboxes. The letters of those that it drops are deleted."""

@@ -25,6 +25,8 @@ RELEASES_DIFFER = "releases_differ_upgrade_all_parties"
 SIGNERS_HEADER, SIGNER_DIGITS, MAX_SIGNERS = "Vertex-Signers", 16, 128
 # A header of `join` with the seconds for which the party waits. It replaces `until`, which depends on two clocks.
 SECONDS_HEADER = "Vertex-Seconds"
+# A header of `join` with the milliseconds of the party's round trip to the relay, which `Parties` passes on.
+ROUND_TRIP_HEADER, MAX_ROUND_TRIP = "Vertex-Round-Trip", 999
 CLOCK_MARGIN = 600  # seconds that are added to `until` if only one side knows that header
 # A header of `refuse`, by which a vertex lets the relay pass `party` on. Older vertices send a secret in that field.
 NAMED_HEADER = "Vertex-Named"
@@ -50,6 +52,7 @@ Letterbox = Annotated[str, Meta(pattern=r"\A[0-9a-f]{64}\Z")]
 RoomUuid = Annotated[str, Meta(pattern=rf"\A{ROOM.pattern}\Z")]
 Size = Annotated[int, Meta(ge=1, le=(1 << 15) - 1)]
 Milliseconds = Annotated[int, Meta(ge=0, le=MAX_WAIT)]
+RoundTrip = Annotated[int, Meta(ge=0, le=MAX_ROUND_TRIP)]
 
 
 class Message(Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
@@ -186,10 +189,13 @@ class Joined(Struct, frozen=True):
 
 
 class Parties(Struct, frozen=True):
-    """The parties that have joined a room, each with the time at which it did: Unix milliseconds, or 0 if unknown."""
+    """The parties that have joined a room, each with the time at which it did: Unix milliseconds, or 0 if unknown.
+
+    `round_trips` has the milliseconds to the relay and back of those parties that have stated them."""
 
     room_size: Size
     joined: Annotated[dict[Identity, Annotated[int, Meta(ge=0, le=1 << 62)]], Meta(max_length=MAX_BATCH)]
+    round_trips: Annotated[dict[Identity, RoundTrip], Meta(max_length=MAX_BATCH)] = {}
 
 
 class News(Struct, frozen=True, omit_defaults=True, kw_only=True):

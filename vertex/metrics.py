@@ -33,7 +33,9 @@ phases = Histogram(
     buckets=(0.001, 0.005, 0.025, 0.1, 0.25, 0.5, 1, 2.5, 10, 60),
     registry=COUNTED,
 )
-peer_slow = Counter("vertex_peer_slow", "Times that a party responded over 0.5 s late", ["peer"], registry=COUNTED)
+peer_slow = Counter(
+    "vertex_peer_slow", "Times that a party was over 0.5 s later than its distance explains", ["peer"], registry=COUNTED
+)
 peer_missing = Counter("vertex_peer_missing", "Times that a party did not respond", ["peer"], registry=COUNTED)
 relay_errors = Counter("vertex_relay_errors", "Failed relay requests, in total", registry=COUNTED)
 relay_call_errors = Counter("vertex_relay_call_errors", "Failed requests per relay", ["relay"], registry=COUNTED)

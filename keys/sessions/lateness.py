@@ -22,7 +22,8 @@ from vertex import metrics, redis_commands
 
 log = structlog.get_logger()
 How = Literal["slow", "missing"]
-SLOW = 0.5  # seconds of waiting for a party's message after which the party is slow
+SLOW = 0.5  # seconds of waiting for a party's message after which the party is slow, apart from the time on the way
+TRIPS = 3  # round trips that the longest message of a signature takes to or from the relay on a new connection
 MINUTES = 60  # how long `recent` remembers
 MAX_PARTIES = 50  # entries that one minute stores, and that `recent` returns
 # KEYS: a minute's hash. ARGV: entry, time, limit on fields, life. An entry has its count and the field `at:entry`.
@@ -86,7 +87,7 @@ def name_parties(parties: Collection[bytes]) -> dict[bytes, Named]:
 
 
 def record_slow(party: bytes) -> Named:
-    """Record that a party's message has kept this vertex waiting for more than `SLOW` seconds. Return its name."""
+    """Record that a party's message has kept this vertex waiting for too long. Return its name."""
     return _record(party, "slow")
 
 

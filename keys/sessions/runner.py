@@ -131,7 +131,8 @@ class Runner(ABC):
     def _wait_for_messages(self, step: Step, inbound: list[Frame]) -> None:
         """Post this party's messages of a round, and collect those of the other parties in ``inbound``.
 
-        The wait is interrupted once, after `SLOW` seconds, to find the parties whose messages are still missing.
+        A wait for several messages is interrupted after `SLOW` seconds, to find the parties that are late. That can
+        cost a round trip, so a wait for a single message is not.
         """
         outgoing = list(to_messages(step.frames))
         begun, punctual, follows_notice = time.monotonic(), None, False
@@ -141,14 +142,13 @@ class Runner(ABC):
                 now = time.monotonic()
                 if now > self._until:
                     raise self._past_time_limit(step, inbound, has_sent=not (outgoing and self._is_new))
-                if punctual is None and not outgoing and now >= begun + SLOW:
+                if punctual is None and (missing == 1 or (not outgoing and now >= begun + SLOW)):
                     punctual = len(inbound)
                 if not outgoing and now >= quiet_until:
                     self._park_or_time_out(step, inbound, waited=now - begun)
                     break
                 until = min(quiet_until, begun + SLOW) if punctual is None else quiet_until
-                if quiet_until - begun > ROUND_WAIT + SLOW:  # the lease must be renewed during so long a wait
-                    until = min(until, now + settings.VERTEX_LEASE / 3)
+                until = min(until, now + settings.VERTEX_LEASE / 3)  # the lease must be renewed during a long wait
                 is_joining = self._session.state == ProtocolSession.State.JOINING
                 self._exchange(outgoing, wait=max(0.0, until - now), want=missing)
                 if is_joining:  # the wait for the room is not the fault of those who answer last
@@ -156,8 +156,8 @@ class Runner(ABC):
                 follows_notice |= bool(outgoing and self._notices)
                 outgoing = []
         finally:
-            if punctual is not None and self._is_new:
-                self._timing.note_slow({f.sender for f in inbound[punctual:]}, step.round, time.monotonic() - begun)
+            if punctual is not None and self._is_new and (waited := time.monotonic() - begun) > SLOW:
+                self._timing.note_slow({frame.sender for frame in inbound[punctual:]}, step.round, waited)
         if outgoing:
             self._exchange(outgoing)
         self._is_late |= self._is_new and (follows_notice or bool(outgoing and self._notices))

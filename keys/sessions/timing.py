@@ -13,6 +13,7 @@ from keys.sessions import lateness
 from keys.sessions.handler import handler_of
 from keys.sessions.rooms import parties_in_room
 from mpc.hello import HELLO_ROUND
+from relay.client import Parties
 from vertex import metrics
 
 log = structlog.get_logger()
@@ -61,16 +62,22 @@ class Timing:
         for phase, seconds in self._seconds.items():
             metrics.phases.labels(session.kind, phase).observe(max(0.0, seconds))
         # Only signers are expected to join at once. People make the other calls.
-        if session.kind == "sign" and self._seconds.get("join", 0.0) > lateness.SLOW:
-            self._note_late_joins()
+        has_late_joins = session.kind == "sign" and self._seconds.get("join", 0.0) > lateness.SLOW
+        if not (has_late_joins or self._slow):
+            return
+        room, own = parties_in_room(session) or Parties(1, {}), bytes(session.share.identity.public).hex()
+        if has_late_joins:
+            self._note_late_joins(room, own)
         for party, (number, seconds) in self._slow.items():
+            distance = (room.round_trips.get(own, 0) + room.round_trips.get(party.hex(), 0)) / 1000
+            if distance and seconds <= lateness.SLOW + lateness.TRIPS * distance:
+                continue
             name = lateness.record_slow(party).in_logs
             facts = {"session": str(session.id), "kind": session.kind, "round": number, "waited": round(seconds, 3)}
             log.warning("party_slow", party=name, **facts)
 
-    def _note_late_joins(self) -> None:
-        room, own = parties_in_room(self._session), bytes(self._session.share.identity.public).hex()
-        if room is None or not room.joined.get(own):
+    def _note_late_joins(self, room: Parties, own: str) -> None:
+        if not room.joined.get(own):
             return
         for party in room.joined.keys() & set(self._session.share.parties):
             if (seconds := (room.joined[party] - room.joined[own]) / 1000) > lateness.SLOW:

@@ -2,7 +2,7 @@
 -- seconds that a full room lives,
 -- group, id of the relay's process, 1 if the request waits in this process until the room is full or else 0,
 -- size of the room to create if there is none or else 0, limit on rooms, 1 if the party speaks protocol 1 or else 0,
--- the beginnings of the ids of the key's parties (comma separated)
+-- the beginnings of the ids of the key's parties (comma separated), the party's round trip (ms) or 0
 -- Returns: size, joined, filled or '', refused or '', then the result of `claim` if the party has filled a signature's room
 local PROCESS, state = ARGV[11], {}
 if not room.size and ARGV[13] ~= '0' then
@@ -46,6 +46,7 @@ if not refused then
   if not inbox then
     redis.call('HSET', PARTIES, ARGV[2], ARGV[3])
     redis.call('HSET', ROOM, 'kind', ARGV[4], 'group', ARGV[10], 'at:' .. ARGV[2], clock[1] .. string.format('%03d', math.floor(clock[2] / 1000)))
+    if ARGV[17] ~= '0' then redis.call('HSET', ROOM, 'trip:' .. ARGV[2], ARGV[17]) end
     count(#ARGV[2] + #ARGV[3] + #USED + #SIGNERS)
     if ARGV[4] == 'sign' and not room.kind then
       redis.call('HSET', ROOM, unpack(SPEAKS_1 and {'protocol', 1} or {'signers', SIGNERS}))

@@ -266,6 +266,16 @@ def test_a_joining_party_can_not_create_a_room_that_is_too_large(relay: Relay) -
         Party(relay).join(str(uuid4()), room_size=1000, max_size=1000)
 
 
+def test_parties_learn_the_round_trips_that_they_have_measured(relay: Relay, alice: Party, bob: Party) -> None:
+    room = room_of(alice, size=2)
+    relay._transport._round_trips.append(0.24)
+    try:
+        bob.join(room)
+    finally:
+        relay._transport._round_trips.clear()
+    assert relay.parties(room, party=alice.id).round_trips == {bob.id: 240}
+
+
 def test_only_a_party_of_the_room_learns_who_has_joined_and_when(
     relay: Relay, stranger: Relay, memory: redis.Redis, alice: Party, bob: Party, carol: Party
 ) -> None:

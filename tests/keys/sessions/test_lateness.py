@@ -316,6 +316,26 @@ def test_slow_signer_is_recorded_once_by_each_other_signer(vertex, logged, monke
     assert [line["waited"] > lateness.SLOW for line in logged("party_slow") if line["party"] == "b"] == [True] * 2
 
 
+@pytest.mark.parametrize(("round_trips", "is_slow"), [((0, 0), True), ((240, 0), False), ((0, 240), False)])
+def test_distance_from_the_relay_does_not_make_a_party_slow(vertex, round_trips, is_slow):
+    a, b = parties = new_key(vertex, "ab", 2)
+    vertex.sign(parties)
+    stated = dict(zip((a.identity.hex(), b.identity.hex()), round_trips, strict=True))
+    vertex.relay.parties = Mock(return_value=Parties(2, {}, stated))
+    before, measured = late().get(("b", "slow"), 0), timing.Timing(session_of(a))
+    measured.note_slow([b.identity], 2, 1.0)
+    measured.report()
+    assert late().get(("b", "slow"), 0) - before == is_slow
+
+
+def test_wait_for_a_single_party_is_not_interrupted(vertex, monkeypatch):
+    parties = new_key(vertex, "ab", 2)
+    vertex.relay.exchange = exchange = Mock(wraps=vertex.relay.exchange)
+    vertex.sign(parties)
+    waits = [call.kwargs["wait"] for call in exchange.call_args_list if "want" in call.kwargs]
+    assert min(filter(None, waits)) > 1000 * lateness.SLOW
+
+
 def test_signer_that_joins_late_is_slow(vertex, monkeypatch):
     monkeypatch.setattr(runner, "SLOW", 60.0)
     a, b, _ = parties = new_key(vertex, "abc", 2)
