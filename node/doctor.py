@@ -358,7 +358,7 @@ UNCHECKED: dict[str, tuple[Callable[[], bool], str]] = {
 }
 # Further advice of checks that have found no fault.
 ADVICE: dict[str, Callable[[], str]] = {
-    "relay": relay_check.checked_relays,
+    "relay": relay_check.relay_advice,
     "erasures": _erasures_advice,
     "messages": server_checks.message_advice,
     "peers": _peers_advice,

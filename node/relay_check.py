@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from concurrent.futures import as_completed
 from contextlib import suppress
 from functools import cache
+from pathlib import Path
 from uuid import uuid4
 
 from keys.sessions import relays
@@ -17,6 +18,8 @@ from vertex.version import RELAY_API_VERSION, VERSION
 
 PATIENCE = 3.0  # seconds after which a relay that has not answered a probe counts as down
 LONG_BODY = 4 << 20  # length of the test message in bytes, as long as real messages can be
+SLOW_START = Path("/proc/sys/net/ipv4/tcp_slow_start_after_idle")
+DISTANT = 0.01  # seconds of a round trip from which slow start is worth mentioning
 
 
 class NoRelayWorks(Exception):
@@ -62,7 +65,27 @@ def relay_faults() -> Iterator[tuple[str, str]]:
             yield f"{relays.name_of(url)}: {what}" if len(errors) > 1 else what, mend
 
 
-def checked_relays() -> str:
+def relay_advice() -> str:
+    """Return what `doctor` adds if no relay has a fault."""
+    return " ".join(filter(None, (_checked_relays(), _slow_start_cost())))
+
+
+def _slow_start_cost() -> str:
+    """Return what this container's lack of the recommended sysctl costs, if the default relay is distant."""
+    client = relays.relay(relays.resolve(None))
+    with suppress(OSError, RelayRefused, RelayUnavailable):
+        if SLOW_START.read_text().strip() != "0":
+            client.ping()
+            if client.round_trip >= DISTANT:
+                return (
+                    f"The relay is {1000 * client.round_trip:.0f} ms away and back, so TCP slow start adds up to "
+                    f"{2000 * client.round_trip:.0f} ms to an ECDSA signature. To avoid that, set the sysctl "
+                    f"net.ipv4.{SLOW_START.name}=0 for the workers: docs/run/availability.md"
+                )
+    return ""
+
+
+def _checked_relays() -> str:
     """Return the names of the relays if there are several, so that operators can see that a new one is in use."""
     names = [relays.name_of(url) for url in relays.urls()]
     return f"Checked {names[0]} (the default), {', '.join(names[1:])}." if len(names) > 1 else ""

@@ -189,9 +189,21 @@ def test_doctor_names_the_peers_that_a_relay_does_not_reach(use, db, monkeypatch
     assert lines[2].startswith(f"{older.name} does not show")
 
 
-def test_doctor_lists_the_relays_if_there_are_several(use):
+def test_doctor_lists_the_relays_if_there_are_several(use, monkeypatch):
+    monkeypatch.setattr(relay_check, "DISTANT", 1000)
     use({})
     assert doctor.ADVICE["relay"]() == ""
     use({}, {})
     first, second = map(relays.name_of, relays.urls())
     assert doctor.ADVICE["relay"]() == f"Checked {first} (the default), {second}."
+
+
+@pytest.mark.parametrize(
+    ("sysctl", "round_trip", "is_advised"), [("1", 0.24, True), ("0", 0.24, False), ("1", 0.001, False), ("", 1, False)]
+)
+def test_doctor_says_what_slow_start_costs_with_a_distant_relay(monkeypatch, tmp_path, sysctl, round_trip, is_advised):
+    monkeypatch.setattr(relay_check, "SLOW_START", tmp_path / "sysctl")
+    if sysctl:
+        relay_check.SLOW_START.write_text(f"{sysctl}\n")
+    monkeypatch.setattr(relays, "relay", lambda url: SimpleNamespace(ping=lambda: None, round_trip=round_trip))
+    assert ("adds up to 480 ms" in doctor.ADVICE["relay"]()) == is_advised

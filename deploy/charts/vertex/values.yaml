@@ -77,6 +77,8 @@ worker:
   tolerations: []
   # Under SELinux, workers that share a volume need a common label, such as { level: "s0:c123,c456" }.
   seLinuxOptions: {}
+  # With a distant relay, use [{ name: net.ipv4.tcp_slow_start_after_idle, value: "0" }] if your kubelets allow it.
+  sysctls: []
 listen:
   replicas: 2 # one is active
   resources: { requests: { cpu: 100m, memory: 256Mi }, limits: { memory: 2Gi } }

@@ -242,6 +242,13 @@ def test_dns_is_allowed_only_to_the_resolvers_of_the_cluster_and_of_the_node(nam
     assert [policy["spec"]["egress"][0] for policy in policies.values()] == [rule] * len(render(name).pods)
 
 
+def test_workers_get_a_sysctl_only_on_request_because_kubelets_may_refuse_it():
+    sysctls = [{"name": "net.ipv4.tcp_slow_start_after_idle", "value": "0"}]
+    assert "sysctls" not in render("least").pods["worker"]["spec"]["securityContext"]
+    release = render("least", f"worker: {{sysctls: {sysctls}}}")
+    assert release.pods["worker"]["spec"]["securityContext"]["sysctls"] == sysctls
+
+
 def test_only_workers_get_their_selinux_label():
     [values] = re.findall(r"`(worker: \{ seLinuxOptions.*?)`", (CHECKOUT / "docs/run/kubernetes.md").read_text())
     release = render("shared", values)

@@ -105,6 +105,9 @@ spec:
     {{- /* Otherwise each mount would open the keystore's directories to the group, which workers refuse. */}}
     fsGroupChangePolicy: OnRootMismatch
     seccompProfile: { type: RuntimeDefault }
+    {{- with $own.sysctls }}
+    sysctls: {{ toJson . }}
+    {{- end }}
     {{- with $own.seLinuxOptions }}
     seLinuxOptions: {{ toJson . }}
     {{- end }}
