@@ -12,7 +12,7 @@ The old quorum has n parties, and any t of them can sign. The code uses these na
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from mpc.envelope import frame_of, open_body, pack_bodies, unpack_bodies, version_of
@@ -27,6 +27,10 @@ from mpc.schemes import group_of, scheme_of
 from mpc.shares import check_quorum
 from mpc.sharing import interpolate, lagrange, ranks
 from mpc.wire import MAX_K, MAX_K_STEP, Description, Hello, Participant, ReshareExtra, ReshareFields, decode
+
+# A party sends this among its hello's receipts if it accepts other deadlines than its own. Releases up to 0.5.0 ignore
+# it there, and would refuse a new field.
+OWN_DEADLINES = b"deadlines:own"
 
 
 @dataclass(frozen=True)
@@ -44,8 +48,6 @@ class HelloComplete(Checkpoint):
     k: int
     sid: bytes
     d: int
-    store_by: int
-    vote_by: int
     new_identities: tuple[bytes, ...]
     new_t: int
     participants: tuple[bytes, ...]
@@ -117,13 +119,23 @@ def expected_constant_terms(
     }
 
 
+def local_fields(extras: Iterable[ReshareExtra]) -> tuple[str, ...]:
+    """Return the names of the parameters on which the senders of these hellos need not agree.
+
+    A deadline only lets its party vote to abort, which that party may do at any time, so safety needs no common value.
+    But older releases refuse different values. If one takes part, all must fail with it, before anybody has promised.
+    """
+    return ("store_by", "vote_by") if all(OWN_DEADLINES in extra.receipts for extra in extras) else ()
+
+
 def complete_hellos(hellos: Mapping[bytes, Hello], bodies: tuple[bytes, ...], version: int = VERSION) -> HelloComplete:
     """Compute the parameters of the attempt from all hellos. Every party gets the same result.
 
     Raises ParameterMismatch if the stated parameters or roles contradict each other. Raises Abort if the attempt can't
     begin, for example because a new party is missing.
     """
-    fields = merge_fields(hellos, ReshareFields)
+    extras = {party: decode(ReshareExtra, hello.extra) for party, hello in hellos.items()}
+    fields = merge_fields(hellos, ReshareFields, may_differ=local_fields(extras.values()))
     old = description_in(fields)
     if old is None:
         raise Abort("no party in the room knows the old quorum")
@@ -144,7 +156,6 @@ def complete_hellos(hellos: Mapping[bytes, Hello], bodies: tuple[bytes, ...], ve
         if role != _role(party, old.identities, fields.new_identities) or (deals and role == "joining"):
             raise ParameterMismatch("role")
         dealers += [party] if deals else []
-    extras = {party: decode(ReshareExtra, hello.extra) for party, hello in hellos.items()}
     # Ignore the attempt numbers that joining parties state. A malicious joining party could state the highest
     # possible number, and then no further attempt could begin.
     k = _next_k([extra.highest_k for party, extra in extras.items() if party in old.identities])
@@ -154,8 +165,6 @@ def complete_hellos(hellos: Mapping[bytes, Hello], bodies: tuple[bytes, ...], ve
         k=k,
         sid=sid,
         d=d,
-        store_by=fields.store_by,
-        vote_by=fields.vote_by,
         new_identities=fields.new_identities,
         new_t=fields.new_t,
         participants=tuple(sorted(hellos)),

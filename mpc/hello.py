@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 from typing import TypeVar
 
@@ -104,10 +104,11 @@ def _hello_key(joint_secret: bytes, header: bytes) -> bytes | None:
     return TH("hello/key", joint_secret, header) if joint_secret else None
 
 
-def merge_fields(hellos: Mapping[bytes, Hello], kind: type[F]) -> F:
+def merge_fields(hellos: Mapping[bytes, Hello], kind: type[F], may_differ: Collection[str] = ()) -> F:
     """Merge the parameters (``fields``) that all hellos state. A parameter may be missing in some of them.
 
-    Raises ParameterMismatch with the name of the first parameter that differs.
+    A number named in ``may_differ`` gets the lowest stated value. Raises ParameterMismatch with the name of the first
+    other parameter that differs.
     """
     parsed = decode_all({party: hello.fields for party, hello in hellos.items()}, kind)
     union = {}
@@ -115,9 +116,9 @@ def merge_fields(hellos: Mapping[bytes, Hello], kind: type[F]) -> F:
     # names a field of the old quorum, which is the cause.
     for name in sorted(kind.__struct_fields__, key="deletions_required".__eq__):
         stated = {value for fields in parsed.values() if (value := getattr(fields, name)) is not None}
-        if len(stated) > 1:
+        if len(stated) > 1 and name not in may_differ:
             raise ParameterMismatch(name)
-        union[name] = stated.pop() if stated else None
+        union[name] = min(stated, default=None)
     return kind(**union)
 
 

@@ -96,6 +96,7 @@ def position(state: PlanState, *, with_proofs: bool) -> Position:
         done=[key.index for key in state.in_stage("done")],
         no_grant=state.joins and stage == "ready" and not _grants_initiator(state),
         callers=state.callers.get(state.own) if with_proofs else None,
+        own_deadlines=True,
     )
 
 

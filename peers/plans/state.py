@@ -40,7 +40,7 @@ _R = Reshare.State
 class Heard(msgspec.Struct, omit_defaults=True):
     """The last position of another vertex. Times are Unix seconds.
 
-    Only the driver has more than `stage` and `queued`.
+    Only the driver has more than `stage`, `queued` and `equal_deadlines`.
     """
 
     stage: Stage = "unknown"
@@ -54,6 +54,7 @@ class Heard(msgspec.Struct, omit_defaults=True):
     no_grant: bool = False
     queued: bool = False  # of the driver: its last letter has said that the plan waits for slots
     until: int | None = None
+    equal_deadlines: bool = False  # its release refuses a reshare unless all parties have the same deadlines
 
 
 class RelayRecord(msgspec.Struct, omit_defaults=True):

@@ -27,11 +27,13 @@ from keys.sessions.move_batches import commit_all, together
 from keys.shares import bans
 from keys.shares.identities import identity_open
 from keys.shares.storage import share_open
+from mpc.attempt import OWN_DEADLINES
 from mpc.errors import Abort, Blame, ProtocolError
 from mpc.identity import encode_keygen_id
 from mpc.protocol import Checkpoint, Frame, Protocol, Rng
 from mpc.quorums import Role as QuorumRole
 from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
+from mpc.wire import MAX_RECEIPTS
 from reshare import webhook_events
 from reshare.engine import challenges
 from reshare.engine.executor import advance
@@ -107,7 +109,7 @@ class ReshareHandler(ReplayedHandler):
         sent = [KNOWS_SIGNED_BY] if row.old_share is None else completion_receipts(row)
         params |= {
             "highest_k": highest_k(row),
-            "receipts": [receipt.hex() for receipt in sent],
+            "receipts": [receipt.hex() for receipt in [OWN_DEADLINES, *sent][:MAX_RECEIPTS]],
             "store_by": settings.VERTEX_STORE_BY,
             "vote_by": settings.VERTEX_VOTE_BY,
             "rules": encode_rules(row.old_share).decode() if row.old_share is not None else "",
@@ -161,11 +163,12 @@ class ReshareHandler(ReplayedHandler):
         with transaction.atomic():
             lease.update(later=True, sid=hello.rid)
             filled_at = session.deadline - self.time_limit  # this party sent its hello after the room was full
+            params = reshare_params(session)  # each party keeps its own deadlines
             limits = {
                 "hello_at": filled_at,
                 "began_at": now_plus(),
-                "store_by": hello.store_by,
-                "vote_by": hello.vote_by,
+                "store_by": params["store_by"],
+                "vote_by": params["vote_by"],
             }
             begun = {"rid": hello.rid, "hellos": hello.hellos, "run": run, "state": State.RUNNING, **limits}
             is_new = queries.begin_attempt(row.id, begun | preimages.attempt_columns(hello))

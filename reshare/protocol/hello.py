@@ -8,7 +8,7 @@ from keys.receipts.storage_proofs import keygen_statement
 from mpc.identity import encode_keygen_id
 from mpc.keygen import verify_preimage
 from mpc.reshare import HelloComplete
-from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, MAX_RECEIPTS, Description
+from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, Description
 from reshare.evidence import acceptor_record, preimages
 from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
@@ -67,13 +67,12 @@ def completion_receipts(row: Reshare) -> list[bytes]:
     """Return the DELETED receipts that completed the previous reshare, for parties that lack them."""
     if row.old_share is None or row.old_share.gid is None:
         return []
-    deleted = [
+    return [
         encoded
         for rid in queries.attempts_that_made(bytes(row.old_share.gid))
         for encoded, receipt in receipts.find(rid)
         if receipt.kind == receipts.DELETED and len(encoded) <= MAX_RECEIPT_BYTES
     ]
-    return deleted[:MAX_RECEIPTS]
 
 
 def old_quorum_of(share: KeyShare) -> Description | None:

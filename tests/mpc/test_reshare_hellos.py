@@ -5,11 +5,12 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from mpc.attempt import HelloComplete, complete_hellos, verify_hellos
+from mpc.attempt import OWN_DEADLINES, HelloComplete, complete_hellos, verify_hellos
 from mpc.errors import Abort, ParameterMismatch
 from mpc.group import SECP256K1 as G
 from mpc.quorums import deletions_range
 from mpc.reshare import ReshareResult
+from mpc.statements import verify_preimage
 from mpc.wire import Description, Hello, ReshareExtra, ReshareFields, encode
 from tests.mpc.reshares import OLD, PUBLIC_KEY, SORTED, A, B, C, run
 from tests.mpc.simulator import Network, identity, key, reshare_parties
@@ -34,7 +35,7 @@ def test_all_parties_and_the_signed_hellos_give_the_same_attempt() -> None:
     assert (first.k, first.gid, first.d, first.f, first.p) == (5, OLD[A].gid, 2, 0, 2)
     assert (set(first.dealers), set(first.participants)) == ({A, B, C}, {A, B, C, identity("D").public})
     assert first.receipts[A] == (b"one", b"two")
-    assert (first.store_by, first.vote_by, first.old_t, first.new_t) == (120, 604_800, 2, 2)
+    assert (first.fields.store_by, first.fields.vote_by, first.old_t, first.new_t) == (120, 604_800, 2, 2)
 
 
 def test_number_of_an_attempt_does_not_depend_on_joiners() -> None:
@@ -84,6 +85,27 @@ def test_different_parameters_are_named_after_the_hellos(name: str) -> None:
     for party in (B, C):
         assert isinstance(outcomes[party], ParameterMismatch)
         assert outcomes[party].field == ("deletions_required" if name == "d" else name)
+    assert not network.checkpoints
+
+
+@pytest.mark.parametrize("name", DIFFERENT)
+def test_only_deadlines_may_differ_if_all_parties_accept_that(name: str) -> None:
+    network, special = Network(), {party: {"receipts": (OWN_DEADLINES,)} for party in "ABC"}
+    special["A"] |= {name: DIFFERENT[name]}
+    outcomes = run("ABC", "ABC", 2, network, **special)
+    if name not in ("store_by", "vote_by"):
+        assert isinstance(outcomes[B], ParameterMismatch)
+        return
+    complete = hello_complete(network, B)
+    assert (getattr(complete.fields, name), verify_hellos(complete.hellos)) == (5, complete)
+    assert {verify_preimage(outcome.preimage).rid for outcome in outcomes.values()} == {complete.rid}
+
+
+@pytest.mark.parametrize("older", "ABD")
+def test_deadlines_must_be_equal_if_one_party_runs_an_older_release(older: str) -> None:
+    network, special = Network(), {party: {"receipts": () if party == older else (OWN_DEADLINES,)} for party in "ABCD"}
+    special["A"] |= {"vote_by": 5}
+    assert {outcome.field for outcome in run("ABCD", "ABD", 2, network, **special).values()} == {"vote_by"}
     assert not network.checkpoints
 
 

@@ -12,11 +12,13 @@ from keys.models import KeyShare, Operation, ProtocolSession
 from keys.sessions import failover, failure_notices, replay, services, worker
 from keys.sessions.long_frames import to_messages
 from keys.shares.identities import identity_open
+from mpc.attempt import OWN_DEADLINES
 from mpc.identity import Identity
 from mpc.protocol import SystemRng
 from mpc.reshare import ReshareConfig, reshare
 from relay.client import FAILURE_SLOT, Exchanged, Message, RelayRefused
 from reshare.models import Reshare
+from reshare.protocol.handler import ReshareHandler
 from tests.life import RELAY, Party, Vertex, in_parallel, keygen_request
 from tests.reshare.requests import (
     departing_request,
@@ -139,6 +141,34 @@ def test_every_caller_learns_what_differs_and_a_corrected_call_works(scene, name
     assert {call.result["err_type"] for call in calls if call.caller != name} == {"executor_result"}
     assert set(Reshare.objects.values_list("state", "rid")) == {("failed", None)}
     scene.assert_all_succeed(scene.fill_room())
+
+
+def set_deadlines(monkeypatch, settings, *, older=""):
+    """Give b longer deadlines than the others. The party `older` sends the hello of release 0.5.0."""
+    begin = ReshareHandler.begin
+
+    def begin_with_own_settings(handler, session):
+        name = session.operation.caller
+        settings.VERTEX_STORE_BY, settings.VERTEX_VOTE_BY = (300, 1_209_600) if name == "b" else (120, 604_800)
+        monkeypatch.setattr("reshare.protocol.handler.OWN_DEADLINES", b"" if name == older else OWN_DEADLINES)
+        return begin(handler, session)
+
+    monkeypatch.setattr(ReshareHandler, "begin", begin_with_own_settings)
+
+
+def test_parties_with_different_deadlines_reshare_and_each_keeps_its_own(scene, monkeypatch, settings):
+    set_deadlines(monkeypatch, settings)
+    scene.assert_all_succeed(scene.fill_room())
+    rows = Reshare.objects.order_by("session__operation__caller").values_list("state", "store_by", "vote_by")
+    usual = ("voting", 120, 604_800)
+    assert list(rows) == [usual, ("voting", 300, 1_209_600), usual, usual]
+
+
+@long
+def test_different_deadlines_fail_before_any_promise_if_a_party_is_older(scene, monkeypatch, settings):
+    set_deadlines(monkeypatch, settings, older="c")
+    scene.assert_all_fail(scene.fill_room(), "VERTEX_STORE_BY", "0.5.0", "300 at")
+    assert set(Reshare.objects.values_list("state", "rid")) == {("failed", None)}
 
 
 @pytest.mark.parametrize("size", [pytest.param(None, marks=long), 3])

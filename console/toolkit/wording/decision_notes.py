@@ -5,6 +5,7 @@ from uuid import UUID
 
 from django.conf import settings
 from django.urls import reverse
+from django.utils.text import get_text_list
 
 from audit.models import Decision
 from audit.services.agreement import Agreement, AnswerEffect
@@ -14,6 +15,7 @@ from peers.kits.decision import MakeKit
 from peers.models import Plan
 from peers.plans.decisions import NewKey, PlannedMove
 from peers.plans.progress import plan_detail
+from peers.plans.state import read
 from reshare.models import Move, MovedKey
 from vertex.errors import ApiError
 
@@ -34,7 +36,23 @@ def notes_while_open(subject: str) -> dict[str, Any]:
     """Return the template's variables for a request that operators can approve now."""
     keys = MovedKey.objects.filter(move=UUID(subject), move__plan=None)
     joins = keys.exists() and not keys.exclude(facts__gid="").exists()
-    return {"meaning": _AT_A_JOINER} if joins else {}
+    return {"deadlines_note": _deadlines_note(subject)} | ({"meaning": _AT_A_JOINER} if joins else {})
+
+
+def _deadlines_note(subject: str) -> str:
+    """Return a warning if a vertex of this quorum change needs equal deadlines. Older releases don't tell theirs."""
+    plan = Plan.objects.filter(id=UUID(subject), kind="move").first()
+    if plan is None:
+        return ""
+    state = read(plan)
+    older = state.members.names([vertex for vertex in state.others if state.heard[vertex].equal_deadlines])
+    if not older:
+        return ""
+    return (
+        f"Because of an older release at {get_text_list(older, 'and')}, this change fails unless all vertices have the "
+        f"same deadlines. This vertex has VERTEX_STORE_BY={settings.VERTEX_STORE_BY} and "
+        f"VERTEX_VOTE_BY={settings.VERTEX_VOTE_BY} (seconds). Compare them with the other companies before you approve."
+    )
 
 
 def notes_when_closed(subject: str, last: Decision | None) -> dict[str, Any]:

@@ -155,7 +155,7 @@ class Scene:
         stages: dict[str, Stage] = {self.ids[name]: "approval" for name in present}
         letter = Ask(content.id, 0, absent=self.vertices(absent), open=True, proofs=proofs, rules=rules, stages=stages)
         callers = {self.ids[name]: stated for name in present if (stated := self.others[name].callers(content))}
-        return msgspec.structs.replace(letter, **{"callers": callers} | changes)
+        return msgspec.structs.replace(letter, **{"callers": callers, "equal_deadlines": []} | changes)
 
     def asked(self, content: PlanContent, absent: str = "") -> Plan:
         """Let a peer's plan arrive, and let all vertices check it."""
@@ -175,7 +175,7 @@ class Scene:
             position = Position(
                 plan.id, stage, driver=self.ids[OWN], proofs=proofs, rules=rules, callers=other.callers(content)
             )
-            self.deliver(name, msgspec.structs.replace(position, **changes))
+            self.deliver(name, msgspec.structs.replace(position, **{"own_deadlines": True} | changes))
         plan.refresh_from_db()
 
     def checked(self, plan: Plan) -> Plan:
