@@ -48,7 +48,7 @@ class OperatorEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_
     username: str
     groups: list[str]
     password: str = ""
-    """The password, or its hash as Django stores it. Empty: the operator gets no password, or keeps the present one."""
+    """The password, or its hash as Django stores it. It doesn't replace an existing one without `reset_password`."""
     account: str = ""
     """The operator's account at the OpenID provider, in the form ``<issuer> <subject>``."""
     email: str | None = None
@@ -57,6 +57,12 @@ class OperatorEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_
     @property
     def hashed(self) -> bool:
         return self.password.startswith(f"{get_hasher().algorithm}$")
+
+    def differs_from(self, operator: Operator) -> bool:
+        """Return whether this entry has a password, and the operator has another one."""
+        if self.hashed:
+            return operator.password != self.password
+        return bool(self.password) and not operator.check_password(self.password)
 
 
 @transaction.atomic
@@ -73,8 +79,11 @@ def groups_ensure() -> None:
 
 
 @transaction.atomic
-def operator_ensure(*, entry: OperatorEntry, actor: str) -> bool:
+def operator_ensure(*, entry: OperatorEntry, actor: str, enable: bool = False, reset_password: bool = False) -> bool:
     """Create the operator, or change an existing one to match `entry`. Return whether anything changed.
+
+    An entry may be older than the account's last change. So a disabled operator is enabled only with `enable`, and an
+    existing password is replaced only with `reset_password`.
 
     Raises ValueError for an unknown group or a bad address, Django's ValidationError for a weak password.
     """
@@ -89,18 +98,18 @@ def operator_ensure(*, entry: OperatorEntry, actor: str) -> bool:
         operator.set_unusable_password()
         operator.full_clean(exclude=["password"])
         changes["created"] = True
-    if entry.hashed and operator.password != entry.password:
-        operator.password = entry.password
-        changes["password"] = True
-    elif entry.password and not entry.hashed and ("created" in changes or not operator.check_password(entry.password)):
-        validate_password(entry.password, operator)
-        operator.set_password(entry.password)
+    if entry.password and (not operator.has_usable_password() or (reset_password and entry.differs_from(operator))):
+        if entry.hashed:
+            operator.password = entry.password
+        else:
+            validate_password(entry.password, operator)
+            operator.set_password(entry.password)
         changes["password"] = True
     if entry.account and operator.provider_id != entry.account:
         operator.provider_id = entry.account
         changes["account"] = entry.account
-    if operator.is_superuser or not (operator.is_staff and operator.is_active):
-        operator.is_superuser, operator.is_staff, operator.is_active = False, True, True
+    if operator.is_superuser or not operator.is_staff or (enable and not operator.is_active):
+        operator.is_superuser, operator.is_staff, operator.is_active = False, True, operator.is_active or enable
         changes["enabled"] = True
     operator.save()
     if entry.email is not None and address_store(operator, entry.email):
@@ -251,6 +260,7 @@ def operator_disable(operator: Operator, *, actor: str) -> None:
     if settings.VERTEX_TWO_PERSON and operator in approvers and len(approvers) <= 2:
         raise ApiError("policy_validation_failed", "this is one of the last two approvers: enable another one first")
     if Operator.objects.filter(pk=operator.pk, is_active=True).update(is_active=False):
+        operator.sessions.all().delete()  # otherwise they would work again if the operator were enabled
         tokens_revoke(operator, actor=actor)
         audit.record(action="operator.disabled", actor=actor, subject=f"operator:{operator.username}", data={})
 

@@ -77,6 +77,11 @@ def test_prompt_enables_a_disabled_operator_only_after_confirmation(type_in):
     assert type_in("ann", "y", "", "").is_active
 
 
+def test_prompt_replaces_a_password(type_in):
+    type_in("ann", "", PASSWORD, PASSWORD)
+    assert type_in("ann", "", "another long one", "another long one").check_password("another long one")
+
+
 def test_json_is_still_accepted_in_a_terminal(type_in):
     assert type_in(*json.dumps([BEN], indent=2).splitlines()).username == "ben"
 

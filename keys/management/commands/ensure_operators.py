@@ -1,9 +1,11 @@
 """``vertex ensure_operators < operators.json`` creates or updates operators. It can be run again at any time.
 
 The file has the form ``[{"username", "password", "groups": [...]}]``. The command applies all of it or nothing.
+A file may be outdated, so it never enables an operator or replaces a password unless an option names that operator.
 """
 
 import sys
+from collections.abc import Iterator
 from getpass import getpass
 from pathlib import Path
 from typing import Any
@@ -30,19 +32,50 @@ class Command(BaseCommand):
     def add_arguments(self, parser: CommandParser) -> None:
         parser.add_argument("file", type=Path, nargs="?", help="a JSON file, or - for standard input")
         parser.add_argument("--first", action="store_true", help="do nothing if an operator already exists")
+        named: dict[str, Any] = {"action": "append", "default": [], "metavar": "USERNAME", "type": _username}
+        parser.add_argument("--enable", help="enable this disabled operator of the file again; repeatable", **named)
+        parser.add_argument(
+            "--reset-password", help="replace this operator's password by the one in the file; repeatable", **named
+        )
 
-    def handle(self, *args: Any, file: Path | None, first: bool, **options: Any) -> None:
+    def handle(
+        self, *args: Any, file: Path | None, first: bool, enable: list[str], reset_password: list[str], **options: Any
+    ) -> None:
         groups_ensure()
         if first and Operator.objects.exists():
             return
         try:
-            entries = _entries(_ask() if file is None and sys.stdin.isatty() else _read(file or STANDARD_INPUT))
-            changed = _apply(entries)
+            given = _ask() if file is None and sys.stdin.isatty() else _read(file or STANDARD_INPUT)
+            if isinstance(given, OperatorEntry):  # the prompt has asked about both
+                entries, enable = [given], [*enable, given.username]
+                reset_password = [*reset_password, given.username] if given.password else reset_password
+            else:
+                entries = _entries(given)
+            known = set(Operator.objects.values_list("username", flat=True))
+            changed = _apply(entries, enable, reset_password)
         except (EOFError, KeyboardInterrupt):
             raise CommandError("cancelled") from None
         except ValueError as error:
             raise CommandError(f"nothing was changed; correct the input and try again: {error}") from error
         self.stdout.write(f"{len(entries)} operator{pluralize(entries)}, changed: {', '.join(changed) or 'none'}")
+        for note in _notes([entry for entry in entries if entry.username in known], changed_passwords=reset_password):
+            self.stderr.write(note, style_func=self.style.WARNING)
+
+
+def _username(text: str) -> str:
+    return Operator.normalize_username(text.strip())
+
+
+def _notes(entries: list[OperatorEntry], *, changed_passwords: list[str]) -> Iterator[str]:
+    """Yield what the entries did not change, and how to change it."""
+    for entry in entries:
+        name, operator = entry.username, Operator.objects.get(username=entry.username)
+        if not operator.is_active:
+            yield f"{name} stays disabled: remove the entry, or pass --enable {name}"
+        elif name not in changed_passwords and entry.differs_from(operator):
+            yield f"{name} keeps the current password: to use the file's, pass --reset-password {name}"
+        elif name in changed_passwords and operator.passkeys.exists():
+            yield f"{name} still needs a passkey to sign in: two other operators can remove lost ones in the console"
 
 
 def _read(file: Path) -> object:
@@ -50,18 +83,19 @@ def _read(file: Path) -> object:
 
 
 def _ask() -> object:
-    """Ask for one operator in the terminal, and return the answers in the form of the JSON input."""
+    """Ask for one operator in the terminal, and return its entry. If JSON is pasted instead, return it parsed."""
     username = ""
     while not username:
         username = input("Username: ").strip()
     if username.startswith("["):  # JSON that was pasted, or piped through `ssh -t`
         return parse_json(f"{username}\n{sys.stdin.read()}", name_of(STANDARD_INPUT))
-    operator = Operator.objects.filter(username=Operator.normalize_username(username)).first()
+    operator = Operator.objects.filter(username=_username(username)).first()
     is_disabled = operator is not None and not operator.is_active
     if is_disabled and input("This operator is disabled. Enable it again? [y/N] ").strip().lower() not in ("y", "yes"):
         raise CommandError("cancelled")
     default = ", ".join(sorted(operator.groups.values_list("name", flat=True))) if operator else "operator, approver"
-    return [{"username": username, "groups": _ask_groups(default), "password": _ask_password(is_new=operator is None)}]
+    groups, password = _ask_groups(default), _ask_password(is_new=operator is None)
+    return OperatorEntry(username=_username(username), groups=sorted(set(groups)), password=password)
 
 
 def _ask_groups(default: str) -> list[str]:
@@ -96,7 +130,7 @@ def _entries(data: object) -> list[OperatorEntry]:
     return [
         msgspec.structs.replace(
             entry,
-            username=Operator.normalize_username(entry.username.strip()),
+            username=_username(entry.username),
             groups=sorted({group.strip().lower() for group in entry.groups}),
             account=" ".join(entry.account.strip().split(maxsplit=1)),
         )
@@ -106,8 +140,12 @@ def _entries(data: object) -> list[OperatorEntry]:
 
 @transaction.atomic
 @audit.recorded_last()  # hashing passwords is slow, and an event locks the log
-def _apply(entries: list[OperatorEntry]) -> list[str]:
+def _apply(entries: list[OperatorEntry], enable: list[str], reset_password: list[str]) -> list[str]:
     """Make the operators match the entries, and return the changed ones' names. A ValueError names the bad entry."""
+    if unknown := set(enable) - {entry.username for entry in entries}:
+        raise ValueError(f"--enable: the input has no entry for {', '.join(sorted(unknown))}")
+    if unknown := set(reset_password) - {entry.username for entry in entries if entry.password}:
+        raise ValueError(f"--reset-password: the input has no password for {', '.join(sorted(unknown))}")
     changed = []
     earlier: dict[str, OperatorEntry] = {}
     for number, entry in enumerate(entries, 1):
@@ -115,8 +153,11 @@ def _apply(entries: list[OperatorEntry]) -> list[str]:
             if earlier.setdefault(entry.username, entry) != entry:
                 raise ValueError("an earlier entry has the same username: keep one of them")
             _check_account(entry)
-            if operator_ensure(entry=entry, actor="system"):
-                changed.append(entry.username)
+            name = entry.username
+            if operator_ensure(
+                entry=entry, actor="system", enable=name in enable, reset_password=name in reset_password
+            ):
+                changed.append(name)
         except (ValueError, ValidationError, DataError) as error:
             text = " ".join(error.messages) if isinstance(error, ValidationError) else error
             raise ValueError(f"operator {number}: {text}") from error

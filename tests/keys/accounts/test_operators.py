@@ -9,9 +9,10 @@ import pytest
 from django.contrib.auth.hashers import make_password
 from django.contrib.auth.models import Group
 from django.core.management import CommandError, call_command
+from django.test import Client
 
 from audit.models import Event
-from keys.accounts.operators import GROUPS, groups_ensure
+from keys.accounts.operators import GROUPS, groups_ensure, operator_disable
 from keys.accounts.tokens import principal_of
 from keys.models import Operator
 from keys.users import operator_token_create
@@ -56,7 +57,7 @@ def test_existing_operator_is_changed_to_match_its_entry(
     ensure(monkeypatch, [ENTRY])
     Operator.objects.update(**before)
     wanted = ENTRY | change
-    ensure(monkeypatch, [wanted])
+    ensure(monkeypatch, [wanted], "--enable", "anna", "--reset-password", "anna")
     anna = Operator.objects.get()
     assert (anna.is_superuser, anna.is_active) == (False, True)
     assert anna.check_password(wanted["password"])
@@ -64,11 +65,37 @@ def test_existing_operator_is_changed_to_match_its_entry(
     assert Event.objects.order_by("seq").values_list("data", flat=True)[1] == recorded
 
 
+@pytest.mark.parametrize("stored", [str, make_password], ids=["plain", "hashed"])
+def test_reloading_a_file_enables_nobody_and_reverts_no_password(monkeypatch, capsys, stored) -> None:
+    entries = [ENTRY | {"username": name, "password": stored(ENTRY["password"])} for name in ("anna", "leo", "new")]
+    ensure(monkeypatch, entries[:2])
+    Operator.objects.filter(username="anna").update(password=make_password("her own password"))
+    leaver, browser = Operator.objects.get(username="leo"), Client()
+    browser.force_login(leaver)
+    operator_disable(leaver, actor="system")
+
+    assert ensure(monkeypatch, entries) == "3 operators, changed: new\n"
+    assert Operator.objects.get(username="anna").check_password("her own password")
+    assert not Operator.objects.get(username="leo").is_active
+    notes = capsys.readouterr().err.splitlines()
+    assert [note.rpartition("pass ")[2] for note in notes] == ["--reset-password anna", "--enable leo"]
+
+    assert ensure(monkeypatch, entries, "--enable", "leo") == "3 operators, changed: leo\n"
+    assert browser.get("/console/").status_code == 302, "the session from before the disabling works again"
+
+
+@pytest.mark.parametrize("option", ["--enable ben", "--reset-password ben", "--reset-password anna"])
+def test_option_for_a_missing_entry_or_password_changes_nothing(monkeypatch, option) -> None:
+    with pytest.raises(CommandError, match=f"nothing was changed.*{option.replace(' ', '.*')}"):
+        ensure(monkeypatch, [{"username": "anna", "groups": []}], *option.split())
+    assert not Operator.objects.exists()
+
+
 def test_new_password_in_an_entry_ends_the_operators_tokens(monkeypatch: pytest.MonkeyPatch) -> None:
     ensure(monkeypatch, [ENTRY])
     token = operator_token_create(operator=Operator.objects.get(), actor="system")
     assert principal_of(token) is not None
-    ensure(monkeypatch, [ENTRY | {"password": "another horse battery"}])
+    ensure(monkeypatch, [ENTRY | {"password": "another horse battery"}], "--reset-password", "anna")
     assert principal_of(token) is None
 
 
@@ -81,7 +108,7 @@ def test_password_may_be_given_as_a_hash(monkeypatch: pytest.MonkeyPatch) -> Non
 
 def test_first_option_changes_nothing_once_an_operator_exists(monkeypatch: pytest.MonkeyPatch) -> None:
     ensure(monkeypatch, [ENTRY], "--first")
-    ensure(monkeypatch, [ENTRY | {"password": "a new and longer password"}])
+    ensure(monkeypatch, [ENTRY | {"password": "a new and longer password"}], "--reset-password", "anna")
     ensure(monkeypatch, [ENTRY, ENTRY | {"username": "ben"}], "--first")
     assert Operator.objects.get().check_password("a new and longer password")
 
