@@ -17,6 +17,8 @@ LITERAL = "VERTEX_LITERAL"
 
 _CURLY_QUOTES = tuple("‘’‚“”„«»")
 _PLACEHOLDER = re.compile(r"\$\{[A-Za-z_][^{}]*\}|\$\([A-Za-z_]\w*\)")
+# Random secrets can contain `$(` and backticks, but no spaces.
+_COMMAND = re.compile(r"\$\([^\s()]+ .*\)|\A\$\(<?[\w./-]+\)\Z|\A`[^`]+`\Z")
 # Words that people add to the name of a setting.
 _ADDED_WORDS = re.compile(r"_(ENABLED?|REQUIRED?|SECONDS)(?=_|$)", re.IGNORECASE)
 # Scripts that call several vertices have variables such as VERTEX_A_ADMIN_TOKEN.
@@ -205,9 +207,11 @@ def _flaw(name: str, setting: Setting, written: str, variables: Mapping[str, str
     was_replaced = text.lstrip("$") in variables or (setting.binds and setting.default is not REFUSED)
     if _PLACEHOLDER.fullmatch(text) or (text.startswith("$") and was_replaced):
         return "looks like the name of another variable: write the value itself"
+    if _COMMAND.search(text):
+        return f"looks like a shell command, which is never run: write the value itself, or name a file in {name}_FILE"
     if text.startswith(_CURLY_QUOTES) and text.endswith(_CURLY_QUOTES):
         return "has curly quotes around it: remove them"
-    if re.search(r"\s#", text):
+    if re.search(r"\s#|^#.*\s", text):
         return "contains a comment (#), which would be part of the value: remove it"
     if not re.sub(r"[\t\r\n]", "", text).isprintable():
         return "contains an invisible character: type it again"

@@ -78,6 +78,11 @@ REFUSED = {
     "a mistyped file": ({"VERTEX_PASSKEYS_FLIE": "/a"}, "to VERTEX_PASSKEYS_FILE"),
     "a name that was replaced by the default": ({"VERTEX_NAME": "$HOST"}, "another variable"),
     "a key that was replaced": ({"VERTEX_SECRET_KEY": f"$A{KEY}", f"A{KEY}": KEY}, "another variable"),
+    "a command": ({"VERTEX_ADMIN_TOKEN": "$(cat /run/secrets/vertex_admin_token)"}, "in VERTEX_ADMIN_TOKEN_FILE"),
+    "a redirection": ({"VERTEX_ADMIN_TOKEN": "$(</run/secrets/vertex_admin_token)"}, "shell command"),
+    "backticks": ({"VERTEX_ADMIN_TOKEN": "`cat /run/secrets/vertex_admin_token`"}, "shell command"),
+    "a command in a URL": ({"DATABASE_URL": "postgresql://u:$(cat password)@h/x"}, "shell command"),
+    "only a comment": ({"VERTEX_ADMIN_TOKEN": "# generate this with openssl rand -hex 32"}, "contains a comment"),
     "a sentinel": ({"REDIS_URL": "sentinel://a:26379"}, "Sentinel"),
     "backups without a key": ({"VERTEX_BACKUP": "encrypted", "VERTEX_MASTER_KEY": KEY}, "_PUBLIC_KEY is not set"),
     "plain backups with a key": ({"VERTEX_BACKUP": "plaintext", "VERTEX_BACKUP_PUBLIC_KEY": KEY}, "nothing is encr"),
@@ -92,6 +97,11 @@ REFUSED = {
 @pytest.mark.parametrize(("variables", "message"), REFUSED.values(), ids=REFUSED)
 def test_start_is_refused_with_the_cause(variables, message):
     assert message in refusal(**variables)
+
+
+@pytest.mark.parametrize("secret", [f"#{SECRET}", f"$({SECRET}!*)", f"a`{SECRET}`"])
+def test_random_secret_may_contain_characters_of_the_shell(secret):
+    assert load(VERTEX_SECRET_KEY=secret)["SECRET_KEY"] == secret
 
 
 def test_file_past_the_limit_is_refused(tmp_path):
