@@ -46,8 +46,10 @@ STANDALONE = {
         "vertex.supervisor", "Run a worker, restarting it after shares are erased.", reads_settings=True
     ),
 }
-# These commands of Django bypass the roles of operators and the event log.
-DISABLED = ("createsuperuser", "changepassword")
+_OPERATORS = "use {prog} ensure_operators instead, which asks for a name and a password"
+_COPIES = "use pg_dump and pg_restore instead. Django's formats round times, so the event log would look forged"
+# These commands of Django bypass the event log or damage it. Each has the advice that it prints.
+DISABLED = {"createsuperuser": _OPERATORS, "changepassword": _OPERATORS, "dumpdata": _COPIES, "loaddata": _COPIES}
 HELP = ("-h", "--help")
 UNMIGRATED = ("42P01", "42703")  # PostgreSQL's error codes for an undefined table and an undefined column
 # Settings with which commands can be listed and described. No command runs with them.
@@ -70,7 +72,7 @@ def main() -> NoReturn:
         print(VERSION)
         sys.exit(0)
     if name in DISABLED:
-        sys.exit(f"{name} is disabled: use {prog} ensure_operators instead, which asks for a name and a password")
+        sys.exit(f"{name} is disabled: {DISABLED[name].format(prog=prog)}")
     wants_help = name == "help" or any(word in HELP for word in arguments)
     if name == "test" and not wants_help:
         sys.exit("Vertex's tests use pytest. In a checkout, run `make test`, or `pytest tests/audit` for one app.")

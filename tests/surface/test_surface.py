@@ -12,9 +12,11 @@ def test_code_and_list_agree() -> None:
     offered, excepted = extract(), entries.exceptions()
     listed = {area: entries.read(area) for area in AREAS}
     broken = [f"{area} {each}" for area in AREAS for each in entries.broken(listed[area], offered[area])]
+    # The exception for a command covers its options.
+    options = tuple(each.replace(":", "") + end for each in excepted if each.startswith("commands ") for end in ": ")
     problems = {
         "These are gone or newly required, which breaks programs. Keep the earlier form beside the new one": [
-            each for each in broken if each not in excepted
+            each for each in broken if each not in excepted and not each.startswith(options)
         ],
         "These exceptions are not needed. Delete them from tests/surface/exceptions.toml": [
             each for each in excepted if each not in broken

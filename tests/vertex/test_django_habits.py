@@ -21,7 +21,13 @@ def test_worker_without_options_serves_every_queue():
 
 
 @pytest.mark.parametrize(
-    ("line", "advice"), [("test tests.audit", "make test"), ("createsuperuser", "ensure_operators")]
+    ("line", "advice"),
+    [
+        ("test tests.audit", "make test"),
+        ("createsuperuser", "manage.py ensure_operators"),
+        ("dumpdata audit", "pg_dump"),
+        ("loaddata all.json", "pg_restore"),
+    ],
 )
 def test_unused_command_names_its_replacement(monkeypatch, line, advice):
     monkeypatch.setattr(sys, "argv", ["manage.py", *line.split()])
