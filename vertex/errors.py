@@ -190,7 +190,7 @@ def _sentences(detail: Any, path: str = "") -> Iterator[str]:
 
 def not_found(request: HttpRequest, exception: Exception) -> HttpResponse:
     """Answer a request for an unknown path (Django's handler404). Redirect the console's likely addresses to it."""
-    if request.path in ("/admin", "/admin/") and request.method in ("GET", "HEAD"):
+    if request.path.removesuffix("/") in ("/admin", "/admin/login") and request.method in ("GET", "HEAD"):
         return HttpResponseRedirect(CONSOLE)
     if request.path == "/" and "text/html" in request.headers.get("Accept", ""):
         return HttpResponseRedirect(CONSOLE)

@@ -61,6 +61,7 @@ def _announce(cluster: DevCluster) -> None:
     folder, first = os.path.relpath(cluster.run_dir), cluster.vertices[0]
     rows = {f"Console of {vertex.name}": f"{vertex.url}/console/" for vertex in cluster.vertices} | {
         "Sign in": f"{first.admin_user} / {first.admin_password}",
+        "Approver": f"{first.approver_user} / {first.approver_password}",
         "Sign": f"{folder}/client sign example:ed25519 --message hello",
         "manage.py": f"{folder}/manage a shell",
         "Logs": f"tail -f {folder}/vertices/a/logs/*.log",

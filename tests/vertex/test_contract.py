@@ -46,7 +46,7 @@ def test_only_browsers_are_redirected_from_the_root_to_the_console(client: Clien
     assert client.get("/", headers={"accept": "*/*"}).status_code == 404
 
 
-@pytest.mark.parametrize("path", ["/admin", "/admin/"])
+@pytest.mark.parametrize("path", ["/admin", "/admin/", "/admin/login/"])
 def test_usual_address_of_the_django_admin_redirects_to_the_console(client: Client, path: str) -> None:
     response = client.get(path)
     assert (response.status_code, response.get("Location")) == (302, "/console/")
