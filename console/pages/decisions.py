@@ -30,6 +30,7 @@ from audit.services.decisions import (
     statement_hash,
 )
 from audit.services.people import APPROVE, PROPOSE
+from console.toolkit.forms import once
 from console.toolkit.forms.decision import DecisionForm, actor_of
 from console.toolkit.lists.admins import KnownValuesFilter, names_on
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
@@ -107,22 +108,43 @@ class DecisionPage:
         return replace(Case.of(self.proposal), statement=self.question.statement)
 
     def handle_post(self) -> HttpResponse | None:
-        """Carry out the operator's answer, and return a redirect. Return None for a GET or an invalid answer."""
-        if self.request.method != "POST":
+        """Carry out the operator's answer, and return a redirect. Return None for a GET or an invalid answer.
+
+        A form that is sent again, as by a double click, gets the outcome of its first submission.
+        """
+        request = self.request
+        if request.method != "POST":
             return None
         if not self.may_decide:
             raise PermissionDenied
-        if self.form.confirms_with and not self.form.is_valid():
-            messages.error(self.request, f"Nothing was decided. {self.form.faults()}")
+        try:
+            if request.POST.get(once.FIELD):
+                outcome = once.once(once.receipt_of(request), self._submit, needs_redis=False)
+            else:  # a page of an earlier release
+                outcome = self._submit()
+        except once.StillRunning:
+            messages.warning(request, "Your answer is still being processed. Reload this page to see the result.")
+        except ApiError as error:
+            messages.error(request, f"Nothing was decided: {error}.")
+        else:
+            if outcome is not None:
+                messages.success(request, outcome)
+            elif request.user.is_authenticated:
+                return None
+        return HttpResponseRedirect(request.path)  # reload this page with the current facts
+
+    def _submit(self) -> str | None:
+        """Check the form and carry out its answer. Return the message of success, or None if the form is refused."""
+        if not self.form.confirms_with:
             return None
-        if self.form.confirms_with and self.form.is_confirmed():
-            try:
-                messages.success(self.request, self._decided())
-            except ApiError as error:
-                messages.error(self.request, f"Nothing was decided: {error}.")
-        elif self.request.user.is_authenticated:
+        if faults := self.faults():
+            messages.error(self.request, f"Nothing was decided. {faults}")
             return None
-        return HttpResponseRedirect(self.request.path)  # reload this page with the current facts
+        return self._decided() if self.form.is_confirmed() else None
+
+    def faults(self) -> str:
+        """Return in sentences why the sent form is invalid, or an empty text."""
+        return self.form.faults()
 
     def answer(self) -> OperatorAnswer:
         """Return the operator's answer from the confirmed form."""

@@ -3,8 +3,7 @@
 from dataclasses import replace
 from typing import Any
 
-from django.contrib import messages
-from django.http import HttpRequest, HttpResponse
+from django.http import HttpRequest
 
 from audit.services import OperatorAnswer
 from console.pages.decisions import DecisionPage
@@ -25,11 +24,10 @@ class KitPage(DecisionPage):
             for custodian in (new_custodians(self.question.statement) if self.question else ())
         ]
 
-    def handle_post(self) -> HttpResponse | None:
-        if self.may_decide and any(form.errors for form in self.custodian_forms):
-            messages.error(self.request, "Nothing was decided. Check the new custodians below.")
-            return None
-        return super().handle_post()
+    def faults(self) -> str:
+        return (
+            "Check the new custodians below." if any(form.errors for form in self.custodian_forms) else super().faults()
+        )
 
     def answer(self) -> OperatorAnswer:
         confirmed = tuple(form.confirmed() for form in self.custodian_forms if form.is_valid())

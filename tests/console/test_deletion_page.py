@@ -4,8 +4,10 @@ which forms are refused.
 
 import re
 from html import unescape
+from unittest.mock import Mock
 
 import pytest
+import redis
 from django.contrib.auth import get_user_model
 from django.db import transaction
 from django.test import Client
@@ -103,6 +105,48 @@ def test_invalid_form_decides_nothing(changes: dict[str, str]) -> None:
     assert PASSWORD not in answer.content.decode()
 
 
+def sent_form(client: Client, deletion: Deletion, **changes: str) -> dict[str, str]:
+    """Return the fields that a browser sends after it has opened the page."""
+    return form(
+        deletion, form_id=re.findall(r'name="form_id" value="(\w+)"', page_text(client, deletion))[0], **changes
+    )
+
+
+def notes(answer) -> list[tuple[str, str]]:
+    return [(message.level_tag, message.message.partition(":")[0]) for message in answer.context["messages"]]
+
+
+@pytest.mark.parametrize(
+    ("two_person", "decision", "outcome"),
+    [(False, "confirm", "Confirmed"), (True, "confirm", "Proposed"), (False, "reject", "Rejected.")],
+)
+def test_double_click_reports_the_first_outcome(settings: Settings, two_person, decision, outcome) -> None:
+    settings.VERTEX_TWO_PERSON, deletion, client = two_person, ready_deletion(), client_of("approver")
+    sent = sent_form(client, deletion, decision=decision)
+    assert notes(client.post(url(deletion), sent | {"password": "wrong"}))[0][0] == "error"
+    assert notes(client.post(url(deletion), sent, follow=True)) == [("success", outcome)]
+    events = Event.objects.count()
+    assert notes(client.post(url(deletion), sent, follow=True)) == [("success", outcome)]
+    assert Event.objects.count() == events
+    assert notes(client.post(url(deletion), sent | {"form_id": "new"}, follow=True))[0][0] == "error"
+
+
+def test_outcome_is_not_shared_with_another_operator_or_answer() -> None:
+    deletion, client = ready_deletion(), client_of("approver")
+    sent = sent_form(client, deletion)
+    client.post(url(deletion), sent, follow=True)
+    assert notes(client_of("operator").post(url(deletion), sent, follow=True))[0][0] == "error"
+    assert notes(client.post(url(deletion), sent | {"decision": "reject"}, follow=True))[0][0] == "error"
+
+
+def test_operator_can_reject_while_redis_is_down(monkeypatch: pytest.MonkeyPatch) -> None:
+    deletion, client = ready_deletion(), client_of("approver")
+    sent = sent_form(client, deletion, decision="reject")
+    monkeypatch.setattr("vertex.liveness.connection", Mock(side_effect=redis.ConnectionError))
+    assert client.post(url(deletion), sent).status_code == 302
+    assert state(deletion) == "aborted"
+
+
 def test_get_request_decides_nothing() -> None:
     deletion = ready_deletion()
     client_of("approver").get(url(deletion), form(deletion))
@@ -112,8 +156,9 @@ def test_get_request_decides_nothing() -> None:
 def test_form_without_csrf_token_decides_nothing() -> None:
     deletion = ready_deletion()
     client = client_of("approver", enforce_csrf_checks=True)
-    assert client.post(url(deletion), form(deletion)).status_code == 403
-    assert state(deletion) == "pending"
+    stale = client.post(url(deletion), form(deletion))
+    assert (stale.status_code, state(deletion)) == (403, "pending")
+    assert f'href="{url(deletion)}">Open the page again' in stale.text
     token = re.search(r'name="csrfmiddlewaretoken" value="(\w+)"', client.get(url(deletion)).content.decode())
     assert token
     client.post(url(deletion), form(deletion, csrfmiddlewaretoken=token[1]))

@@ -19,6 +19,7 @@ from unfold.widgets import UnfoldAdminPasswordWidget, UnfoldAdminTextareaWidget,
 from audit import passkey_proofs, passkeys
 from audit.services import OperatorAnswer, Question, record, statement_hash
 from audit.services.decisions import KIT_RISK
+from console.toolkit.forms import once
 from console.toolkit.forms.fresh import fresh_number, use_number
 from vertex.throttles import TooManyPasswords, password_attempt
 
@@ -38,6 +39,7 @@ class DecisionForm(forms.Form):
     """The operator's answer. The checkbox `acknowledged` appears only if there is a condition to confirm."""
 
     statement_hash = forms.RegexField(r"\A[0-9a-f]{64}\Z", widget=forms.HiddenInput)
+    form_id = forms.CharField(required=False, widget=forms.HiddenInput)  # see `once`
     reason = _Lines(max_length=1000, widget=UnfoldAdminTextareaWidget(attrs={"rows": 2}))
     password = forms.CharField(
         max_length=4096,
@@ -71,6 +73,7 @@ class DecisionForm(forms.Form):
             del self.fields["passkey"], self.fields["nonce"]
         # If there are no facts to approve, operators can only reject. They need no valid hash, so hash an empty dict.
         self.initial["statement_hash"] = statement_hash(question.statement if question is not None else {}).hex()
+        self.initial[once.FIELD] = once.form_id(request)
         if question is None or KIT_RISK not in question.statement:
             del self.fields["accept_kit_risk"]
         if question is None or not question.condition:

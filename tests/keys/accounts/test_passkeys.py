@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
 from unittest.mock import patch
+from uuid import uuid4
 
 import pytest
 from django.test import Client
@@ -197,6 +198,13 @@ def test_passkey_added_meanwhile_must_sign_the_approval(new_operator: Callable[.
         decide(browser)
     assert Stop.objects.exists()
     verify()
+
+
+def test_repeated_form_is_not_taken_for_a_replayed_signature(olga: Authenticator) -> None:
+    browser = enter(olga)
+    answer = browser.post(PAGE, decide(browser, olga, form_id=uuid4().hex), follow=True)
+    assert {message.level_tag for message in answer.context["messages"]} == {"success"}
+    assert not Event.objects.filter(action="decision.passkey_refused").exists()
 
 
 def test_lost_passkeys_are_removed_by_two_others(olga: Authenticator, new_operator: Callable[..., Any]) -> None:
