@@ -31,6 +31,14 @@ class Broken(Exception):
         self.reason = reason
 
 
+class Gap(Broken):
+    """The error raised if the events from `seq` up to the one before `found` are missing."""
+
+    def __init__(self, seq: int, reason: str, found: "Entry") -> None:
+        super().__init__(seq, reason)
+        self.found = found
+
+
 @dataclass(frozen=True, slots=True)
 class Claim:
     """A hash (32 bytes) that event `seq` must have. `source` says where the hash comes from, such as a signed head."""
@@ -125,7 +133,8 @@ def verify(
     for entry in entries:
         if entry.seq != seq + 1:
             hint = "" if seq or entry.seq < 2 else ". If a sealed segment contains it, pass the segment's file too"
-            raise Broken(seq + 1, f"is missing: found event {entry.seq} instead{hint}")
+            reason = f"is missing: found event {entry.seq} instead{hint}"
+            raise Gap(seq + 1, reason, entry) if entry.seq > seq + 1 else Broken(seq + 1, reason)
         if entry.previous != previous:
             raise Broken(entry.seq, "does not follow from the event before it")
         if entry.hash != _hash_of(entry):

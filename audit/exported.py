@@ -8,8 +8,8 @@ from pathlib import Path
 
 from audit import chain
 from audit.files import Events, UnreadableInput, heads_in, open_parts, read_heads, read_key
+from audit.findings import Findings
 from audit.heads import OWN, SEEN, Head, PublicKey
-from audit.passkey_proofs import SignatureCheck
 from vertex_input.inputs import Lines
 from vertex_input.values import unquoted
 
@@ -58,11 +58,10 @@ class Checks:
             raise
         events.refuse_damage()
 
-    def verify(self, entries: Iterable[chain.Entry], own: Iterable[Head]) -> "Report":
-        """Check the hash chain of the events, and all signed heads against it. Raise Broken for the first bad event."""
+    def verify(self, entries: Iterable[chain.Entry], own: Iterable[Head], findings: Findings) -> "Report":
+        """Check the hash chain of the events, and all signed heads against it. Raise Broken if the chain ends early."""
         after = self.after.seq, self.after.hash
-        check = SignatureCheck(whole=self.after.seq == 0) if self.passkeys else lambda entry: None
-        seq, digest = chain.verify(entries, self.all_claims(own), after=after, check=check)
+        seq, digest = findings.verify(entries, list(self.all_claims(own)), after=after, passkeys=self.passkeys)
         return Report(seq, digest, max((head.seq for head in own), default=0), self)
 
 
@@ -98,8 +97,8 @@ def verify_files(paths: Sequence[Path], checks: Checks) -> Report:
     """
     parts = open_parts(paths)
     own = heads_in(parts)
-    with checks.reading(parts, own) as events:
-        report = checks.verify(events, own)
+    with Findings() as findings, checks.reading(parts, own) as events:
+        report = checks.verify(events, own, findings)
         if report.seq == checks.after.seq:
             raise chain.Broken(report.seq + 1, "is missing: the file contains no events")
         if checks.key is not None and not own:

@@ -9,6 +9,7 @@ from django.db import DataError
 from audit import chain, selectors
 from audit.exported import Checks, Report
 from audit.files import heads_in, open_parts
+from audit.findings import Findings
 from audit.heads import Head
 from audit.models import AuditHead, Event
 
@@ -46,8 +47,8 @@ def verify_table(checks: Checks, segments: Sequence[Path] = ()) -> Report:
             heads.append(_head(row))
         except chain.Broken as broken:
             bad = bad or broken
-    with checks.reading(parts, heads) as sealed:
-        report = checks.verify(joined(sealed, _entries()), heads)
+    with Findings() as findings, checks.reading(parts, heads) as sealed:
+        report = checks.verify(joined(sealed, _entries()), heads, findings)
         if bad is not None:
             raise bad
         checks.check_signatures(heads)

@@ -73,20 +73,29 @@ class SignatureCheck:
         The operator must sign approvals of other operators' proposals, and changes of the operator's own passkeys.
         Operators can also decide to remove another operator's passkeys. The event after the removal must then name this
         decision.
+
+        After an error, the check can continue with the next event. A change of passkeys counts even if it is reported.
         """
-        data, known = entry.data, self._known[entry.subject if entry.action in CHANGES else entry.actor]
-        if self._removal and data.get("decision") != self._removal:
+        removal, self._removal = self._removal, ""
+        try:
+            self._check_signature(entry)
+        finally:
+            if entry.action in CHANGES and isinstance(passkey := entry.data.get("passkey"), str):
+                known = self._known[entry.subject]
+                (known.add if entry.action == REGISTERED else known.discard)(passkey)
+        if removal and entry.data.get("decision") != removal:
             raise chain.Broken(
                 entry.seq, "does not reference the decision that removed a passkey in the previous event"
             )
-        self._removal = ""
+
+    def _check_signature(self, entry: chain.Entry) -> None:
+        data, known = entry.data, self._known[entry.subject if entry.action in CHANGES else entry.actor]
         if entry.action in CHANGES:
             if "decision" in data:
                 self._removal = data["decision"]
             elif known:
                 signed = change_challenge(change=entry.action, passkey=data["passkey"], nonce=_nonce(data, "proof"))
                 self._check(entry, data.get("proof"), known, signed)
-            (known.add if entry.action == REGISTERED else known.discard)(data["passkey"])
         elif entry.action in _ANSWERS and ("passkey" in data or (known and _needs_signature(entry))):
             signed = challenge_of(
                 answer=_ANSWERS[entry.action],
@@ -112,7 +121,8 @@ class SignatureCheck:
             signed = websafe_decode(given.authenticator_data) + client_data.hash
             found[0].public_key.verify(signed, websafe_decode(given.signature))
         except (ValueError, TypeError, IndexError, InvalidSignature) as error:
-            raise chain.Broken(entry.seq, f"has no valid signature by a passkey of {entry.actor}") from error
+            added = ", and adds a passkey whose later signatures are not reported" if entry.action == REGISTERED else ""
+            raise chain.Broken(entry.seq, f"has no valid signature by a passkey of {entry.actor}{added}") from error
         if client_data.challenge != challenge:
             raise chain.Broken(entry.seq, "the operator's passkey signed something other than what this event records")
 

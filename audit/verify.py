@@ -3,7 +3,7 @@
 Sealed segments (`vertex audit_seal`) are parts of the log. Name them in order, before the export.
 
 The exit status is 0 for a correct log and 1 for a bad one. It is 2 if the log was not checked, because a key, a file or
-an argument can't be read.
+an argument can't be read, or because a segment was left out.
 """
 
 import sys

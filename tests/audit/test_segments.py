@@ -78,28 +78,41 @@ def test_segments_and_an_export_are_verified_without_a_database(
     one, two, three = files
     changed = tmp_path / "changed"
     changed.write_text(two.read_text().replace('"n":100', '"n":101'))
-    for parts, message in {
-        (export,): "event 1: is missing: found event 10 instead. If a sealed segment",
-        (two, three, export): "event 1: is missing",
-        (one, three, export): "event 6: is missing: found event 8",
-        (one, two, export): "event 8: is missing",
-        (two, one, three, export): "event 1: is missing",
-        (one, changed, three, export): "event 6: was changed",
+    cut = tmp_path / "cut"
+    cut.write_text(export.read_text().split("\n", 1)[1])
+    for parts, (status, message) in {
+        (export,): (2, "events 1 to 9 are archived"),
+        (two, three, export): (2, "events 1 to 5 are archived"),
+        (one, three, export): (2, "events 6 to 7 are archived"),
+        (one, two, export): (2, "events 8 to 9 are archived"),
+        (cut,): (1, "event 1: is missing: found event 11 instead. If a sealed segment"),
+        (two, one, three, export): (1, "event 8: is missing: found event 1"),
+        (one, changed, three, export): (1, "event 6: was changed"),
     }.items():
         code, printed = check(*parts)
-        assert (code, message in printed) == (1, True), printed
+        assert (code, message in printed) == (status, True), printed
+
+
+def test_missing_segment_hides_no_forgery_in_the_later_events(events: list[Event], tmp_path: Path) -> None:
+    sealed(tmp_path)
+    append(8)
+    as_owner("UPDATE audit_event SET subject = 'x' WHERE seq = 8")
+    with pytest.raises(CommandError, match="event 8: was changed") as failure:
+        verify()
+    assert failure.value.returncode == 1
 
 
 def test_events_after_a_known_one_are_verified_without_the_segments(events: list[Event], tmp_path: Path) -> None:
     sealed(tmp_path)
-    with pytest.raises(CommandError, match="event 1: is missing"):
+    with pytest.raises(CommandError, match=f"--after 5:{bytes(events[4].hash).hex()}") as unchecked:
         verify()
+    assert unchecked.value.returncode == 2
     printed = verify(after=f"5:{bytes(events[4].hash).hex()}")
     assert printed.startswith("ok: 2 events")
     assert "neither events 1 to 5" in printed
     with pytest.raises(CommandError, match="event 5: its hash differs"):
         verify(after=f"5:{'00' * 32}")
-    with pytest.raises(CommandError, match="event 5: is missing"):
+    with pytest.raises(CommandError, match="events 5 to 5 are archived"):
         verify(after=f"4:{bytes(events[3].hash).hex()}")
 
 

@@ -19,8 +19,8 @@ from audit.verify import UNVERIFIED, add_checks, checks_of
 
 class Command(BaseCommand):
     help = (
-        "Verify the audit log's hash chain and signed heads. On failure, report the first invalid event and exit "
-        "with 1."
+        "Verify the audit log's hash chain and signed heads. Exit with 1 if an event is invalid, and with 2 if "
+        "the log could not be checked, for example without its segment files."
     )
     requires_system_checks = ()  # a failed system check would exit with 1
 

@@ -1,6 +1,7 @@
 """Tests of passkeys: signing in, confirming a decision, and the proof in the event log."""
 
 import json
+import re
 from collections.abc import Callable
 from dataclasses import replace
 from typing import Any
@@ -8,6 +9,7 @@ from unittest.mock import patch
 from uuid import uuid4
 
 import pytest
+from django.core.management import CommandError
 from django.test import Client
 from fido2.utils import websafe_encode
 
@@ -18,6 +20,7 @@ from keys.accounts.operators import passkey_add
 from keys.models import Operator, Passkey, Stop
 from keys.safeguards import stopping
 from tests.api import PASSWORD
+from tests.audit import logged
 from tests.keys.accounts.authenticator import Authenticator
 
 pytestmark = pytest.mark.long
@@ -179,6 +182,25 @@ def test_log_reveals_a_passkey_that_somebody_else_has_added(olga: Authenticator)
     check(first)
     with pytest.raises(chain.Broken, match="no valid signature"):
         check(forged)
+
+
+def test_passkey_replaced_in_the_database_is_reported_and_hides_no_later_fault(olga: Authenticator) -> None:
+    Passkey.objects.all().delete()
+    passkey_add(Operator.objects.get(username="olga"), name="new", credential=(new := Authenticator()).credential)
+    decide(with_password("paul"))
+    decide(enter(new), new)
+    assert not Stop.objects.exists()
+    replaced, last = changes()[-1].seq, Event.objects.latest("seq").seq
+
+    def reported() -> list[int]:
+        with pytest.raises(CommandError) as failure:
+            logged.verify()
+        assert failure.value.returncode == 1
+        return [int(seq) for seq in re.findall(r"event (\d+):", str(failure.value))]
+
+    assert reported() == [replaced]
+    logged.as_owner(f"UPDATE audit_event SET subject = 'x' WHERE seq = {last}")
+    assert reported() == [replaced, last]
 
 
 def test_passkey_added_meanwhile_must_sign_the_approval(new_operator: Callable[..., Any], settings: Any) -> None:
