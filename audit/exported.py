@@ -103,7 +103,7 @@ def verify_files(paths: Sequence[Path], checks: Checks) -> Report:
             raise chain.Broken(report.seq + 1, "is missing: the file contains no events")
         if checks.key is not None and not own:
             events.refuse_damage()
-            cause = "the file was truncated, or exported before a head was signed"
+            cause = "the file was truncated or exported before a head was signed, or the later segments are missing"
             raise chain.Broken(report.seq, f"no signed head follows: {cause}")
         checks.check_signatures(own)
     return report

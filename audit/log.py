@@ -10,7 +10,7 @@ from audit import chain, selectors
 from audit.exported import Checks, Report
 from audit.files import heads_in, open_parts
 from audit.findings import Findings
-from audit.heads import Head
+from audit.heads import Head, PublicKey
 from audit.models import AuditHead, Event
 
 _CHUNK = 1000
@@ -53,6 +53,17 @@ def verify_table(checks: Checks, segments: Sequence[Path] = ()) -> Report:
             raise bad
         checks.check_signatures(heads)
     return report
+
+
+def verify_next_head(after: chain.Claim, key: PublicKey) -> None:
+    """Raise Broken unless the events in the database lead from `after` to a head that `key` has signed."""
+    row = AuditHead.objects.filter(seq__gte=after.seq).order_by("seq").first()
+    if row is None:
+        raise chain.Broken(after.seq, "no signed head covers it")
+    head = _head(row)
+    head.check([key])
+    between = Event.objects.filter(seq__gt=after.seq, seq__lte=head.seq).order_by("seq").iterator(chunk_size=_CHUNK)
+    chain.verify((event.entry for event in between), [head.claim], after=(after.seq, after.hash))
 
 
 def _entries() -> Iterator[chain.Entry]:

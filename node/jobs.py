@@ -19,6 +19,7 @@ from psycopg.errors import DeadlockDetected, LockNotAvailable, QueryCanceled
 from audit import services as audit
 from audit.services.decisions import expire as expire_decisions
 from keys import retention
+from keys.audit_head import request_head
 from keys.calls import sealed_secrets, worker_calls
 from keys.policies.external import delete_old_questions
 from keys.receipts.audit_heads import compare_heads
@@ -132,6 +133,7 @@ JOBS = (
     _housekeeping("futile-decisions", withdraw_futile_decisions),
     _housekeeping("old-plans", delete_old_plans),
     _housekeeping("counted-refusals", audit.record_counted_refusals),
+    _housekeeping("own-audit-head", request_head),
     _housekeeping("old-payments", delete_old_payments, in_batches=True),
     _housekeeping("retention", _delete_expired_rows, in_batches=True),
     _housekeeping("old-sessions", clean_up.request_clean_up, in_batches=True),

@@ -5,7 +5,7 @@ Events are archived because a full disk stops signing, and simply deleting them 
 
 import os
 from collections.abc import Collection
-from datetime import datetime
+from datetime import datetime, timedelta
 from hashlib import file_digest
 from pathlib import Path
 
@@ -14,11 +14,13 @@ from django.db import transaction
 
 from audit import chain, log, selectors, siem
 from audit.exported import BEGINNING, Checks, Report, verify_files
-from audit.files import SEGMENT_HEADER
+from audit.files import SEGMENT_HEADER, heads_in, open_parts
 from audit.heads import PublicKey
 from audit.models import AuditHead, Event, Segment
 from audit.services.events import record
 from vertex.locks import database_lock
+
+_NEAR = timedelta(days=1)
 
 
 class NotSent(Exception):
@@ -26,9 +28,9 @@ class NotSent(Exception):
 
 
 def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Collection[str] = ()) -> Segment | None:
-    """Move the oldest events into a file: all up to the newest head that was signed before the time `before`.
+    """Move the oldest events into a file: those before the time `before` that a signed head covers.
 
-    Return None if there is no such head. The events are deleted only after the file was read back and verified. If a
+    Return None if there are none. The events are deleted only after the file was read back and verified. If a
     call was interrupted, repeat it with the same directory.
 
     `key` verifies the signed heads. `still_read` names actions whose newest event the vertex still reads. If such an
@@ -44,23 +46,39 @@ def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Colle
         name = f"audit-{after.seq + 1:012}"
         found = next(directory.glob(f"{name}-*.jsonl"), None)  # left by a run that ended before it deleted the events
         if found is None:
-            head = AuditHead.objects.filter(seq__gt=after.seq, time__lt=before).order_by("-seq").first()
-            if head is None:
+            if (end := _end_of_segment(after.seq, before)) is None:
                 return None
-            _check_sent(head.seq)
+            _check_sent(end)
             found = directory / f"{name}.part"
-            _write(found, head.seq)
+            _write(found, end)
         # Don't check the passkeys' signatures here, because a forged decision must not prevent the sealing.
-        report = verify_files([found], Checks(key=key, after=after, passkeys=False))
-        if report.signed != report.seq:
-            raise chain.Broken(report.seq, f"no signed head in {found} covers it")
+        report = verify_files([found], Checks(after=after, passkeys=False))
+        Checks(key=key).check_signatures(heads_in(open_parts([found])))
         if not selectors.log_contains(report.seq, report.hash):
             text = f"is in {found}, but not in the database, which was restored. Keep this file in another directory"
             raise chain.Broken(report.seq, text)
+        if report.signed != report.seq:
+            log.verify_next_head(chain.Claim(report.seq, report.hash, str(found)), key)
         _check_sent(report.seq)
         path = found.replace(directory / f"{name}-{report.seq:012}.jsonl")
         _sync(directory)
         return _delete(path, report, still_read)
+
+
+def _end_of_segment(after: int, before: datetime) -> int | None:
+    """Return the number of the last event to archive, or None.
+
+    A segment that ends at a signed head can be verified alone, so a few old events may stay for that. But releases up
+    to 0.5.0 signed heads only on request, so there may be none nearby.
+    """
+    heads = AuditHead.objects.filter(seq__gt=after).order_by("-seq").values_list("seq", flat=True)
+    old = Event.objects.filter(seq__lte=heads.first() or 0, time__lt=before).order_by("-seq").values_list("seq", "time")
+    if (newest := old.first()) is None:
+        return None
+    last, time = newest
+    signed = heads.filter(seq__lte=last).first()
+    is_near = signed is not None and Event.objects.filter(seq=signed + 1, time__gt=time - _NEAR).exists()
+    return signed if is_near else last
 
 
 def _check_sent(last: int) -> None:

@@ -17,10 +17,11 @@ from audit import verify as offline
 from audit.heads import PublicKey
 from audit.models import AuditHead, Event, Segment
 from audit.services import head_sign, record, seal, segments
-from keys import vertex_identity
+from keys import audit_head, vertex_identity
 from keys.models import Node
 from keys.safeguards import host_changes
-from tests.audit.logged import PEM, append, as_owner, sign, verify
+from node.jobs import JOBS
+from tests.audit.logged import PEM, append, as_owner, rechain, sign, verify
 
 NAME = "audit-{:012}-{:012}.jsonl"
 
@@ -241,6 +242,67 @@ def test_command_seals_events_older_than_the_given_days(events: list[Event], tmp
     with pytest.raises(CommandError, match="nothing was deleted, because the segment can't be written"):
         run(tmp_path / "absent")
     assert AuditHead.objects.filter(seq=5).exists(), "the last sealed event's signed head stays"
+
+
+def backdate(**days_by_seq: int) -> None:
+    """Make events older. `e1=100` stands for event 1."""
+    for name, days in days_by_seq.items():
+        as_owner(f"UPDATE audit_event SET time = time - interval '{days} days' WHERE seq = {name[1:]}")
+    rechain()
+
+
+@pytest.mark.usefixtures("node")
+def test_old_events_are_sealed_although_no_head_was_signed_in_their_time(events: list[Event], tmp_path: Path) -> None:
+    backdate(e1=300, e2=200, e3=100)
+    with pytest.raises(CommandError, match="no signed head yet: start a worker"):
+        run(tmp_path, keep_days=90)
+    head_sign(vertex="a", sign=sign)
+    assert run(tmp_path, keep_days=90).startswith(f"{NAME.format(1, 3)}: events 1 to 3,")
+    (tmp_path / "key").write_bytes(PEM)
+    assert verify(tmp_path / NAME.format(1, 3), key=tmp_path / "key").startswith("ok: 6 events")
+
+
+@pytest.mark.parametrize("forged", ["chain", "signature"])
+def test_segment_without_a_head_must_lead_to_a_genuine_one(events: list[Event], tmp_path: Path, forged: str) -> None:
+    if forged == "chain":
+        head_sign(vertex="a", sign=sign)
+    backdate(e1=300, e2=200)
+    if forged == "signature":
+        head_sign(vertex="a", sign=lambda message: sign(b"other"))
+    with pytest.raises(chain.Broken, match="event 5"):
+        seal(directory=tmp_path, before=timezone.now() - timedelta(days=90), key=PublicKey.from_pem(PEM))
+    assert Event.objects.count() == 5
+
+
+@pytest.mark.parametrize(("age", "end"), [(100, 1), (200, 3)], ids=["near", "far"])
+def test_segment_ends_at_a_signed_head_only_if_one_is_near(db: None, tmp_path: Path, age: int, end: int) -> None:
+    append(1)
+    backdate(e1=age)
+    head_sign(vertex="a", sign=sign)
+    for number in (2, 3, 4):
+        append(number)
+    backdate(e2=age, e3=100)
+    head_sign(vertex="a", sign=sign)
+    segment = seal(directory=tmp_path, before=timezone.now() - timedelta(days=90), key=PublicKey.from_pem(PEM))
+    assert segment.last == end
+
+
+def test_vertex_signs_a_head_each_hour_in_which_the_log_has_grown(db: None, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(vertex_identity, "sign", sign)
+    monkeypatch.setattr(audit_head, "enqueue", lambda task, **_: task())
+    [job], start = (job for job in JOBS if job.name == "own-audit-head"), timezone.now()
+    for minutes, grows, signed in (
+        (0, False, []),
+        (1, True, [1]),
+        (59, True, [1]),
+        (62, False, [1, 2]),
+        (200, False, [1, 2]),
+    ):
+        monkeypatch.setattr(timezone, "now", lambda minutes=minutes: start + timedelta(minutes=minutes))
+        if grows:
+            append(minutes)
+        job.run()
+        assert list(AuditHead.objects.order_by("pk").values_list("seq", flat=True)) == signed, minutes
 
 
 @pytest.mark.usefixtures("node")

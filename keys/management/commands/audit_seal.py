@@ -15,6 +15,7 @@ from django.utils import timezone
 from audit import chain
 from audit.exported import UnreadableInput
 from audit.heads import PublicKey
+from audit.models import AuditHead, Event
 from audit.queries import may_delete_events
 from audit.services import NotSent, seal
 from keys import vertex_identity
@@ -67,8 +68,9 @@ class Command(BaseCommand):
         except OSError as error:
             raise CommandError(f"nothing was deleted, because the segment can't be written: {error}") from error
         if segment is None:
-            self.stdout.write(
-                f"nothing to seal: no new head (GET /audit/head) was signed before {before:%Y-%m-%d %H:%M}"
-            )
+            if Event.objects.filter(time__lt=before).exists() and not AuditHead.objects.exists():
+                remedy = "start a worker and `listen`, which sign one within a minute, and try again"
+                raise CommandError(f"nothing was deleted, because the log has no signed head yet: {remedy}")
+            self.stdout.write(f"nothing to seal: no signed head covers an event before {before:%Y-%m-%d %H:%M} UTC")
             return
         self.stdout.write(f"{segment.file}: events {segment.first} to {segment.last}, sha256 {segment.sha256.hex()}")
