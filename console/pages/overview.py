@@ -1,13 +1,13 @@
 """The console's first page: what needs a decision, what is late, whether the vertex is well, and how much it signs."""
 
 from collections import Counter
-from collections.abc import Collection, Iterator, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Any
+from typing import Any, NamedTuple, TypeVar
 
-from django.db.models import Count, F, Min, Q, QuerySet
-from django.db.models.functions import TruncHour
+from django.db.models import Count, F, Min, Model, Q, QuerySet, TextField
+from django.db.models.functions import Cast, TruncHour
 from django.http import HttpRequest
 from django.urls import reverse
 from django.utils import timezone
@@ -44,7 +44,8 @@ from reshare.models import Reshare
 from reshare.orders.kept_backups import asked_reshares
 from wallets.ethereum.payments.states import unmined
 
-_SHOWN = 20  # maximum number of entries in a list
+M = TypeVar("M", bound=Model)
+_SHOWN = 20  # maximum number of entries of one kind in a list
 _HOURS = 24
 _COUNTED = 1_000  # maximum number of keys that the page counts
 _PATIENCE = timedelta(seconds=10)  # the page shows calls that have waited longer than this for other parties
@@ -91,18 +92,48 @@ class Item:
     missing: str = ""  # a sentence about the people whose answer is still needed
 
 
+class Rest(NamedTuple):
+    """The entries of one kind that a list leaves out, and the URL of the page that has them."""
+
+    number: int
+    noun: str
+    url: str
+
+
+@dataclass
+class Section:
+    """A list of the page, with what it leaves out."""
+
+    items: list[Any] = field(default_factory=list)
+    rests: list[Rest] = field(default_factory=list)
+
+    @property
+    def total(self) -> int:
+        return len(self.items) + sum(rest.number for rest in self.rests)
+
+    def first(self, rows: QuerySet[M], noun: str, query: str = "") -> list[M]:
+        """Return the rows that fit on the page, and note the number of the others. `query` filters their own list."""
+        shown, opts = list(rows[:_SHOWN]), rows.model._meta
+        if len(shown) == _SHOWN and (number := rows.count() - _SHOWN) > 0:
+            self.rests.append(
+                Rest(number, noun, reverse(f"admin:{opts.app_label}_{opts.model_name}_changelist") + query)
+            )
+        return shown
+
+
 def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     """Add the page's content to the template's context. Django's admin calls this for its first page."""
     if not request.user.has_perm("audit.view_decision"):  # the operator is in no group, so has no rights
         return context | {"title": "Overview", "outsider": True}
-    decisions = sorted(_decisions(request), key=lambda item: (not item.mine, item.since))
+    requests, downgraded = open_request_lines(_SHOWN + 1), downgraded_signers()
     stop, trouble = Stop.objects.first(), Trouble.read()
     return context | {
         "title": "Overview",
         "steps": first_steps(),
-        "decisions": decisions,
-        "late": [*_ledger_alarms(), *_held(), *_late()],
-        "requests": open_request_lines(_SHOWN),
+        "decisions": _decisions(request),
+        "late": _late(),
+        "requests": requests[:_SHOWN],
+        "more_requests": len(requests) > _SHOWN,
         "reshares": _running(),
         "outvoted": _outvoted(),
         "root_key_loss": root_key_loss(),
@@ -110,8 +141,9 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "lost_periods": (periods := lost_periods.recent()),
         "held": revived.held().count() if periods else 0,
         "trouble": trouble,
-        "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()[:_SHOWN]],
-        "downgraded": downgraded_signers()[:_SHOWN],
+        "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()],
+        "downgraded": downgraded[:_SHOWN],
+        "more_downgraded": len(downgraded[_SHOWN:]),
         "payments": Counter(status.state for status in unmined()),
         "losses": ledger.losses(),
         "lost_keys": lost_keys(),
@@ -131,17 +163,22 @@ def _own_health() -> list[Health]:
     ]
 
 
-def _decisions(request: HttpRequest) -> Iterator[Item]:
-    """Yield what operators can decide now."""
+def _decisions(request: HttpRequest) -> Section:
+    """Return what operators can decide now. What this operator has not answered yet comes first."""
+    section, may_propose = Section(), request.user.has_perm(PROPOSE)
     proposals = Decision.objects.filter(state=Decision.State.PROPOSED).exclude(id__in=revived.held().values("id"))
-    proposals = proposals.order_by("created_at")[:_SHOWN]
-    yield from _proposals(proposals, request)
-    may_propose = request.user.has_perm(PROPOSE)
-    yield from _old_shares({proposal.subject for proposal in proposals}, may_propose)
-    yield from _suspended_shares(may_propose)
+    is_own = Q(proposed_by=actor_of(request), proposed_by__isnull=False)
+    unanswered_first = proposals.alias(is_own=is_own).order_by("is_own", "created_at")
+    found = [
+        *_proposals(section.first(unanswered_first, "proposal", "?state__exact=proposed"), request),
+        *_old_shares(section, proposals, may_propose),
+        *_suspended_shares(section, may_propose),
+    ]
+    section.items = sorted(found, key=lambda item: (not item.mine, item.since))
+    return section
 
 
-def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[Item]:
+def _proposals(proposals: list[Decision], request: HttpRequest) -> Iterator[Item]:
     """Yield the open proposals, and the calls of API users that wait for an operator."""
     for proposal, reading in zip(proposals, readings_of(list(map(Case.of, proposals))), strict=True):
         kind = DECISION_KINDS.get(proposal.kind)
@@ -173,14 +210,15 @@ def _proposals(proposals: QuerySet[Decision], request: HttpRequest) -> Iterator[
         )
 
 
-def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:
+def _old_shares(section: Section, proposals: QuerySet[Decision], may_propose: bool) -> Iterator[Item]:
     """Yield this vertex's old shares whose deletion nobody has proposed yet, although it is possible.
 
     A move's decision about backups stands for the deletions that it covers.
     """
     ready = Deletion.objects.filter(own=True, state=Deletion.State.PENDING, ready_at__isnull=False)
     ready = ready.exclude(attempt__in=asked_reshares())
-    deletions = [deletion for deletion in ready.order_by("ready_at")[:_SHOWN] if str(deletion.pk) not in proposed]
+    unproposed = ready.alias(subject=Cast("pk", TextField())).exclude(subject__in=proposals.values("subject"))
+    deletions = section.first(unproposed.order_by("ready_at"), "old share", "?state__exact=pending&own__exact=1")
     readings = readings_of([Case(DeleteShare.name, str(deletion.pk), deletion.statement) for deletion in deletions])
     for deletion, reading in zip(deletions, readings, strict=True):
         detail, since, url = (
@@ -191,10 +229,10 @@ def _old_shares(proposed: Collection[str], may_propose: bool) -> Iterator[Item]:
         yield Item(reading.heading, "", detail, since, url, may_propose, reading.stakes, reading.warnings)
 
 
-def _suspended_shares(may_propose: bool) -> Iterator[Item]:
+def _suspended_shares(section: Section, may_propose: bool) -> Iterator[Item]:
     """Yield shares that can't sign until an operator has decided about them."""
     waiting = KeyShare.objects.filter(~Q(suspended="") | ~Q(received_policies=[]), state__in=KeyShare.SIGNING)
-    for share in waiting.order_by("created_at")[:_SHOWN]:
+    for share in section.first(waiting.order_by("created_at"), "suspended share"):
         title = "Let this share act again?" if share.suspended else "Attach the old quorum's rules?"
         detail = "It was restored and can't sign yet" if share.suspended else "It can't sign without them"
         if share.is_missing:
@@ -213,10 +251,10 @@ def _ledger_alarms() -> list[Item]:
     return [Item(title, "", advice, since, url) for title, advice, since in (*ledger.alarms(), *erasures)]
 
 
-def _held() -> Iterator[Item]:
+def _held(section: Section) -> Iterator[Item]:
     """Yield this vertex's confirmations and erasures that wait for proofs from the new holders."""
     unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)
-    deletions = list(unerased.exclude(held="").order_by("created_at")[:_SHOWN])
+    deletions = section.first(unerased.exclude(held="").order_by("created_at"), "held deletion", "?own__exact=1")
     names = names_of(str(deletion.key_id) for deletion in deletions) if deletions else {}
     for deletion in deletions:
         title, key = f"An old share's {deletion.held} is held:", names.get(str(deletion.key_id), "")
@@ -224,11 +262,13 @@ def _held() -> Iterator[Item]:
         yield Item(title, key, "Waiting for the new holders to prove their shares", since, _deletion_url(deletion.pk))
 
 
-def _late() -> list[Item]:
-    """Return reshares with alarms, and calls that have waited for other parties for longer than `_PATIENCE`."""
-    rows = Reshare.objects.exclude(alarms=[]).order_by("created_at")[:_SHOWN]
+def _late() -> Section:
+    """Return alarms, held deletions, and calls that have waited for other parties for longer than `_PATIENCE`."""
+    section = Section(_ledger_alarms())
+    section.items += _held(section)
+    rows = section.first(Reshare.objects.exclude(alarms=[]).order_by("created_at"), "reshare alarm")
     names = names_of(str(row.pk) for row in rows)
-    late = [
+    section.items += [
         Item(
             capfirst(names[str(row.pk)]),
             "",
@@ -241,38 +281,40 @@ def _late() -> list[Item]:
     waiting = ProtocolSession.objects.filter(
         finished_at=None, state__in=("joining", "waiting"), created_at__lt=timezone.now() - _PATIENCE
     )
-    for session in waiting.select_related("share").order_by("created_at")[:_SHOWN]:
+    for session in section.first(waiting.select_related("share").order_by("created_at"), "waiting session"):
         url = reverse("admin:keys_protocolsession_change", args=[session.pk])
         text = f"{session.kind.capitalize()} is waiting for other holders"
-        late.append(
+        section.items.append(
             Item(text, session.share.title, f"{session.room_size or 'All'} must join its room", session.created_at, url)
         )
-    return late
+    return section
 
 
-def _running() -> list[dict[str, Any]]:
+def _running() -> Section:
     """Return the reshares that have no result yet."""
     rows = Reshare.objects.filter(state__in=[*Reshare.OPEN, Reshare.State.WAITING, Reshare.State.COMPLETE])
-    return _with_accounts(rows.filter(lost_at=None))
+    return _with_accounts(rows.filter(lost_at=None), "reshare")
 
 
-def _outvoted() -> list[dict[str, Any]]:
+def _outvoted() -> Section:
     """Return the recent reshares that erased this vertex's share although its operators had rejected them."""
     erased = Deletion.objects.filter(own=True, state=Deletion.State.ERASED, created_at__gt=timezone.now() - SHOWN_FOR)
-    rejected = erased.filter(aborted_at=F("decided_at")).order_by("-created_at").values_list("attempt", flat=True)
-    rids = list(map(bytes.fromhex, rejected[:_SHOWN]))
-    return _with_accounts(Reshare.objects.filter(rid__in=rids).exclude(completed_at=None))
+    rejected = erased.filter(aborted_at=F("decided_at")).values_list("attempt", flat=True)
+    reshares = Reshare.objects.filter(rid__in=list(map(bytes.fromhex, rejected)))
+    return _with_accounts(reshares.exclude(completed_at=None), "outvoted rejection")
 
 
-def _with_accounts(reshares: QuerySet[Reshare]) -> list[dict[str, Any]]:
+def _with_accounts(reshares: QuerySet[Reshare], noun: str) -> Section:
+    section = Section()
     rows = reshares.select_related("identity", "old_share").defer("hellos", "old_share__sealed_share")
-    accounts = list(map(account_of, rows.order_by("-created_at")[:_SHOWN]))
+    accounts = list(map(account_of, section.first(rows.order_by("-created_at"), noun)))
     parties = [party.keygen_id for account in accounts for party in account.participants]
     names = names_of([*parties, *(str(account.reshare.pk) for account in accounts)])
-    return [
+    section.items = [
         {"row": account.reshare, "name": names[str(account.reshare.pk)], "texts": AccountTexts(account, names)}
         for account in accounts
     ]
+    return section
 
 
 def _signed() -> dict[str, Any]:
