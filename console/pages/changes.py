@@ -34,7 +34,7 @@ def changes_page(request: HttpRequest) -> HttpResponse:
         if request.GET.keys() - {"q", "kind", "before"} or kind not in ("", *KINDS):
             raise BadList("The URL contains an unknown filter or value.")
         before = _position(request.GET["before"]) if "before" in request.GET else None
-        wanted, is_cut = _search(request, text) if text else (None, False)
+        wanted, warning = _search(request, text) if text else (None, "")
     except BadList as error:
         return TemplateResponse(request, "bad_list.html", {"problem": str(error)}, status=400)
     rows = newest_changes(PAGE + 1, before=before, kind=kind, wanted=wanted)
@@ -52,7 +52,7 @@ def changes_page(request: HttpRequest) -> HttpResponse:
             {"display": words, "query_string": link(kind=choice), "selected": choice == kind}
             for choice, words in ({"": "All"} | KINDS).items()
         ],
-        "warning": TOO_MANY_KEYS if is_cut else "",
+        "warning": warning,
         "newest": link() if before else "",
         "older": link(before=f"{last.created_at.astimezone(UTC):{_TIME}}_{last.id}") if last else "",
     }
@@ -67,8 +67,8 @@ def _position(text: str) -> Position:
         raise BadList("The URL refers to an unknown page.") from error
 
 
-def _search(request: HttpRequest, text: str) -> tuple[Wanted, bool]:
-    """Return what a search finds, and whether it has left keys out. It finds keys as their own list does."""
+def _search(request: HttpRequest, text: str) -> tuple[Wanted, str]:
+    """Return what a search finds, and a warning if it has left something out. It finds keys as their own list does."""
     matching, _ = admin.site.get_model_admin(KeyShare).get_search_results(request, KeyShare.objects.all(), text)
     found = list(matching.order_by("-created_at").values_list("identity", "public_key")[: MOST_KEYS + 1])
     keys = dict(found[:MOST_KEYS])
@@ -76,16 +76,25 @@ def _search(request: HttpRequest, text: str) -> tuple[Wanted, bool]:
     earlier = KeyShare.objects.filter(public_key__in=list(filter(None, keys.values())), state__in=KeyShare.ENDED)
     named = [spelling for term in terms_of(request, text) for spelling in (*spellings(term.text), *term.requests)]
     ids = map(UUID, uuids_in(named))
-    wanted = Wanted({*keys, *earlier.values_list("identity", flat=True)}, [*ids, *_plans_without_share(text)])
-    return wanted, len(found) > MOST_KEYS
+    plans, has_older = _plans_without_share(text)
+    wanted = Wanted({*keys, *earlier.values_list("identity", flat=True)}, [*ids, *plans])
+    if len(found) > MOST_KEYS:
+        return wanted, TOO_MANY_KEYS
+    only_newest = f"Of the requests that gave this vertex no share, only the newest {MOST_KEYS} are searched."
+    return wanted, only_newest if has_older else ""
 
 
-def _plans_without_share(text: str) -> list[UUID]:
-    """Return the matching plans in which this vertex has no share. `Term` misses those without a decision."""
+def _plans_without_share(text: str) -> tuple[list[UUID], bool]:
+    """Return the matching plans in which this vertex has no share, and whether older ones were not searched.
+
+    `Term` misses those without a decision.
+    """
     plans = Plan.objects.filter(id__in=PlannedKey.objects.filter(share=None).values("plan")).order_by("-created_at")
     words, forms = [re.compile(pattern(word)) for word in set(text.split())], spellings(text)
-    return [
+    newest = list(plans.values_list("id", "text")[: MOST_KEYS + 1])
+    matching = [
         plan_id
-        for plan_id, content in plans.values_list("id", "text")[:MOST_KEYS]
+        for plan_id, content in newest[:MOST_KEYS]
         if any(key.public_key in forms or all(word.search(key.name) for word in words) for key in parse(content).keys)
     ]
+    return matching, len(newest) > MOST_KEYS

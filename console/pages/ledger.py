@@ -275,7 +275,7 @@ def losses() -> list[Loss]:
             further_losses(survival),
             tone_of(survival),
         )
-        for survival in worst_first[:_SHOWN]
+        for survival in worst_first
     ]
 
 

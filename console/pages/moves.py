@@ -251,7 +251,7 @@ def _hung(move: Move) -> list[dict[str, Any]]:
     late = rows.filter(began_at__lt=Now() - F("vote_by") * timedelta(seconds=1)).order_by("created_at")
     return [
         {"name": name, "url": decision_url(Supersede.name, str(pk)), "is_ordered": Supersede.order in orders}
-        for pk, name, orders in late.values_list("pk", "moved__facts__name", "orders")[:_SHOWN]
+        for pk, name, orders in late.values_list("pk", "moved__facts__name", "orders")
     ]
 
 

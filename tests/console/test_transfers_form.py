@@ -260,6 +260,7 @@ def test_large_address_book_costs_no_more_queries() -> None:
     with CaptureQueriesContext(connection) as many:
         page.send({"recipients": "\n".join(f"A{each}" for each in range(1, 60))})
     assert (len(many), page.answer.content.count(b'name="named"')) == (most, OFFERED + 1)
+    assert f"Only the first {OFFERED} are listed" in page.answer.text
     assert b"these 60 addresses: <ul>" in page.answer.content  # a preview folds no address away
     page.store()
     assert len(stored()["recipients"]) == 60

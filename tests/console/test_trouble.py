@@ -52,6 +52,15 @@ def test_pages_name_the_missing_peer_and_the_failure(django_capture_on_commit_ca
     assert ("gamma" in other, "last hour" in other) == (True, False)
 
 
+@pytest.mark.parametrize("number", [5, 6])
+def test_page_says_when_it_leaves_out_failures(django_capture_on_commit_callbacks: Any, number: int) -> None:
+    error = ApiError("executor_result", "late")
+    with django_capture_on_commit_callbacks(execute=True):
+        count(*(Ending("peers", "failed", error, request_id=f"pay-{index}") for index in range(number)))
+    page = visible(client_of("operator").get("/console/"))
+    assert (page.count("pay-"), "Only the latest are shown" in page) == (5, number > 5)
+
+
 def test_health_shows_a_stop() -> None:
     Stop.objects.create()
     assert "stopped: this vertex signs nothing" in visible(client_of("operator").get("/console/"))

@@ -105,7 +105,10 @@ class TransfersForm(AssetsForm):
         ticked, entries = self.sent.getlist("named"), NamedAddress.objects.filter(decimals=None).order_by(Lower("name"))
         # A ticked address stays, also if the address book has lost it since.
         self._entries: dict[str, list[NamedAddress]] = defaultdict(list)
-        for entry in dict.fromkeys([*entries[:OFFERED], *entries.filter(address__in=filter(str.isalnum, ticked))]):
+        first = list(entries[: OFFERED + 1])
+        if len(first) > OFFERED:
+            self.fields["named"].help_text = f"Only the first {OFFERED} are listed. Enter the names of others below."
+        for entry in dict.fromkeys([*first[:OFFERED], *entries.filter(address__in=filter(str.isalnum, ticked))]):
             self._entries[entry.address].append(entry)
         offered = dict.fromkeys([*self._entries, *ticked])
         self.fields["named"].choices = [(address, self._label(address)) for address in offered]  # type: ignore[attr-defined]

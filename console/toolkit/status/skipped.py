@@ -23,12 +23,15 @@ def _outdated_keys() -> QuerySet[PlannedKey]:
 def warnings_of(**filters: Plan | KeyShare) -> list[dict[str, Any]]:
     """Return the variables for `console/parts/outdated.html`, for each move that has such keys."""
     ids = _outdated_keys().filter(**filters).values("plan")
-    plans = list(Plan.objects.filter(id__in=ids).order_by("-created_at").values_list("id", "stop")[:_SHOWN])
-    if not plans:
+    plans = Plan.objects.filter(id__in=ids).order_by("-created_at").values_list("id", "stop")
+    if not (shown := list(plans[:_SHOWN])):
         return []
     members = Members.read()
-    return [
+    warnings: list[dict[str, Any]] = [
         {"reporter": members.name(stop["cause"]["vertex"]), "url": reverse("admin:reshare_move_change", args=[move])}
-        for move, stop in plans
+        for move, stop in shown
         if stop is not None
     ]
+    if len(shown) == _SHOWN:
+        warnings[-1]["more"] = plans.count() - _SHOWN
+    return warnings

@@ -64,6 +64,11 @@ class Trouble:
         ]
 
     @property
+    def has_earlier_failures(self) -> bool:
+        """True if `failure_lines` leaves some out."""
+        return len({(failure.message, failure.request_id) for failure in self.failures}) > _SHOWN
+
+    @property
     def failed(self) -> str:
         """The number of failures in words."""
         number = len(self.failures)
