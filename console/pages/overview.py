@@ -19,9 +19,10 @@ from audit.names import names_of
 from audit.risks import Risk, caution, ranked
 from audit.services import DeleteShare, revived
 from audit.services.decisions import DECISION_KINDS
-from audit.services.people import PROPOSE
+from audit.services.people import OPERATOR, PROPOSE
 from console.pages import ledger
 from console.pages.decisions import agreement_on, current_question, decision_url
+from console.pages.people import ROTATE, seen_keys_url
 from console.pages.plans import open_request_lines
 from console.toolkit.drawings import Chart, bar_chart
 from console.toolkit.forms.decision import actor_of
@@ -31,10 +32,11 @@ from console.toolkit.status.trouble import Health, Trouble, siem_health
 from console.toolkit.wording.accounts import AccountTexts
 from console.toolkit.wording.decision_notes import missing, next_step
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import Text
+from console.toolkit.wording.labels import Text, counted
 from console.toolkit.wording.summaries import Case, readings_of
+from keys.accounts.operators import api_keys_seen_by
 from keys.erasures.alarms import notices, root_key_loss
-from keys.models import KeyShare, Operation, ProtocolSession, Scheme, Stop
+from keys.models import KeyShare, Operation, Operator, ProtocolSession, Scheme, Stop
 from keys.safeguards import lost_periods
 from keys.selectors import public_key_hex
 from node.health import readiness
@@ -251,6 +253,16 @@ def _ledger_alarms() -> list[Item]:
     return [Item(title, "", advice, since, url) for title, advice, since in (*ledger.alarms(), *erasures)]
 
 
+def _leavers() -> Iterator[Item]:
+    """Yield the operators who were disabled lately, and have seen API keys that still work."""
+    events = Event.objects.filter(action="operator.disabled", time__gt=timezone.now() - SHOWN_FOR).order_by("seq")
+    disabled_at = {subject.removeprefix(OPERATOR): time for subject, time in events.values_list("subject", "time")}
+    for name in Operator.objects.filter(username__in=disabled_at, is_active=False).values_list("username", flat=True):
+        if number := api_keys_seen_by(name).count():
+            title = f"The disabled operator {name} has seen {counted(number, 'valid API key')}"
+            yield Item(title, "", ROTATE, disabled_at[name], seen_keys_url(name))
+
+
 def _held(section: Section) -> Iterator[Item]:
     """Yield this vertex's confirmations and erasures that wait for proofs from the new holders."""
     unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)
@@ -264,7 +276,7 @@ def _held(section: Section) -> Iterator[Item]:
 
 def _late() -> Section:
     """Return alarms, held deletions, and calls that have waited for other parties for longer than `_PATIENCE`."""
-    section = Section(_ledger_alarms())
+    section = Section([*_ledger_alarms(), *_leavers()])
     section.items += _held(section)
     rows = section.first(Reshare.objects.exclude(alarms=[]).order_by("created_at"), "reshare alarm")
     names = names_of(str(row.pk) for row in rows)

@@ -4,27 +4,31 @@ from collections.abc import Callable
 from typing import Any
 
 from django.contrib import admin, messages
+from django.contrib.auth import logout
 from django.db.models import Model, QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.template.response import TemplateResponse
 from django.urls import reverse
 from django.utils import timezone
-from django.utils.html import format_html_join
+from django.utils.html import format_html, format_html_join
+from django.utils.http import urlencode
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
-from audit.services.people import PROPOSE
+from audit.services.people import OPERATOR, PROPOSE
 from console.pages.attaching import default_policy_html
 from console.pages.decisions import decision_url
 from console.pages.policy_pages import may_write
 from console.toolkit.lists.admins import ReadOnlyAdmin
-from console.toolkit.wording.labels import badge
+from console.toolkit.wording.labels import badge, counted
 from keys import users
-from keys.accounts.operators import OperatorGroups, RemovePasskeys, operator_disable
+from keys.accounts.operators import OperatorGroups, RemovePasskeys, api_keys_seen_by, operator_disable
 from keys.accounts.sessions import session_end
 from keys.models import ApiKey, ApiUser, ConsoleSession, Operator
 from keys.selectors import users_with_counts
 from vertex.errors import ApiError
+
+ROTATE = "Give each service a new API key, then revoke the old one"
 
 
 def actor(request: HttpRequest) -> str:
@@ -55,11 +59,42 @@ def for_each(request: HttpRequest, chosen: QuerySet[Any], service: Callable[[Any
             messages.success(request, f"{row}: {done}.")
 
 
+def _forget_ended_session(request: HttpRequest) -> None:
+    """Sign the browser out if an action has deleted its own session. Django would otherwise answer with an error."""
+    if not request.session.exists(request.session.session_key or ""):
+        logout(request)
+
+
+def _list_link(page: str, text: str, **query: str) -> SafeString:
+    url = f"{reverse(f'admin:keys_{page}_changelist')}?{urlencode(query)}"
+    return format_html('<a class="vx-link" href="{}">{}</a>', url, text)
+
+
+def seen_keys_url(username: str) -> str:
+    """Return the URL of the list of valid API keys that were shown to an operator."""
+    return f"{reverse('admin:keys_apikey_changelist')}?{urlencode({SeenByFilter.parameter_name: username})}"
+
+
+class SeenByFilter(admin.SimpleListFilter):
+    """The filter for the valid API keys that were shown to an operator."""
+
+    title = "valid and seen by"
+    parameter_name = "seen_by"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> list[tuple[str, str]]:
+        return list(Operator.objects.order_by("username").values_list("username", "username"))
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Any]) -> QuerySet[Any]:
+        if not (username := self.value()):
+            return queryset
+        return queryset.filter(pk__in=api_keys_seen_by(username.replace("\0", " ")))
+
+
 @admin.register(Operator)
 class OperatorAdmin(ReadOnlyAdmin):
     ordering = ["username"]
     list_display = ["username", "group_names", "state", "last_login"]
-    fields = ["username", "email", "group_names", "state", "last_login", "date_joined"]
+    fields = ["username", "email", "group_names", "state", "seen_keys", "last_login", "date_joined"]
     search_fields = ["username"]
     who_adds = "Operators can't be added in the console. Run “vertex ensure_operators” on the host."
     actions = ["disable", "enable", "remove_passkeys"]
@@ -72,9 +107,20 @@ class OperatorAdmin(ReadOnlyAdmin):
     def state(self, operator: Operator) -> SafeString:
         return badge("active" if operator.is_active else "disabled")
 
+    @display(description="API keys seen")
+    def seen_keys(self, operator: Operator) -> SafeString:
+        number = api_keys_seen_by(operator.username).count()
+        return _list_link("apikey", counted(number, "valid API key"), seen_by=operator.username)
+
     @admin.action(description="Disable", permissions=["propose"])
     def disable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> None:
         for_each(request, chosen, lambda operator: operator_disable(operator, actor=actor(request)), "disabled")
+        for operator in chosen.filter(is_active=False):
+            if api_keys_seen_by(operator.username).exists():
+                messages.warning(
+                    request, format_html("{} has seen {}. {}.", operator, self.seen_keys(operator), ROTATE)
+                )
+        _forget_ended_session(request)
 
     @admin.action(description="Enable again", permissions=["propose"])
     def enable(self, request: HttpRequest, chosen: QuerySet[Operator]) -> HttpResponse | None:
@@ -112,6 +158,7 @@ class ConsoleSessionAdmin(ReadOnlyAdmin):
     @admin.action(description="End")
     def end(self, request: HttpRequest, chosen: QuerySet[ConsoleSession]) -> None:
         for_each(request, chosen, lambda session: session_end(session, actor=actor(request)), "ended")
+        _forget_ended_session(request)
 
 
 @admin.register(ApiUser)
@@ -141,7 +188,11 @@ class ApiUserAdmin(ReadOnlyAdmin):
         return users_with_counts().select_related("owner", "default_policy")
 
     def get_fields(self, request: HttpRequest, obj: Model | None = None) -> Any:
-        return self.fields if obj is None else ["name", "id_short", "owner", "created_at", "policy_shown"]
+        return (
+            self.fields
+            if obj is None
+            else ["name", "id_short", "owner", "created_at", "policy_shown", "shares_shown", "api_keys_shown"]
+        )
 
     def get_object(self, request: HttpRequest, object_id: str, from_field: str | None = None) -> Any:
         user = super().get_object(request, object_id, from_field)
@@ -152,6 +203,14 @@ class ApiUserAdmin(ReadOnlyAdmin):
     @display(description="default policy")
     def policy_shown(self, user: ApiUser) -> SafeString:
         return default_policy_html(user, changeable=user.policy_changeable)  # type: ignore[attr-defined]
+
+    @display(description="shares")
+    def shares_shown(self, user: Any) -> SafeString:
+        return _list_link("keyshare", counted(user.key_count, "share"), q=str(user.pk))
+
+    @display(description="API keys")
+    def api_keys_shown(self, user: Any) -> SafeString:
+        return _list_link("apikey", counted(user.api_key_count, "valid API key"), q=str(user.pk))
 
     def get_readonly_fields(self, request: HttpRequest, obj: Model | None = None) -> Any:
         return [] if obj is None else self.get_fields(request, obj)
@@ -199,9 +258,19 @@ class ApiUserAdmin(ReadOnlyAdmin):
 
 @admin.register(ApiKey)
 class ApiKeyAdmin(ReadOnlyAdmin):
-    list_display = ["public_id", "bearer", "state", "created_at", "last_used_at", "expires_at", "revoked_at"]
+    list_display = [
+        "public_id",
+        "bearer",
+        "shown_to",
+        "state",
+        "created_at",
+        "last_used_at",
+        "expires_at",
+        "revoked_at",
+    ]
     fields = list_display
-    search_fields = ["public_id", "user__name", "operator__username"]
+    search_fields = ["public_id", "user__name", "user__id", "operator__username", "issued_to"]
+    list_filter = [SeenByFilter]
     list_select_related = ["user", "operator"]
     ordering = ["-created_at"]
     actions = ["revoke"]
@@ -216,6 +285,12 @@ class ApiKeyAdmin(ReadOnlyAdmin):
     @display(description="bearer")
     def bearer(self, key: ApiKey) -> str:
         return f"operator {key.operator.username}" if key.operator else str(key.user)
+
+    @display(description="shown to", ordering="issued_to")
+    def shown_to(self, key: ApiKey) -> str:
+        if key.issued_to.startswith(users.MADE_WITH):
+            return f"the holder of {key.issued_to.removeprefix(users.MADE_WITH)}"
+        return "the admin token" if key.issued_to == "admin" else key.issued_to.removeprefix(OPERATOR)
 
     @display(description="state")
     def state(self, key: ApiKey) -> SafeString:

@@ -9,13 +9,15 @@ from django.contrib.auth.hashers import get_hasher
 from django.contrib.auth.models import Group, Permission
 from django.contrib.auth.password_validation import validate_password
 from django.db import transaction
+from django.db.models import Q, QuerySet
+from django.db.models.functions import Now
 from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services import DecisionKind, Question
-from audit.services.people import PROPOSE, check_permission
+from audit.services.people import OPERATOR, PROPOSE, check_permission
 from keys.messages.recipients import address_store
 from keys.models import ApiKey, Operator, Passkey
 from keys.models.people import EMERGENCY
@@ -263,6 +265,12 @@ def operator_disable(operator: Operator, *, actor: str) -> None:
         operator.sessions.all().delete()  # otherwise they would work again if the operator were enabled
         tokens_revoke(operator, actor=actor)
         audit.record(action="operator.disabled", actor=actor, subject=f"operator:{operator.username}", data={})
+
+
+def api_keys_seen_by(username: str) -> QuerySet[ApiKey]:
+    """Return the valid API keys of API users that were shown to this operator. Disabling doesn't revoke them."""
+    valid = ApiKey.objects.filter(Q(expires_at=None) | Q(expires_at__gt=Now()), revoked_at=None)
+    return valid.filter(user__isnull=False, issued_to=OPERATOR + username)
 
 
 def _permission_ids() -> dict[str, int]:

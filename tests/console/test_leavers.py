@@ -1,0 +1,63 @@
+"""Tests of what the console shows when an operator leaves or loses a passkey."""
+
+import re
+from html import unescape
+
+import pytest
+from django.utils import timezone
+
+from console.pages import overview
+from keys import users
+from keys.models import ApiKey, ConsoleSession, Operator
+from tests.api import Api
+from tests.audit.console import client_of
+from tests.console.cases import new_key
+from tests.console.pages import visible
+
+pytestmark = pytest.mark.usefixtures("operators")
+
+
+def act(client, model, action, row):
+    return client.post(f"/console/keys/{model}/", {"action": action, "_selected_action": [row.pk]}, follow=True)
+
+
+def listed(client, page, text):
+    """Follow the link with this text, and return the ids of the list's rows."""
+    [url] = set(re.findall(rf'href="([^"]+)">{text}<', page.text))
+    return [row.pk for row in client.get(unescape(url)).context["cl"].result_list]
+
+
+def test_api_keys_that_a_leaver_has_seen_keep_working_and_are_pointed_out(monkeypatch):
+    monkeypatch.setattr(overview, "_own_health", list)
+    leaver, client = Operator.objects.get(username="operator"), client_of("approver")
+    _, token = users.user_create(name="payroll", owner=leaver, actor="operator:operator")
+    old, _ = users.user_create(name="old", owner=leaver, actor="operator:operator")
+    old.api_keys.update(expires_at=timezone.now())
+    users.user_create(name="other", owner=None, actor="admin")
+    seen = token.partition("_")[0]
+
+    assert listed(client, act(client, "operator", "disable", leaver), "1 valid API key") == [seen]
+    assert Api(token).call("GET /keys").status_code == 200
+    assert listed(client, client.get(f"/console/keys/operator/{leaver.pk}/change/"), "1 valid API key") == [seen]
+    assert seen in visible(client.get("/console/keys/apikey/?q=operator"))
+    assert "The disabled operator operator has seen 1 valid API key" in visible(client.get("/console/"))
+
+    ApiKey.objects.filter(pk=seen).update(revoked_at=timezone.now())
+    assert "has seen" not in visible(client.get("/console/"))
+
+
+@pytest.mark.parametrize(("model", "action"), [("operator", "disable"), ("consolesession", "end")])
+def test_operator_who_ends_the_own_session_gets_the_sign_in_page(model, action):
+    client = client_of("approver")
+    own = Operator.objects.get(username="approver") if model == "operator" else ConsoleSession.objects.get()
+    answer = act(client, model, action, own)
+    assert (answer.status_code, answer.request["PATH_INFO"]) == (200, "/console/login/")
+
+
+def test_page_of_an_api_user_links_to_its_shares_and_api_keys():
+    client, (user, token) = client_of("viewer"), users.user_create(name="payroll", owner=None, actor="admin")
+    users.user_create(name="payroll 2", owner=None, actor="admin")
+    share = new_key(user=user)
+    page = client.get(f"/console/keys/apiuser/{user.pk}/change/")
+    assert listed(client, page, "1 share") == [share.pk]
+    assert listed(client, page, "1 valid API key") == [token.partition("_")[0]]
