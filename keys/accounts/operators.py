@@ -197,7 +197,8 @@ class RemovePasskeys(DecisionKind):
     title = "Remove this operator's passkeys"
     meaning = (
         "Confirm that the request really comes from this operator. Afterwards, anyone who signs in to the account can "
-        "add a new passkey."
+        "add a new passkey. If too few other operators can sign in to decide this, add a temporary approver with "
+        "“vertex ensure_operators”. Don't delete passkeys in the database: every later audit would report it."
     )
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:

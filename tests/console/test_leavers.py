@@ -6,13 +6,17 @@ from html import unescape
 import pytest
 from django.utils import timezone
 
+from audit.services import OperatorAnswer, decide
 from console.pages import overview
+from console.pages.decisions import decision_url
 from keys import users
+from keys.accounts.operators import passkey_add
 from keys.models import ApiKey, ConsoleSession, Operator
 from tests.api import Api
 from tests.audit.console import client_of
 from tests.console.cases import new_key
 from tests.console.pages import visible
+from tests.keys.accounts.authenticator import Authenticator
 
 pytestmark = pytest.mark.usefixtures("operators")
 
@@ -61,3 +65,11 @@ def test_page_of_an_api_user_links_to_its_shares_and_api_keys():
     page = client.get(f"/console/keys/apiuser/{user.pk}/change/")
     assert listed(client, page, "1 share") == [share.pk]
     assert listed(client, page, "1 valid API key") == [token.partition("_")[0]]
+
+
+def test_removal_of_a_lost_passkey_does_not_wait_for_its_owner(settings):
+    settings.VERTEX_TWO_PERSON, owner = True, Operator.objects.get(username="approver")
+    passkey_add(owner, name="lost", credential=Authenticator().credential)
+    decide(kind="remove_passkeys", subject=str(owner.pk), answer=OperatorAnswer("operator:operator", "lost"))
+    page = visible(client_of("operator").get(decision_url("remove_passkeys", str(owner.pk))))
+    assert "no account here can give this approval. Add one with “vertex ensure_operators”" in page

@@ -11,6 +11,7 @@ from audit.models import Decision
 from audit.services.agreement import Agreement, AnswerEffect
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, permission_error
 from console.toolkit.wording.plans import with_canceller
+from keys.accounts.operators import RemovePasskeys
 from peers.kits.decision import MakeKit
 from peers.models import Plan
 from peers.plans.decisions import NewKey, PlannedMove
@@ -77,6 +78,8 @@ def missing(agreement: Agreement, reader: str = "") -> str:
     if agreement.people == 2 and agreement.first is None:
         return "Missing: an approver and a second operator, in either order."
     who, able = "a second operator" if agreement.is_approved else "an approver", agreement.candidates()
+    if (proposal := agreement.proposal) is not None and proposal.kind == RemovePasskeys.name:
+        able = [name for name in able if name != proposal.statement["operator"]]  # who can't sign in
     others = [name for name in able if OPERATOR + name != reader]
     names = (others if others == able else ["you", *others])[:_NAMED]
     if not names:
