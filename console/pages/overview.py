@@ -43,6 +43,7 @@ from node.health import readiness
 from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
 from reshare.history.selectors import account_of
 from reshare.models import Reshare
+from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
 from wallets.ethereum.payments.states import unmined
 
@@ -215,10 +216,10 @@ def _proposals(proposals: list[Decision], request: HttpRequest) -> Iterator[Item
 def _old_shares(section: Section, proposals: QuerySet[Decision], may_propose: bool) -> Iterator[Item]:
     """Yield this vertex's old shares whose deletion nobody has proposed yet, although it is possible.
 
-    A move's decision about backups stands for the deletions that it covers.
+    A bulk deletion, or a move's decision about backups, stands for the deletions that it covers.
     """
     ready = Deletion.objects.filter(own=True, state=Deletion.State.PENDING, ready_at__isnull=False)
-    ready = ready.exclude(attempt__in=asked_reshares())
+    ready = ready.exclude(attempt__in=asked_reshares()).exclude(id__in=covered_items().values("deletion"))
     unproposed = ready.alias(subject=Cast("pk", TextField())).exclude(subject__in=proposals.values("subject"))
     deletions = section.first(unproposed.order_by("ready_at"), "old share", "?state__exact=pending&own__exact=1")
     readings = readings_of([Case(DeleteShare.name, str(deletion.pk), deletion.statement) for deletion in deletions])

@@ -247,3 +247,10 @@ def test_only_unanswered_selections_are_deleted_after_a_week(pending):
     BulkDeletion.objects.update(created_at=timezone.now() - timedelta(days=8))
     new = page_for([pending()])
     assert {str(bulk.id) for bulk in BulkDeletion.objects.all()} == {url.split("/")[-2] for url in (answered, new)}
+
+
+def test_overview_offers_a_proposed_bulk_deletion_instead_of_its_deletions(pending):
+    *chosen, other = (pending() for _ in range(3))
+    submit_decision(client_of("operator"), url := page_for(chosen), reason="Ticket CHG-7")
+    offered = client_of("approver").get("/console/").context["decisions"]
+    assert {item.url for item in offered.items} == {url, f"{LIST}{other.pk}/change/"}
