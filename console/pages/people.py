@@ -280,7 +280,11 @@ class ApiKeyAdmin(ReadOnlyAdmin):
 
     @admin.action(description="Revoke", permissions=["revoke"])
     def revoke(self, request: HttpRequest, chosen: QuerySet[ApiKey]) -> None:
-        for_each(request, chosen, lambda key: users.api_key_revoke(api_key=key.pk, actor=actor(request)), "revoked")
+        def revoke_if_valid(key: ApiKey) -> None:
+            if ApiKey.objects.filter(pk=key.pk, revoked_at=None).exists():  # a key is revoked with the one that made it
+                users.api_key_revoke(api_key=key.pk, actor=actor(request))
+
+        for_each(request, chosen, revoke_if_valid, "revoked")
 
     @display(description="bearer")
     def bearer(self, key: ApiKey) -> str:

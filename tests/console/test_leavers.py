@@ -21,8 +21,10 @@ from tests.keys.accounts.authenticator import Authenticator
 pytestmark = pytest.mark.usefixtures("operators")
 
 
-def act(client, model, action, row):
-    return client.post(f"/console/keys/{model}/", {"action": action, "_selected_action": [row.pk]}, follow=True)
+def act(client, model, action, *rows):
+    return client.post(
+        f"/console/keys/{model}/", {"action": action, "_selected_action": [row.pk for row in rows]}, follow=True
+    )
 
 
 def listed(client, page, text):
@@ -58,10 +60,19 @@ def test_operator_who_ends_the_own_session_gets_the_sign_in_page(model, action):
     assert (answer.status_code, answer.request["PATH_INFO"]) == (200, "/console/login/")
 
 
+def test_revoking_a_key_that_its_maker_took_along_is_no_error():
+    user, token = users.user_create(name="payroll", owner=None, actor="admin")
+    users.api_key_create(user_id=user.pk, actor=f"user:{user.pk}", caller=token.partition("_")[0])
+    ApiKey.objects.filter(issued_to="admin").update(created_at=timezone.now())  # the list's order
+    answer = act(client_of("operator"), "apikey", "revoke", *ApiKey.objects.all())
+    assert [message.level_tag for message in answer.context["messages"]] == ["success"] * 2
+    assert not ApiKey.objects.filter(revoked_at=None).exists()
+
+
 def test_page_of_an_api_user_links_to_its_shares_and_api_keys():
-    client, (user, token) = client_of("viewer"), users.user_create(name="payroll", owner=None, actor="admin")
-    users.user_create(name="payroll 2", owner=None, actor="admin")
-    share = new_key(user=user)
+    client, (user, token) = client_of("viewer"), users.user_create(name="treasury", owner=None, actor="admin")
+    users.user_create(name="treasury 2", owner=None, actor="admin")
+    share = new_key()
     page = client.get(f"/console/keys/apiuser/{user.pk}/change/")
     assert listed(client, page, "1 share") == [share.pk]
     assert listed(client, page, "1 valid API key") == [token.partition("_")[0]]

@@ -26,6 +26,16 @@ document.addEventListener("click", async (event) => {
     setTimeout(() => id.classList.remove("vx-copied"), 1200);
 });
 
+// A double click sends a form only once. The second request would replace the first one's page with an error, such as
+// "this request has already ended". This listens on the window, so that it comes after the form's other listeners.
+const sentAt = new WeakMap();
+window.addEventListener("submit", (event) => {
+    const form = event.target;
+    if (event.defaultPrevented || form.getAttribute("method")?.toLowerCase() !== "post") return;
+    if (event.timeStamp - (sentAt.get(form) ?? -Infinity) < 1500) event.preventDefault();
+    else sentAt.set(form, event.timeStamp);
+});
+
 // Each element with data-refresh="<seconds>" is fetched again while the page is visible. The header tells the server
 // that no person asked for it. If the page's data-phase has changed, the element that has it is replaced as a whole.
 async function refresh() {
