@@ -11,7 +11,7 @@ from console.pages import overview
 from console.pages.decisions import decision_url
 from keys import users
 from keys.accounts.operators import passkey_add
-from keys.models import ApiKey, ConsoleSession, Operator
+from keys.models import ApiKey, Operator
 from tests.api import Api
 from tests.audit.console import client_of
 from tests.console.cases import new_key
@@ -50,14 +50,6 @@ def test_api_keys_that_a_leaver_has_seen_keep_working_and_are_pointed_out(monkey
 
     ApiKey.objects.filter(pk=seen).update(revoked_at=timezone.now())
     assert "has seen" not in visible(client.get("/console/"))
-
-
-@pytest.mark.parametrize(("model", "action"), [("operator", "disable"), ("consolesession", "end")])
-def test_operator_who_ends_the_own_session_gets_the_sign_in_page(model, action):
-    client = client_of("approver")
-    own = Operator.objects.get(username="approver") if model == "operator" else ConsoleSession.objects.get()
-    answer = act(client, model, action, own)
-    assert (answer.status_code, answer.request["PATH_INFO"]) == (200, "/console/login/")
 
 
 def test_revoking_a_key_that_its_maker_took_along_is_no_error():

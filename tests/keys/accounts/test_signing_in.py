@@ -92,6 +92,13 @@ def test_operators_end_their_own_sessions_and_some_end_all(new_operator: NewOper
     assert Event.objects.get(action="operator.session_ended").subject == "operator:vera"
 
 
+@pytest.mark.parametrize(("model", "action"), [(Operator, "disable"), (ConsoleSession, "end")])
+def test_operator_who_ends_the_own_session_gets_the_sign_in_page(new_operator: NewOperator, model, action) -> None:
+    new_operator("olga", "approver")
+    answer = actions(enter("olga"), model._meta.model_name, action, model.objects.get())
+    assert (answer.status_code, answer.request["PATH_INFO"]) == (200, "/console/login/")
+
+
 def test_guesses_are_limited_but_lock_nobody_out(new_operator: NewOperator) -> None:
     new_operator("olga", "approver")
     own = enter("olga")
