@@ -89,14 +89,15 @@ def is_plain(text: str) -> bool:
     return "".join(text.split()).isascii() and _WORD.search(text) is not None
 
 
-def has_words(column: Any, text: str) -> Q:
+def has_words(column: Any, text: str, *, is_whole: bool = False) -> Q:
     """Return the condition that a column or expression has all words of `text`.
 
     In a plain text only the last word's end may be missing, because PostgreSQL would otherwise read each row with the
-    most common word.
+    most common word. With `is_whole`, it may not.
     """
     if is_plain(text):
-        words = SearchQuery(" & ".join(_WORD.findall(text)) + ":*", search_type="raw", config="simple")
+        query = " & ".join(_WORD.findall(text)) + ("" if is_whole else ":*")
+        words = SearchQuery(query, search_type="raw", config="simple")
         return Q(SearchVectorExact(words_of(column), words))
     value = F(column) if isinstance(column, str) else column
     return Q(*(Regex(value, pattern(word)) for word in set(text.replace(",", " ").split()) or [text]))

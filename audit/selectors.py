@@ -1,12 +1,15 @@
 """Queries of the event log, its signed heads and the deletion table."""
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 
-from django.db.models import QuerySet
+from django.db.models import Q, QuerySet
 
 from audit import chain, queries
 from audit.models import AuditHead, Deletion, Event, Segment
-from audit.searching import cleaned, spellings
+from audit.searching import bytes_of, cleaned, spellings
+
+AttemptSearch = Callable[[bytes], list[int]]
+_ATTEMPT_SEARCH: list[AttemptSearch] = []  # the one that `register_attempt_search` has got
 
 
 def chain_head() -> tuple[int, bytes]:
@@ -46,16 +49,31 @@ def current_head() -> AuditHead | None:
     return head if head is not None and (head.seq, bytes(head.hash)) == chain_head() else None
 
 
-def events(*, after: int = 0, limit: int = 100, action: str = "", subject: str = "") -> list[Event]:
+def register_attempt_search(search: AttemptSearch) -> None:
+    """Set the function that returns the numbers of a reshare attempt's events. `node.apps` calls this."""
+    _ATTEMPT_SEARCH[:] = [search]
+
+
+def of_attempt(text: str) -> Q:
+    """Return the condition for the events of the reshare attempt whose id (`rid`) is `text`. Other text finds none."""
+    rid = bytes_of(text)
+    return Q(seq__in=_ATTEMPT_SEARCH[0](rid) if rid is not None and len(rid) == 32 else [])
+
+
+def events(*, after: int = 0, limit: int = 100, action: str = "", subject: str = "", rid: str = "") -> list[Event]:
     """Return at most `limit` events whose `seq` is above `after`, in order.
 
     `action` and `subject` may be spelled as people paste them. Each spelling has its own query, which can use an index.
+    A `subject` that is a `rid` finds all events of that attempt.
     """
     found = Event.objects.filter(seq__gt=after).order_by("seq")
     if action:
         found = found.filter(action=cleaned(action).lower())
-    searches = [found.filter(subject=spelling) for spelling in spellings(subject)] if subject else [found]
-    return sorted((event for search in searches for event in search[:limit]), key=lambda event: event.seq)[:limit]
+    if rid:
+        found = found.filter(of_attempt(rid))
+    conditions = [*(Q(subject=spelling) for spelling in spellings(subject)), of_attempt(subject)] if subject else [Q()]
+    by_number = {event.seq: event for condition in conditions for event in found.filter(condition)[:limit]}
+    return [by_number[seq] for seq in sorted(by_number)[:limit]]
 
 
 def last_events(*, subjects: Collection[str], limit: int) -> list[Event]:

@@ -88,7 +88,7 @@ def _bind_signals() -> None:
 
 def _bind_questions() -> None:
     """Register the functions from which a lower layer gets facts, names and warnings."""
-    from audit import names, peer_names, prospects
+    from audit import names, peer_names, prospects, selectors
     from keys import users
     from keys.names import names as key_names
     from keys.policies import callers, changes, statements
@@ -97,6 +97,7 @@ def _bind_questions() -> None:
     from peers.names import PeerDirectory
     from peers.plans import progress, standing, terms
     from peers.selectors import subject_names
+    from reshare.history.event_search import events_of_attempt
     from reshare.ledger.prospects import of_calls, of_deletions, of_moves
     from reshare.ledger.selectors import names as holding_names
     from reshare.selectors import names as reshare_names
@@ -108,6 +109,7 @@ def _bind_questions() -> None:
     changes.register_promise(terms.awaited_keys)
     callers.register(as_callers.lock_named)
     peer_names.register(PeerDirectory())
+    selectors.register_attempt_search(events_of_attempt)
     move_keys.register(progress.plan_of_move)
     statements.register_history(has_other_version)
     revived.register(approvals.still_awaited)

@@ -3,8 +3,12 @@
 from collections.abc import Collection
 from functools import lru_cache
 
-from django.db.models import Q
+from django.db.models import Func, Q, TextField
+from django.db.models.fields.json import KT
+from django.db.models.functions import Substr
+from django.db.models.lookups import In
 
+from audit import reshare_events
 from audit.models import Event
 from audit.models.events import BY_PEERS
 from audit.searching import whole_pattern
@@ -17,10 +21,10 @@ _PREFIX = "peer:"
 _WITH_PARTIES = (
     *(f"{kind}.failed" for kind in ("export", "import", "keygen", "kit", "reshare", "sign")),
     *("audit.head_conflict", "audit.log_replaced", "party.downgraded"),
-    *("holder.rejected", "holder.aborted", "holder.disputed"),
     *("pair.banned", "party.named", "receipts.conflict", "receipts.refused", "share.restored"),
 )
 _FOUND = 10_000  # maximum number of such events that a search finds
+_OF_HOLDERS = (*reshare_events.HOLDERS, "holder.share_missing", "holder.share_found")  # these name one party
 _digits_of = lru_cache(maxsize=1024)(digits_of)
 
 
@@ -56,4 +60,17 @@ def events_of(text: str) -> Q:
         for peer_name in names
         for seq in queries.events_with_parties_of(peer_name, actions=_WITH_PARTIES, limit=_FOUND)
     ]
-    return Q(BY_PEERS, actor__in=actors) | Q(subject__in=actors) | Q(seq__in=seqs)
+    return Q(BY_PEERS, actor__in=actors) | Q(subject__in=actors) | Q(seq__in=seqs) | _as_holder(names)
+
+
+def _as_holder(names: Collection[str]) -> Q:
+    """Return the condition for these peers' votes and erasures. An event lacks a name that was not known yet."""
+    if not names:
+        return Q(pk__in=[])
+    in_hex = Func("party", template="encode(%(expressions)s, 'hex')", output_field=TextField())
+    parties = PeerParty.objects.filter(peer__name__in=names).values_list(in_hex)
+    named = Func(
+        "data", template="(%(expressions)s -> 'party_names' ->> (data ->> 'holder'))", output_field=TextField()
+    )
+    party = Substr(KT("data__holder"), len("vtx1") + 1, 64, output_field=TextField())
+    return Q(In(named, list(names)) | In(party, parties), action__in=_OF_HOLDERS)

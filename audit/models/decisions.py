@@ -23,6 +23,14 @@ STATED_IDS = Func(  # all texts that have the form of an id, a hash or an addres
     """'strict $.** ? (@ like_regex "^[0-9A-Za-z-]{26,100}$")')::text)::jsonb)""",
     output_field=models.JSONField(),
 )
+REASONS = Func(  # of both operators, and of the request
+    "proposed_reason",
+    "reason",
+    Func("statement", template="coalesce(%(expressions)s #>> '{request_reason,text}', '')"),
+    template="(%(expressions)s)",
+    arg_joiner=" || ' ' || ",
+    output_field=models.TextField(),
+)
 
 
 class Decision(models.Model):
@@ -78,6 +86,7 @@ class Decision(models.Model):
             models.Index(KEY_ID, "created_at", name="decision_of_key"),
             GinIndex(STATED_IDS, name="decision_by_stated_id", fastupdate=False),
             GinIndex(words_of(PLANNED_NAMES), name="decision_by_key_name", condition=ABOUT_PLAN, fastupdate=False),
+            GinIndex(words_of(REASONS), name="decision_by_reason", fastupdate=False),
         ]
         constraints = [
             models.UniqueConstraint(

@@ -2,8 +2,13 @@
 
 import uuid
 
+from django.contrib.postgres.indexes import GinIndex
 from django.db import models
 from django.db.models import Q
+
+from audit.searching import words_of
+
+DECIDED = Q(decided_by__isnull=False)
 
 
 class Deletion(models.Model):
@@ -65,6 +70,7 @@ class Deletion(models.Model):
             models.Index(fields=["party"], name="deletion_of_party"),
             models.Index(fields=["key_id"], name="deletion_of_key"),
             models.Index(fields=["own", "created_at"], name="deletion_open", condition=~Q(state="erased")),
+            GinIndex(words_of("reason"), name="deletion_by_reason", condition=DECIDED, fastupdate=False),
         ]
         constraints = [
             models.UniqueConstraint(fields=["attempt", "party"], name="one_deletion_per_attempt_and_party"),

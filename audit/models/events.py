@@ -4,14 +4,25 @@ A trigger refuses every change to events and heads, with one exception: the tabl
 sealed segment.
 """
 
+from django.contrib.postgres.indexes import GinIndex
 from django.db import models
-from django.db.models import Q
+from django.db.models import Func, Q
 
 from audit.chain import Entry
+from audit.searching import words_of
 
 # Events of operators and of the admin token. Users and the vertex itself cause nearly all others.
 BY_PEOPLE = Q(actor__startswith="operator:") | Q(actor="admin")
 BY_PEERS = Q(actor__startswith="peer:")
+# The reasons that people have written. Those of refusals are the vertex's own texts, and anybody can cause many.
+WITH_REASON = Q(data__has_key="reason") & (BY_PEOPLE | Q(action="plan.asked"))
+REASON = Func(
+    Func("data", template="coalesce(%(expressions)s ->> 'proposed_reason', '')"),
+    Func("data", template="(%(expressions)s ->> 'reason')"),
+    template="(%(expressions)s)",
+    arg_joiner=" || ' ' || ",
+    output_field=models.TextField(),
+)
 
 
 class Event(models.Model):
@@ -38,6 +49,7 @@ class Event(models.Model):
             models.Index(fields=["action", "seq"], name="event_by_action"),
             models.Index(fields=["actor", "seq"], name="event_by_people", condition=BY_PEOPLE),
             models.Index(fields=["actor", "seq"], name="event_by_peers", condition=BY_PEERS),
+            GinIndex(words_of(REASON), name="event_by_reason", condition=WITH_REASON, fastupdate=False),
         ]
 
     def __str__(self) -> str:

@@ -204,7 +204,7 @@ class DecisionAdmin(ExportingAdmin):
     list_filter = ["state", ("kind", KnownValuesFilter), CreationFilter]
     known_values = {"kind": DECISION_KINDS}
     search_fields = ["id"]
-    search_help_text = "Key, id, operator, peer or recipient"
+    search_help_text = "Key, id, operator, peer, recipient or part of a reason"
     ordering = ["-created_at"]
     csv_name = "decisions"
     csv_times = ("created_at", "decided_at")

@@ -8,7 +8,7 @@ from typing import Any
 from django.contrib import admin
 from django.contrib.admin.views.main import ChangeList
 from django.contrib.auth import get_user_model
-from django.db.models import Q, QuerySet
+from django.db.models import Q, QuerySet, Subquery
 from django.http import HttpRequest, HttpResponse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
@@ -17,24 +17,51 @@ from unfold.decorators import display
 from audit import selectors
 from audit.models import AuditHead, Event, Segment
 from audit.models.events import BY_PEOPLE
+from audit.reshare_events import BOOKKEEPING
 from audit.searching import bytes_of, cleaned, spellings, whole_pattern
 from audit.services.people import OPERATOR
-from console.toolkit.lists.admins import KnownValuesFilter, ReadOnlyAdmin, names_on, rows_of_attempt
+from console.toolkit.lists.admins import BadList, KnownValuesFilter, ReadOnlyAdmin, names_on
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
 from console.toolkit.lists.period import PeriodFilter
+from console.toolkit.lists.reason_search import events_with_reason
 from console.toolkit.wording.events import SENTENCES, ids_of, names_for, sentence, vocabularies_for
 from console.toolkit.wording.labels import short
 from peers.names import events_of
+from reshare.models import Reshare
+
+_ARCHIVED = "Some events of this change were archived, so search the segment files for its rid."
+
+
+class DetailFilter(admin.SimpleListFilter):
+    """A filter that leaves out the events which only repeat others."""
+
+    title, parameter_name = "detail", "detail"
+
+    def lookups(self, request: HttpRequest, model_admin: Any) -> Iterable[tuple[str, str]]:
+        return [("main", "without bookkeeping")]
+
+    def queryset(self, request: HttpRequest, queryset: QuerySet[Event]) -> QuerySet[Event]:
+        if self.value() not in (None, "", "main"):
+            raise BadList("The filter “detail” must be “main”.")
+        return queryset.exclude(action__in=BOOKKEEPING) if self.value() else queryset
+
+
+def _is_archived(text: str) -> bool:
+    """Return whether a search is the `rid` of a reshare that began before the oldest event in the database."""
+    if (rid := bytes_of(text)) is None or selectors.last_segment() is None:
+        return False
+    oldest = Event.objects.order_by("seq").values("time")[:1]
+    return Reshare.objects.filter(rid=rid, created_at__lt=Subquery(oldest)).exists()
 
 
 @admin.register(Event)
 class EventAdmin(ExportingAdmin):
     list_display = ["seq", "what", "time_utc", "hash_short"]
-    list_filter = [("action", KnownValuesFilter), PeriodFilter]
+    list_filter = [("action", KnownValuesFilter), DetailFilter, PeriodFilter]
     known_values = {"action": sorted(SENTENCES)}
     list_display_links = ["seq"]
     search_fields = ["action", "subject", "actor"]
-    search_help_text = "Key, id, operator, peer, action or number"
+    search_help_text = "Key, id, operator, peer, action, number or part of a reason"
     ordering = ["-seq"]
     fields = ["seq", "time_utc", "what", "action", "actor", "subject", "data_text", "previous_hex", "hash_hex"]
     list_before_template = "console/parts/chain.html"
@@ -72,22 +99,25 @@ class EventAdmin(ExportingAdmin):
         known = vocabularies_for(found.result_list)
         for event in found.result_list:
             event.vocabularies = known
+        if _is_archived(found.query):
+            vars(found)["warning"] = _ARCHIVED
         return found
 
     def ids_in(self, event: Event) -> Iterable[str]:
         return ids_of(event)
 
     def get_search_results(self, request: HttpRequest, queryset: QuerySet[Any], search_term: str) -> Any:
-        """Take a number only for an event and those before it, because no index would also serve a name."""
-        if re.fullmatch(r"[0-9]{1,15}", number := cleaned(search_term)):
-            return queryset.filter(seq__lte=int(number)), False
-        return super().get_search_results(request, queryset, search_term)
+        """Take a number for an event and those before it, unless it is in a reason, as a ticket's number would be."""
+        if not re.fullmatch(r"[0-9]{1,15}", number := cleaned(search_term)):
+            return super().get_search_results(request, queryset, search_term)
+        tickets = events_with_reason(number)
+        return queryset.filter(Q(seq__in=[*tickets, int(number)]) if tickets else Q(seq__lte=int(number))), False
 
     def matches(self, text: str) -> Q:
         """Return the condition for the events that a search finds.
 
         `text` is an action, an event's hash, a subject, an operator or a peer.
-        The id of a reshare attempt (`rid`) finds the events of the reshare and of its deletions.
+        The id of a reshare attempt (`rid`) finds all its events. `Term` adds those with a matching reason.
         """
         if text.lower() in SENTENCES:
             return Q(action=text.lower())
@@ -99,9 +129,7 @@ class EventAdmin(ExportingAdmin):
         names = {*spellings(text), OPERATOR + text, *(OPERATOR + operator.get_username() for operator in operators)}
         if (digest := bytes_of(text)) is None:
             return Q(subject__in=names) | Q(BY_PEOPLE, actor__in=names)
-        deletions = selectors.deletions(attempt=digest.hex()).values_list("pk", flat=True)
-        rows = (*rows_of_attempt(text, "reshare.Reshare"), *deletions)
-        return Q(subject__in=[*names, *map(str, rows)]) | Q(hash=digest)
+        return Q(subject__in=names) | Q(hash=digest) | selectors.of_attempt(text)
 
     @display(description="time (UTC)")
     def time_utc(self, event: Event) -> SafeString:

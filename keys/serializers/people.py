@@ -103,7 +103,15 @@ class EventsSerializer(Paged):
         allow_blank=True,
         default="",
         max_length=200,
-        help_text="Only list events with this subject. Empty means all.",
+        help_text="Only list events with this subject. A reshare's `rid` finds all its events. Empty means all.",
+    )
+    rid = serializers.RegexField(
+        "^(0[xX])?[0-9a-fA-F]{64}$",
+        required=False,
+        allow_blank=True,
+        default="",
+        error_messages={"invalid": "must be a reshare's rid, which has 64 hex digits"},
+        help_text="Only list the events of this reshare, from its request to the erasure. Empty means all.",
     )
 
 

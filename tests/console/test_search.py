@@ -8,13 +8,14 @@ from django.contrib.auth.models import Permission
 from django.test import Client
 from django.urls import reverse
 
-from audit.models import Decision, Deletion, Event
+from audit.models import Decision, Deletion, Event, Segment
 from console.toolkit.lists import search_terms
 from keys.accounts.operators import GROUPS
 from keys.models import KeyShare, NamedAddress, Operator
 from keys.shares import address_index
 from keys.shares.wallet_facts import wallet_facts
 from reshare.models import Move, Reshare
+from tests.api import Api
 from tests.audit.console import client_of
 from tests.console.searched import decision_about, moved_key, named_key
 from tests.console.test_key_pages import share
@@ -156,3 +157,35 @@ def test_markup_in_a_name_or_a_search_stays_text() -> None:
 def test_number_finds_only_earlier_events() -> None:
     event = event_about(named_key("Wallet 0").pk)
     assert [event in found(client_of("viewer"), Event, text) for text in ("wallet 0", "0")] == [True, False]
+
+
+@pytest.mark.parametrize("text", ["CHG-1042", "1042", "genehmigt", "PRÜFUNG", "vendor exit"])
+def test_reasons_of_a_move_find_it_and_its_old_shares(text: str) -> None:
+    rows, _, client = moved_key("Treasury"), moved_key("Payroll"), client_of("viewer")
+    Reshare.objects.filter(pk=rows[Reshare].pk).update(moved=rows[Move].keys.get())
+    reasons = {"proposed_reason": "see CHG-1042.", "reason": "Prüfung genehmigt"}
+    statement = {"request_reason": {"given_by": "beta", "text": "Exit of the vendor"}}
+    decision = decision_about(rows[Move].pk, kind="move", statement=statement, **reasons)
+    others = pages(*Event.objects.all()) if text.isdecimal() else set()  # a number is also that of an event
+    assert hits(client, text) - others == pages(decision, rows[Move], rows[Reshare], rows[Deletion])
+
+
+def test_events_of_a_reshare_are_listed_over_rest(admin: Api) -> None:
+    rows, _ = moved_key("Treasury"), moved_key("Payroll")
+    numbers = [rows[Event].seq, event_about(rows[Deletion].pk)]
+    for name in ("rid", "subject"):
+        first = admin.call(f"GET /audit/events?{name}={rows[Reshare].attempt}&limit=1").json()
+        second = admin.call(f"GET {first['next']}").json()
+        assert ([page["results"][0]["seq"] for page in (first, second)], second["next"]) == (numbers, None)
+    assert admin.call(f"GET /audit/events?rid={'0' * 64}").json()["results"] == []
+    assert admin.call("GET /audit/events?rid=abc").status_code == 400
+
+
+def test_search_for_an_archived_reshare_says_so_and_is_not_exported() -> None:
+    row, client = moved_key("Treasury")[Reshare], client_of("auditor")
+    Reshare.objects.update(created_at=row.created_at - timedelta(days=100))
+    assert client.get(f"{list_of(Event)}csv/", {"q": row.attempt}).status_code == 200
+    Segment.objects.create(first=0, last=0, hash=bytes(32), file="old.jsonl", sha256=bytes(32))
+    for url, status in ((list_of(Event), 200), (f"{list_of(Event)}csv/", 400)):
+        answer = client.get(url, {"q": row.attempt})
+        assert (answer.status_code, "were archived" in answer.text) == (status, True)

@@ -1,5 +1,7 @@
 """The terms of a search, and the rows of each list that belong to the keys which a term names.
 
+A term also finds the rows that were decided with its words as a reason.
+
 Ids are read first and then given to a list's query as values. With subqueries, PostgreSQL would read the whole list.
 """
 
@@ -16,6 +18,7 @@ from audit.models.decisions import ABOUT_PLAN, KEY_ID, PLANNED_NAMES
 from audit.names import uuids_in
 from audit.searching import has_words, stored_id, terms, whole_pattern
 from audit.services.decisions import DECISION_KINDS
+from console.toolkit.lists import reason_search
 from console.toolkit.lists.shortened import whole_forms
 from keys.models import KeyShare
 from peers.models import Peer, Plan, PlannedKey
@@ -40,8 +43,19 @@ class Term:
         self.text = text
 
     def rows_of(self, label: str) -> Q:
-        """Return the condition for the rows of a model that belong to this term's keys."""
-        return _ROWS[label](self) if label in _ROWS else Q(pk__in=[])
+        """Return the condition for the rows of a model that belong to this term's keys, or have it in a reason."""
+        of_keys = _ROWS[label](self) if label in _ROWS else Q(pk__in=[])
+        return of_keys | _BY_REASON[label](self) if label in _BY_REASON else of_keys
+
+    @cached_property
+    def explained_decisions(self) -> list[reason_search.FoundDecision]:
+        """The decisions with this term in a reason."""
+        return reason_search.decisions_with_reason(self.text)
+
+    @cached_property
+    def explained_attempts(self) -> list[str]:
+        """The `rid` (hex) of each reshare that was decided with this term in a reason."""
+        return reason_search.attempts_with_reason(self.text, self.explained_decisions)
 
     @property
     def has_too_many_keys(self) -> bool:
@@ -99,7 +113,7 @@ class Term:
         reshares = Reshare.objects.filter(identity__in=self.keys).values_list("id", "gid")
         found = [*self.shares, *self.attempts, *self.requests, *_column(shares, "gid")]
         found += [value for row in (*holdings, *reshares) for value in row if value]
-        found += _column(Deletion.objects.filter(self.rows_of("audit.Deletion")))
+        found += _column(Deletion.objects.filter(_ROWS["audit.Deletion"](self)))
         found += _column(Kit.objects.filter(public_key__in=_column(shares, "public_key")))
         return sorted(
             {
@@ -128,6 +142,13 @@ _ROWS: dict[str, Callable[[Term], Q]] = {
     "peers.Plan": lambda term: Q(pk__in=term.requests),
     "reshare.Move": lambda term: Q(pk__in=term.requests),
     "reshare.Reshare": lambda term: Q(identity__in=term.keys),
+}
+_BY_REASON: dict[str, Callable[[Term], Q]] = {
+    "audit.Decision": lambda term: Q(pk__in=[decision.id for decision in term.explained_decisions]),
+    "audit.Deletion": lambda term: Q(attempt__in=term.explained_attempts),
+    "audit.Event": lambda term: Q(seq__in=reason_search.events_with_reason(term.text)),
+    "reshare.Move": lambda term: Q(pk__in=reason_search.moves_among(term.explained_decisions)),
+    "reshare.Reshare": lambda term: Q(rid__in=list(map(bytes.fromhex, term.explained_attempts))),
 }
 
 

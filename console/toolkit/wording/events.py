@@ -179,6 +179,7 @@ _ERASURE_CAUSES = {
 }
 # Steps that explain a vote better than the sentence of its receipt does.
 _VOTING_STEPS = ("confirm_gone", "abort", "abort_failed", "abort_late")
+_EXPLAINED = ("decision.proposed", "decision.taken", "decision.rejected", "deletion.", "plan.asked")  # show a reason
 _GID = re.compile("[0-9a-f]{64}")
 _TAG = re.compile("<[^>]*>")
 _WAITS = "The rule “{rule}” required approval for a call ({action}) by {actor} with {subject}"
@@ -250,6 +251,8 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
         wording = Wording(effects, (known or vocabularies_for([event]))[event.subject], sender=_sender(event))
         text, shown["effects"] = f"{text}. The request: {{effects}}", html(wording.phrase())
     text += " (concerns {other_peers})" if others else ""
+    if event.action.startswith(_EXPLAINED) and event.actor != "system" and event.data.get("reason"):
+        text, shown["given"] = f"{text}. Reason: “{{given}}”", str(event.data["reason"])
     whole_text = format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
     has_capital = not text.startswith("{holder}") and begins_with_own_word(_TAG.sub("", whole_text))
     capital = " vx-capital" if has_capital else ""

@@ -2,12 +2,17 @@
 
 import json
 from datetime import timedelta
+from uuid import uuid4
 
 import pytest
-from django.db.models import F
+from django.db import transaction
+from django.db.models import F, Q
 
 from audit import log
-from audit.models import Decision, Deletion
+from audit.models import Decision, Deletion, Event
+from audit.reshare_events import BOOKKEEPING
+from audit.selectors import events
+from audit.services import record
 from keys.models import KeyShare
 from keys.shares.erasure import share_key_exists
 from reshare.engine.executor import advance
@@ -18,6 +23,7 @@ from reshare.services.proof_scopes import scope_of
 from reshare.services.write_proof import proof_of, report_about
 from tests.audit.trail_checker import Export, check_trails
 from tests.console.pages import visible
+from tests.console.test_search import hits, pages
 from tests.console.test_typed_input import found, list_of
 from tests.reshare.console import submit_decision
 from tests.reshare.history.pages import deletion_url, element, reshare_url
@@ -147,3 +153,54 @@ def test_every_view_has_who_asked_and_both_reasons(sites):
         assert text in report
     for_user = proof_of(scope_of(user=row.user, share=row.new_share)) + str(reshare_detail(row))
     assert FIRST not in for_user
+
+
+@pytest.mark.long
+def test_rid_finds_all_events_of_its_attempt_and_no_others(sites):
+    sites.become("a")
+    before = Event.objects.latest("seq").seq
+    sites.deal("ab")
+    confirm(sites, "a")
+    expire(sites)
+    sites.become("a")
+    between = Event.objects.latest("seq").seq
+    outvote_b(sites)
+    client, first, second = sites.visitor("a"), *Reshare.objects.order_by("created_at")
+    with transaction.atomic():
+        for key_id in (second.old_share_id, uuid4()):
+            data = {"erasures": 1, "key_ids": [str(key_id)]}
+            record(action="erasure.memory_cleared", actor="system", subject="a", data=data)
+    about = Event.objects.filter(action__regex=r"^(reshare|holder|deletion|decision|holding|erasure)\.")
+    numbers = list(about.filter(seq__gt=before).order_by("seq").values_list("seq", flat=True))[:-1]
+    for row, expected in (
+        (first, [seq for seq in numbers if seq <= between]),
+        (second, [seq for seq in numbers if seq > between]),
+    ):
+        # The second attempt has ended the first one's row of old shares, and discarded its new shares.
+        late = about.filter(Q(data__rid=first.attempt) | Q(data__what="parked")).values_list("seq", flat=True)
+        expected = sorted({*expected, *late}) if row is first else sorted({*expected} - {*late})
+        assert sorted(found(client, Event, row.attempt)) == expected
+        for query in ({"rid": f"0x{row.attempt.upper()}"}, {"subject": row.attempt}):
+            assert [event.seq for event in events(**query)] == expected
+    main = found(client, Event, second.attempt, detail="main")
+    left_out = Event.objects.filter(seq__in=set(expected) - main).values_list("action", flat=True)
+    assert {"reshare.book", "deletion.proposed"} <= set(left_out) <= set(BOOKKEEPING)
+
+    sites._learn_parties()
+    of_leaver = Event.objects.filter(seq__in=found(client, Event, "c"), data__rid=second.attempt)
+    assert sorted(event.action for event in of_leaver) == ["holder.confirmed", "holder.erased", "holder.pending"]
+
+
+@pytest.mark.long
+def test_ticket_number_finds_the_decision_and_all_erasures(sites):
+    outvote_b(sites)
+    for name, texts, decisions in (("a", ["CHG-2000", "2000", "board minu"], 1), ("b", ["inc-77"], 0)):
+        client = sites.visitor(name)
+        for text in texts:
+            assert [len(found(client, model, text)) for model in (Decision, Deletion, Reshare)] == [decisions, 3, 1]
+            actions = set(Event.objects.filter(seq__in=found(client, Event, text)).values_list("action", flat=True))
+            assert actions & {"deletion.confirmed", "deletion.rejected"}, text
+            assert pages(Reshare.objects.get()) < hits(client, text)
+        for text in ("CHG-200", "CHG-2001", "inc-7", "' & !:*"):
+            assert hits(client, text) == set(), text
+    assert "Reason: “Not agreed, see INC-77”" in visible(client.get(list_of(Event), {"q": "INC-77"}))

@@ -1,0 +1,60 @@
+"""The search for events, decisions and reshares by words of the reasons that people have given.
+
+Each query has no order and no limit, so that PostgreSQL uses the index of words instead of reading every reason.
+"""
+
+from collections.abc import Collection
+from typing import Any, NamedTuple
+from uuid import UUID
+
+from django.db.models import Q
+
+from audit.models import Decision, Deletion, Event
+from audit.models.decisions import REASONS
+from audit.models.deletions import DECIDED
+from audit.models.events import REASON, WITH_REASON
+from audit.names import uuids_in
+from audit.searching import has_words, stored_id
+from audit.services import DeleteShare
+from reshare.models import Reshare
+
+_SHORTEST = 3  # characters; a shorter search is a name such as "a", which begins a word in most reasons
+
+
+class FoundDecision(NamedTuple):
+    id: UUID
+    kind: str
+    subject: str
+
+
+def _with_words(column: Any, text: str) -> Q:
+    """Return the condition for the reasons with all words of `text`. A number must be whole, as a ticket's is."""
+    if len(text) < _SHORTEST:
+        return Q(pk__in=[])
+    return has_words(column, text, is_whole=text[-1].isdecimal() or stored_id(text) is not None)
+
+
+def events_with_reason(text: str) -> list[int]:
+    """Return the numbers of the events in which a person's or a request's reason has these words."""
+    return list(Event.objects.filter(WITH_REASON, _with_words(REASON, text)).values_list("seq", flat=True))
+
+
+def decisions_with_reason(text: str) -> list[FoundDecision]:
+    """Return the decisions in which the reason of either operator, or of the request, has these words."""
+    found = Decision.objects.filter(_with_words(REASONS, text))
+    return list(map(FoundDecision._make, found.values_list(*FoundDecision._fields)))
+
+
+def moves_among(decisions: Collection[FoundDecision]) -> list[str]:
+    """Return the ids of the moves that these decisions are about."""
+    return uuids_in([decision.subject for decision in decisions if decision.kind == "move"])
+
+
+def attempts_with_reason(text: str, decisions: Collection[FoundDecision]) -> list[str]:
+    """Return the `rid` (hex) of each reshare that was decided with these words. Pass `decisions_with_reason(text)`."""
+    subjects = uuids_in([decision.subject for decision in decisions if decision.kind == DeleteShare.name])
+    found = set(Deletion.objects.filter(id__in=subjects).values_list("attempt", flat=True))
+    # A rejection without a proposal has no `Decision`.
+    found.update(Deletion.objects.filter(DECIDED, _with_words("reason", text)).values_list("attempt", flat=True))
+    moved = Reshare.objects.filter(moved__move__in=moves_among(decisions)).values_list("rid", flat=True)
+    return sorted(found.union(bytes(rid).hex() for rid in moved if rid))
