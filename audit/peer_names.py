@@ -38,6 +38,9 @@ class PartyDirectory(Protocol):
     def holders(self, parties: Collection[bytes]) -> Mapping[bytes, str | None]:
         """Return the peer's name for each party of a peer, and None for each party of this vertex. Make one query."""
 
+    def learn_signers(self, signers: Mapping[bytes, str]) -> None:
+        """Record each unnamed party as that of the peer whose identity key has the given digits, if there is one."""
+
     def stated_forms(self, parties: Collection[bytes]) -> Mapping[bytes, bool]:
         """Return for each party of a peer whether that peer's last letter stated the corrected multiplication."""
 
@@ -64,6 +67,11 @@ def holders_of(ids: Collection[str]) -> dict[str, str | None]:
     parties = {text: bytes.fromhex(found[1] or found[2]) for text in ids if (found := _PARTY.fullmatch(text))}
     holders = _DIRECTORY[0].holders(set(parties.values())) if parties else {}
     return {text: holders[party] for text, party in parties.items() if party in holders}
+
+
+def learn_signers(signers: Mapping[bytes, str]) -> None:
+    """Name parties after the peers that have signed their receipts. `signers` has those vertices' digits."""
+    _DIRECTORY[0].learn_signers(signers)
 
 
 def stated_forms(parties: Collection[bytes]) -> Mapping[bytes, bool]:

@@ -1,6 +1,6 @@
 """The directory that gives the lower apps the names of peers, and the search for a peer's events."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import lru_cache
 
 from django.db.models import Func, Q, TextField
@@ -15,6 +15,7 @@ from audit.searching import whole_pattern
 from keys.party_lists import digits_of
 from peers import queries, selectors
 from peers.models import FormerCard, Peer, PeerParty
+from peers.parties.queries import store_party, unnamed_among
 
 _PREFIX = "peer:"
 # The events that can mention another vertex's party.
@@ -33,6 +34,14 @@ class PeerDirectory:
 
     def holders(self, parties: Collection[bytes]) -> dict[bytes, str | None]:
         return {bytes(party): name for party, name in queries.holders_of(parties)}
+
+    def learn_signers(self, signers: Mapping[bytes, str]) -> None:
+        if not (unnamed := unnamed_among(list(signers))):
+            return
+        peers = {_digits_of(peer.identity_key): peer for peer in Peer.objects.only("identity_key")}
+        for party in unnamed:
+            if (peer := peers.get(signers[party])) is not None:
+                store_party(party, peer_id=peer.id, identity_key=peer.identity_key)
 
     def stated_forms(self, parties: Collection[bytes]) -> dict[bytes, bool]:
         rows = PeerParty.objects.filter(party__in=parties).values_list("party", "peer__activity__corrected")

@@ -44,14 +44,14 @@ from console.toolkit.lists.old_shares import ADDED_COLUMNS, rows_of
 from console.toolkit.lists.period import CreationFilter
 from console.toolkit.wording.accounts import OLD_SHARES, VOTES, AccountTexts, asked_by_text
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import as_sentence, badge, joined
-from console.toolkit.wording.parties import UNVERIFIED, is_verified, vertex_label
+from console.toolkit.wording.labels import Text, as_sentence, badge, joined
+from console.toolkit.wording.parties import is_verified, parties_text, vertex_label
 from console.toolkit.wording.summaries import Case, readings_of
 from mpc.identity import decode_keygen_id
 from peers.models import Plan
 from peers.plans.facts import reason_of
 from peers.plans.state import read
-from reshare.history.holders import OldShare, Vote
+from reshare.history.holders import AGAINST, OldShare, Vote
 from reshare.history.reasons import OwnDecision, Reasons
 from reshare.history.selectors import account_of
 from reshare.models import Reshare
@@ -131,7 +131,7 @@ class DeletionAdmin(ExportingAdmin):
         holders = _holders(rows)
         for row, shown in zip(rows, rows_of(rows), strict=True):
             row.names, name = names, settings.VERTEX_NAME if row.own else holders.get(row.keygen_id)
-            company = name if is_verified(name) else plain(vertex_label(name, unknown=UNVERIFIED))
+            company = name if is_verified(name) else plain(vertex_label(name))
             key = self.key(row), row.statement["key"]["public_key"], row.statement["key"]["generation"]
             progress = (
                 reasons.get(row.pk),
@@ -182,7 +182,7 @@ class DeletionAdmin(ExportingAdmin):
 
     @display(description="held by")
     def whose(self, deletion: Any) -> SafeString | str:
-        return badge("this vertex", "busy") if deletion.own else vertex_label(deletion.holder, unknown=UNVERIFIED)
+        return badge("this vertex", "busy") if deletion.own else vertex_label(deletion.holder)
 
     @display(description="decision")
     def decided(self, deletion: Any) -> SafeString | str:
@@ -295,7 +295,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         # The browser replaces the whole page when this changes, so it must stay the same while there is a form.
         "phase": f"{is_running} {'form' if is_open or is_held else share + deletion.held}",
         "refreshes": not is_open and not has_ended,
-        "reject_warning": _reject_warning(statement, reshare, is_held=is_held) if asks or is_held else "",
+        "reject_warning": _reject_warning(statement, texts, is_held=is_held) if asks or is_held else "",
         "past": deletion if deletion.decided_by else None,
         "first": first,
     }
@@ -318,15 +318,21 @@ def _own(deletion: Deletion) -> Deletion | None:
     return deletion if deletion.own else Deletion.objects.filter(attempt=deletion.attempt, own=True).first()
 
 
-def _reject_warning(statement: DeletionStatement, reshare: Reshare | None, *, is_held: bool) -> str:
-    """Return what an operator must know before rejecting."""
+def _reject_warning(statement: DeletionStatement, texts: AccountTexts | None, *, is_held: bool) -> Text:
+    """Return what an operator must know before rejecting, given the other holders' votes so far."""
     required = statement.deletions_required
     withdraws = "Rejecting withdraws the held confirmation. " if is_held else ""
     provided = ", provided that enough new holders prove their shares"
-    if reshare is not None and reshare.state == Reshare.State.COMMITTED:
+    if texts is not None and texts.account.reshare.state == Reshare.State.COMMITTED:
         return f"{withdraws}Enough holders have already confirmed, so the old share is still erased{provided}."
     if required >= len(statement.old.parties):
         return f"{withdraws}This change needs every old holder, so rejecting it aborts it."
-    others = "one other holder confirms" if required == 1 else f"{required} other holders confirm"
-    outvoted = f"If {others}, this vertex is outvoted and its old share is erased too{provided}."
+    others = [party for party in texts.account.old_holders if not party.here] if texts else []
+    against = [party.keygen_id for party in others if party.vote in AGAINST]
+    if texts is not None and len(others) - len(against) < required:
+        text = "{}This vertex has the deciding vote, because {} voted against. Rejecting aborts the change."
+        return format_html(text, withdraws, parties_text(against, texts.names))
+    needed = max(1, required - len([party for party in others if party.vote in (Vote.CONFIRMED, Vote.FOLLOWED)]))
+    confirm = "one more holder confirms" if needed == 1 else f"{needed} more holders confirm"
+    outvoted = f"If {confirm}, this vertex is outvoted and its old share is erased too{provided}."
     return f"{withdraws}A rejection is a vote, not a veto. {outvoted}"

@@ -21,7 +21,7 @@ from audit.models import Holding, Kit
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.reshares import party_names
-from console.toolkit.wording.parties import UNVERIFIED, vertex_label
+from console.toolkit.wording.parties import vertex_label
 from console.toolkit.wording.survival import further_losses, state_of, survival_note, tone_of
 from keys.kits.custodians import fingerprint
 from keys.models import KeyShare
@@ -156,7 +156,7 @@ def _line(
 
 
 def _holder(row: Holding, names: dict[str, str]) -> str:
-    return vertex_label(names.get(row.keygen_id), unknown=UNVERIFIED)
+    return vertex_label(names.get(row.keygen_id))
 
 
 def _title(remains: Remains[Holding], ledger: KeyLedger) -> str:

@@ -5,7 +5,6 @@ from datetime import timedelta
 from typing import Any
 
 from django.db.models import F, QuerySet
-from django.utils import timezone
 from django.utils.html import format_html
 
 from audit.models import Deletion
@@ -16,6 +15,7 @@ from console.summaries.words import key_text
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Fact, Text, as_sentence, counted, facts, joined, whole
 from console.toolkit.wording.parties import (
+    NO_PEER,
     change_of,
     is_verified,
     keygen_ids,
@@ -27,7 +27,6 @@ from console.toolkit.wording.parties import (
 )
 from console.toolkit.wording.summaries import Case, Summary, asker
 from console.toolkit.wording.vertices import Vertices, known_digits
-from peers.models import Peer
 from reshare.models import Reshare
 from reshare.possession.status import holders_now
 from reshare.rule.types import HolderStatus
@@ -49,7 +48,6 @@ ORDERS = {
     ),
 }
 _UNDECIDED = (Reshare.State.RUNNING, Reshare.State.VOTING)
-_VERIFIED_WITHIN = timedelta(minutes=1)  # peers are asked about a reshare's parties shortly after it begins
 
 
 def signed_names(reshares: QuerySet[Reshare]) -> dict[str, dict[str, str]]:
@@ -80,22 +78,18 @@ def load_deletions(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     deletions = Deletion.objects.filter(id__in=uuids_in([case.subject for case in cases]))
     rows = list(deletions.values("id", "attempt", "key_id", "requested_by"))
     reshares = Reshare.objects.filter(rid__in=[bytes.fromhex(row["attempt"]) for row in rows])
-    ends, keys, recent = {}, {}, set()
+    ends, keys = {}, {}
     for reshare in reshares.only("rid", "state", "began_at", "vote_by", "old_share_id", "new_share_id"):
         keys[reshare.attempt] = reshare.old_share_id or reshare.new_share_id
         if reshare.state in _UNDECIDED and reshare.began_at is not None and reshare.vote_by is not None:
             ends[reshare.attempt] = reshare.began_at + timedelta(seconds=reshare.vote_by)
-            if timezone.now() - reshare.began_at < _VERIFIED_WITHIN:
-                recent.add(reshare.attempt)
     signed = signed_names(reshares)
-    has_peers = Peer.objects.filter(suspended_at=None).exists()
     return {
         str(row["id"]): {
             "key_id": str(row["key_id"] or keys.get(row["attempt"])),
             "asked_by": row["requested_by"],
             "until": ends.get(row["attempt"]),
             "signed": signed.get(row["attempt"], {}),
-            "is_verifying": has_peers and row["attempt"] in recent,
         }
         for row in rows
     }
@@ -116,7 +110,10 @@ def deletion_summary(case: Case) -> Summary:
     change = deletion_change(statement, names)
     key = key_text(case, loaded.get("key_id", statement.key.key_id))
     joining = [party for party in new.parties if party not in old.parties]
-    warnings = stranger_warnings(joining, names, is_verifying=loaded.get("is_verifying", False))
+    # A peer is identified by the receipt for its new share, without which nobody can confirm.
+    warnings = stranger_warnings([party for party in joining if party in statement.stored], names, unknown=NO_PEER)
+    if any(party not in statement.stored and not is_verified(names.get(party)) for party in joining):
+        warnings.append(caution("A joining vertex is not identified yet.", "Wait until it has stored its new share."))
     if statement.exports:
         text = "This share was exported. Its copies are not erased with it."
         warnings.append(caution(text, "Keep them until the deletion's page tells you to destroy them."))

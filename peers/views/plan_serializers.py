@@ -341,7 +341,9 @@ class RefreshedAnswer(KeyIdAnswer):
         choices=Reshare.State.choices, required=False, help_text=help_texts.RESHARE_STATE
     )
     old_shares_erased = serializers.BooleanField(
-        required=False, help_text="Whether every party has erased its old share."
+        required=False,
+        help_text="Whether every party has erased its old share. It is false even in the state `clean` if only a "
+        "restored copy was erased, until that holder's operators state that the original is destroyed.",
     )
     old_shares_lost = serializers.BooleanField(
         required=False, help_text="Whether all remaining old shares are recorded as lost."

@@ -15,6 +15,7 @@ from typing import Any
 
 import structlog
 
+from audit import peer_names
 from keys.receipts import audit_heads, vertex_signatures
 from keys.sessions.move_batches import one_commit, short_waits, step_aside, together
 from keystore.directory import one_flush
@@ -24,6 +25,7 @@ from reshare.engine.missing_shares import record_missing
 from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.engine.status import confirm_deletions, record_causes, update_status
 from reshare.engine.step_runner import Results, StepRunner
+from reshare.engine.unsigned_receipts import new_holders_vertices
 from reshare.evidence import acceptor_record, certificates
 from reshare.rule.steps import Database, Journal, Send
 from reshare.rule.table import EnabledTransition, enabled
@@ -44,6 +46,7 @@ class _KeyProgress:
     done: set[Any] = field(init=False)
     snapshot: Snapshot = field(init=False)
     causes: Set[Receipt] = frozenset()  # the votes and erasures that are known to have their events
+    signers: dict[bytes, str] = field(default_factory=dict)  # the last result of `new_holders_vertices`
 
 
 def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> Snapshot:
@@ -96,6 +99,10 @@ def _advance(keys: list[_KeyProgress]) -> None:
 def _read(keys: list[_KeyProgress]) -> None:
     for key, snapshot in zip(keys, take_snapshots([key.share for key in keys]), strict=True):
         key.snapshot = snapshot
+        # Name a joiner before its STORED lets anybody confirm, so that no page warns about a peer.
+        if (signers := new_holders_vertices(snapshot)) != key.signers:
+            peer_names.learn_signers(signers)
+            key.signers = signers
 
 
 def _move(keys: list[_KeyProgress]) -> list[_KeyProgress]:

@@ -76,6 +76,17 @@ def expected_signers(
     return known
 
 
+def new_holders_vertices(snapshot: Snapshot) -> dict[bytes, str]:
+    """Return the digits of the vertex that has stored each new share. Both it and the party sign that receipt.
+
+    Leave out moves and refreshes, whose holders have their names already.
+    """
+    rows = snapshot.rows.items()
+    new = {rid: row.new_parties for rid, row in rows if row.moved_id is None and row.new_parties != row.old_parties}
+    stored = (receipt for receipt in snapshot.signed if receipt.kind == receipts.STORED)
+    return first_signers(receipt for receipt in stored if receipt.party.hex() in new.get(receipt.subject, ()))
+
+
 def _opens_attempt(receipt: Receipt) -> bool:
     return receipt.kind == receipts.STORED or (receipt.kind, receipt.body.get("mode")) == (receipts.PROMISED, "dealing")
 

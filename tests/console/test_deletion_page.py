@@ -62,7 +62,7 @@ def test_page_shows_the_old_and_the_new_quorum() -> None:
         "None, or all",
     ):
         assert expected in page
-    quorums = "Needed to sign 2 of 3 vertices that are not peers 3 of 5 vertices that are not peers"
+    quorums = "Needed to sign 2 of 3 unverified vertices 3 of 5 unverified vertices"
     assert quorums in visible(client_of("approver").get(url(deletion)))
 
 

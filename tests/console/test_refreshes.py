@@ -9,7 +9,6 @@ from audit.models import Deletion
 from console.pages.policy_pages import page_url
 from keys.models import Policy, ProtocolSession
 from reshare.engine.deletions import open_row
-from reshare.erasure_progress import erasures_of
 from reshare.models import Reshare
 from tests.audit.console import client_of
 from tests.console.at_a import decision_page, error_at, filled, operator, progress_text
@@ -37,8 +36,6 @@ def test_refresh_is_done_only_when_all_old_shares_are_erased(operator, scene):
     plan.keys.update(done=True, room=room)
     scene.step(plan)
     assert "Missing: the deletion of the old share at c." in progress_text(operator, plan)
-    [answer] = erasures_of([str(row.new_share_id)]).values()
-    assert (answer["old_shares_erased"], answer["awaited"]) == (False, ["c"])
     remain = "old shares remain"
     for state, word in {"committed": remain, "complete": remain, "aborted": "aborted", "clean": "done"}.items():
         Reshare.objects.update(state=state)

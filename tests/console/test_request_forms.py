@@ -167,7 +167,7 @@ def test_party_of_no_peer_can_be_named_as_absent(operator: Client, scene: Scene)
     party = facts.keygen_id(made.parties["?"].public.hex())
     assert f"a vertex that is not a peer, with the id {party}" in visible(operator.get(url))
     answer = operator.post(url, typed | {"absent": party, "form_id": token_hex()}, follow=True)
-    assert "a vertex that is not a peer leaves and d joins" in visible(answer)
+    assert "an unverified vertex leaves and d joins" in visible(answer)
 
 
 @pytest.mark.parametrize("offered", [200, 0], ids=["chosen from a list", "typed by name"])

@@ -8,7 +8,6 @@ from typing import Any
 import pytest
 from django.db import connection
 from django.test.utils import CaptureQueriesContext
-from django.utils import timezone
 from pytest_django import Settings
 
 from audit.models import Decision, Deletion
@@ -16,7 +15,6 @@ from audit.services.decisions import DECISION_KINDS
 from console.toolkit.wording.summaries import Case, readings_of, summarised_kinds
 from keys.models import KeyShare, PartyName
 from node import health
-from peers.models import Peer
 from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey
 from tests.audit.console import client_of
@@ -29,6 +27,7 @@ pytestmark = pytest.mark.long
 ELSEWHERE = {"kit", "custodian", "new_key"}  # the kinds whose sentences other files test
 USER, OPERATOR, KEY = "The API user treasury asks to", "The operator operator asks to", "the key “Hot wallet”"
 CHANGE, NO_PEER = "gamma leaves and delta joins", "a vertex that is not a peer"
+UNVERIFIED = "an unverified vertex"
 QUORUMS = ["2 of alpha (this vertex), beta, gamma", "2 of alpha (this vertex), beta, delta"]
 LIMIT, PUBLIC_KEY = "0.66 ETH", cases.PUBLIC_KEY.hex()
 PAYMENT = f"with nonce 7, which would pay 1 ETH to {cases.PAYEE} on Ethereum, for a new fee of at most 0.05 ETH"
@@ -192,10 +191,10 @@ def in_move(key: KeyShare) -> Decision:
 
 # A decision, the end of its sentence, and texts that must not be folded away.
 VARIANTS: dict[str, tuple[Callable[[KeyShare], Decision], str, list[str]]] = {
-    "a stranger joins": (lambda key: cases.deletion(key, "abx"), f"gamma leaves and {NO_PEER} joins.", [IDS["x"]]),
+    "a stranger joins": (lambda key: cases.deletion(key, "abx"), f"gamma leaves and {UNVERIFIED} joins.", [IDS["x"]]),
     "an operator typed a peer's name for a stranger": (
         lambda key: typed("delta", lambda: cases.reshare_call(key, "abdx")),
-        f"delta and {NO_PEER} (“delta”, unverified) join.",
+        f"delta and {UNVERIFIED} (“delta”) join.",
         [IDS["x"]],
     ),
     "a stranger calls itself like a peer": (
@@ -229,7 +228,7 @@ VARIANTS: dict[str, tuple[Callable[[KeyShare], Decision], str, list[str]]] = {
     "a refresh": (lambda key: cases.call(key, "call", "refresh"), f"of {KEY}: no vertex leaves or joins.", []),
     "an export to a stranger": (
         lambda key: cases.call(key, "export", export_to=IDS["x"]),
-        f"to {NO_PEER}.",
+        f"to {UNVERIFIED}.",
         [IDS["x"]],
     ),
     "the deletion of a share that the key needs": (
@@ -257,17 +256,16 @@ def test_sentence_states_the_change(
     answer = page_of(make(key))
     assert visible(answer, "h1").partition(" Delete this vertex")[0].endswith(end)
     assert [text for text in texts if text not in unfolded(answer)] == []
-    assert ('class="vx-stranger"' in answer.content.decode()) == (NO_PEER in end)
+    assert ('class="vx-stranger"' in answer.content.decode()) == (NO_PEER in end or UNVERIFIED in end)
 
 
-@pytest.mark.parametrize(("age", "has_peers", "is_pending"), [(5, True, True), (90, True, False), (5, False, False)])
-def test_warning_about_an_unverified_joiner_says_when_peers_are_still_being_asked(key, age, has_peers, is_pending):
-    decision = cases.deletion(key, "abx", began_at=timezone.now() - timedelta(seconds=age))
-    if not has_peers:
-        Peer.objects.update(suspended_at=timezone.now())
+@pytest.mark.parametrize("has_stored", [True, False])
+def test_joiner_is_called_a_stranger_only_once_it_has_stored_its_share(key, has_stored):
+    decision = cases.deletion(key, "abx")
+    Deletion.objects.update(statement=decision.statement | {"stored": [IDS["x"]] if has_stored else []})
     text = unfolded(page_of(decision))
-    assert f"Danger: A share goes to {NO_PEER}, with the id {IDS['x']}" in text
-    assert ("reload this page" in text, "compare the id" in text) == (is_pending, True)
+    assert (f"Danger: A share goes to {NO_PEER}, with the id {IDS['x']}" in text) == has_stored
+    assert ("not identified yet" in text, NO_PEER in text) == (not has_stored, has_stored)
 
 
 def test_move_lists_its_keys_and_those_that_it_leaves_out(key: KeyShare) -> None:

@@ -86,7 +86,12 @@ class HolderRow(NamedTuple):
         if (claim := self.party.claim) is None:
             is_missing = self.party.old_share in ERASED and not self.party.here
             return f"Memory and snapshots: {NO_STATEMENT}." if is_missing else ""
-        text = f"Memory cleared: {claim.facts.memory}. Snapshots unreadable: {claim.facts.snapshots}."
+        memory, snapshots = claim.facts.memory, claim.facts.snapshots
+        text = "This share may still be in memory." if memory.state == "not_covered" else f"Memory cleared: {memory}."
+        if snapshots.state == "not_covered":
+            text += " Old disk snapshots may still contain this share."
+        else:
+            text += f" Snapshots unreadable: {snapshots}."
         return f"{text} This is the holder's claim." if claim.signature else text
 
 

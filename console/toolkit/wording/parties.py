@@ -14,7 +14,7 @@ from mpc.identity import encode_keygen_id
 
 QUORUM = "needed to sign"  # the label of a quorum
 NO_PEER = "a vertex that is not a peer"
-UNVERIFIED = "an unverified vertex"  # for an old share: an absent peer can't prove its parties, so it may be a peer's
+UNVERIFIED = "an unverified vertex"  # it may be a peer that is absent, or has not stored its new share yet
 
 
 class ClaimedName(TypedName):
@@ -31,16 +31,16 @@ def is_verified(name: str | None) -> bool:
     return name is not None and not isinstance(name, TypedName)
 
 
-def vertex_label(name: str | None, number: int = 1, *, unknown: str = NO_PEER) -> SafeString:
+def vertex_label(name: str | None, number: int = 1, *, unknown: str = UNVERIFIED) -> SafeString:
     """Return the words for the vertex with this name, or for `number` parties that have it. None is no name."""
     if name is None:
-        return _marked(unknown if number == 1 else f"{number} vertices that are not peers")
+        return _marked(unknown if number == 1 else f"{number} unverified vertices")
     times = f" with {number} shares" if number > 1 else ""
     if isinstance(name, ReportedName):
         return format_html("{}{}", _marked(f"{name} (as {name.reporter} reports)"), times)
     if isinstance(name, TypedName):
-        remark = f"it calls itself “{name}”" if isinstance(name, ClaimedName) else f"“{name}”, unverified"
-        return format_html("{}{}", _marked(f"{unknown} ({remark})"), times)
+        text = f"{NO_PEER} (it calls itself “{name}”)" if isinstance(name, ClaimedName) else f"{unknown} (“{name}”)"
+        return format_html("{}{}", _marked(text), times)
     return format_html("{}{}{}", bold(name), " (this vertex)" if name == settings.VERTEX_NAME else "", times)
 
 
@@ -120,20 +120,13 @@ def quorum_change(
     return Change(QUORUM, before, format_html("{}, with other holders", after) if is_hidden else after)
 
 
-def stranger_warnings(joining: Iterable[str], names: Mapping[str, str], *, is_verifying: bool = False) -> list[Risk]:
-    """Return a warning for each of these parties whose vertex is not verified.
-
-    `is_verifying` means that this vertex may still be asking its peers which of them holds the party.
-    """
-    advice = (
-        "This reshare has just begun, and peers are still being verified, so reload this page in a few seconds. If the "
-        "warning stays, call the company that should get the share, and compare the id."
-        if is_verifying
-        else "Call the company that should get it, and compare the id."
-    )
+def stranger_warnings(joining: Iterable[str], names: Mapping[str, str], *, unknown: str = UNVERIFIED) -> list[Risk]:
+    """Return a warning for each of these parties whose vertex is not verified."""
+    labels = {party: vertex_label(names.get(party), unknown=unknown) for party in joining}
+    advice = "Call the company that should get it, and compare the id."
     return [
-        danger(format_html("A share goes to {}, with the id {}.", vertex_label(names.get(party)), whole(party)), advice)
-        for party in joining
+        danger(format_html("A share goes to {}, with the id {}.", label, whole(party)), advice)
+        for party, label in labels.items()
         if not is_verified(names.get(party))
     ]
 

@@ -6,6 +6,7 @@ from django.urls import reverse
 from audit.models import Deletion, Event
 from console.toolkit.wording.events import names_for, sentence
 from mpc.identity import decode_keygen_id
+from peers.models import Peer
 from reshare.engine.executor import advance
 from reshare.models import Reshare
 from reshare.selectors import reshare_detail
@@ -116,3 +117,30 @@ def test_two_rejections_keep_all_old_shares(sites):
     assert ": confirmed" in element(page, 'id="decision"', "section")
     assert timeline(client.get(reshare_url(Reshare.objects.get())))[-1].startswith("Aborted")
     assert "outvoted" not in visible(sites.console("c").get(reverse("admin:index")))
+
+
+@pytest.mark.long
+def test_leaver_knows_the_joiner_from_its_receipt(sites):
+    """`_learn_parties` names only the parties of a vertex's own shares, and c gets no new share."""
+    page = sites.console("c").get(deletion_url(Deletion.objects.get(own=True)))
+    assert element(page, '<h1 class="vx-asks"', "h1").startswith("c leaves and d joins.")
+    assert "Danger" not in visible(page)
+
+    row = Reshare.objects.get()
+    Peer.objects.filter(name="d").delete()
+    advance(bytes(row.identity.public), bytes(row.gid))
+    assert "Danger: A share goes to a vertex that is not a peer" in visible(
+        sites.console("c").get(page.wsgi_request.path)
+    )
+
+
+@pytest.mark.long
+def test_warning_beside_reject_follows_the_votes(sites):
+    def warning():
+        return element(sites.console("a").get(deletion_url(Deletion.objects.get(own=True))), 'id="reject-warning"', "p")
+
+    assert "If 2 more holders confirm, this vertex is outvoted" in warning()
+    decide(sites, "c", "confirm")
+    assert "If one more holder confirms, this vertex is outvoted" in warning()
+    decide(sites, "b", "reject")
+    assert warning() == "This vertex has the deciding vote, because b voted against. Rejecting aborts the change."

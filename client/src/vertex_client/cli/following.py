@@ -120,6 +120,8 @@ class Follower:
         if "old_shares_erased" in fields and not self.session.json:
             remain = f"old shares remain at {', '.join(fields['awaited']) or 'some vertices'}"
             remain += ", and are recorded as lost" if fields.get("old_shares_lost") else ""
+            if fields.get("reshare_state") == "clean":
+                remain += ": only restored copies were erased there, or the receipts may be forged"
             self._say("all old shares are erased" if fields["old_shares_erased"] else remain)
         for name in fields.get("without_grant", ()) if not self.session.json else ():
             warning = f"{name} won't sign your requests until its operators add this vertex to the key's callers"
