@@ -18,6 +18,7 @@ from cluster.bench import (
     pause,
     peers,
     plans,
+    reasons,
     rest,
     schnorr,
     service,
@@ -36,6 +37,7 @@ BY_NAME: dict[str, Any] = {
     "large-move": large_move,
     "move": move,
     "plans": plans,
+    "reasons": reasons,
     "vault": vault_start,
 }
 
@@ -67,7 +69,7 @@ def main() -> int:
                 arguments.run_dir or Path(temporary),
                 settings={"VERTEX_RATE": UNLIMITED},
                 worker_mode=mode,
-                operators=alone is growth,
+                operators=alone in (growth, reasons),
                 say=say,
             ) as cluster,
         ):

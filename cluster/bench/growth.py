@@ -108,25 +108,27 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
             say(f"making {size.keys} keys, {size.signatures} signatures and {size.events} events")
             side.fill(size)
         say("   small      large  ratio")
-        yield _compared("sweep", [side.sweep for side in sides], runs=SWEEPS)
-        yield _compared("sign", [side.sign for side in sides], runs=SIGNATURES)
+        yield compared("sweep", [side.sweep for side in sides], runs=SWEEPS)
+        yield compared("sign", [side.sign for side in sides], runs=SIGNATURES)
         for caller, paths in REQUESTS.items():
             for path in paths:
-                yield _compared(f"{caller} {path}", [partial(side.get, caller, path) for side in sides], runs=RUNS)
+                yield compared(f"{caller} {path}", [partial(side.get, caller, path) for side in sides], runs=RUNS)
         # The keystore's journal is listed, so this time grows with the number of keys.
-        yield replace(_compared("reconcile", [side.reconcile for side in sides], runs=RECONCILES), bar=None)
+        yield replace(compared("reconcile", [side.reconcile for side in sides], runs=RECONCILES), bar=None)
 
 
-def _compared(name: str, calls: Sequence[Callable[[], float]], *, runs: int) -> Figure:
+def compared(name: str, calls: Sequence[Callable[[], float]], *, runs: int) -> Figure:
     """Make both calls in turns, and take the median of the turns' ratios.
 
     The shortest times can't be compared, because a shared machine has single moments in which it is much faster.
     """
     times = [[call() for call in calls] for _ in range(runs)]
-    ratio = statistics.median(large / small for small, large in times)
+    ratios = [large / small for small, large in times]
+    ratio = statistics.median(ratios)
     small, large = (1000 * statistics.median(each) for each in zip(*times, strict=True))
     say(f"{small:8.1f} {large:10.1f} {ratio:6.2f}  {name}")
-    return Figure(f"growth {name}", ratio, "", BAR, {"small": small, "large": large})
+    spread = {"min": min(ratios), "max": max(ratios)}
+    return Figure(f"growth {name}", ratio, "", BAR, {"small": small, "large": large} | spread)
 
 
 class Side:
@@ -163,7 +165,7 @@ class Side:
     @cached_property
     def _operator(self) -> httpx.Client:
         """A client at the console. It signs in at its first use, because its session could expire during `fill`."""
-        return _signed_in(self._vertex)
+        return signed_in(self._vertex)
 
     def get(self, caller: str, path: str) -> float:
         """Make a request, and return its time."""
@@ -208,7 +210,7 @@ class Side:
         return float(seconds)
 
 
-def _signed_in(vertex: Vertex) -> httpx.Client:
+def signed_in(vertex: Vertex) -> httpx.Client:
     """Return a client that is signed in to the vertex's console."""
     client = httpx.Client(base_url=vertex.url, timeout=TIMEOUT, follow_redirects=True)
     page = client.get("/console/login/").text

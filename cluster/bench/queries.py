@@ -12,11 +12,18 @@ from typing import Any
 
 import psycopg
 from psycopg import sql
+from psycopg.types.json import Jsonb
 
 # The ages of the oldest copies. Signatures must be younger than VERTEX_OPERATION_LIFE, or the vertex deletes them.
 _KEYS, _SIGNATURES = "300 days", "28 days"
 _OTHER_USER = "md5('other user')::uuid"
 _PUBLIC_KEY = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798"  # only one copy has it
+_QUORUM = {"threshold": 2, "parties": [], "generation": 1, "key_id": ""}
+_DELETION = {  # the statement of a deletion
+    "key": {"key_id": "", "scheme": "ecdsa", "public_key": _PUBLIC_KEY, "generation": 1, "gid": "00" * 32},
+    "old": _QUORUM, "new": _QUORUM, "rid": "00" * 32, "digest": "00" * 32,
+    "deletions_required": 2, "stored": [], "exports": [],
+}
 Connection = psycopg.Connection[Any]
 
 
@@ -120,6 +127,36 @@ def multiply(connection: Connection, key_id: str, size: Size) -> None:
     copier.copy_events()
     copier.add_searched_rows()
     copier.add_payments()
+
+
+def add_reasons(url: str, events: int) -> None:
+    """Append events with random hashes. Every tenth has a reason with a ticket number, a decision and an old share."""
+    with psycopg.connect(url, autocommit=True) as connection:
+        for query in (
+            """CREATE TEMPORARY TABLE copy AS
+               SELECT i, mod(i, 10) = 0 AS decided, md5('deletion' || i)::uuid AS id, sha256(('' || i)::bytea) AS hash,
+                      'Approved in board minute ' || mod(i, 50) || ', ticket CHG-' || i / 10 AS reason,
+                      now() - (%(events)s - i) * interval '1 second' AS at
+                 FROM generate_series(1, %(events)s::int) AS i""",
+            """INSERT INTO audit_event (seq, time, action, actor, subject, data, previous, hash)
+               SELECT (SELECT max(seq) FROM audit_event) + i, at,
+                      CASE WHEN decided THEN 'deletion.confirmed' ELSE 'reshare.book' END,
+                      CASE WHEN decided THEN 'operator:ann' ELSE 'system' END, id,
+                      CASE WHEN decided THEN jsonb_build_object('reason', reason) ELSE '{}' END, hash, hash
+                 FROM copy""",
+            """INSERT INTO audit_deletion (id, attempt, party, keygen_id, own, gid, key_id, state, statement, reason,
+                                           requested_by, exports_destroyed, created_at, erased_at,
+                                           decided_by, decided_at)
+               SELECT id, encode(hash, 'hex'), hash, '', true, hash, id, 'erased',
+                      '{"key": {"public_key": "02", "generation": 1}}', 'ok', 'admin', false, at, at, 'operator:bob', at
+                 FROM copy WHERE decided""",
+            """INSERT INTO audit_decision (id, kind, subject, arguments, state, statement, statement_hash, asked_by,
+                                           proposed_by, proposed_reason, decided_by, reason, created_at, decided_at)
+               SELECT gen_random_uuid(), 'deletion', id, '{}', 'taken', %(statement)s, hash, 'admin',
+                      'operator:ann', reason, 'operator:bob', 'ok', at, at FROM copy WHERE decided""",
+        ):
+            connection.execute(query, {"events": events, "statement": Jsonb(_DELETION)})
+        connection.execute("VACUUM (ANALYZE)")
 
 
 def make_auditors(connection: Connection) -> None:
