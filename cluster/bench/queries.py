@@ -21,8 +21,13 @@ _PUBLIC_KEY = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f8179
 _QUORUM = {"threshold": 2, "parties": [], "generation": 1, "key_id": ""}
 _DELETION = {  # the statement of a deletion
     "key": {"key_id": "", "scheme": "ecdsa", "public_key": _PUBLIC_KEY, "generation": 1, "gid": "00" * 32},
-    "old": _QUORUM, "new": _QUORUM, "rid": "00" * 32, "digest": "00" * 32,
-    "deletions_required": 2, "stored": [], "exports": [],
+    "old": _QUORUM,
+    "new": _QUORUM,
+    "rid": "00" * 32,
+    "digest": "00" * 32,
+    "deletions_required": 2,
+    "stored": [],
+    "exports": [],
 }
 Connection = psycopg.Connection[Any]
 

@@ -7,7 +7,7 @@ from django.db.models import F, Q
 from audit import declarations
 from audit.models import Deletion, Event, Holding
 from keys.models import KeyShare
-from reshare.models import Reshare
+from reshare.models import BulkDeletionItem, Reshare
 
 _OF_SESSION = ("reshare.requested", "reshare.failed")  # their subject is the share that the caller named
 _AFTER_ERASURE = ("erasure.memory_cleared", "erasure.root_key_rotated")  # each covers many shares
@@ -16,15 +16,17 @@ _AFTER_ERASURE = ("erasure.memory_cleared", "erasure.root_key_rotated")  # each 
 def events_of_attempt(rid: bytes) -> list[int]:
     """Return the numbers of an attempt's events, from the request to the clearing of memory.
 
-    They include the events of its move or plan. Each query can use an index, however long the log is.
+    They include the events of its move, plan or bulk deletion. Each query can use an index, however long the log is.
     """
     rows = Reshare.objects.filter(rid=rid)
     planned = rows.filter(session__share__planned__room=F("session__room"))
+    confirmed = BulkDeletionItem.objects.filter(state=BulkDeletionItem.State.CONFIRMED)
     ids = [
         *rows.values_list("id", flat=True),
         *rows.exclude(moved=None).values_list("moved__move", flat=True),
         *planned.values_list("session__share__planned__plan", flat=True),
         *Deletion.objects.filter(attempt=rid.hex()).values_list("id", flat=True),
+        *confirmed.filter(deletion__attempt=rid.hex()).values_list("bulk", flat=True),
     ]
     found = set(_numbers(Q(subject__in=[rid.hex(), *map(str, ids)])))
     for row in rows.select_related("new_share").defer("hellos", "new_share__sealed_share"):

@@ -171,8 +171,8 @@ def _answers(row, story, decisions):
     """Return the people and reasons of a vertex's decision. The log and both CSV files must agree about them."""
     event, data = story.deletion, story.deletion["data"]
     assert (row["decided_by"], row["proposed_by"]) == (event["actor"], data["proposed_by"] or ""), story.where
-    move = data["reason"].removeprefix("move ")
-    about = [decision for decision in decisions if decision["subject"] in (row["id"], move) and decision["decided_by"]]
+    subjects = row["id"], data.get("bulk"), data["reason"].removeprefix("move ")
+    about = [decision for decision in decisions if decision["subject"] in subjects and decision["decided_by"]]
     if not any(decision["kind"] == "move" for decision in about):  # a move's reasons are only in its own decision
         assert (row["proposed_reason"], row["reason"]) == (data.get("proposed_reason", ""), data["reason"]), story.where
     columns = ("proposed_by", "proposed_reason", "decided_by", "reason")

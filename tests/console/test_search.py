@@ -14,7 +14,7 @@ from keys.accounts.operators import GROUPS
 from keys.models import KeyShare, NamedAddress, Operator
 from keys.shares import address_index
 from keys.shares.wallet_facts import wallet_facts
-from reshare.models import Move, Reshare
+from reshare.models import BulkDeletion, Move, Reshare
 from tests.api import Api
 from tests.audit.console import client_of
 from tests.console.searched import decision_about, moved_key, named_key
@@ -189,3 +189,14 @@ def test_search_for_an_archived_reshare_says_so_and_is_not_exported() -> None:
     for url, status in ((list_of(Event), 200), (f"{list_of(Event)}csv/", 400)):
         answer = client.get(url, {"q": row.attempt})
         assert (answer.status_code, "were archived" in answer.text) == (status, True)
+
+
+def test_bulk_deletion_is_found_from_its_old_shares_and_they_from_its_reason() -> None:
+    rows, left_out, client = moved_key("Treasury"), moved_key("Payroll"), client_of("viewer")
+    bulk = BulkDeletion.objects.create(change={})
+    for deletion, state in ((rows[Deletion], "confirmed"), (left_out[Deletion], "backups")):
+        bulk.items.create(deletion=deletion, state=state)
+    decision_about(bulk.pk, kind="bulk_deletion", proposed_reason="CHG-7")
+    assert found(client, Deletion, "CHG-7") == {rows[Deletion].pk}
+    approval = event_about(bulk.pk)
+    assert [approval in found(client, Event, key[Reshare].attempt) for key in (rows, left_out)] == [True, False]

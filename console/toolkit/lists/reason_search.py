@@ -16,8 +16,10 @@ from audit.models.events import REASON, WITH_REASON
 from audit.names import uuids_in
 from audit.searching import has_words, stored_id
 from audit.services import DeleteShare
-from reshare.models import Reshare
+from reshare.models import BulkDeletionItem, Reshare
+from reshare.orders import bulk_deletions
 
+_COVERED = (BulkDeletionItem.State.WAITING, BulkDeletionItem.State.CONFIRMED)
 _SHORTEST = 3  # characters; a shorter search is a name such as "a", which begins a word in most reasons
 
 
@@ -45,16 +47,18 @@ def decisions_with_reason(text: str) -> list[FoundDecision]:
     return list(map(FoundDecision._make, found.values_list(*FoundDecision._fields)))
 
 
-def moves_among(decisions: Collection[FoundDecision]) -> list[str]:
-    """Return the ids of the moves that these decisions are about."""
-    return uuids_in([decision.subject for decision in decisions if decision.kind == "move"])
+def subjects_of(kind: str, decisions: Collection[FoundDecision]) -> list[str]:
+    """Return the ids of the rows that the decisions of this kind are about."""
+    return uuids_in([decision.subject for decision in decisions if decision.kind == kind])
 
 
 def attempts_with_reason(text: str, decisions: Collection[FoundDecision]) -> list[str]:
     """Return the `rid` (hex) of each reshare that was decided with these words. Pass `decisions_with_reason(text)`."""
-    subjects = uuids_in([decision.subject for decision in decisions if decision.kind == DeleteShare.name])
-    found = set(Deletion.objects.filter(id__in=subjects).values_list("attempt", flat=True))
+    single = Deletion.objects.filter(id__in=subjects_of(DeleteShare.name, decisions))
+    found = set(single.values_list("attempt", flat=True))
+    in_bulk = BulkDeletionItem.objects.filter(bulk__in=subjects_of(bulk_deletions.KIND, decisions))
+    found.update(in_bulk.filter(state__in=_COVERED).values_list("deletion__attempt", flat=True))
     # A rejection without a proposal has no `Decision`.
     found.update(Deletion.objects.filter(DECIDED, _with_words("reason", text)).values_list("attempt", flat=True))
-    moved = Reshare.objects.filter(moved__move__in=moves_among(decisions)).values_list("rid", flat=True)
+    moved = Reshare.objects.filter(moved__move__in=subjects_of("move", decisions)).values_list("rid", flat=True)
     return sorted(found.union(bytes(rid).hex() for rid in moved if rid))

@@ -147,7 +147,7 @@ _BY_REASON: dict[str, Callable[[Term], Q]] = {
     "audit.Decision": lambda term: Q(pk__in=[decision.id for decision in term.explained_decisions]),
     "audit.Deletion": lambda term: Q(attempt__in=term.explained_attempts),
     "audit.Event": lambda term: Q(seq__in=reason_search.events_with_reason(term.text)),
-    "reshare.Move": lambda term: Q(pk__in=reason_search.moves_among(term.explained_decisions)),
+    "reshare.Move": lambda term: Q(pk__in=reason_search.subjects_of("move", term.explained_decisions)),
     "reshare.Reshare": lambda term: Q(rid__in=list(map(bytes.fromhex, term.explained_attempts))),
 }
 
