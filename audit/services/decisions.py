@@ -23,7 +23,7 @@ from audit import chain, queries, signals
 from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services.agreement import Agreement, AnswerEffect
-from audit.services.events import record
+from audit.services.events import record, recorded_last
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, check_may, check_permission, check_signed
 from vertex.errors import ApiError
 
@@ -187,8 +187,10 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
     if decision.proposed_by is not None:
         check_signed(answer.actor, answer.proof)
     _end(decision, State.TAKEN, answer)
-    decision_kind.carry_out(decision)
-    _record("decision.taken", decision, answer.actor, answer.proof)
+    decision.save()
+    with recorded_last():  # the decision's event precedes those of its effects
+        _record("decision.taken", decision, answer.actor, answer.proof)
+        decision_kind.carry_out(decision)
     return decision
 
 
@@ -250,10 +252,13 @@ def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> Decision | Non
     decision = _open().select_for_update().filter(kind=kind, subject=subject).first()
     if decision is None and not DECISION_KINDS[kind].may_reject(subject):
         raise ApiError("already_voted", "there is nothing left to reject: this was already decided")
-    DECISION_KINDS[kind].reject(subject, answer)
-    if decision is not None:
-        _end(decision, State.REJECTED, answer)
-        _record("decision.rejected", decision, answer.actor, answer.proof)
+    with recorded_last():
+        if decision is not None:
+            _end(decision, State.REJECTED, answer)
+            _record("decision.rejected", decision, answer.actor, answer.proof)
+        DECISION_KINDS[kind].reject(subject, answer)  # it may read the proposal, which is still open in the database
+        if decision is not None:
+            decision.save()
     return decision
 
 
@@ -322,11 +327,11 @@ def _propose(decision: Decision, answer: OperatorAnswer, agreement: Agreement) -
 
 
 def _end(decision: Decision, state: Decision.State, answer: OperatorAnswer) -> None:
+    """Set the fields of the last answer. The caller saves them."""
     decision.state, decision.decided_by, decision.decided_at = state, answer.actor, queries.now()
     if decision.proposed_by is not None:  # an earlier release may have stored the proposal
         decision.proposed_reason = decision.proposed_reason or decision.reason
     decision.reason = answer.reason or decision.reason
-    decision.save()
 
 
 def _record(action: str, decision: Decision, actor: str, proof: Proof | None = None, **more: Any) -> None:

@@ -141,7 +141,7 @@ def test_deletion_needs_a_second_operator_who_may_approve(
     if outcome == "confirmed":
         decided = confirm(deletion, second)
         assert (decided.state, decided.decided_by) == ("confirmed", second)
-        assert actions() == ["decision.proposed", "deletion.proposed", "deletion.confirmed", "decision.taken"]
+        assert actions() == ["decision.proposed", "deletion.proposed", "decision.taken", "deletion.confirmed"]
         assert Event.objects.get(action="deletion.confirmed").data["proposed_by"] == first
     else:
         with assert_refused("policy_validation_failed", deletion):

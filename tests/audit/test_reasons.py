@@ -43,6 +43,7 @@ def test_both_operators_and_reasons_are_shown(proposed, answer, action):
         assert "<blockquote>ok &lt;b&gt;</blockquote>" in page.text
     both = {"proposed_by": "operator:operator", "proposed_reason": FIRST, "reason": SECOND}
     assert both.items() <= exported(client, Decision)[0].items()
+    assert Event.objects.latest("seq").action == action, "the decision's event comes first"
     assert both.items() <= Event.objects.get(action=action).data.items()
 
 
