@@ -176,7 +176,7 @@ def test_events_of_a_rejected_proposal_name_the_share_and_the_proposer() -> None
     events = Event.objects.filter(action__startswith="deletion.", subject=str(deletion.id)).order_by("seq")
     assert [(each.action, each.data) for each in events] == [
         ("deletion.proposed", facts | {"reason": "planned"}),
-        ("deletion.rejected", facts | {"reason": "too early"}),
+        ("deletion.rejected", facts | {"reason": "too early", "proposed_reason": "planned"}),
     ]
 
 
