@@ -100,17 +100,10 @@ class DeletionAdmin(ExportingAdmin):
     actions = ["confirm_selected"]
     csv_name = "old-shares"
     csv_times = ("created_at", "confirmed_at", "erased_at")
-    csv_columns: tuple[str, ...] = (
-        "key",
-        "public_key",
-        "generation",
-        "company",
-        "remaining",
-        "rid",
-        "state",
-        *csv_times,
+    csv_columns = (
+        *("key", "public_key", "generation", "company", "remaining", "rid", "state", *csv_times),
+        *("decided_by", "keygen_id", "id", "decision"),
     )
-    csv_columns += ("decided_by", "keygen_id", "id", "decision")
     csv_added_columns = ADDED_COLUMNS
 
     def matches(self, text: str) -> Q:

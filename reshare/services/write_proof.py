@@ -77,7 +77,7 @@ def proof_of(scope: Scope) -> str:
     cards = [EndedCard(card.name, card.digits, card.ended_at, card.replaced_by) for card in former_cards()]
     start = lines.Start(f"vertex-moves/{lines.FORMAT}", settings.VERTEX_NAME, clock.now(), scope.text, cards)
     with_reasons = scope.user is None  # operators don't write them for API users
-    history = [*_reshares(rows, with_reasons), *_moves(moved, rows, with_reasons)]
+    history: list[lines.Line] = [*_reshares(rows, with_reasons), *_moves(moved, rows, with_reasons)]
     return lines.encode([start, *(key.line(names) for key in keys.values()), *history])
 
 

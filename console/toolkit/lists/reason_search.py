@@ -47,9 +47,9 @@ def decisions_with_reason(text: str) -> list[FoundDecision]:
     return list(map(FoundDecision._make, found.values_list(*FoundDecision._fields)))
 
 
-def subjects_of(kind: str, decisions: Collection[FoundDecision]) -> list[str]:
+def subjects_of(kind: str, decisions: Collection[FoundDecision]) -> list[UUID]:
     """Return the ids of the rows that the decisions of this kind are about."""
-    return uuids_in([decision.subject for decision in decisions if decision.kind == kind])
+    return list(map(UUID, uuids_in([decision.subject for decision in decisions if decision.kind == kind])))
 
 
 def attempts_with_reason(text: str, decisions: Collection[FoundDecision]) -> list[str]:
