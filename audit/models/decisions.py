@@ -27,8 +27,8 @@ REASONS = Func(  # of both operators, and of the request
     "proposed_reason",
     "reason",
     Func("statement", template="coalesce(%(expressions)s #>> '{request_reason,text}', '')"),
+    arg_joiner=" || ' ' || ",  # in the migration's order, or Django would see another index
     template="(%(expressions)s)",
-    arg_joiner=" || ' ' || ",
     output_field=models.TextField(),
 )
 

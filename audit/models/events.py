@@ -19,8 +19,8 @@ WITH_REASON = Q(data__has_key="reason") & (BY_PEOPLE | Q(action="plan.asked"))
 REASON = Func(
     Func("data", template="coalesce(%(expressions)s ->> 'proposed_reason', '')"),
     Func("data", template="(%(expressions)s ->> 'reason')"),
+    arg_joiner=" || ' ' || ",  # in the migration's order, or Django would see another index
     template="(%(expressions)s)",
-    arg_joiner=" || ' ' || ",
     output_field=models.TextField(),
 )
 
