@@ -14,7 +14,7 @@ from keys.models import ApiUser, Operator
 PASSWORD = "a long password of no importance"
 Act = Callable[[], object]
 # Events that workers record without an API call.
-WORKER_EVENTS = {"receipts.conflict", "share.suspended", "reshare.alarms"}
+WORKER_EVENTS = {"receipts.conflict", "share.suspended", "reshare.alarms", "reshare.committed"}
 
 
 class FullDisk:
