@@ -29,6 +29,8 @@ class ErrorCode(StrEnum):
     NONCE_TOO_LOW = "nonce_too_low"
     #: The payment request was refused before it was signed. The message says what to correct.
     NOTHING_SIGNED = "nothing_signed"
+    #: A peer that the signature needs did not respond. This is usually temporary, so retry later.
+    PEER_UNAVAILABLE = "peer_unavailable"
     #: The request lacks enough valid request signatures. See docs/use/signed-requests.md.
     REQUEST_SIGNATURES_REQUIRED = "request_signatures_required"
     #: The key requires signed requests, but a joining vertex runs a release that can't verify them.

@@ -85,6 +85,8 @@ class Activity(models.Model):
     asked_failed = models.BigIntegerField(default=0)
     # The time of the last invitation, if that gave no signature. Peers without this time are invited first.
     failed_at = models.DateTimeField(null=True)
+    # The first question that the peer left unanswered. It is outdated if `last_contact` is later.
+    silent_since = models.DateTimeField(null=True)
     # Rises with each session that the peer began here and did not finish, and falls with each that it finished.
     unfinished = models.PositiveSmallIntegerField(default=0)
     unfinished_at = models.DateTimeField(null=True)

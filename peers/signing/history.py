@@ -4,7 +4,8 @@ Peers with the most failed attempts are dropped first, because one signer can ma
 split after a peer fails to join, since no request can have caused that. Peers are asked while our own operators are
 still deciding, so everyone learns of a request at once, although they may approve one that is never signed.
 
-Peers whose last signature succeeded are preferred. One faulty peer can spoil at most t attempts per relay.
+Peers whose last signature succeeded are preferred. One faulty peer can spoil at most t attempts per relay. Only if no
+quorum is left without a silent peer is that peer asked again, because failovers and forgotten connections pass quickly.
 """
 
 from collections.abc import Collection, Sequence
@@ -18,6 +19,7 @@ from uuid import UUID
 from msgspec import Struct, field
 
 from keys.models import KeyShare
+from keys.sessions.faults import TIMED_OUT
 from keys.shares.generations import BEHIND, REPLACED
 from vertex.scheduling import age_backoff
 
@@ -26,6 +28,7 @@ UNHEARD = ("silent", "failed", "unreachable")  # the outcomes that no signed let
 NO_LETTERBOX = "letterbox_not_found"
 MAX_RELEASES = 8  # failed attempts with a release, plus two for each holder, after which none follows
 AT_ONCE = 2  # local failures after which the next attempt begins without a pause
+BRIEF_SILENCE = 30.0  # seconds for which a needed peer is asked again. After that it counts as down until it is heard
 ROOM_RETRIES = 2  # after more waits for a peer, a request first asks without a room, which stores nothing
 
 
@@ -57,6 +60,11 @@ class PeerStatus(Struct, frozen=True, omit_defaults=True):
     @property
     def outcome(self) -> Outcome:
         return "changing" if self.is_changing else self.stored
+
+    @property
+    def is_silence(self) -> bool:
+        """True if the peer's messages have not arrived, before or during the protocol."""
+        return self.outcome == "silent" or (self.outcome == "failed" and self.err_type == TIMED_OUT)
 
 
 def is_change(err_type: str, own_state: str | None) -> bool:
@@ -101,6 +109,7 @@ class History(Struct, omit_defaults=True):
     waited: bool = False  # whether it has waited for operators
     wakes: int = 0  # the number of peers' letters that have ended a wait
     retries: int = 0  # the number of waits that were short, because a peer was down
+    silent_at: float = 0  # the Unix time at which silent peers first left no quorum
     cancelled_by: str = ""  # who has cancelled it, for the error message
     # The peers that have reported their share of this generation as active, and whether they were asked again for that.
     activated: dict[str, bool] = {}
@@ -250,6 +259,7 @@ class History(Struct, omit_defaults=True):
             peer: status for peer, status in self.statuses.items() if status.err_type == "policy_validation_failed"
         }
         self.asked, self.activated, self.retries, self.begun, self.rechecked = [], {}, 0, False, False
+        self.silent_at = 0
 
     def readmit_activated(self) -> None:
         """Let each peer be asked once more that was behind, and has reported its share as active.
@@ -300,9 +310,19 @@ class History(Struct, omit_defaults=True):
                 return RequestStep.PARTIES, unasked
             return RequestStep.WAIT if self.signers(candidates, after_approvals=True) else RequestStep.NONE, []
         unsure = [peer for peer in signers if self.outcome_of(peer) != "ready"]
-        if unsure and (waits_here or self.waited or self.retries > ROOM_RETRIES):
+        if unsure and (waits_here or self.waited or self.retries > ROOM_RETRIES or self.silent_at):
             return RequestStep.CHECK, unsure
         return (RequestStep.WAIT, []) if waits_here else (RequestStep.ROOM, signers)
+
+    def silent_peers(self) -> set[str]:
+        """Return the peers whose messages have not arrived."""
+        return {peer for peer, status in self.statuses.items() if status.is_silence}
+
+    def lacks_only(self, absent: Collection[str], candidates: Candidates) -> bool:
+        """Return whether these peers would complete a quorum with those that have done nothing wrong."""
+        peers = {*candidates.holders, *candidates.unknown}
+        willing = {peer for peer in peers if peer in absent or self.outcome_of(peer) in (None, "ready", "approval")}
+        return len(willing) >= candidates.needed and not willing.isdisjoint(absent)
 
     def may_recover(self, candidates: Candidates) -> bool:
         """Return whether enough peers are left that have not refused."""

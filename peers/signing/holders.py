@@ -6,7 +6,7 @@ from typing import Self
 
 from keys.models import KeyShare
 from peers.signing import queries
-from peers.signing.history import Candidates
+from peers.signing.history import BRIEF_SILENCE, Candidates
 from vertex.errors import ApiError
 
 
@@ -15,7 +15,8 @@ class Holders:
     """All peers of this vertex, in the order of preference, as they relate to one key.
 
     `parties` has one party (hex) for each peer that holds any. `unnamed` other parties belong to no known peer.
-    `signs` is false if this vertex's share was superseded, or is not active yet.
+    `signs` is false if this vertex's share was superseded, or is not active yet. The peers in `down` have been silent
+    for longer than `BRIEF_SILENCE`.
     """
 
     needed: int
@@ -25,17 +26,18 @@ class Holders:
     unnamed: int
     signs: bool = True
     scheme: str = ""
+    down: Collection[str] = ()
 
     @classmethod
     def of(cls, share: KeyShare) -> Self:
         """Read the peers for a key."""
         others = set(share.parties) - {bytes(share.identity.public).hex()}
-        rows = queries.peers_with_parties([bytes.fromhex(party) for party in others])
-        held = [(name, party.hex()) for name, _, party in rows if party is not None]
-        names = list(dict.fromkeys(name for name, _, _ in rows))
-        suspended = {name for name, is_suspended, _ in rows if is_suspended}
+        rows = queries.peers_with_parties([bytes.fromhex(party) for party in others], down_after=BRIEF_SILENCE)
+        held = [(row.name, row.party.hex()) for row in rows if row.party is not None]
+        names = list(dict.fromkeys(row.name for row in rows))
+        suspended, down = {row.name for row in rows if row.is_suspended}, {row.name for row in rows if row.is_down}
         unnamed, signs = len(others) - len(held), share.state in KeyShare.SIGNING
-        return cls((share.threshold or 0) - 1, names, suspended, dict(held), unnamed, signs, share.scheme)
+        return cls((share.threshold or 0) - 1, names, suspended, dict(held), unnamed, signs, share.scheme, down)
 
     def candidates(self, allowed: Collection[str] | None) -> Candidates:
         """Return the peers that may sign. `allowed` are those that the caller has named, or None for all."""

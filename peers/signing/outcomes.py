@@ -75,12 +75,21 @@ def no_signature(request: Request, holders: Holders, *, repeatable: bool = False
     else:
         error = ApiError("executor_result", text)
     if error.err_type != "not_ready":
-        error.code = ErrorCode.APPROVAL_REQUIRED if repeatable else ErrorCode.TIMED_OUT if late else None
+        error.code = _code(history, candidates, repeatable=repeatable, late=late)
         refusals = [history.statuses[peer["name"]] for peer in peers if peer["outcome"] == "refused"]
         mark_unsigned(error, [] if repeatable else [status.cause for status in refusals])
     error = request.own_error(error)
     error.peers, error.decision_id = list(peers), own_decision
     return error
+
+
+def _code(history: History, candidates: Candidates, *, repeatable: bool, late: bool) -> ErrorCode | None:
+    if repeatable:
+        return ErrorCode.APPROVAL_REQUIRED
+    if late:
+        return ErrorCode.TIMED_OUT
+    unreachable = {peer for peer in history.statuses if history.outcome_of(peer) == "unreachable"}
+    return ErrorCode.PEER_UNAVAILABLE if history.lacks_only(history.silent_peers() | unreachable, candidates) else None
 
 
 def _outage(history: History, candidates: Candidates) -> str:

@@ -20,7 +20,7 @@ from keys.shares.generations import present_share
 from keys.signing.batch import MAX_SHARED
 from peers.signing import queries
 from peers.signing.bodies import MAX_BODIES, body_of, size_of
-from peers.signing.history import ROOM_RETRIES, Candidates, PeerStatus, RequestStep
+from peers.signing.history import BRIEF_SILENCE, ROOM_RETRIES, Candidates, PeerStatus, RequestStep
 from peers.signing.holders import Holders
 from peers.signing.outcomes import left_error, no_signature
 from peers.signing.params import InitiatorParams
@@ -148,6 +148,9 @@ class _Plan:
             and self._has_time(request)
         ):
             self._pause(request, self._recheck_in)
+        elif step == RequestStep.NONE and not is_patient and self._may_outlast_silence(request, candidates):
+            history.silent_at = history.silent_at or self._now.timestamp()
+            self._pause(request, self._patience / 4)
         else:
             self._changes.end(
                 request, no_signature(request, self._holders, repeatable=step == RequestStep.WAIT or is_patient)
@@ -156,6 +159,18 @@ class _Plan:
 
     def _has_time(self, request: Request) -> bool:
         return self._now + self._recheck_in < request.row.deadline - LAST_START
+
+    def _may_outlast_silence(self, request: Request, candidates: Candidates) -> bool:
+        """Return whether peers that have only just fallen silent would make a quorum, and time is left to ask them.
+
+        Once a signature share has left, the caller should learn that at once.
+        """
+        history = request.history
+        if history.released or not history.lacks_only(history.silent_peers() - {*self._holders.down}, candidates):
+            return False
+        answered_by = self._now + self._patience + self._recheck_in
+        is_brief = not history.silent_at or answered_by.timestamp() < history.silent_at + BRIEF_SILENCE
+        return is_brief and answered_by < request.row.deadline - LAST_START
 
     def _close_question(self, request: Request, candidates: Candidates) -> bool:
         """End an attempt without a session if its answers are known or overdue. Return whether it has ended."""
@@ -179,8 +194,9 @@ class _Plan:
             else:
                 history.statuses |= dict.fromkeys(silent, PeerStatus("silent", out=True))
                 self._silent.update(silent)
-            for name in silent if history.step != RequestStep.PARTIES else ():
-                self._changes.count(name, failed=1)
+            counts = history.step != RequestStep.PARTIES and not history.silent_at  # a request counts once
+            for name in silent:
+                self._changes.count(name, failed=int(counts), silent=int(name in history.silent_peers()))
         if history.step == RequestStep.PARTIES:  # a peer that holds a party has not yet said that it would sign
             for name in history.asked:
                 if name in candidates.holders and history.outcome_of(name) == "ready":

@@ -16,6 +16,7 @@ _KEY = """
       JOIN keys_partyidentity AS identity ON identity.id = share.identity_id
       JOIN keys_apiuser AS owner ON owner.id = share.user_id WHERE %s
 """
+_IS_SILENT = "coalesce(silent_since > coalesce(last_contact, '-infinity'), false)"
 _MODELS: dict[str, Any] = {"share": KeyShare, "identity": PartyIdentity, "owner": ApiUser}
 
 
@@ -50,18 +51,29 @@ def invited_key(party: bytes, gid: bytes, *, peer_id: UUID, peer: str, initiator
     return None
 
 
-def peers_with_parties(parties: list[bytes]) -> list[tuple[str, bool, bytes | None]]:
-    """Return each peer's name, whether it is suspended, and which of these parties it holds.
+class PeerOfKey(NamedTuple):
+    """A peer, and one of a key's parties if it holds any. It `is_down` if it has been silent for long."""
+
+    name: str
+    is_suspended: bool
+    is_down: bool
+    party: bytes | None
+
+
+def peers_with_parties(parties: list[bytes], *, down_after: float) -> list[PeerOfKey]:
+    """Return each peer with those of these parties that it holds. A silence of `down_after` seconds is long.
 
     Peers whose last signature succeeded come first, and then those whose failure is the oldest.
     """
-    query = """
-        SELECT name, suspended_at IS NOT NULL, party FROM peers_peer AS peer
+    query = f"""
+        SELECT name, suspended_at IS NOT NULL,
+               {_IS_SILENT} AND silent_since <= statement_timestamp() - %s * interval '1 second', party
+          FROM peers_peer AS peer
           JOIN peers_activity AS activity ON activity.peer_id = peer.id
           LEFT JOIN peers_peerparty AS held ON held.peer_id = peer.id AND party = ANY(%s::bytea[])
          ORDER BY failed_at NULLS FIRST, name, party
-    """
-    return fetch(query, [parties])
+    """  # noqa: S608 - the condition is a constant
+    return [PeerOfKey(*row) for row in fetch(query, [down_after, parties])]
 
 
 def guard_peer_later(name: str, party: bytes, *, if_barred: Exception) -> None:
@@ -263,15 +275,19 @@ def await_decision(decision: UUID, *, peer_id: UUID, relay: str, until: datetime
 _OF_PEER = "peer_id = (SELECT id FROM peers_peer WHERE name = %s)"
 
 
-def count_invited_later(name: str, *, done: int = 0, refused: int = 0, failed: int = 0) -> None:
-    """Count requests for which this vertex has invited a peer. Unless one is done, the peer is now chosen last."""
+def count_invited_later(name: str, *, done: int = 0, refused: int = 0, failed: int = 0, silent: int = 0) -> None:
+    """Count requests for which this vertex has invited a peer. Unless one is done, the peer is now chosen last.
+
+    `silent` is the number of questions that the peer has left unanswered.
+    """
     query = f"""
         UPDATE peers_activity SET invited_done = invited_done + %s::int, invited_refused = invited_refused + %s::int,
                invited_failed = invited_failed + %s::int, failed_at = CASE WHEN NOT %s THEN clock_timestamp() END,
-               last_contact = CASE WHEN %s THEN clock_timestamp() ELSE last_contact END
+               last_contact = CASE WHEN %s THEN clock_timestamp() ELSE last_contact END,
+               silent_since = CASE WHEN %s AND NOT {_IS_SILENT} THEN statement_timestamp() ELSE silent_since END
          WHERE {_OF_PEER}
     """  # noqa: S608 - the condition is a constant
-    execute_later(query, [done, refused, failed, done > 0, done > 0, name])
+    execute_later(query, [done, refused, failed, done > 0, done > 0, silent > 0, name])
 
 
 def count_asked_later(name: str, *, done: int = 0, refused: int = 0, failed: int = 0) -> None:

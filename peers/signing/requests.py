@@ -113,7 +113,7 @@ class Changes:
     def count(self, peer: str, **counts: int) -> None:
         """Count requests that a peer has signed (`done`), has `refused`, or has `failed` to sign.
 
-        Unless it has signed one, other peers are preferred from now on.
+        `silent` counts unanswered questions. Unless the peer has signed, other peers are preferred from now on.
         """
         self._counts[peer].update(counts)
 

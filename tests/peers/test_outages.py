@@ -16,7 +16,7 @@ from keys.sessions.sweep import queue_woken_sessions
 from keys.signing.handler import RELEASED
 from mpc.errors import Blame
 from peers.letters.kinds import Answer, Reply
-from peers.models import SigningRequest
+from peers.models import Activity, SigningRequest
 from peers.signing import initiator_handler, replies, sent_invitations
 from peers.signing.cancelling import end_overdue_call, operation_cancel
 from peers.signing.history import PeerStatus
@@ -182,6 +182,8 @@ STORIES = {
 @pytest.mark.parametrize(("count", "faults", "attempts", "err_type", "words"), STORIES.values(), ids=STORIES)
 def test_attempts_and_answer(key, settings, count, faults, attempts, err_type, words):
     settings.VERTEX_RELAY_ALLOWED = {"two.test": "key"} if count == 2 else {}
+    long_ago = timezone.now() - timedelta(hours=1)
+    Activity.objects.update(silent_since=long_ago, last_contact=None)  # test_brief_silence.py has the other case
     ask(key)
     SigningRequest.objects.update(may_wait=False)
     assert play(faults) == attempts

@@ -1,6 +1,7 @@
 """Tests of signers that refuse, are silent or don't finish: the initiator signs with others, or names them."""
 
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
@@ -11,6 +12,10 @@ from tests.vertices.peers.conftest import Wallets
 from tests.vertices.peers.wallets import Wallet, digest_of, outcomes
 
 pytestmark = pytest.mark.long
+
+
+DOWN = """UPDATE peers_activity SET silent_since = now() - interval '1 hour', last_contact = NULL
+            FROM peers_peer WHERE id = peer_id AND name = %s"""
 
 
 @contextmanager
@@ -62,8 +67,9 @@ def test_error_names_each_peer_and_what_it_did(cluster: Companies, wallets: Wall
     wallet = wallets("abcd", 2)
     wallet.set_policy("b", callers="")
     with cluster.stopped("c"), cluster.frozen("d"):
+        cluster.sql("a", DOWN, "d")
         error = wallet.refusal(body := wallet.body())
-    assert error["err_type"] == "policy_validation_failed"
+    assert (error["err_type"], error["err_code"]) == ("policy_validation_failed", "peer_unavailable")
     assert error["peers"] == [
         {"name": "b", "outcome": "refused", "err_type": "policy_validation_failed"},
         {"name": "c", "outcome": "refused", "err_type": "vertex_stopped"},
@@ -73,6 +79,17 @@ def test_error_names_each_peer_and_what_it_did(cluster: Companies, wallets: Wall
         assert fact in error["err_msg"]
     cluster.until_reachable(wallet, "d")
     assert wallet.released(body) == ""
+
+
+def test_needed_peer_that_is_silent_for_a_while_still_signs(cluster: Companies, wallet: Wallet) -> None:
+    unanswered = "SELECT count(*) FROM peers_activity WHERE silent_since > last_contact AND silent_since > %s"
+    wallet.sign(wallet.body(signers=["b"]))
+    [(begun,)] = cluster.sql("a", "SELECT now()")
+    with ThreadPoolExecutor(1) as pool:
+        with cluster.frozen("b"):
+            signing = pool.submit(wallet.sign, wallet.body(signers=["b"]))
+            until(lambda: signing.done() or cluster.sql("a", unanswered, begun) == [(1,)], True)
+        signing.result()
 
 
 def test_error_without_a_policys_refusal_is_executor_result(cluster: Companies, wallet: Wallet) -> None:
