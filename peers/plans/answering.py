@@ -13,7 +13,7 @@ from functools import partial
 import msgspec
 import structlog
 from django.db import IntegrityError, transaction
-from django.db.models import Q
+from django.db.models import Count, Q
 
 from audit import services as audit
 from audit.services import revived
@@ -35,7 +35,8 @@ from vertex.requests import bound_request_id, valid_request_id
 
 log = structlog.get_logger()
 MAX_OPEN = 100  # plans of one peer that are open, or have just ended without an approval
-MAX_IN_VAIN = 10_000  # keys in the plans of one peer that have ended without an approval within a day
+MAX_IN_VAIN = 10_000  # keys in similar plans of one peer that have ended without an approval within a day
+MOST_ABSENT = 3  # plans with this many absent vertices or more are similar
 MAX_TEXT = 400_000  # characters of a plan
 ENDED_COUNT = timedelta(minutes=10)
 
@@ -106,7 +107,7 @@ def _store(received: ReceivedLetter, sender: str, letter: Ask) -> bool:
                 return True
             if _counted(asked_by, received) >= MAX_OPEN:
                 return False
-            if _keys_in_vain(asked_by, received) > MAX_IN_VAIN:
+            if _keys_in_vain(asked_by, received, content.kind, len(set(letter.absent))) > MAX_IN_VAIN:
                 raise LetterRefused("busy")
             if Move.objects.filter(id=content.id).exists():
                 raise LetterRefused("invalid")
@@ -132,9 +133,16 @@ def _counted(asked_by: str, received: ReceivedLetter) -> int:
     return recent.filter(Q(ended_at=None) | in_vain).count()
 
 
-def _keys_in_vain(asked_by: str, received: ReceivedLetter) -> int:
-    today = Plan.objects.filter(asked_by=asked_by, created_at__gt=received.now - timedelta(days=1))
-    return today.filter(approved_at=None, move__approved_at=None, ended_at__isnull=False, keys__isnull=False).count()
+def _keys_in_vain(asked_by: str, received: ReceivedLetter, kind: str, absent: int) -> int:
+    """Count the keys of today's unapproved plans of this kind, and with this number of absent vertices.
+
+    Any member can end a plan, so a leaver can use up the initiator's allowance. That must block neither the retry in
+    which it is absent, nor other kinds of plans. Only the driver could say who ended a plan, and it may lie.
+    """
+    today = Plan.objects.filter(asked_by=asked_by, kind=kind, created_at__gt=received.now - timedelta(days=1))
+    ended = today.filter(approved_at=None, move__approved_at=None, ended_at__isnull=False)
+    by_absent = ended.values_list("absent").annotate(number=Count("keys"))
+    return sum(number for names, number in by_absent if min(len(names), MOST_ABSENT) == min(absent, MOST_ABSENT))
 
 
 def _verified(received: ReceivedLetter, sender: str, letter: Ask, members: Members) -> PlanContent:

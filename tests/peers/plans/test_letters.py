@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from audit.models import Decision
 from keys.models import KeyShare
-from peers.letters.plan_kinds import Ask, AttemptRoom, Start
+from peers.letters.plan_kinds import Ask, AttemptRoom, End, Start
 from peers.models import Peer, Plan
 from peers.plans import answering, orders, pacing, progress, storing
 from peers.plans.content import LIFE, PlanContent
@@ -224,10 +224,27 @@ def test_peer_whose_plans_have_ended_in_vain_is_refused_for_a_day(
 ) -> None:
     monkeypatch.setattr(answering, "MAX_IN_VAIN", 1)
     scene.reject(scene.waiting("move", "joining", keys=2))
-    further = scene.question(scene.content("key", "", "ab"))
+    further = scene.question(scene.content("move", "bce", "abe"))
     assert scene.deliver("b", further)[0][1].cause.code == "busy"
     Plan.objects.update(created_at=timezone.now() - timedelta(hours=25))
     assert scene.deliver("b", further)[0][1].stage == "checked"
+
+
+@pytest.mark.parametrize(("old", "new"), [("abc", "abd"), ("bce", "abe")], ids=["staying", "joining"])
+def test_leaver_that_rejects_a_large_move_can_not_block_the_retry_without_it(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch, old: str, new: str
+) -> None:
+    def question(absent: str) -> tuple[PlanContent, Any]:
+        content = scene.content("move", old, new, [scene.key(old), scene.key(old)])
+        return content, scene.deliver("b", scene.question(content, absent=scene.vertices(absent)))[0][1]
+
+    monkeypatch.setattr(answering, "MAX_IN_VAIN", 1)
+    for absent in ("", "c"):
+        content, position = question(absent)
+        assert position.stage == "checked"
+        scene.deliver("b", End(content.id, 0, scene.cause("c", "rejected")))
+        assert question(absent)[1].cause.code == "busy", "the limit still holds for each number of absent vertices"
+    assert scene.deliver("b", scene.question(scene.content("key", "", "ab")))[0][1].stage == "checked"
 
 
 def test_one_letter_causes_few_refusals_of_rooms(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
