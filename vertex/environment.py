@@ -3,7 +3,7 @@
 import logging
 from collections.abc import Iterator, Mapping
 
-from vertex import dotenv
+from vertex import deadlines, dotenv
 from vertex.chain_settings import is_exposed
 from vertex.variables import SETTINGS
 from vertex_input.environment import LITERAL, Environment, one_line
@@ -20,6 +20,8 @@ def read(variables: Mapping[str, str]) -> Environment:
     for names, problem in _contradictions(env):
         if not env.problems.keys() & set(names):
             env.problems[names[0]] = problem
+    if not env.problems:
+        env.warnings += deadlines.warnings(env.values)
     return env
 
 

@@ -5,7 +5,7 @@
 
 from vertex import back_ends, chain_settings, mail_settings, siem_settings
 from vertex.rates import Rate, rate
-from vertex_input import addresses, values
+from vertex_input import addresses, timeouts, values
 from vertex_input.environment import LITERAL, Setting, one_line, optional
 from vertex_input.errors import InputError
 from vertex_input.kinds import (
@@ -27,8 +27,8 @@ from vertex_input.values import switch
 MIN_SECRET = 32  # minimum length of a secret, in characters
 # The operators' groups that an OpenID provider can grant.
 PROVIDED_GROUPS = ("viewer", "operator", "approver", "auditor")
+LONGEST_PEER_TIMEOUT = 10  # seconds that a request may wait at the relay
 
-_LONGEST_WAIT = 10  # seconds that a request may wait at the relay
 _TOKEN = optional(Secret(MIN_SECRET), secret=True)
 _CREDENTIAL = optional(one_line, secret=True)
 _RESHARE_TIME = Seconds(most_days=3_650)  # the protocol and the database keep these times in 31 bits
@@ -56,8 +56,8 @@ def group_pairs(text: str) -> list[str]:
 
 def peer_timeout(text: str) -> float:
     """Return a time in seconds that fits into one request to the relay."""
-    if (seconds := Duration()(text)) > _LONGEST_WAIT:
-        raise InputError(f"must be at most {_LONGEST_WAIT} seconds")
+    if (seconds := Duration()(text)) > LONGEST_PEER_TIMEOUT:
+        raise InputError(f"must be at most {LONGEST_PEER_TIMEOUT} seconds")
     return seconds
 
 
@@ -230,7 +230,7 @@ SETTINGS = {
     "VERTEX_VAULT_PREFIX": optional(one_line),
     ## Times
     #: The timeout for synchronous requests.
-    "VERTEX_SYNC_TIMEOUT": Setting(Duration(), 60.0),
+    "VERTEX_SYNC_TIMEOUT": Setting(Duration(), timeouts.SYNC_TIMEOUT),
     #: The timeout for asynchronous requests.
     "VERTEX_ASYNC_TIMEOUT": Setting(Duration(), float(DAY)),
     #: How long to wait for a peer before treating it as unresponsive. At most 10 s.

@@ -203,7 +203,7 @@ def ask(state: PlanState) -> None:
 def _question_interval(state: PlanState) -> float:
     """Return the fewest seconds before a question is repeated."""
     if is_queued(state):
-        return float(pacing.QUEUED_PAUSE * settings.VERTEX_SWEEP)
+        return pacing.queued_pause()
     running = batch_load(state) if state.plan.slots else 1  # polling for progress shouldn't load an idle plan's keys
     return float(settings.VERTEX_PEER_TIMEOUT * max(running, size_load(state)))
 

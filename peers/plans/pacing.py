@@ -19,19 +19,27 @@ from peers.letters.plan_kinds import MAX_KEYS
 from peers.models import Activity, Plan
 from peers.plans import queries, waking
 from peers.plans.state import IN_PROTOCOL, PlanState
+from reshare.orders.moves import UNANSWERED
 
 BATCH = 10  # keys of a move whose protocols run together
 KIT_BATCH = 2  # fewer, because such a session keeps its thread while it waits
 CHECKED_TOGETHER = 50  # keys of a request whose plans the peers are asked to check at the same time
+# Seconds within which a driver asks about a queued plan again. The others rely on it, and don't know its settings.
+ASKS_WITHIN = 300.0
 # In multiples of `VERTEX_SWEEP`:
 FIRST_PAUSE, QUEUED_PAUSE = 5, 150  # between the steps of the first queued plan, and of the others
-FORGOTTEN_AFTER = 300  # the time after which a stall, or a queued plan that takes no steps, no longer counts
+FORGOTTEN_AFTER = 2 * QUEUED_PAUSE  # after it, a stall or a queued plan that takes no steps no longer counts
 CHECKED_WITHIN = 30  # the time for which the check of a full plan delays the next plan
 _PACED = ("move", "kit")
 
 
 def _sweeps(number: float) -> timedelta:
     return timedelta(seconds=number * settings.VERTEX_SWEEP)
+
+
+def queued_pause() -> float:
+    """Return the seconds between a driver's steps and questions about a plan that is not the first in the queue."""
+    return min(ASKS_WITHIN, _sweeps(QUEUED_PAUSE).total_seconds())
 
 
 def batch_size(kind: str) -> int:
@@ -73,7 +81,7 @@ def take_slots(state: PlanState, number: int) -> bool:
     taken = sum(other.slots for other in (plan, *rivals) if other.slots_until and state.now < other.slots_until)
     spare = settings.VERTEX_MOVE_CONCURRENCY - taken - number
     if spare < sum(min(other.queued_keys, batch_size(other.kind)) for other in ahead):
-        state.queue_pause = _sweeps(QUEUED_PAUSE if ahead else FIRST_PAUSE).total_seconds()
+        state.queue_pause = queued_pause() if ahead else min(ASKS_WITHIN, FIRST_PAUSE * settings.VERTEX_SWEEP)
         if spare >= 0:
             waking.wake_reliably(ahead[0].id)
         return False
@@ -81,7 +89,7 @@ def take_slots(state: PlanState, number: int) -> bool:
         state.changed()  # so the peers are asked now, and their answers queue the plan again
         return False
     plan.slots += number
-    plan.slots_until = state.now + timedelta(seconds=settings.VERTEX_STORE_BY / 2)
+    plan.slots_until = state.now + timedelta(seconds=UNANSWERED)
     return True
 
 

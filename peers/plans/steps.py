@@ -101,7 +101,7 @@ def _report(state: PlanState) -> None:
     parties = [key.row.share_id for key in state.keys] if state.joins else []
     news = [position.stage, position.decision, position.left_out, at_rest, parties, *sorted(state.waiting)]
     reported = TH("position", msgspec.json.encode(news)).hex()
-    asked_every = pacing.QUEUED_PAUSE * settings.VERTEX_SWEEP if _awaits_start(state) else driving.longest_pause()
+    asked_every = pacing.ASKS_WITHIN if _awaits_start(state) else driving.longest_pause()
     silent = plan.ended_at is None and (state.now - plan.heard_at).total_seconds() > 2 * asked_every
     if state.answers is not None:
         vertex, wants_proofs = state.answers
@@ -133,7 +133,7 @@ def _pause(state: PlanState) -> float:
     if state.queue_pause is not None and not in_flight:
         return state.queue_pause
     if _awaits_start(state):
-        return (pacing.QUEUED_PAUSE + pacing.FIRST_PAUSE) * sweep  # the driver's next question comes just before
+        return pacing.ASKS_WITHIN + pacing.FIRST_PAUSE * sweep  # the driver's next question comes just before
     if (load := driving.batch_load(state)) > 1:  # the batch's end wakes the driver, whose letters wake the others
         return driving.pause_of(state, load * sweep)
     if state.drives and (in_flight or driving.is_closing(state)):

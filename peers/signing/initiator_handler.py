@@ -17,7 +17,7 @@ from keys.sessions.attendance import describe, room_attendance
 from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, PartyFault, ProvenFault
 from keys.sessions.lease import Lease
 from keys.sessions.params import SigningItem
-from keys.sessions.runner import TimedOut
+from keys.sessions.runner import ROUND_WAIT, TimedOut
 from keys.sessions.services import session_fail
 from keys.sessions.signing_requests import items_of, signature_answer, signatures_of
 from keys.shares.generations import REPLACED
@@ -37,6 +37,7 @@ from peers.signing.planning import VARIANT, plan
 from peers.signing.requests import Changes, Request, after_commit
 from peers.signing.sent_invitations import invitations, post
 from peers.signing.signers import OtherGeneration, check_signers, with_generation
+from vertex.deadlines import USABLE_LEASE
 from vertex.errors import ApiError
 
 SILENT = "silent"
@@ -69,9 +70,7 @@ class InitiatorHandler(SignHandler):
         return list(initiator_params(session)["peers"].values())
 
     def join_wait(self, session: ProtocolSession) -> float:
-        return min(
-            float(initiator_params(session)["wait"]), settings.VERTEX_LEASE * 2 / 3
-        )  # nothing renews the lease meanwhile
+        return min(float(initiator_params(session)["wait"]), float(settings.VERTEX_LEASE * USABLE_LEASE))
 
     def round_wait(self, session: ProtocolSession, round: int) -> float | None:
         """Return the time for a round. The first keeps the usual time, because a peer may ask a rule server."""
@@ -79,7 +78,7 @@ class InitiatorHandler(SignHandler):
         return (
             None
             if round == HELLO_ROUND
-            else min(10.0, settings.VERTEX_PEER_TIMEOUT * (1 + products / PRODUCTS_A_TIMEOUT))
+            else min(ROUND_WAIT, settings.VERTEX_PEER_TIMEOUT * (1 + products / PRODUCTS_A_TIMEOUT))
         )
 
     def begin_to_wait(self, session: ProtocolSession) -> None:

@@ -33,10 +33,11 @@ from peers.signing.signers import OtherGeneration
 from peers.signing.unfinished import check_unsigned
 from vertex.errors import ApiError
 from vertex.requests import bound_request_id, common_request_id, valid_request_id
+from vertex.variables import LONGEST_PEER_TIMEOUT
 
 VARIANT = "invited"
 MAX_SESSIONS = 100  # open sessions of one peer
-FILLS_WITHIN = timedelta(seconds=15)  # longer than any initiator waits for its room
+FILLS_WITHIN = timedelta(seconds=1.5 * LONGEST_PEER_TIMEOUT)  # the initiator waits for its own VERTEX_PEER_TIMEOUT
 
 
 def handle_invitation(received: ReceivedLetter, invitation: Invitation) -> None:

@@ -14,6 +14,7 @@ from typing import Any, cast
 from uuid import UUID
 
 import structlog
+from django.conf import settings
 from django.db import transaction
 from django.db.models import Prefetch
 
@@ -32,8 +33,9 @@ from vertex.postgres.rows import attach
 log = structlog.get_logger()
 AT_ONCE = 10  # maximum number of a move's keys between commit and completion
 LIFE = timedelta(days=30)  # time after the approval in which reshares can begin
-# Seconds after which a vote no longer counts as one of the `AT_ONCE`, if the other parties have not voted.
-UNANSWERED = 60
+# Seconds after which a key that makes no progress stops holding up others. A vote that the other parties have not
+# followed then no longer counts as one of the `AT_ONCE`, and a protocol loses its slot at the driver.
+UNANSWERED: float = settings.VERTEX_STORE_BY / 2
 CHANGED = "the key's share, policies, copies or kits have changed since it was shown to operators: ask again"
 _AT_REST = (KeyShare.State.CREATED, KeyShare.State.ACTIVE)
 _USABLE = (*_AT_REST, KeyShare.State.RETIRING)

@@ -181,7 +181,7 @@ def shares_with_owner_and_exports(
 
 
 def ready_deletions(
-    moved_ids: Iterable[int], *, at_once: int, unanswered: int
+    moved_ids: Iterable[int], *, at_once: int, unanswered: float
 ) -> tuple[list[tuple[Move, MovedKey, UUID]], set[UUID]]:
     """Return the move, the key and the id of each deletion that the approved moves of these keys may confirm now.
 
@@ -261,12 +261,12 @@ def lock_move_later(move_id: UUID) -> None:
     execute_later("SELECT FROM reshare_move WHERE id = %s FOR NO KEY UPDATE", [move_id])
 
 
-def move_has_place(move_id: UUID, *, at_once: int, unanswered: int) -> bool:
+def move_has_place(move_id: UUID, *, at_once: int, unanswered: float) -> bool:
     """Return whether a move is approved and has a free place, counted as in `ready_deletions`."""
     return bool(execute(_HAS_PLACE, [at_once, unanswered, move_id]))
 
 
-def free_bulk_places(*, at_once: int, unanswered: int) -> int:
+def free_bulk_places(*, at_once: int, unanswered: float) -> int:
     """Return how many deletions all approved bulk deletions together may confirm now, counted as for a move."""
     query = f"""
         SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun WHERE {_TAKES_PLACE} AND EXISTS (

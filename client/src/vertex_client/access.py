@@ -13,11 +13,12 @@ import httpx
 from vertex_client import arguments, request_ids
 from vertex_client.calls import Call, new_idempotency_key
 from vertex_client.errors import BadAnswer
+from vertex_input import timeouts
 from vertex_input.errors import InputError
 from vertex_input.files import read_text
 from vertex_input.values import unquoted
 
-TIMEOUT = 90.0  # seconds; more than a vertex's own time limit, VERTEX_SYNC_TIMEOUT (by default 60)
+TIMEOUT = timeouts.CLIENT_TIMEOUT
 CONNECT_TIMEOUT = 5.0
 RETRIES = 3
 MAX_PORT = 65_535

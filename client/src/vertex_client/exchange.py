@@ -34,6 +34,7 @@ from vertex_client.calls import Call
 from vertex_client.decoding import decode
 from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError, request_id_notes
 from vertex_client.request_ids import HEADER
+from vertex_input import timeouts
 
 T = TypeVar("T")
 Access = _access.Access  # programs import it from here
@@ -41,7 +42,7 @@ Access = _access.Access  # programs import it from here
 FIRST_PAUSE = 0.2  # seconds before a call is repeated for the first time; each further pause is twice as long
 LONGEST_PAUSE = 30.0  # seconds; a longer Retry-After is shortened to this
 STEADY_PAUSE = 2.0  # seconds; after the `retries`, pauses grow no further, so that a call ends soon after an outage
-ROOM_RETRY_FOR = 30.0  # seconds; the other parties of a room wait for 60 by default, and the protocol needs time too
+ROOM_RETRY_FOR = timeouts.ROOM_RETRY_FOR
 NOT_SENT = (httpx.ConnectError, httpx.ConnectTimeout, httpx.PoolTimeout)
 BUSY = frozenset({429, 502, 503, 504})
 REDIRECTS = frozenset({301, 302, 307, 308})
