@@ -1,7 +1,7 @@
 """The driver's part in a plan: it asks the other vertices, records their answers, and starts the attempts.
 
-Keys that can't move without the leaving vertex go first. At most ten keys are unable to sign at any time, so an
-unresponsive vertex can't block them all.
+Keys that can't move without the leaving vertex go first. At most ten keys of the same vertices are unable to sign at
+any time (`reshare.orders.moves`), so an unresponsive vertex can't block them all.
 """
 
 from datetime import timedelta

@@ -31,7 +31,7 @@ from vertex.errors import ApiError, get_or_refuse
 from vertex.postgres.rows import attach
 
 log = structlog.get_logger()
-AT_ONCE = 10  # maximum number of a move's keys between commit and completion
+AT_ONCE = 10  # maximum number of keys between commit and completion, in all approved moves of the same vertices
 LIFE = timedelta(days=30)  # time after the approval in which reshares can begin
 # Seconds after which a key that makes no progress stops holding up others. A vote that the other parties have not
 # followed then no longer counts as one of the `AT_ONCE`, and a protocol loses its slot at the driver.
@@ -182,7 +182,7 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
         try:
             with transaction.atomic():
                 # With this lock, nothing is confirmed after a pause, and two workers can't both take the last place.
-                queries.lock_move_later(move.id)
+                queries.lock_places_later(move.id)
                 if not queries.move_has_place(move.id, at_once=AT_ONCE, unanswered=UNANSWERED):
                     continue
                 if not queries.try_lock_deletion(deletion):

@@ -12,6 +12,7 @@ from keys.models import ApiUser, KeyShare, PartyIdentity, Policy, ProtocolSessio
 from reshare.models import Move, MovedKey, Reshare, SharingOrder
 from vertex.postgres.rows import execute, execute_later, fetch, fetch_each, select, update_later
 
+_PLACES_LOCK = 0x706C_6163  # the first half of the lock's number: "plac" in ASCII
 # Each share `copied`, with the holding `held` of its backups.
 _BACKUPS = """keys_keyshare AS copied JOIN keys_partyidentity AS own ON own.id = copied.identity_id
     JOIN audit_holding AS held
@@ -28,22 +29,28 @@ _TAKES_PLACE = """begun.state IN ('voting', 'committed')
                 SELECT FROM audit_deletion WHERE attempt = encode(begun.rid, 'hex') AND held = 'confirmation'))
             OR (begun.orders -> 'confirm' ->> 'at')::timestamptz > statement_timestamp() - %s * interval '1 second')
 """
+# The condition that the move `other` shares the places of `move`. A large request has many moves of the same vertices.
+_SHARES_PLACES = "(other.state = 'approved' AND other.vertices = nullif(move.vertices, jsonb_build_object()))"
 # The number of deletions that `move` may confirm now. The parameters are `at_once` and `unanswered`.
 _PLACES = f"""
     SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun
-     WHERE {_TAKES_PLACE} AND (SELECT move_id FROM reshare_movedkey WHERE id = begun.moved_id) = move.id
+     WHERE {_TAKES_PLACE} AND (SELECT other.id = move.id OR ({_SHARES_PLACES} AND begun.ended_at IS NULL)
+              FROM reshare_movedkey AS key JOIN reshare_move AS other ON other.id = key.move_id
+             WHERE key.id = begun.moved_id)
 """  # noqa: S608 - all parts are constants
-# The deletions that wait for a move's confirmation, as many as it may confirm now. Each move has at least one row.
+# The deletions that wait for the places of a move, as many as are free. Each move has at least one row.
 _READY = f"""
-    SELECT {{move}}, {{moved}}, moved.deletion,
-           EXISTS (SELECT FROM reshare_movedkey WHERE move_id = move.id AND keeps_exports)
+    SELECT {{owner}}, {{moved}}, moved.deletion,
+           CASE WHEN EXISTS (SELECT FROM reshare_movedkey WHERE move_id = move.id AND keeps_exports) THEN move.id END
       FROM reshare_move AS move LEFT JOIN LATERAL (
         SELECT moved.*, deletion.id AS deletion FROM reshare_reshare AS attempt
           JOIN reshare_movedkey AS moved ON moved.id = attempt.moved_id
+          JOIN reshare_move AS other ON other.id = moved.move_id
           JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND deletion.key_id = moved.share_id
-         WHERE moved.move_id = move.id AND refused = '' AND attempt.state = 'voting'
+         WHERE (other.id = move.id OR {_SHARES_PLACES}) AND refused = '' AND attempt.state = 'voting'
            AND own AND deletion.state = 'pending' AND ready_at IS NOT NULL AND NOT EXISTS (SELECT FROM {_KEPT})
          ORDER BY attempt.public_key LIMIT ({_PLACES})) AS moved ON move.state = 'approved'
+      LEFT JOIN reshare_move AS owner ON owner.id = moved.move_id
      WHERE move.id IN (SELECT move_id FROM reshare_movedkey WHERE id = ANY(%s))
 """  # noqa: S608 - all parts are constants
 _HAS_PLACE = f"SELECT FROM reshare_move AS move WHERE ({_PLACES}) > 0 AND id = %s AND state = 'approved'"
@@ -185,13 +192,14 @@ def ready_deletions(
 ) -> tuple[list[tuple[Move, MovedKey, UUID]], set[UUID]]:
     """Return the move, the key and the id of each deletion that the approved moves of these keys may confirm now.
 
-    A move has `at_once` places. A committed reshare takes one, and so does a vote of the last `unanswered` seconds. So
-    does a vote that waits for a silent holder, which paces the challenges.
+    The approved moves of the same vertices have `at_once` places together, so their deletions are returned too. A
+    committed reshare takes a place, and so does a vote of the last `unanswered` seconds. So does a vote that waits for
+    a silent holder, which paces the challenges.
     Also return the ids of those moves in which operators keep exports.
     """
-    rows = fetch(_READY, [at_once, unanswered, list(moved_ids)], move=Move, moved=MovedKey)
-    ready = [(move, key, deletion) for move, key, deletion, _ in rows if deletion is not None]
-    return ready, {move.id for move, *_, keeps_exports in rows if keeps_exports}
+    rows = fetch(_READY, [at_once, unanswered, list(moved_ids)], owner=Move, moved=MovedKey)
+    ready = {deletion: (move, key, deletion) for move, key, deletion, _ in rows if deletion is not None}
+    return list(ready.values()), {keeping for *_, keeping in rows if keeping is not None}
 
 
 def keys_with_kept_exports(move_id: UUID) -> list[KeptKey]:
@@ -259,6 +267,15 @@ def exports_stated_by_approvals() -> dict[UUID, int]:
 def lock_move_later(move_id: UUID) -> None:
     """Lock a move's row until the transaction ends. The transaction's next statement waits for the lock."""
     execute_later("SELECT FROM reshare_move WHERE id = %s FOR NO KEY UPDATE", [move_id])
+
+
+def lock_places_later(move_id: UUID) -> None:
+    """Do what `lock_move_later` does, but first lock the places that the move shares with others."""
+    query = """
+        SELECT pg_advisory_xact_lock(%s::int, hashtext(vertices::text)) FROM reshare_move
+         WHERE id = %s FOR NO KEY UPDATE
+    """
+    execute_later(query, [_PLACES_LOCK, move_id])
 
 
 def move_has_place(move_id: UUID, *, at_once: int, unanswered: float) -> bool:

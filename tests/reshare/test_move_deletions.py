@@ -1,16 +1,17 @@
 """Tests of the deletions of old shares that an approved move confirms without further decisions."""
 
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from datetime import timedelta
 
 import pytest
 from django.conf import settings as configured
-from django.db import connections, transaction
+from django.db import OperationalError, connection, connections, transaction
 from django.utils import timezone
 
 from audit.models import Deletion, Event
 from keys.models import ShareExport
-from reshare.models import Move
+from reshare.models import Move, Reshare
 from reshare.orders import moves, queries
 from reshare.services.move_keys import move_detail
 from tests.decided import abort, confirm
@@ -19,6 +20,7 @@ from tests.reshare.moves import approve, ask, stages, wanted
 from tests.reshare.requests import existing_request, new_parties, new_quorum, request_fields, reshare
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
+from vertex.postgres.rows import execute
 
 pytestmark = pytest.mark.long
 
@@ -108,6 +110,53 @@ def test_few_keys_at_once_are_between_vote_and_completion(vertex: Vertex, monkey
         confirm(row)
     vertex.run()
     assert set(own.values_list("state", flat=True)) == {"erased"}, "the end of one reshare allows the next deletion"
+
+
+def moves_of_one_key_each(vertex: Vertex, vertices: list[dict[str, str]]) -> tuple[list[Move], list[list[Reshare]]]:
+    """Approve a move with each of these `vertices` at one holder, and run their protocols."""
+    keys = [vertex.keygen("abc", 2) for _ in vertices]
+    asked = [approve(ask(key[0], wanted(key[0], key, key))) for key in keys]
+    for move, named in zip(asked, vertices, strict=True):
+        Move.objects.filter(id=move.id).update(vertices=named)
+    return asked, [reshare(vertex, key, [], 2) for key in keys]
+
+
+def deletion_states(asked: list[Move]) -> list[str]:
+    return [Deletion.objects.get(own=True, key_id=move.keys.get().share_id).state for move in asked]
+
+
+def test_moves_of_the_same_vertices_share_their_places(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    asked, rows = moves_of_one_key_each(vertex, [{"b": "1"}, {"b": "1"}, {"c": "2"}])
+    assert deletion_states(asked) == ["confirmed", "pending", "confirmed"]
+    for row in rows[0][1:]:
+        confirm(row)
+    vertex.run()
+    assert deletion_states(asked)[:2] == ["erased", "confirmed"], "the free place goes to the other move"
+    assert Deletion.objects.get(own=True, key_id=asked[1].keys.get().share_id).reason == f"move {asked[1].id}"
+
+
+def test_pausing_a_stuck_move_frees_its_places(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    (stuck, other), _ = moves_of_one_key_each(vertex, [{"b": "1"}] * 2)
+    assert moves.confirm_deletions(other.keys.get().id) == set()
+    moves.pause(stuck, actor="operator:x")
+    assert moves.confirm_deletions(other.keys.get().id) == {other.keys.get().id}
+
+
+def test_workers_of_two_moves_wait_for_each_other_only_if_they_share_places(transactional_db: None) -> None:
+    def lock(move: Move) -> None:
+        with closing(connection), transaction.atomic():
+            execute("SET LOCAL lock_timeout = '100ms'")
+            queries.lock_places_later(move.id)
+
+    held, sibling, other = (Move.objects.create(vertices={name: "1"}) for name in "bbc")
+    with ThreadPoolExecutor(1) as pool, transaction.atomic():
+        queries.lock_places_later(held.id)
+        execute("SELECT")
+        pool.submit(lock, other).result()
+        with pytest.raises(OperationalError, match="lock timeout"):
+            pool.submit(lock, sibling).result()
 
 
 def test_limit_holds_if_another_worker_has_just_taken_the_last_place(
