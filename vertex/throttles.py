@@ -187,8 +187,12 @@ def address_in(environ: Mapping[str, Any]) -> str:
 
 @lru_cache(maxsize=1024)
 def _network(seen: str) -> str:
-    try:
-        address = ip_address(seen)
-    except ValueError:
-        return seen
-    return address.exploded[:19] if isinstance(address, IPv6Address) else str(address)
+    for text in (seen, seen.rpartition(":")[0]):  # some load balancers append the caller's port
+        try:
+            address = ip_address(text.strip("[]").partition("%")[0])
+        except ValueError:
+            continue
+        if isinstance(address, IPv6Address):
+            return str(address.ipv4_mapped or address.exploded[:19])
+        return str(address)
+    return seen
