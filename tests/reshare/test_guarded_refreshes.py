@@ -48,7 +48,7 @@ def test_api_says_whose_old_share_is_awaited(vertex, new_user, is_aborted):
 
     def shown():
         vertex.run()
-        with patch.object(erasure_progress, "verified_names", return_value={a.identity.hex(): "a"}):
+        with patch.object(erasure_progress, "verified_names", return_value={a.keygen_id: "a"}):
             one = user.call(f"GET /operations/{call.id}").json()
             assert one in user.call("GET /operations").json()["results"]
         waiting = [each["key_id"] for each in user.call("GET /decisions").json()["waiting_deletions"]]
