@@ -23,17 +23,15 @@ from reshare.engine.challenges import exchange_proofs
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.missing_shares import record_missing
 from reshare.engine.snapshot import Snapshot, take_snapshots
-from reshare.engine.status import confirm_deletions, record_causes, update_status
+from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
 from reshare.engine.unsigned_receipts import new_holders_vertices
 from reshare.evidence import acceptor_record, certificates
 from reshare.rule.steps import Database, Journal, Send
 from reshare.rule.table import EnabledTransition, enabled
-from reshare.rule.types import Kind, Receipt
 from vertex.requests import bound_request_id, request_id
 
 log = structlog.get_logger()
-_CAUSES = (Kind.CONFIRMED, Kind.ABORTED, Kind.DELETED)  # the receipts that permit an outcome's steps
 
 
 @dataclass
@@ -45,7 +43,6 @@ class _KeyProgress:
     request: str = field(default_factory=request_id)
     done: set[Any] = field(init=False)
     snapshot: Snapshot = field(init=False)
-    causes: Set[Receipt] = frozenset()  # the votes and erasures that are known to have their events
     signers: dict[bytes, str] = field(default_factory=dict)  # the last result of `new_holders_vertices`
 
 
@@ -113,25 +110,10 @@ def _move(keys: list[_KeyProgress]) -> list[_KeyProgress]:
         if (move := _next(key.snapshot, key.done, key.results)) is not None:
             key.done.add(_key(move))
             runners.append((key, StepRunner(key.snapshot, move, key.results, own_key)))
-    _record_causes([key for key, _ in runners])
     while left := [(key, runner) for key, runner in runners if runner.steps]:
         kind = type(max((runner.steps for _, runner in left), key=len)[0])
         _perform(kind, [(key, runner) for key, runner in left if type(runner.steps[0]) is kind])
     return [key for key, _ in runners]
-
-
-def _record_causes(keys: list[_KeyProgress]) -> None:
-    """Record the votes and erasures that have arrived since the last move of each key."""
-    behind = []
-    for key in keys:
-        causes = {receipt for receipt in key.snapshot.view.receipts if receipt.kind in _CAUSES}
-        if causes != key.causes:
-            key.causes = causes
-            behind.append(key)
-    with one_commit(behind):
-        for key in behind:
-            with bound_request_id(key.request):
-                record_causes(key.snapshot)
 
 
 def _perform(kind: type, runners: list[tuple[_KeyProgress, StepRunner]]) -> None:

@@ -110,18 +110,6 @@ def awaits_decision(row: Reshare, view: View) -> bool:
     return undecided and rid in view.facts.stored and row.state == State.VOTING
 
 
-def record_causes(snapshot: Snapshot) -> None:
-    """Record the holders' votes and erasures. Call this before the steps that these permit, to keep the log's order."""
-    for row in snapshot.rows.values():
-        steps = unlogged_steps(row, snapshot, expected_in(row, snapshot))
-        if steps.markers:
-            markers = [*row.logged_steps, *steps.markers]
-            with transaction.atomic(savepoint=False), audit.recorded_last():
-                queries.update_attempt_later(row, {"logged_steps": markers})
-                record_steps(row, steps)
-            row.logged_steps = markers
-
-
 def update_status(snapshot: Snapshot) -> list[Reshare]:
     """Store the state, times, conflicts, alarms and deletion table of each attempt in which this party takes part.
 

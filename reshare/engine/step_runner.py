@@ -31,6 +31,7 @@ from reshare.engine import deletions, queries
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates
 from reshare.evidence.certificates import CertificateKind
+from reshare.history.events import record_causes
 from reshare.history.holders import AUTOMATIC
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
@@ -141,7 +142,7 @@ class StepRunner:
 
     def _database(self, step: Database) -> None:
         changed: dict[str, Any] = {}
-        with transaction.atomic(savepoint=False):
+        with transaction.atomic(savepoint=False), audit.recorded_last():
             if step.old is not None and self._set_old(step.old):
                 changed["old_share"] = step.old
                 if self._move.transition.name == "give up":
@@ -150,6 +151,8 @@ class StepRunner:
                 changed["new_share"] = step.new[1]
             if step.deletion is not None and self._set_deletion(*step.deletion):
                 changed["ledger"] = step.deletion[1]
+            if changed:
+                record_causes(self._snapshot)
             if changed.get("old_share") == Old.SUPERSEDED or changed.get("new_share") == New.ACTIVE:
                 party = self._snapshot.old_share or self._row(self._rid)
                 generation_changed.send(sender=KeyShare, key_id=party.identity_id)
@@ -312,6 +315,7 @@ class StepRunner:
         )
         with transaction.atomic(savepoint=False):
             if receipts.store(encoded, receipts.parse(encoded), own=True):
+                record_causes(self._snapshot)
                 data = {"rid": receipt.rid.hex(), "k": receipt.k, "step": self._name}
                 self._event(reshare_events.receipt_type(receipt.kind), **data)
 

@@ -6,15 +6,25 @@ from typing import Any, NamedTuple
 from audit import peer_names
 from audit import services as audit
 from mpc.identity import encode_keygen_id
+from reshare.engine.queries import update_attempt_later
 from reshare.engine.snapshot import Snapshot
+from reshare.engine.unsigned_receipts import expected_in
 from reshare.evidence.counting import counted_receipts
 from reshare.history.holders import OldShare, Vote, conduct_of
 from reshare.history.selectors import doubtful_among
 from reshare.history.timeline import VOTE_STEPS, Step
 from reshare.models import Reshare
+from reshare.rule.types import Kind
+from reshare.rule.view import View
 
 HOLDER_STEPS = (Step.PENDING, *VOTE_STEPS.values(), Step.ERASED)  # each has an event, such as `holder.pending`
 
+# The steps whose event may stand for a receipt.
+_STEPS_OF_RECEIPT = {
+    Kind.CONFIRMED: (Step.CONFIRMED,),
+    Kind.ABORTED: (Step.REJECTED, Step.ABORTED),
+    Kind.DELETED: (Step.ERASED,),
+}
 _COMMITTED = "committed"  # the marker of the event `reshare.committed`
 
 
@@ -57,8 +67,7 @@ def unlogged_steps(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, st
     if row.ended_at is not None and not row.logged_steps:
         return NewSteps([], False)  # an earlier release has finished it, and new events would carry today's date
     holders = [event for event in _steps(row, snapshot, expected) if event.marker not in row.logged_steps]
-    is_known = row.committed_at is not None or _COMMITTED in row.logged_steps
-    return NewSteps(holders, row.rid in snapshot.view.facts.committed and not is_known)
+    return NewSteps(holders, _is_commit_new(row, snapshot.view))
 
 
 def record_steps(row: Reshare, steps: NewSteps) -> None:
@@ -75,6 +84,33 @@ def record_steps(row: Reshare, steps: NewSteps) -> None:
             if event.step == step
         ]
         audit.record_each(action=f"holder.{step}", actor="system", subject=subject, data=data, names=names)
+
+
+def record_causes(snapshot: Snapshot) -> None:
+    """Record the votes and erasures that have no event yet. Call this in a step's transaction, before its event."""
+    for row in snapshot.rows.values():
+        if not _may_lack_causes(row, snapshot.view):
+            continue
+        steps = unlogged_steps(row, snapshot, expected_in(row, snapshot))
+        if steps.markers:
+            row.logged_steps = [*row.logged_steps, *steps.markers]
+            update_attempt_later(row, {"logged_steps": row.logged_steps})
+            record_steps(row, steps)
+
+
+def _may_lack_causes(row: Reshare, view: View) -> bool:
+    """Return False if all is recorded. This saves most steps the signature checks and queries of `unlogged_steps`."""
+    return _is_commit_new(row, view) or any(
+        not any(f"{step} {position}" in row.logged_steps for step in _STEPS_OF_RECEIPT[receipt.kind])
+        for receipt in view.receipts
+        if receipt.rid == row.rid and receipt.kind in _STEPS_OF_RECEIPT
+        for position, party in enumerate(row.old_parties)
+        if party == receipt.party.hex()
+    )
+
+
+def _is_commit_new(row: Reshare, view: View) -> bool:
+    return row.rid in view.facts.committed and row.committed_at is None and _COMMITTED not in row.logged_steps
 
 
 def _steps(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> Iterator[HolderEvent]:

@@ -28,7 +28,7 @@ class Work(NamedTuple):
 WORK = {
     "through one vertex": Work(87, 45, 8, 10),
     "in a room": Work(78, 42, 8, 8),
-    "moved key": Work(939, 651, 162, 39),
+    "moved key": Work(955, 656, 162, 39),
 }
 _WRITES = re.compile(r"\b(INSERT|UPDATE|DELETE|SHARE|audit_append)\b")
 _UNFLUSHED = ("'synchronous_commit', 'off'", "INTO keys_partyoffer")  # a signature's claim, and an unchanged offer
