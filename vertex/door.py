@@ -15,6 +15,7 @@ limit, because a flood would otherwise keep out the first request of a valid tok
 
 import asyncio
 import hashlib
+import time
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Hashable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
@@ -34,7 +35,8 @@ from vertex.waiting_places import WaitingPlaces
 REFUSED = "vertex.refused"  # key in the WSGI environment: the ticket of a request that the door has refused
 LANE, STRANGERS_LANE = 16, 4  # requests that have a thread and don't wait for a worker: of one caller, and of strangers
 MAX_QUEUED = 256  # requests of one caller that wait for its lane
-PATIENCE = 10.0  # seconds for which a request waits for a lane
+CLIENT_TIMEOUT = 10.0  # seconds after which viem, the least patient of the supported clients, gives up
+PATIENCE = 0.75 * CLIENT_TIMEOUT  # seconds for which a request waits for a lane
 MAX_KNOWN = 20_000  # tokens that the door remembers
 STRANGERS = "strangers"  # no caller has this name
 _CACHED_PATH = 200  # characters
@@ -54,6 +56,7 @@ class Ticket:
     digest: bytes | None  # the hash of the token in the request's headers
     address: str
     loop: asyncio.AbstractEventLoop = field(default_factory=asyncio.get_running_loop)
+    arrived: float = field(default_factory=time.monotonic)
     caller: str = STRANGERS
     lane: str | None = None
     has_place: bool = False  # whether it has one of `waiting_places`
@@ -255,6 +258,12 @@ def connections_of(caller: str | None) -> Iterator[None]:
         yield
     finally:
         pools_caller.reset(before)
+
+
+def time_left() -> float:
+    """Return the seconds of `PATIENCE` that the current request has left, or all of them outside a request."""
+    ticket = _ticket.get()
+    return PATIENCE if ticket is None else PATIENCE - (time.monotonic() - ticket.arrived)
 
 
 def report_caller(caller: str) -> None:

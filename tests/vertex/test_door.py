@@ -3,6 +3,7 @@
 import asyncio
 import json
 import threading
+import time
 from base64 import b64encode
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -19,6 +20,7 @@ from keys.models import ApiKey
 from keys.views import authentication, base
 from vertex import asgi, door
 from vertex.postgres.pool import Pool
+from wallets.signing import Asker
 
 pytestmark = pytest.mark.django_db(transaction=True)
 PLACES, LANE, STRANGERS_LANE, QUEUED = 6, 2, 1, 3  # one caller gets 4 places
@@ -300,3 +302,11 @@ async def test_door_forgets_the_token_that_was_unused_longest(web, alice, bob, s
     for token in (bob.token, alice.token, bob.token, second_token):
         await web.send(*READ, authorization=token)
     assert list(web.door._callers.values()) == [f"user:{bob.user.id}", f"user:{alice.user.id}"]
+
+
+def test_wallets_deadlines_include_the_wait_at_the_door():
+    ticket = door.Ticket(None, None, None, None, "", loop=None, arrived=time.monotonic() - 5)
+    with door.admitted(ticket):
+        asker = Asker(None, "", None)
+    assert asker.signs_for < asker.left <= door.PATIENCE - 5
+    assert door.PATIENCE < door.CLIENT_TIMEOUT
