@@ -16,7 +16,7 @@ from vertex.errors import ApiError
 
 SAME_KEY = "To retry, use the same Idempotency-Key"
 NEW_KEY = "To retry, use a new Idempotency-Key"
-# Payments in a JSON-RPC array are identified by the key and their position.
+# A key names all payments of a JSON-RPC array, so a new key would pay each of them again.
 SAME_ARRAY = "To retry, send the whole array with the same Idempotency-Key"
 ONLY_THIS_PAYMENT = "With a new Idempotency-Key, send only this payment, or the rest of the array is paid again"
 # Wallets can't follow this advice, so their routes remove it from messages, including stored ones.
@@ -36,7 +36,13 @@ _RETRIED_TYPES = (
 _RETRIED_CODES = (ErrorCode.APPROVAL_REQUIRED, ErrorCode.IN_PROGRESS)
 # A stored error with one of these codes gets no advice, because another request would do no good or act twice.
 _FINAL_CODES = (ErrorCode.DONE_ELSEWHERE, ErrorCode.IN_PROGRESS)
-_CORRECTED_CODES = (ErrorCode.IDEMPOTENCY_KEY_REUSED, ErrorCode.NONCE_TOO_LOW, ErrorCode.NOTHING_SIGNED)
+# The same request can't succeed until its caller has corrected something.
+_CORRECTED_CODES = (
+    ErrorCode.CANNOT_REPLACE,
+    ErrorCode.IDEMPOTENCY_KEY_REUSED,
+    ErrorCode.NONCE_TOO_LOW,
+    ErrorCode.NOTHING_SIGNED,
+)
 # Only for the reasons in a result's `failed`, which are stored as plain text.
 _RETRY_WORDS = re.compile(r"\b(retry|repeat|again|try later)\b", re.IGNORECASE)
 
@@ -50,23 +56,11 @@ def lacks_advice(body: Any, *, is_replayed: bool = False) -> bool:
         return False
     if "advice" in body:
         return bool(body["advice"] == "repeat")
-    if may_need_new_payment(body) or body.get("err_code") == ErrorCode.CANNOT_REPLACE:
+    if body.get("err_code") in _CORRECTED_CODES:
         return False
     if is_replayed:
         return body.get("err_code") not in _FINAL_CODES
     return body.get("err_type") in _RETRIED_TYPES or body.get("err_code") in _RETRIED_CODES
-
-
-def may_need_new_payment(body: dict[str, Any]) -> bool:
-    """Return whether a payment's caller may have to send a different request, with a new Idempotency-Key.
-
-    Such an error has no `retry_key`, because a program that just followed that field could pay twice.
-    """
-    return (
-        body.get("advice") in ("replace", "check")
-        or body.get("err_type") == "not_paid"
-        or body.get("err_code") in _CORRECTED_CODES
-    )
 
 
 def with_advice(body: Any, advice: str) -> Any:

@@ -16,7 +16,6 @@ from vertex.retry_advice import (
     SAME_KEY,
     add_sentence,
     lacks_advice,
-    may_need_new_payment,
     with_advice,
 )
 from wallets.steps import Steps, run_together
@@ -24,10 +23,9 @@ from wallets.steps import Steps, run_together
 PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, -32600, -32601, -32602, -32003
 # Foundry repeats a call whose error has one of these phrases, whatever its code is.
 _REPEATED_AFTER = re.compile("rate limit|rate exceeded|too many requests|request limit|header not found", re.IGNORECASE)
-_RELEASED_NEW_KEY = "new Idempotency-Key"  # in errors without a code that releases have stored
 _OWN_FIELDS = ("err_type", "err_code", "err_msg", "retry_key", "advice")
 Json = dict[str, Any]
-Handler = Callable[[str, list[Any]], Steps[Any]]
+Handler = Callable[[str, list[Any], int | None], Steps[Any]]
 
 
 class RpcError(Exception):
@@ -58,14 +56,14 @@ def invalid(text: str, code: int = INVALID_REQUEST) -> RpcError:
 
 
 def answer(body: Any, handler: Handler) -> Json | list[Json]:
-    """Return the answer to a call, or to an array of calls. `handler` gets each call's method and parameters."""
+    """Return the answer to a call, or to an array of calls. `handler` gets each call's method, parameters and index."""
     if not isinstance(body, list):
-        return _answer(body, run_together([_call(body, handler)])[0])
+        return _answer(body, run_together([_call(body, handler, None)])[0])
     if not body:
         return _answer(None, invalid("the array must contain at least one call"))
     if len(body) > settings.VERTEX_MAX_BATCH:
         return refuse(body, ApiError("batch_too_large", f"send at most {settings.VERTEX_MAX_BATCH} calls in one array"))
-    return list(map(_answer, body, run_together([_call(call, handler) for call in body])))
+    return list(map(_answer, body, run_together([_call(call, handler, at) for at, call in enumerate(body)])))
 
 
 def refuse(body: Any, error: Exception) -> Json | list[Json]:
@@ -89,7 +87,7 @@ def _advised(reply: Json, *, in_array: bool) -> Json:
     data = reply["error"]["data"]
     if lacks_advice(data):
         data = with_advice(data, SAME_ARRAY if in_array else SAME_KEY)
-    elif in_array and (may_need_new_payment(data) or _RELEASED_NEW_KEY in data["err_msg"]):
+    elif in_array and data.get("advice", "repeat") != "repeat":
         data = data | {"err_msg": add_sentence(data["err_msg"], ONLY_THIS_PAYMENT)}
     else:
         return reply
@@ -106,7 +104,7 @@ def first_err_type(answers: Json | list[Json]) -> str | None:
     return None
 
 
-def _call(call: Any, handler: Handler) -> Steps[Any]:
+def _call(call: Any, handler: Handler, position: int | None) -> Steps[Any]:
     if not isinstance(call, dict) or not isinstance(call.get("method"), str) or call.get("jsonrpc", "2.0") != "2.0":
         raise invalid('a call must be an object such as {"jsonrpc": "2.0", "id": 1, "method": "eth_chainId"}')
     if _id_of(call) is None:
@@ -114,7 +112,7 @@ def _call(call: Any, handler: Handler) -> Steps[Any]:
     params = call.get("params")
     if not isinstance(params, list | None):
         raise invalid("params must be an array", INVALID_PARAMS)
-    return (yield from handler(call["method"], params or []))
+    return (yield from handler(call["method"], params or [], position))
 
 
 def _id_of(call: Any) -> int | float | str | None:

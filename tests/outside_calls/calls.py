@@ -320,10 +320,21 @@ class Payment(Call):
         self.key = uuid4().hex
         self.hash = self._pay(self.key)
 
-    def request(self, key):
-        payment = {"from": address_of(bytes.fromhex(self.public_key)), "to": "0x" + "11" * 20, "value": hex(ETHER)}
-        body = {"jsonrpc": "2.0", "id": 1, "method": "eth_sendTransaction", "params": [payment]}
-        return ok(self.ask(self.a, "POST /wallets/ethereum/1", body, key=key))
+    def body(self, wei=ETHER):
+        payment = {"from": address_of(bytes.fromhex(self.public_key)), "to": "0x" + "11" * 20, "value": hex(wei)}
+        return {"jsonrpc": "2.0", "id": 1, "method": "eth_sendTransaction", "params": [payment]}
+
+    def request(self, key, **headers):
+        return ok(self.ask(self.a, "POST /wallets/ethereum/1", self.body(), key=key, **headers))
+
+    def request_without_key(self, wei=ETHER):
+        return ok(self.a.call(self.users.tokens["a"], "POST /wallets/ethereum/1", self.body(wei)))
+
+    def check_error(self, vertex, error):
+        if error["err_type"] == "may_be_signed":  # it may not have begun to sign, but it must keep the nonce
+            assert vertex.values("SELECT nonce FROM wallets_payment WHERE is_released OR signed IS NOT NULL") == [0]
+            error = error | {"err_type": "not_ready"}
+        super().check_error(vertex, error)
 
     def _pay(self, key):
         for _ in range(REPETITIONS):

@@ -28,15 +28,15 @@ def test_call_ends_rightly_after_each_fault(try_faults, name):
     try_faults(name, list)
 
 
-def test_payment_that_no_worker_takes_gives_its_nonce_back(installed, monkeypatch):
+def test_payment_without_a_key_that_no_worker_takes_gives_its_nonce_back(installed, monkeypatch):
     world, users = installed
     with world.running(Payment.names):
         payment = Payment(world, users, "ecdsa")
         with monkeypatch.context() as patch:
             patch.setattr("keys.sessions.signature_queue.push", lambda session_id: None)
-            assert payment.request("invoice")["error"]["data"]["err_type"] == "not_ready"
+            assert payment.request_without_key()["error"]["data"]["err_type"] == "not_ready"
         assert payment.a.values("SELECT nonce FROM wallets_payment") == [None]
-        assert payment.request("invoice")["result"] == world.node.chain.mined[0].hash
+        assert payment.request_without_key()["result"] == world.node.chain.mined[0].hash
 
 
 def test_nothing_at_the_relay_expires_by_the_real_clock(installed):

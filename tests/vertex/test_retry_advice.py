@@ -99,13 +99,13 @@ def pay_in_array(scene: Scene, *payments: Any) -> list[Any]:
 
 
 @pytest.mark.parametrize("cause", CAUSES)
-def test_cause_chosen_by_a_peer_never_advises_a_new_key_for_a_paid_array(scene: Scene, cause: str) -> None:
+def test_cause_chosen_by_a_peer_never_advises_a_new_key_for_the_whole_array(scene: Scene, cause: str) -> None:
     refusal = ApiError("policy_validation_failed", f"b refused ({sentence_of(cause, 'ecdsa')})")
     mark_unsigned(refusal, [cause])
     scene.local_failures = [None, refusal]
     error = pay_in_array(scene, PAYMENT, PAYMENT)[1]["error"]
     assert error["data"].get("retry_key") != "new"
-    assert "new Idempotency-Key" not in error["message"]
+    assert error["message"].endswith(ONLY_THIS_PAYMENT)
 
 
 def test_new_key_in_an_error_of_an_earlier_release_comes_with_the_array_warning(scene: Scene) -> None:

@@ -136,7 +136,7 @@ LOCKS = {
 
 @pytest.mark.parametrize("case", LOCKS)
 def test_waiters_for_a_lock_leave_connections_free(process, scene, monkeypatch, case):
-    monkeypatch.setattr(nonces, "_locked_row", lambda payment: payment)
+    monkeypatch.setattr(nonces, "locked_row", lambda payment: payment)
     make, expected = LOCKS[case]
     lock = make(scene)
     with lock():

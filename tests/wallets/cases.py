@@ -1,14 +1,18 @@
 """The values and steps that tests of payments share."""
 
+from contextlib import suppress
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 
 from tests.keys.policed import bind, rule
+from tests.wallets.concurrent import Killed
 from tests.wallets.pool import ETHER, GWEI, SENDER
 from tests.wallets.scene import FRIEND, OTHER, Scene
 from vertex.errors import ApiError
 from wallets import signing
+from wallets.ethereum.payments import settlement
 
 ONCE, TWICE = [(0, FRIEND, ETHER)], [(0, FRIEND, ETHER), (1, FRIEND, ETHER)]
 FILLED = [(0, SENDER.lower(), 0), (1, OTHER, ETHER)]
@@ -32,3 +36,10 @@ def pay_slowly(scene: Scene, monkeypatch: pytest.MonkeyPatch, **changed: str) ->
     with monkeypatch.context() as patch:
         patch.setattr(signing.Asker, "left_to_sign", 0.0)
         assert scene.pay(**changed) == UNSURE
+
+
+def pay_unanswered(scene: Scene, monkeypatch: pytest.MonkeyPatch, **changed: str) -> None:
+    """Ask for a payment whose process dies during signing, so that no response names its nonce."""
+    with monkeypatch.context() as patch, suppress(Killed):
+        patch.setattr(settlement, "settle", Mock(side_effect=Killed))
+        pay_slowly(scene, monkeypatch, **changed)

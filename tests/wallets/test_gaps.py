@@ -1,6 +1,8 @@
 """Nonces that payments give back, and the gaps that these leave."""
 
+from contextlib import suppress
 from datetime import timedelta
+from unittest.mock import Mock
 
 import pytest
 from django.db.models.functions import Now
@@ -17,13 +19,15 @@ from tests.wallets.cases import (
     REFUSED,
     SEND,
     TWICE,
-    UNSURE,
     pay_slowly,
+    pay_unanswered,
 )
+from tests.wallets.concurrent import Killed
 from tests.wallets.pool import ETHER, GWEI
 from tests.wallets.scene import OTHER, Scene, refusing, scene
 from vertex.errors import ApiError
 from wallets.models import Payment
+from wallets.signing import PATIENCE
 
 pytestmark = pytest.mark.long
 
@@ -54,7 +58,7 @@ def test_filler_never_displaces_a_payment_whose_hash_was_returned(scene: Scene) 
 
 
 def test_false_report_of_a_used_nonce_loses_no_gap(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    pay_slowly(scene, monkeypatch)
+    pay_unanswered(scene, monkeypatch)
     scene.pay(to=OTHER)
     scene.finish_slow(BY_PEER)
     scene.lies[COUNT] = lambda truth: "0x1"
@@ -80,11 +84,12 @@ def test_worker_finishes_a_payment_that_outlasts_its_request(scene: Scene, monke
     assert (scene.pay(), scene.paid()) == (scene.mined[0].hash, ONCE)
 
 
-def test_call_that_never_began_gives_its_nonce_back(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    with monkeypatch.context() as patch:
-        patch.setattr(SigningCall, "start", lambda *arguments: 1 / 0)
-        assert scene.pay(to=OTHER) == UNSURE
-    Operation.objects.update(created_at=Now() - timedelta(seconds=4))
+@pytest.mark.parametrize("fault", [Killed, ZeroDivisionError])
+def test_call_that_never_began_gives_its_nonce_back(scene: Scene, monkeypatch, fault) -> None:
+    with monkeypatch.context() as patch, suppress(Killed):
+        patch.setattr(SigningCall, "start", Mock(side_effect=fault))
+        assert scene.pay(to=OTHER) == "internal_problem"
+    Operation.objects.update(created_at=Now() - timedelta(seconds=PATIENCE))
     scene.work()
     scene.pay()
     assert scene.paid() == ONCE
@@ -92,7 +97,7 @@ def test_call_that_never_began_gives_its_nonce_back(scene: Scene, monkeypatch: p
 
 @pytest.mark.parametrize("next_payment", [False, True])
 def test_gap_is_filled_unless_a_payment_takes_it(scene: Scene, monkeypatch, next_payment: bool) -> None:
-    pay_slowly(scene, monkeypatch)
+    pay_unanswered(scene, monkeypatch)
     scene.pay(to=OTHER)
     scene.finish_slow(BY_PEER)
     scene.work()
@@ -103,7 +108,7 @@ def test_gap_is_filled_unless_a_payment_takes_it(scene: Scene, monkeypatch, next
 
 
 def test_gap_between_named_nonces_is_left_to_the_caller(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
-    pay_slowly(scene, monkeypatch, **NAMED)
+    pay_unanswered(scene, monkeypatch, **NAMED)
     scene.pay(**NAMED | {"nonce": "0x1"})
     scene.finish_slow(BY_PEER)
     scene.work(3)

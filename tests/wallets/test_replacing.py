@@ -3,7 +3,7 @@
 import pytest
 
 from tests.keys.policed import decide_waiting_call
-from tests.wallets.cases import BY_PEER, FILLED, LOOK_UP, ONCE, REFUSED, SEND, UNSURE, limit, pay_slowly
+from tests.wallets.cases import BY_PEER, FILLED, LOOK_UP, ONCE, REFUSED, SEND, UNSURE, limit, pay_slowly, pay_unanswered
 from tests.wallets.pool import ETHER, GWEI, SENDER
 from tests.wallets.scene import BUSY, FRIEND, OTHER, refusing, scene
 from wallets.ethereum.payments.states import STUCK_AFTER
@@ -60,7 +60,7 @@ def test_speed_up_gets_the_gas_that_the_payment_needs_after_a_fork(scene):
 @pytest.mark.parametrize("node", ["glamsterdam", "nitro"])
 def test_gap_is_filled(scene, monkeypatch, node):
     scene.become(node)
-    pay_slowly(scene, monkeypatch)
+    pay_unanswered(scene, monkeypatch)
     scene.pay(to=OTHER)
     scene.finish_slow(BY_PEER)
     scene.work(3)

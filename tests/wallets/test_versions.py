@@ -60,7 +60,7 @@ def test_speed_up_within_the_approved_fee_asks_nobody_and_counts_once(scene):
     decide_waiting_call(approve=True)
     first = scene.pay(maxFeePerGas=4 * GWEI)
     assert (scene.pay(nonce=0, maxFeePerGas=5 * GWEI), Decision.objects.count()) == (scene.signed[1].hash, 1)
-    assert (scene.pay(**FASTER), "keep its nonce" in scene.error["message"]) == (REFUSED, True)
+    assert (scene.pay(**FASTER), scene.advice, scene.error["data"]["nonce"]) == (REFUSED, "repeat", 0)
     assert len(scene.order("speed-up", first)["versions"]) == 3
     assert sorted(Decision.objects.values_list("state", flat=True)) == ["used", "void"]
 

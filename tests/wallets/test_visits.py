@@ -135,11 +135,12 @@ def test_repetition_whose_payment_another_has_taken_continues_the_other_one(
     """Two callers have equal payments. One is seen waiting, gets an error, repeats, and takes the second caller's."""
     with monkeypatch.context() as patch:
         patch.setattr(Payer, "leave", lambda payer: visits._beats._links.clear())
-        scene.pay(key="first")
+        scene.pay()
+        Payment.objects.update(is_closed=True)
         scene.pay()
     own, others = (Payment.objects.filter(nonce=nonce) for nonce in (0, 1))
     answered, waiting, repeating = uuid4(), uuid4(), uuid4()
-    own.update(visit=answered, idempotency_key=None, is_closed=False)
+    own.update(visit=answered, is_closed=False)
     others.update(visit=waiting)
 
     def beat(visit: UUID, number: int) -> None:

@@ -125,12 +125,13 @@ def reason_of(error: NodeError) -> str:
 
 
 class NodeFailed(NothingSigned):
-    """The error for a node that failed before anything was signed. `revert` is the data of a call that would revert."""
+    """The error for a node that failed before anything was signed. Libraries find a revert's reason in `data`."""
 
     def __init__(self, error: NodeError) -> None:
         refused = isinstance(error, NodeRefused)
         super().__init__(reason_of(error), err_type="executor_result" if refused else "not_ready")
-        self.revert = error.data if isinstance(error, NodeRefused) and isinstance(error.data, str) else None
+        revert = error.data if isinstance(error, NodeRefused) else None
+        self.facts = {"data": revert} if revert and isinstance(revert, str) else {}
 
 
 @contextmanager

@@ -10,9 +10,9 @@ from wallets.ethereum.accounts import addresses_of
 from wallets.ethereum.chain import ChainClient, NodeFailed, reason_of
 from wallets.ethereum.node import NodeBusy, NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, address, data, expect, transaction_request
-from wallets.ethereum.payments.errors import PaymentError
 from wallets.ethereum.payments.finding import Payer
 from wallets.ethereum.payments.paying import pay
+from wallets.ethereum.refusals import PaymentError
 from wallets.ethereum.requests import signed_bytes
 from wallets.json_rpc import INVALID_PARAMS, REFUSED, UNKNOWN_METHOD, RpcError
 from wallets.steps import Steps
@@ -38,18 +38,16 @@ class Methods:
     def __init__(self, chain: ChainClient, payer: Payer, *, geth: bool) -> None:
         self._chain, self._payer, self._geth = chain, payer, geth
 
-    def call(self, method: str, params: list[Any]) -> Steps[Any]:
-        """Return the result of one call. Raise RpcError or ApiError."""
+    def call(self, method: str, params: list[Any], position: int | None) -> Steps[Any]:
+        """Return the result of one call, which may have a position in a batch. Raise RpcError or ApiError."""
         try:
-            return (yield from self._result(method, params))
+            return (yield from self._result(method, params, position))
         except BadParams as error:  # after INVALID_PARAMS, viem sends a payment again under another method's name
             raise RpcError.of(error, REFUSED if method == "eth_sendTransaction" else INVALID_PARAMS) from error
-        except NodeFailed as error:  # libraries find the reason of a revert in a member `data`, at any depth
-            raise RpcError.of(error, REFUSED, **({"data": error.revert} if error.revert else {})) from error
-        except (PaymentError, signatures.UncertainNonce) as error:
+        except (NodeFailed, PaymentError) as error:
             raise RpcError.of(error, REFUSED, **error.facts) from error
 
-    def _result(self, method: str, params: list[Any]) -> Steps[Any]:
+    def _result(self, method: str, params: list[Any], position: int | None) -> Steps[Any]:
         chain = self._chain
         match method:
             case "eth_chainId":
@@ -63,7 +61,6 @@ class Methods:
             case "eth_accounts" | "eth_requestAccounts":
                 return addresses_of(chain.asker.user)
             case "eth_sendTransaction":
-                position = self._payer.next_position()
                 request = transaction_request(expect(params, "transaction")[0], chain.id)
                 return (yield from pay(chain, self._payer, request, position))
             case "eth_signTransaction":

@@ -1,4 +1,6 @@
-"""The error for a payment request that ends before anything is signed."""
+"""The errors of requests for transactions."""
+
+from typing import Any
 
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
@@ -12,6 +14,18 @@ class NothingSigned(ApiError):
     def __init__(self, reason: str, *, err_type: str = "executor_result", code: ErrorCode | None = None) -> None:
         usual = ErrorCode.NOTHING_SIGNED if err_type == "executor_result" else None
         super().__init__(err_type, _PREFIX + reason, code=code or usual)
+
+
+class PaymentError(ApiError):
+    """An error with further `facts` for programs, such as the payment's nonce and the `advice`."""
+
+    def __init__(self, err_type: str, text: str, facts: dict[str, Any], cause: ApiError, **more: Any) -> None:
+        super().__init__(err_type, text, decision_id=cause.decision_id, peers=cause.peers, **more)
+        self.facts = facts
+
+    @property
+    def body(self) -> dict[str, Any]:
+        return super().body | ({"advice": self.facts["advice"]} if "advice" in self.facts else {})
 
 
 def reason_in(error: ApiError) -> str:

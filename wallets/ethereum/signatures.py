@@ -11,32 +11,16 @@ from mpc.hashing import TH
 from transactions.effects import Unreadable
 from transactions.ethereum import Unsigned, keccak256, text_message, typed_data_message
 from vertex.error_codes import ErrorCode
-from vertex.errors import ApiError, as_api_error
+from vertex.errors import as_api_error
 from wallets import signing
 from wallets.ethereum import proposals
 from wallets.ethereum.accounts import signer_of
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.params import BadParams, TransactionRequest, access_list_json
 from wallets.ethereum.payments.nonces import next_nonce
+from wallets.ethereum.refusals import PaymentError
 from wallets.ethereum.requests import body_of, round_fee, signed_bytes
 from wallets.steps import Steps
-
-
-class UncertainNonce(ApiError):
-    """The error for a transaction that may be signed with a nonce that this vertex chose.
-
-    A peer could broadcast it, and an unchanged retry would then get the next nonce and pay again. The type is
-    `may_be_signed` even after an outage, because programs retry `not_ready` unchanged.
-    """
-
-    def __init__(self, cause: ApiError, nonce: int) -> None:
-        text = (
-            f"this vertex did not get the signature, but another party may have the transaction, with nonce {nonce}. "
-            "Add that nonce to the request before you retry, because eth_signTransaction ignores Idempotency-Key and "
-            "could choose another"
-        )
-        super().__init__("may_be_signed", text, digests=cause.digests, peers=cause.peers)
-        self.facts = {"nonce": nonce, "advice": "check"}
 
 
 def sign_transaction(chain: ChainClient, request: TransactionRequest) -> Steps[tuple[Unsigned, dict[str, Any]]]:
@@ -51,15 +35,18 @@ def sign_transaction(chain: ChainClient, request: TransactionRequest) -> Steps[t
     try:
         return transaction, (yield from signing.sign(chain.asker, signer.share, body))
     except Exception as error:
-        if request.nonce is None and _may_have_signed(error):
-            raise UncertainNonce(as_api_error(error), transaction.nonce) from error
-        raise
-
-
-def _may_have_signed(error: Exception) -> bool:
-    if not isinstance(error, ApiError):
-        return True
-    return error.err_type in ("may_be_signed", "internal_problem") or error.code == ErrorCode.IN_PROGRESS
+        cause = as_api_error(error)
+        is_unsigned = cause is error and cause.err_type not in ("may_be_signed", "internal_problem")
+        if request.nonce is not None or (is_unsigned and cause.code != ErrorCode.IN_PROGRESS):
+            raise cause from None
+        # Even after an outage this isn't `not_ready`, which programs retry unchanged, and so with the next nonce.
+        text = (
+            "this vertex did not get the signature, but another party may have the transaction, with nonce "
+            f"{transaction.nonce}. Add that nonce to the request before you retry, because eth_signTransaction ignores "
+            "Idempotency-Key and could choose another"
+        )
+        facts = {"nonce": transaction.nonce, "advice": "check"}
+        raise PaymentError("may_be_signed", text, facts, cause, digests=cause.digests) from error
 
 
 def geth_answer(transaction: Unsigned, signature: dict[str, Any]) -> dict[str, Any]:

@@ -8,6 +8,7 @@ from django.db.models.functions import Now
 
 from keys.models import ApiUser
 from transactions.ethereum import Unsigned, keccak256
+from vertex.error_codes import ErrorCode
 
 
 class Payment(models.Model):
@@ -20,6 +21,9 @@ class Payment(models.Model):
 
     It has a `message` from `signing` on, and holds its nonce as long as it also has `due_at`. From `released` on its
     message never changes. All versions of a payment have one nonce. docs/reference/wallets.md has the rules.
+
+    A payment is settled once: with its nonce (`is_fixed`), or with a final refusal. The trigger `settled_once` rejects
+    any change to either, and a constraint forbids having both.
     """
 
     class Outcome(models.TextChoices):
@@ -42,7 +46,8 @@ class Payment(models.Model):
     sender = models.CharField(max_length=42)
     fingerprint = models.BinaryField(max_length=32)  # equal for the same requests
     idempotency_key = models.CharField(max_length=200, null=True)
-    position = models.SmallIntegerField(default=0)  # among the payments of the array that had this key
+    occurrence = models.SmallIntegerField(default=0, db_default=0)  # numbers the identical payments of one key
+    position = models.SmallIntegerField(default=0)  # in the batch that first had it. It only orders identical payments
     names_nonce = models.BooleanField(default=False)  # whether the caller has chosen the nonce
     fills_gap = models.BooleanField(default=False)
     original = models.UUIDField(null=True)  # the id of the first version, if this is a later one
@@ -51,18 +56,20 @@ class Payment(models.Model):
 
     visit = models.UUIDField(null=True)  # the HTTP request that waits for it or has closed it; see `wallets.visits`
     asked_at = models.DateTimeField(db_default=Now())  # the time of the latest request
-    refused_at = models.DateTimeField(null=True)  # when a request was last told that nothing was signed
+    settled_refusal = models.JSONField(null=True)  # the error body, until a retry reopens the payment
+    is_refusal_final = models.BooleanField(default=False, db_default=False)  # whether no retry can reopen it
     is_closed = models.BooleanField(default=False)  # whether an equal request is a new payment
 
     approval_id = models.UUIDField(default=uuid.uuid4)  # a replacement with higher fees has that of its original
     approval_fee = models.DecimalField(max_digits=160, decimal_places=0, default=0)  # the highest fee, in wei
     decisions = models.JSONField(default=dict)  # the ids of decisions about it, by peer, and "" for this vertex
+    question = models.UUIDField(null=True)  # the call that asks peers about them, until a request has read its result
 
     nonce = models.BigIntegerField(null=True)  # a named one is set from the start
     message = models.BinaryField(null=True)  # the unsigned transaction
     operation = models.UUIDField(null=True)  # the call that is signing it
     error = models.JSONField(null=True)  # that of the last such call
-    is_released = models.BooleanField(default=False)  # whether a failed call may have given a peer a signature
+    is_released = models.BooleanField(default=False)  # whether a peer may have a signature, or a response said so
     signed = models.BinaryField(null=True)
     is_accepted = models.BooleanField(default=False)  # whether the node has ever had it
     sent_hash = models.CharField(max_length=66, null=True)  # with this vertex's own signature
@@ -87,9 +94,14 @@ class Payment(models.Model):
         default_permissions = ()
         constraints = [
             models.UniqueConstraint(
-                fields=["user", "idempotency_key", "position"],
+                fields=["user", "idempotency_key", "fingerprint", "occurrence"],
                 condition=Q(idempotency_key__isnull=False),
-                name="one_payment_per_idempotency_key",
+                name="one_identity_per_keyed_payment",
+            ),
+            models.CheckConstraint(
+                name="refused_payment_has_no_message",
+                condition=Q(settled_refusal__isnull=True, is_refusal_final=False)
+                | Q(settled_refusal__isnull=False, message__isnull=True),
             ),
             models.CheckConstraint(
                 name="fixed_payment_keeps_its_message",
@@ -111,8 +123,17 @@ class Payment(models.Model):
 
     @property
     def is_fixed(self) -> bool:
-        """True if a signature of its message may exist."""
+        """True if it keeps its nonce and message, because a signature may exist or its caller was told so."""
         return self.is_released or self.signed is not None
+
+    @property
+    def reuses_key(self) -> bool:
+        """True if it was refused because its Idempotency-Key belongs to other payments."""
+        return (self.settled_refusal or {}).get("err_code") == ErrorCode.IDEMPOTENCY_KEY_REUSED
+
+    def of_same_key(self) -> "models.QuerySet[Payment]":
+        """Return all payments with this one's Idempotency-Key, which it must have."""
+        return Payment.objects.filter(user=self.user_id, idempotency_key=self.idempotency_key)
 
     @property
     def is_rejected(self) -> bool:

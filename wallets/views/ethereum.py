@@ -11,7 +11,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import UserView
+from keys.views.base import UserView, preference_in
 from vertex.door import waiting_places
 from vertex.errors import NO_CHAIN_ID, ApiError, with_err_type
 from vertex.http import parse_strictly
@@ -93,7 +93,9 @@ class JsonRpcView(UserView):
             raise self._body
         principal = principal_in(request)
         asker = Asker(user_in(request), principal.token_id or "", principal.time)
-        payer = Payer(asker, Visit(request.META.get(LINK) or Link()), request.META.get("HTTP_IDEMPOTENCY_KEY"))
+        key = request.META.get("HTTP_IDEMPOTENCY_KEY")
+        paying = asker if key is None else asker.outlasting(preference_in(request).wait)
+        payer = Payer(paying, Visit(request.META.get(LINK) or Link()), key)
         methods = Methods(ChainClient(int(chain_id), asker), payer, geth=self.geth)
         with waiting_places.take(principal.actor):
             try:

@@ -10,7 +10,7 @@ from rest_framework.response import Response
 from keys.calls.call import check_idempotency_key
 from keys.selectors import seen_by
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, UserView, paged, valid
+from keys.views.base import ApiView, UserView, paged, preference_in, valid
 from vertex.door import waiting_places
 from vertex.errors import ApiError, get_or_refuse
 from vertex.openapi import IDEMPOTENCY_KEY, refuses
@@ -55,7 +55,8 @@ def _replace(request: Request, name: str, order: str) -> Response:
     fees, principal = valid(FeesSerializer, request.data), principal_in(request)
     check_idempotency_key(key := request.META.get("HTTP_IDEMPOTENCY_KEY"))
     payment = _find(request, name)
-    chain = ChainClient(payment.chain, Asker(user_in(request), principal.token_id or "", principal.time))
+    asker = Asker(user_in(request), principal.token_id or "", principal.time)
+    chain = ChainClient(payment.chain, asker if key is None else asker.outlasting(preference_in(request).wait))
     with waiting_places.take(principal.actor):
         try:
             run_alone(replacing.carry_out(chain, payment, order, key, **fees))
@@ -72,6 +73,7 @@ class Payments(ApiView):
     def get(self, request: Request) -> Response:
         """List the Ethereum payments that have a nonce. Users see their own, admins see all."""
         query, rows = valid(PaymentsQuery, request.query_params.dict()), states.origins()
+        rows = rows.exclude(is_released=False, signed=None)  # such a payment can still give its nonce back
         kept = {"state": query["state"]} if "state" in query else {}
         if kept:
             rows = states.in_state(rows, **kept)

@@ -12,6 +12,7 @@ from django.db import transaction
 from django.db.models import Q
 
 from peers.signing.requests import withdraw_decisions
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.requests import round_fee
@@ -23,6 +24,12 @@ def with_decisions(known: dict[str, list[str]], error: ApiError) -> dict[str, li
     named = {peer["name"]: peer.get("decision_id") for peer in error.peers} | {"": error.decision_id}
     added = {at: sorted({*known.get(at, ()), str(decision)}) for at, decision in named.items() if decision}
     return known | added
+
+
+def is_awaited(error: ApiError) -> bool:
+    """Return whether an error says that the payment depends on an approval, here or at a peer."""
+    at_peers = any(peer["outcome"] == "approval" for peer in error.peers)
+    return error.code == ErrorCode.APPROVAL_REQUIRED or error.decision_id is not None or at_peers
 
 
 @transaction.atomic

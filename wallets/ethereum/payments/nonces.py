@@ -1,13 +1,13 @@
 """The nonces of an account's payments, and the outcomes of the calls that sign them. Nonces change under its lock.
 
-A payment gives its nonce back only if its call has ended before this vertex released its signature share. Nothing that
-a node reports can cause that.
+A payment gives its nonce back only if its call has ended before this vertex released its signature share, and before
+a response named the nonce. Nothing that a node reports can cause that.
 """
 
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import replace
-from datetime import datetime, timedelta
+from datetime import timedelta
 from itertools import count
 from typing import Any
 
@@ -30,9 +30,10 @@ from wallets.ethereum.refusals import NothingSigned
 from wallets.ethereum.requests import signed_bytes
 from wallets.history.notes import note_versions
 from wallets.models import Payment
+from wallets.signing import PATIENCE
 
 SOON = timedelta(seconds=2)  # also the time in which the next payment can take the nonce of a gap
-_WHILE_SIGNING = timedelta(seconds=8)  # after this time a worker continues a payment whose process has died
+_WHILE_SIGNING = timedelta(seconds=PATIENCE + 0.5)  # a worker continues a payment once its request has ended
 _LOST = ApiError("may_be_signed", "the record of its signing operation was lost")
 
 
@@ -75,39 +76,33 @@ def locked(payment: Payment) -> Iterator[Payment]:
     """Lock the payment's account, and yield its present row. Raise ApiError `not_ready` if the row was deleted."""
     with queued("account", payment.chain, payment.sender), transaction.atomic():
         queries.lock_account(payment.chain, payment.sender)
-        yield _locked_row(payment)
+        yield locked_row(payment)
 
 
-def _locked_row(payment: Payment) -> Payment:
+def locked_row(payment: Payment) -> Payment:
+    """Lock a payment's row in the current transaction, and return it."""
     stored = Payment.objects.select_for_update().filter(id=payment.id).first()
     if stored is None:
         raise ApiError("not_ready", "nothing was signed and the request has expired: retry it")
     return stored
 
 
-def mark_refused(payment: Payment) -> None:
-    """Keep the requests that are still in progress from giving this payment a nonce.
-
-    A caller who is told that nothing was signed may pay with a new Idempotency-Key, although its earlier request is
-    only waiting for the node.
-    """
-    Payment.objects.filter(id=payment.id).update(refused_at=Now())
+def check_open(payment: Payment) -> None:
+    """Raise ApiError if a payment is refused. The refusal replaces this error, unless a retry has reopened it."""
+    if payment.settled_refusal is not None:
+        raise ApiError("not_ready", "an identical concurrent request was refused: retry this one")
 
 
-def take_nonce(
-    payment: Payment, proposal: Proposal, operation: Operation, earlier: list[Payment], asked_at: datetime
-) -> Payment:
+def take_nonce(payment: Payment, proposal: Proposal, operation: Operation, earlier: list[Payment]) -> Payment:
     """Give a payment its nonce and its message, and store the call that is to sign it. Return the present row.
 
-    It becomes a version of the `earlier` ones, which the proposal outbids. `asked_at` is when the request began.
+    It becomes a version of the `earlier` ones, which the proposal outbids.
     Nothing changes if another request has given it a message meanwhile. Raise ApiError if it would not be mined.
     """
     with locked(payment) as stored:
         if stored.message is not None:
             return stored
-        if stored.refused_at is not None and stored.refused_at > asked_at:
-            advice = "Unless you have since paid with another Idempotency-Key, send it again to see why"
-            raise NothingSigned(f"an identical concurrent request was refused. {advice}")
+        check_open(stored)
         given = proposal.transaction
         # One query serves all checks, because the account's other payments wait meanwhile.
         others = queries.watched_from(stored.chain, stored.sender, min(proposal.mined, given.nonce))
@@ -133,10 +128,10 @@ def take_nonce(
 
 
 def hurry_earlier(payment: Payment, *, node_lacks_from: int) -> None:
-    """Have a worker soon send the signed payments before this one that the node lacks, as after a chain's reset."""
+    """Have a worker soon sign, send or cancel the payments before this one that the node lacks."""
     if (payment.nonce or 0) > node_lacks_from:
         earlier = holders(payment.chain, payment.sender).filter(nonce__range=(node_lacks_from, payment.nonce))
-        _hurry(earlier.filter(signed__isnull=False))
+        _hurry(earlier.filter(operation=None))
 
 
 def hurry_mined(payment: Payment, *, below: int) -> None:
@@ -181,7 +176,7 @@ def collect(payment: Payment) -> Payment:
     """Store the outcome of the payment's call, if that has ended. Return the present row."""
     # A signature changes no nonce, so it usually doesn't wait for the account's lock.
     with transaction.atomic():
-        stored = _locked_row(payment)
+        stored = locked_row(payment)
         if (outcome := _outcome_of(stored)) is None:
             return stored
         if outcome[0] == Operation.State.DONE and not stored.decisions:

@@ -1,9 +1,14 @@
 """The outcome of a payment: the transaction that has used its nonce, and whether that is final.
 
 Only a transaction that the account has signed counts, so a node can't invent a cancellation.
+
+The node decides which blocks are final, and time does only on a chain whose node has never reported any. A node that
+has just started looks like one that doesn't support `finalized`, so we remember each chain that has had such a block.
 """
 
 from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime, timedelta
 from typing import Any, NamedTuple
 
 from django.db.models.functions import Now
@@ -11,20 +16,20 @@ from django.db.models.functions import Now
 from keys import clock
 from mpc.group import SECP256K1
 from transactions.ethereum import Unsigned, keccak256, recover_address
+from vertex.errors import ApiError
 from wallets.ethereum.chain import ChainClient, NodeFailed, block_number
 from wallets.ethereum.node import NodeBusy, NodeError, NodeFaulty, NodeRefused, NodeUnavailable
 from wallets.ethereum.params import BadParams, TransactionRequest, mined_transaction, quantity
 from wallets.ethereum.payments import approvals, nonces
-from wallets.ethereum.payments.errors import Unconfirmed, not_paid
-from wallets.ethereum.payments.finality import Finality, finality_of
 from wallets.ethereum.payments.versions import Versions, is_cancellation, pays_the_same, rows_of, versions_of
 from wallets.history.notes import note_versions
-from wallets.models import Payment
+from wallets.models import FinalizingChain, Payment
 from wallets.steps import Steps
 
 Outcome = Payment.Outcome
 _CLOCK_SKEW = 15  # seconds by which a block's time may precede its transactions
 UNMINED = {"used_at": None, "used_block": None, "outcome": "", "mined_hash": None, "is_final": False}
+FINAL_AFTER = timedelta(hours=1)  # in a block of a chain without finalized blocks
 
 
 class _NotShown(NodeUnavailable):
@@ -40,10 +45,41 @@ class _Mined(NamedTuple):
     time: int = 0  # of its block, in Unix seconds. It is read only for a transaction from elsewhere
 
 
+@dataclass(frozen=True)
+class Finality:
+    """The number of the last finalized `block`. Without one, nothing is final unless the chain `goes_by_time`."""
+
+    block: int | None = None
+    goes_by_time: bool = False
+
+    def covers(self, version: Payment, now: datetime) -> bool:
+        """Return whether the use of a version's nonce can't be undone."""
+        if self.goes_by_time:
+            return version.used_at is not None and now - version.used_at >= FINAL_AFTER
+        return self.block is not None and version.used_block is not None and version.used_block <= self.block
+
+
+def finality_of(chain: ChainClient) -> Steps[Finality]:
+    """Return what the node reports as final. The question needs no state, which nodes soon delete."""
+    try:
+        block = (yield from chain.answered("eth_getBlockByNumber", "finalized", False)).answer()
+        number = None if block is None else block_number(block.get("number") if isinstance(block, dict) else None)
+    except NodeRefused:
+        number = None
+    except NodeUnavailable:
+        return Finality()
+    is_finalizing = FinalizingChain.objects.filter(chain=chain.id).exists()
+    if number is None:
+        return Finality(goes_by_time=not is_finalizing)
+    if not is_finalizing:
+        FinalizingChain.objects.bulk_create([FinalizingChain(chain=chain.id)], ignore_conflicts=True)
+    return Finality(number)
+
+
 def mined_hash(chain: ChainClient, payment: Payment) -> Steps[str | None]:
     """Return the hash with which a version or its equal was mined, or None if that is unknown. Update `payment`.
 
-    Raise PaymentError if another transaction has its nonce.
+    Raise ApiError if another transaction has its nonce.
     """
     try:
         is_known = yield from settle(chain, versions_of(payment))
@@ -51,11 +87,8 @@ def mined_hash(chain: ChainClient, payment: Payment) -> Steps[str | None]:
         is_known = payment.is_final
     payment.refresh_from_db()
     is_known |= payment.is_void
-    if is_known and payment.outcome in (Outcome.CANCELLED, Outcome.REPLACED):
-        raise not_paid(payment)
-    if is_known and payment.outcome == Outcome.UNKNOWN:
-        why = f"this nonce was used by an identical transaction, {payment.mined_hash}, that this vertex did not send"
-        raise Unconfirmed(payment, f"{why}. That is either your own speed-up or an earlier payment", "check")
+    if is_known and payment.outcome in (Outcome.CANCELLED, Outcome.REPLACED, Outcome.UNKNOWN):
+        raise ApiError("not_ready", "another transaction has used this nonce")
     return payment.mined_hash if is_known else None
 
 

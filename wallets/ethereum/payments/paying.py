@@ -1,6 +1,8 @@
 """The method `eth_sendTransaction`: it takes a payment from wherever it stands to the node."""
 
+import time
 from dataclasses import replace
+from functools import partial
 
 import structlog
 
@@ -10,97 +12,68 @@ from vertex.outages import despite_outages, is_backend_down
 from wallets.ethereum.accounts import signer_of
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.params import BadParams, TransactionRequest
-from wallets.ethereum.payments import outcomes, replacing, sending, signing
-from wallets.ethereum.payments.errors import PaymentError, Unconfirmed, not_replaced, other_key
+from wallets.ethereum.payments import nonces, outcomes, replacing, sending, settlement, signing
 from wallets.ethereum.payments.finding import Payer
-from wallets.ethereum.refusals import NothingSigned, reason_in
 from wallets.models import Payment
 from wallets.steps import Steps
 
 log = structlog.get_logger(__name__)
 
 
-def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, position: int) -> Steps[str]:
-    """Return the hash of a request's transaction once the node has it. Raise ApiError, after which it is open."""
+def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, position: int | None) -> Steps[str]:
+    """Return the hash of a request's transaction once the node has it, or raise ApiError. `position` is in a batch."""
     if request.type == 3:
-        raise BadParams(
-            "a vertex can't send blobs: use eth_signTransaction, then send the transaction with its blobs yourself"
-        )
+        raise BadParams("a vertex can't send blobs: use eth_signTransaction, then send it with its blobs yourself")
+    chain, in_batch = replace(chain, asker=payer.asker), position is not None
     chain.asker.check_time()
     signer_of(chain.asker.user, request.sender)
     chain.require_node("use eth_signTransaction")
-    payment = payer.find(request, position)
+    payment = yield from payer.find(request, position or 0)
+    until = time.monotonic() + chain.asker.left_to_sign
     try:
-        found = yield from _despite_outage(chain, payer, payment, request, position)
-    except PaymentError as error:
-        if error.err_type == "not_paid":
-            payer.record_answer(payment)
-        raise
+        settlement.reopen(payment, in_batch=in_batch)
+        try:
+            found = yield from _continue(chain, payer, payment, request)
+        except Exception as error:
+            if not is_backend_down(error):
+                raise
+            log.exception("payment_interrupted", payment=str(payment.id))  # try once more, as the wallet would
+            stored = despite_outages(partial(settlement.release_unbegun, payment, error), until=until)
+            found = yield from _continue(chain.afresh(), payer, stored, request)
     except Exception as error:
-        stored = signing.after_error(chain.asker, payment, error)
-        if stored is None or stored.message is None:
-            raise
-        raise Unconfirmed(stored, reason_in(as_api_error(error))) from error
+        stored = despite_outages(partial(settlement.settle, payment, error, in_batch=in_batch), until=until)
+        response = settlement.error_for(stored, as_api_error(error))
+        if response.err_type == "not_paid":
+            payer.record_answer(payment)
+        raise response from None
     despite_outages(lambda: payer.record_answer(payment))
     return found
 
 
-def _despite_outage(
-    chain: ChainClient, payer: Payer, payment: Payment, request: TransactionRequest, position: int
-) -> Steps[str]:
-    """Do `_continue`. After an outage of this vertex's stores, do it once more, as the wallet's repetition would."""
-    try:
-        return (yield from _continue(chain, payer, payment, request, position))
-    except Exception as error:
-        if not is_backend_down(error) or (stored := signing.after_error(chain.asker, payment, error)) is None:
-            raise
-        log.exception("payment_interrupted", payment=str(payment.id))
-    return (yield from _continue(chain.afresh(), payer, stored, request, position))
-
-
-def _continue(
-    chain: ChainClient, payer: Payer, payment: Payment, request: TransactionRequest, position: int
-) -> Steps[str]:
+def _continue(chain: ChainClient, payer: Payer, payment: Payment, request: TransactionRequest) -> Steps[str]:
+    nonces.check_open(payment)
     check_running()
     payment = yield from signing.continue_earlier(chain.asker, payment)
     if payment.is_fixed:
-        return (yield from _repeat(chain, payer, payment, request, position))
-    return (yield from _begin(chain, payment, request))
-
-
-def _begin(chain: ChainClient, payment: Payment, request: TransactionRequest) -> Steps[str]:
-    if payment.message is None:
-        if payment.nonce != request.nonce:
-            text = (
-                f"an identical payment had nonce {request.nonce} but has released it: retry that payment without a "
-                "nonce, and with the same Idempotency-Key if it had one"
-            )
-            raise NothingSigned(text)
-        if (mined := (yield from outcomes.forgotten_hash(chain, payment, request))) is not None:
-            return mined
-        payment = yield from signing.sign_new(chain, payment, request)
-    return (yield from sending.deliver(chain, payment))
-
-
-def _repeat(
-    chain: ChainClient, payer: Payer, payment: Payment, request: TransactionRequest, position: int
-) -> Steps[str]:
-    """Answer a request about a payment that may be signed. Sign a new version if it asks for other fees."""
-    if (mined := (yield from outcomes.mined_hash(chain, payment))) is not None:
-        if payer.has_other_key(payment):
-            raise other_key(payment)
+        return (yield from _repeat(chain, payer, payment, request))
+    if payment.message is None and (mined := (yield from outcomes.forgotten_hash(chain, payment, request))):
         return mined
-    versions = yield from signing.continue_all(chain.asker, payment)
-    if (wanted := versions.first_answering(request)) is not None:
-        if payer.has_other_key(payment):
-            raise other_key(payment)
-        return (yield from sending.deliver(chain, wanted, signs_again=True))
+    return (yield from replacing.sign_and_send(chain, payment, request))
+
+
+def _repeat(chain: ChainClient, payer: Payer, payment: Payment, request: TransactionRequest) -> Steps[str]:
+    """Answer a request about a payment that may be signed. Sign a new version if it asks for other fees."""
+    mined = yield from outcomes.mined_hash(chain, payment)
+    wanted = payment if mined else (yield from signing.continue_all(chain.asker, payment)).first_answering(request)
+    if wanted is not None:
+        if payer.has_other_key(payment) and not wanted.names_nonce:
+            raise settlement.OtherKey("executor_result", "an identical payment without this Idempotency-Key")
+        return mined or (yield from sending.deliver(chain, wanted, signs_again=True))
     named = replace(request, nonce=payment.nonce)
     version = replacing.new_version(chain, payment, named)
-    payer.bind_key(version, position)
     try:
         return (yield from replacing.sign_and_send(chain, version, named))
-    except PaymentError:
-        raise
     except ApiError as error:
-        raise not_replaced(payment, error, names_nonce=request.nonce is not None) from error
+        if Payment.objects.filter(id=version.id, message__isnull=False).exists():
+            raise
+        raise settlement.NotReplaced(error, names_nonce=request.nonce is not None) from error

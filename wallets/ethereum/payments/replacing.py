@@ -17,7 +17,7 @@ from wallets.ethereum.chain import ChainClient, before_signing
 from wallets.ethereum.node import NodeError
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import nonces, outcomes, sending, signing
-from wallets.ethereum.payments.errors import Unconfirmed
+from wallets.ethereum.payments.settlement import error_for
 from wallets.ethereum.payments.states import status_of
 from wallets.ethereum.payments.versions import Versions, pays_the_same, versions_of
 from wallets.models import Payment, VersionRequest
@@ -32,14 +32,14 @@ def new_version(chain: ChainClient, payment: Payment, request: TransactionReques
     asker = chain.asker
     same = {"user": asker.user, "original": payment.payment_id, "fingerprint": request.fingerprint}
     with nonces.locked(payment):
-        unsigned = Payment.objects.filter(**same, signed=None, is_released=False)
-        unsigned.update(token=asker.token, asked_at=Now())
+        unsigned = Payment.objects.filter(**same, signed=None, is_released=False, is_refusal_final=False)
+        unsigned.update(token=asker.token, asked_at=Now(), settled_refusal=None)
         account = {"token": asker.token, "chain": chain.id, "sender": payment.sender, "nonce": payment.nonce}
         return unsigned.first() or Payment.objects.create(**same, **account, names_nonce=True)
 
 
 def sign_and_send(chain: ChainClient, version: Payment, request: TransactionRequest) -> Steps[str]:
-    """Return the hash of a new version once the node has it. Raise ApiError."""
+    """Return the hash of an unsigned version once the node has it. Raise ApiError."""
     if version.message is None:
         version = yield from signing.sign_new(chain, version, request)
     return (yield from sending.deliver(chain, version))
@@ -80,9 +80,10 @@ def carry_out(
         if (first := versions_of(payment).origin_of(payment)).outcome:
             _check_in_time(first, order)
             return
-        if isinstance(error, Unconfirmed):  # a node without a pool refuses it because of the unused nonces
-            yield from _fill_before(chain, payment)
-        raise
+        if (stored := Payment.objects.filter(id=version.id, message__isnull=False).first()) is None:
+            raise
+        yield from _fill_before(chain, payment)  # a node without a pool refuses it because of the unused nonces
+        raise error_for(stored, error) from None
     yield from _fill_before(chain, payment)
 
 

@@ -18,12 +18,14 @@ REFUSED_LIFE, WAITING_LIFE = timedelta(hours=1), timedelta(days=8)  # operators 
 @transaction.atomic
 def delete_old_payments() -> bool:
     """Delete one batch of payments that were never signed, and one of mined ones. Return whether more may be left."""
+    expired = Now() - timedelta(seconds=settings.VERTEX_OPERATION_LIFE)
     idle = Q(asked_at__lt=Now() - WAITING_LIFE) | Q(decisions={})
+    idle &= Q(is_refusal_final=False) | Q(asked_at__lt=expired)  # or its Idempotency-Key could pay again
     unsigned = Payment.objects.filter(idle, message=None, due_at=None, asked_at__lt=Now() - REFUSED_LIFE)
     never_signed = list(unsigned.select_for_update(skip_locked=True)[:BATCH])
     for payment in never_signed:
         approvals.withdraw(payment)
-    mined = Payment.objects.filter(due_at=None, used_at__lt=Now() - timedelta(seconds=settings.VERTEX_OPERATION_LIFE))
+    mined = Payment.objects.filter(due_at=None, used_at__lt=expired)
     watched = Payment.objects.filter(original=OuterRef("id"), due_at__isnull=False)
     firsts = mined.exclude(Exists(watched)).exclude(Exists(Payment.objects.filter(id=OuterRef("original"))))
     old = list(firsts.select_for_update(skip_locked=True).values_list("id", flat=True)[:BATCH])

@@ -4,15 +4,12 @@ import re
 
 from django.db.models.functions import Now
 
-from keys import clock
 from keys.safeguards.stopping import check_running
 from vertex.errors import ApiError
 from wallets.ethereum.chain import ChainClient, reason_of
 from wallets.ethereum.node import NodeError, NodeFaulty, NodeRefused
 from wallets.ethereum.payments import nonces, outcomes, signing
-from wallets.ethereum.payments.errors import Advice, Unconfirmed
 from wallets.ethereum.payments.rivals import is_known
-from wallets.ethereum.payments.states import STUCK_AFTER, status_of
 from wallets.ethereum.payments.versions import pays_the_same, versions_of
 from wallets.ethereum.refusals import NothingSigned
 from wallets.history.notes import note_versions
@@ -64,44 +61,28 @@ def deliver(chain: ChainClient, wanted: Payment, *, signs_again: bool = False) -
     if not wanted.is_fixed:
         raise _unsigned(wanted)
     versions, errors = versions_of(wanted), []
-    for version in reversed(versions.fixed[versions.fixed.index(wanted) :]):
-        if pays_the_same(version.unsigned, wanted.unsigned) and versions.may_send(version):
+    for row in reversed(versions.fixed[versions.fixed.index(wanted) :]):
+        if pays_the_same(row.unsigned, wanted.unsigned) and versions.may_send(row):
+            needs_call = signs_again and row.signed is None and row.operation is None
+            version = (yield from signing.sign_again(chain.asker, row)) if needs_call else row
+            if version.hash is None:
+                errors.append(_unsigned(version))
+                continue
             try:
-                return (yield from _deliver_one(chain, version, signs_again=signs_again))
-            except Unconfirmed as error:
-                errors.append(error)
+                yield from send(chain, version)
+                return version.hash
+            except NodeError as error:
+                errors.append(ApiError("not_ready", reason_of(error)))
     if (mined := (yield from outcomes.mined_hash(chain.afresh(), wanted))) is not None:
         return mined
-    if wanted.used_at is not None:
-        why = "the node reports this nonce as used without showing which transaction used it"
-        is_lasting = not wanted.outcome and clock.now() - wanted.used_at >= STUCK_AFTER
-        raise Unconfirmed(wanted, why, "check" if is_lasting else "repeat")
-    if errors:
-        raise errors[0]
-    why, leader = "it is being cancelled or replaced, and may still be mined first", versions.leader
-    needs_more = versions.kind_of(leader) in ("cancellation", "gap_filler") and status_of(versions).needs_new_version
-    raise Unconfirmed(wanted, why, "replace" if needs_more else "repeat")
-
-
-def _deliver_one(chain: ChainClient, version: Payment, *, signs_again: bool) -> Steps[str]:
-    if signs_again and version.signed is None and version.operation is None:
-        version = yield from signing.sign_again(chain.asker, version)
-    if version.hash is None:
-        raise _unsigned(version)
-    try:
-        yield from send(chain, version)
-    except NodeError as error:
-        is_stuck = isinstance(error, NodeRefused) and status_of(versions_of(version)).needs_new_version
-        advice: Advice = "replace" if is_stuck else "repeat"
-        raise Unconfirmed(version, reason_of(error), advice) from error
-    return version.hash
+    raise next(iter(errors), ApiError("not_ready", "it is being cancelled or replaced, and may still be mined first"))
 
 
 def _unsigned(version: Payment) -> ApiError:
     """Return the error for a version whose signature is missing."""
     if version.operation is not None:
-        return Unconfirmed(version, "signing did not finish in time")
+        return ApiError("not_ready", "signing did not finish in time")
     error = ApiError.from_body(version.error or NothingSigned("retry the request", err_type="not_ready").body)
     if version.is_fixed:
-        return Unconfirmed(version, f"this vertex has no signature yet ({error.message})", cause=error)
+        error.message = f"this vertex has no signature yet ({error.message})"
     return error

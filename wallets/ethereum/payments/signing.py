@@ -1,6 +1,5 @@
 """The signing of a payment, in `web` or in a worker: the checks before it takes a nonce, and the calls that sign it."""
 
-import time
 from contextlib import suppress
 from dataclasses import replace
 from datetime import timedelta
@@ -10,9 +9,7 @@ from django.db.models.functions import Now
 from keys.calls import abandoned, operations
 from keys.models import Operation
 from peers.signing.cancelling import end_overdue_call
-from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
-from vertex.outages import cause_of_outage, despite_outages
 from wallets.ethereum import admission, proposals
 from wallets.ethereum.accounts import Signer, signer_of
 from wallets.ethereum.chain import ChainClient, before_signing
@@ -21,16 +18,17 @@ from wallets.ethereum.node import NodeRefused
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.rivals import means_to_replace, rivals_of
-from wallets.ethereum.payments.versions import Versions, pays_the_same, versions_of
+from wallets.ethereum.payments.versions import Versions, pays_the_same, rows_of, versions_of
 from wallets.ethereum.proposals import Proposal
 from wallets.ethereum.refusals import NothingSigned
 from wallets.ethereum.requests import body_of
 from wallets.models import Payment
-from wallets.signing import Asker
+from wallets.signing import PATIENCE, Asker
 from wallets.steps import Steps
 
 NO_NONCE = 2**64 - 1  # in a transaction that is only asked about. No chain executes it (EIP-2681)
-_BEGINS_WITHIN = timedelta(seconds=3)  # the time after which a stored call that has not begun counts as abandoned
+_BEGINS_WITHIN = timedelta(seconds=PATIENCE)  # a call that has not begun when its request must have ended is abandoned
+_NO_VERDICT = "the peers have not yet said whether they would sign: retry the request"
 
 
 def sign_new(chain: ChainClient, payment: Payment, request: TransactionRequest) -> Steps[Payment]:
@@ -47,7 +45,7 @@ def sign_new(chain: ChainClient, payment: Payment, request: TransactionRequest) 
         approvals.record_decisions(payment, error)
         raise
     operation = asker.new_operation("ecdsa.sign")
-    payment = nonces.take_nonce(payment, proposal, operation, earlier, asker.time)
+    payment = nonces.take_nonce(payment, proposal, operation, earlier)
     nonces.hurry_earlier(payment, node_lacks_from=proposal.transaction.nonce)
     return (yield from _sign(asker, signer, payment, operation))
 
@@ -99,10 +97,7 @@ def _gas_of_speed_up(chain: ChainClient, request: TransactionRequest, earlier: i
 
 def continue_all(asker: Asker, payment: Payment) -> Steps[Versions]:
     """Return a payment's versions after the calls that sign any of them have ended, or the time is over."""
-    versions = versions_of(payment)
-    if not (running := [version for version in versions.rows if version.operation is not None]):
-        return versions
-    for version in running:
+    for version in rows_of([payment.payment_id]).exclude(operation=None):
         yield from continue_earlier(asker, version)
     return versions_of(payment)
 
@@ -122,36 +117,6 @@ def continue_earlier(asker: Asker, payment: Payment) -> Steps[Payment]:
     return (yield from _wait(asker, nonces.collect(payment)))
 
 
-def after_error(asker: Asker, payment: Payment, error: Exception) -> Payment | None:
-    """Return a payment's present row, or None if it was deleted. Wait for the database until the time is over.
-
-    If the error is an outage, first end the payment's call unless it has begun. Otherwise the call would hold the
-    nonce, and count as one that may sign, although no process starts it. If the error is a refusal, first record
-    that, so that a row without a message can't get one from an earlier request.
-    """
-
-    def read() -> Payment | None:
-        if _is_refusal(error):
-            nonces.mark_refused(payment)
-        stored = Payment.objects.filter(id=payment.id).first()
-        if stored is None or stored.operation is None or not (outage := cause_of_outage(error)):
-            return stored
-        abandoned.fail_if_not_begun(stored.operation, outage)
-        return nonces.collect(stored)
-
-    return despite_outages(read, until=time.monotonic() + asker.left_to_sign)
-
-
-def _is_refusal(error: Exception) -> bool:
-    """Return whether a caller may conclude from this error that nothing was signed, and pay with another request.
-
-    This follows the table in docs/use/ethereum.md rather than `retry_key`, which only requests with a key get.
-    """
-    if not isinstance(error, ApiError):
-        return False
-    return error.err_type not in ("not_ready", "internal_problem") and error.code != ErrorCode.APPROVAL_REQUIRED
-
-
 def _check(asker: Asker, signer: Signer, payment: Payment, proposal: Proposal) -> Steps[None]:
     """Raise ApiError if this vertex's rules refuse the payment. Once operators are involved, ask the peers too."""
     asked = proposal.transaction
@@ -160,10 +125,17 @@ def _check(asker: Asker, signer: Signer, payment: Payment, proposal: Proposal) -
     call = asker.call(signer.share, _body(signer, payment, asked.encode()), only_asks=True)
     checked = call.check(asker.deadline)
     if checked.waits or payment.decisions:
-        operation = asker.new_operation("ecdsa.ask")
-        call.store(operation, checked)
+        rows = Payment.objects.filter(id=payment.id)
+        operation = Operation.objects.filter(id__in=rows.values("question"), deadline__gt=Now()).first()
+        if operation is None:  # otherwise join an earlier request's call, because slow peers can outlast each request
+            call.store(operation := asker.new_operation("ecdsa.ask"), checked)
+            rows.update(question=operation.id)
         yield
-        asker.result_of(operation)
+        try:
+            asker.result_of(operation, unfinished=lambda _: NothingSigned(_NO_VERDICT, err_type="not_ready"))
+        finally:
+            if operation.state != Operation.State.PENDING:
+                rows.update(question=None)
 
 
 def _sign(asker: Asker, signer: Signer, payment: Payment, operation: Operation) -> Steps[Payment]:

@@ -22,12 +22,11 @@ from vertex.scheduling import age_backoff, claim_due
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.node import NodeError, NodeUnavailable, PendingCall
 from wallets.ethereum.params import TransactionRequest
-from wallets.ethereum.payments import approvals, nonces, orders, outcomes, sending, signing
-from wallets.ethereum.payments.finality import finality_of
+from wallets.ethereum.payments import approvals, nonces, orders, outcomes, sending, settlement, signing
 from wallets.ethereum.payments.states import STUCK_AFTER
 from wallets.ethereum.payments.versions import versions_of
 from wallets.models import Payment
-from wallets.signing import Asker
+from wallets.signing import PATIENCE, Asker
 from wallets.steps import Steps, run_together
 
 log = structlog.get_logger(__name__)
@@ -35,8 +34,8 @@ CLOSES_AFTER = timedelta(hours=1)  # after its nonce was used, and after its las
 LONGEST_WATCH = timedelta(days=30)  # of a mined payment whose block the node never finalizes
 LONGEST_PAUSE = timedelta(minutes=5)
 APPROVAL_PATIENCE = timedelta(minutes=10)  # for which a released payment that waits for operators holds up later ones
-_LEASE, _AT_ONCE = 15.0, 200
-_PASSING = ("executor_result", "may_be_signed", "not_ready", "internal_problem", "vertex_stopped", "too_many_requests")
+_LEASE = 2 * PATIENCE  # a task first counts its accounts' transactions, and then advances their payments
+_AT_ONCE = 200
 
 
 def sweep() -> None:
@@ -83,13 +82,13 @@ def _pause(payment: Payment, now: datetime) -> timedelta:
 
 
 def _chain_for(payment: Payment, now: datetime, asked: dict[bytes, PendingCall]) -> ChainClient:
-    return ChainClient(payment.chain, Asker(payment.user, payment.token, now), asked)
+    return ChainClient(payment.chain, Asker(payment.user, payment.token, now).outlasting(), asked)
 
 
 def _advance(chain: ChainClient, payment: Payment, count: int | Exception) -> Steps[None]:
     """Take a version one step further. `count` is the number of its account's mined transactions."""
     now = chain.asker.time
-    payment = yield from signing.continue_earlier(chain.asker, payment)
+    payment = yield from signing.continue_earlier(replace(chain.asker, ends=0.0), payment)  # without waiting
     if payment.operation is not None or payment.due_at is None or payment.nonce is None:
         return
     if isinstance(count, Exception):
@@ -125,7 +124,7 @@ def _record_use(chain: ChainClient, payment: Payment, now: datetime) -> Steps[No
     age = now - (payment.used_at or now)
     has_ended = payment.is_final
     if not has_ended:
-        finality, versions = (yield from finality_of(chain)), versions_of(payment)
+        finality, versions = (yield from outcomes.finality_of(chain)), versions_of(payment)
         is_plain = payment.mined_hash is not None and [payment.mined_hash] == [
             version.hash for version in versions.rows
         ]
@@ -155,8 +154,9 @@ def _holds_up_others(payment: Payment) -> bool:
 
 def _sign_again(chain: ChainClient, payment: Payment, now: datetime) -> Steps[Payment]:
     """Sign a released payment again. If it can never be signed, and later payments wait, have its nonce filled."""
-    payment = yield from signing.sign_again(chain.asker, payment)
-    if payment.signed is None and _is_hopeless(payment, now) and _holds_up_others(payment):
+    earlier, payment = payment, (yield from signing.sign_again(chain.asker, payment))
+    last_ended = earlier if payment.operation else payment
+    if payment.signed is None and _is_hopeless(last_ended, now) and _holds_up_others(payment):
         with nonces.locked(payment) as stored:
             if stored.signed is None:
                 nonces.add_gap(stored, stored.nonce)
@@ -168,10 +168,10 @@ def _is_hopeless(payment: Payment, now: datetime) -> bool:
     if payment.error is None:
         return False
     error = ApiError.from_body(payment.error)
-    if error.decision_id or any(peer["outcome"] == "approval" for peer in error.peers):
+    if approvals.is_awaited(error):
         return now - (payment.began_at or now) > APPROVAL_PATIENCE
     refusals = (peer.get("err_type") for peer in error.peers if peer["outcome"] == "refused")
-    return error.err_type not in _PASSING or "policy_validation_failed" in refusals
+    return settlement.needs_correction(error) or "policy_validation_failed" in refusals
 
 
 def _fill(chain: ChainClient, gap: Payment, *, is_used: bool) -> Steps[Payment]:
