@@ -1,9 +1,11 @@
 """Proxies on loopback that disturb chosen JSON-RPC calls, or keep a round of the signing protocol from a vertex."""
 
 import json
+import logging
 import threading
+import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import Any
 
@@ -14,6 +16,9 @@ from relay.wire import PROTOCOL_SLOT, Exchanged, RoomAnswer
 from tests.faults.proxy import Proxy
 from tests.vertices.outside import PATIENCE
 from tests.wallets.nodes import Asked, ScriptedNode, scripted_node
+
+log = logging.getLogger(__name__)
+log.setLevel(logging.INFO)
 
 
 @dataclass
@@ -127,8 +132,13 @@ class RpcProxy:
         faults, method = self._faults, asked.call["method"] if isinstance(asked.call, dict) else "*"
         about, fault = faults.get(method) or faults.get("*") or ("", honest)
         asked.close()
-        with suppress(httpx.TransportError):
+        arrived, outcome = time.time(), "ended"
+        try:
             (fault if _names(asked.call, about) else honest)(Call(asked, self._target))
+        except httpx.TransportError as error:
+            outcome = repr(error)
+        finally:  # pytest shows this after a failure, so that a stall can be traced to the proxy or to its server
+            log.info("%s arrived at %.3f and %s after %.3f s", method, arrived, outcome, time.time() - arrived)
 
 
 def _names(call: Any, address: str) -> bool:
