@@ -147,11 +147,14 @@ def deletion_confirm(
     proposed_by: str | None = None,
     proposed_reason: str = "",
     exports_destroyed: bool = False,
+    bulk_id: UUID | None = None,
 ) -> Deletion:
     """Confirm the deletion of this vertex's old share, after operators or a policy have allowed it.
 
     This is possible even after this vertex has voted to abort the reshare. If the share was exported, operators must
-    have stated `exports_destroyed`. Raise ApiError: not_found, already_voted, deletion_not_ready.
+    have stated `exports_destroyed`. `bulk_id` is the subject of their decision, if that covers many deletions.
+
+    Raise ApiError: not_found, already_voted, deletion_not_ready.
     """
     deletion = _own_locked(deletion_id)
     _check_open(deletion)
@@ -162,8 +165,8 @@ def deletion_confirm(
         deletion.exports_destroyed = True
     _decide(deletion, _STATE.CONFIRMED, actor, reason)
     signals.deletion_confirmed.send(sender=Deletion, deletion=deletion, actor=actor, previous=previous)
-    proposal = _proposal(proposed_by, proposed_reason)
-    _record("deletion.confirmed", deletion, actor, **proposal, exports_destroyed=deletion.exports_destroyed)
+    decided = _proposal(proposed_by, proposed_reason) | ({"bulk": str(bulk_id)} if bulk_id else {})
+    _record("deletion.confirmed", deletion, actor, **decided, exports_destroyed=deletion.exports_destroyed)
     return deletion
 
 

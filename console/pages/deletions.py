@@ -55,7 +55,7 @@ from reshare.history.holders import AGAINST, OldShare, Vote
 from reshare.history.reasons import OwnDecision, Reasons
 from reshare.history.selectors import account_of
 from reshare.models import Reshare
-from reshare.orders.bulk_deletions import MAX_DELETIONS
+from reshare.orders.bulk_deletions import MAX_DELETIONS, confirmed_items, covered_items
 
 _ENDED = (Reshare.State.ABORTED, *Reshare.OVER)
 _HEADINGS = {
@@ -291,6 +291,7 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         "reject_warning": _reject_warning(statement, texts, is_held=is_held) if asks or is_held else "",
         "past": deletion if deletion.decided_by else None,
         "first": first,
+        "in_bulk": covered_items().filter(deletion=deletion).first() if asks else None,
     }
 
 
@@ -302,6 +303,8 @@ def _earlier(reasons: Reasons) -> Sequence[OwnDecision]:
 
 def _ended_proposal(deletion: Deletion) -> Decision | None:
     """Return the decision that has the first operator's answer, for the last decision about a deletion."""
+    if deletion.decision == "confirmed" and (item := confirmed_items().filter(deletion=deletion).first()):
+        return item.bulk.decision
     state = Decision.State.REJECTED if deletion.decision == "rejected" else Decision.State.TAKEN
     ended = Decision.objects.filter(kind=DeleteShare.name, subject=str(deletion.pk), state=state)
     return ended.filter(decided_by=deletion.decided_by).order_by("decided_at").last()

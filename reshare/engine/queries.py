@@ -147,8 +147,10 @@ def decisions_about_each(attempts: Iterable[UUID]) -> list[list[DecisionRecord]]
                proposed_by, deletion.decided_by, deletion.decided_at, encode(statement_hash, 'hex')
           FROM attempt
           JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND key_id = old_share_id
+          LEFT JOIN reshare_bulkdeletionitem AS item ON item.deletion_id = deletion.id AND item.state = 'confirmed'
           LEFT JOIN audit_decision AS taken
-            ON kind = 'deletion' AND subject = deletion.id::text AND taken.state = 'taken'
+            ON kind = CASE WHEN item.id IS NULL THEN 'deletion' ELSE 'bulk_deletion' END
+           AND subject = coalesce(item.bulk_id, deletion.id)::text AND taken.state = 'taken'
            AND deletion.aborted_at IS DISTINCT FROM deletion.decided_at
          WHERE deletion.decided_by IS NOT NULL
            AND (taken.id IS NOT NULL OR deletion.aborted_at = deletion.decided_at

@@ -11,6 +11,7 @@ from django.db.models import Q
 from audit.models import Decision, Deletion
 from audit.services import DeleteShare
 from reshare.models import Reshare
+from reshare.orders.bulk_deletions import confirmed_items
 from reshare.proofs.outcomes import About, DecisionRecord
 from reshare.rule.types import OrderKind
 
@@ -61,7 +62,7 @@ class Reasons:
 
 
 def reasons_for(rows: Sequence[Reshare], records: Sequence[Sequence[DecisionRecord]]) -> list[Reasons]:
-    """Return the reasons for each reshare, given the result of `decisions_about_each`. Make three queries."""
+    """Return the reasons for each reshare, given the result of `decisions_about_each`. Make four queries."""
     asked = Reshare.objects.filter(id__in=[row.id for row in rows])
     actors = dict(asked.values_list("id", "session__params__actor"))
     own = Deletion.objects.filter(attempt__in=[row.attempt for row in rows], own=True).defer("statement")
@@ -71,6 +72,9 @@ def reasons_for(rows: Sequence[Reshare], records: Sequence[Sequence[DecisionReco
     stored: defaultdict[str, list[Decision]] = defaultdict(list)  # a deletion's by its id, and a move's by their own
     for decision in Decision.objects.filter(wanted).exclude(decided_at=None).defer("statement", "arguments"):
         stored[decision.subject if decision.kind == DeleteShare.name else str(decision.id)].append(decision)
+    in_bulk = confirmed_items().filter(deletion__in=list(deletions.values())).select_related("bulk__decision")
+    for item in in_bulk.defer("bulk__decision__statement"):
+        stored[str(item.deletion_id)].append(cast("Decision", item.bulk.decision))
 
     reasons = []
     for row, found in zip(rows, records, strict=True):

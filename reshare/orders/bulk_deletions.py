@@ -36,6 +36,11 @@ def covered_items() -> QuerySet[BulkDeletionItem]:
     return waiting.filter(Q(bulk__decision__isnull=False) | Q(subject__in=proposed))
 
 
+def confirmed_items() -> QuerySet[BulkDeletionItem]:
+    """Return the items whose deletion was confirmed by their bulk deletion's decision."""
+    return BulkDeletionItem.objects.filter(state=State.CONFIRMED)
+
+
 def select(chosen: QuerySet[Deletion]) -> BulkDeletion:
     """Return a bulk deletion of these rows. It covers those that pass the checks and have the most common change.
 
@@ -152,4 +157,6 @@ def _confirm(bulk_id: UUID, deletion_id: UUID) -> None:
         actor=decision.decided_by or "",
         reason=decision.reason,
         proposed_by=decision.proposed_by,
+        proposed_reason=decision.proposed_reason,
+        bulk_id=bulk.id,
     )

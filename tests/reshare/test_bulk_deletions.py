@@ -8,6 +8,8 @@ from django.utils import timezone
 from audit.models import Decision, Deletion, Event
 from keys.models import ApiUser, KeyShare, Operator, ShareExport
 from peers.models import PeerParty
+from reshare.engine.queries import decisions_about_each
+from reshare.history.selectors import account_of
 from reshare.models import BulkDeletion, BulkDeletionItem, Move, MovedKey, Reshare, ShareReport
 from reshare.orders import bulk_deletions, moves
 from tests.audit.console import PASSWORD, client_of
@@ -92,6 +94,14 @@ def test_two_forms_confirm_real_reshares_a_few_at_a_time(vertex, operators, sett
     assert {(event.data["proposed_by"], event.actor) for event in events} == {
         ("operator:operator", "operator:approver")
     }
+    for row, deletion in zip(rows, deletions, strict=True):
+        row.refresh_from_db()
+        page = visible(client_of("viewer").get(f"{LIST}{deletion.pk}/change/"))
+        assert "Ticket CHG-7" in page
+        [own] = account_of(row).reasons.decisions
+        assert own.answers == [("operator:operator", "Ticket CHG-7"), ("operator:approver", "Checked by phone")]
+        [[record]] = decisions_about_each([row.id])
+        assert (record.proposed_by, record.decided_by) == ("operator:operator", "operator:approver")
 
 
 def _put_in_move(deletion):
@@ -184,6 +194,7 @@ def test_second_operator_who_selects_the_same_rows_finds_the_proposal(pending):
     assert not Decision.objects.exists(), "a program that approves all open decisions must not find a selection"
     submit_decision(client_of("operator"), url)
     assert choose(deletions, "approver").redirect_chain[-1][0] == url
+    assert url in client_of("approver").get(f"{LIST}{deletions[0].pk}/change/").content.decode()
 
 
 def test_viewer_can_neither_select_nor_confirm(pending):
