@@ -109,6 +109,7 @@ class Section:
 
     items: list[Any] = field(default_factory=list)
     rests: list[Rest] = field(default_factory=list)
+    offers_bulk_deletion: bool = False
 
     @property
     def total(self) -> int:
@@ -222,6 +223,7 @@ def _old_shares(section: Section, proposals: QuerySet[Decision], may_propose: bo
     ready = ready.exclude(attempt__in=asked_reshares()).exclude(id__in=covered_items().values("deletion"))
     unproposed = ready.alias(subject=Cast("pk", TextField())).exclude(subject__in=proposals.values("subject"))
     deletions = section.first(unproposed.order_by("ready_at"), "old share", "?state__exact=pending&own__exact=1")
+    section.offers_bulk_deletion = may_propose and len(deletions) > 1
     readings = readings_of([Case(DeleteShare.name, str(deletion.pk), deletion.statement) for deletion in deletions])
     for deletion, reading in zip(deletions, readings, strict=True):
         detail, since, url = (

@@ -262,6 +262,7 @@ def test_only_unanswered_selections_are_deleted_after_a_week(pending):
 
 def test_overview_offers_a_proposed_bulk_deletion_instead_of_its_deletions(pending):
     *chosen, other = (pending() for _ in range(3))
+    assert f"{LIST}?state__exact=pending" in client_of("operator").get("/console/").text
     submit_decision(client_of("operator"), url := page_for(chosen), reason="Ticket CHG-7")
     offered = client_of("approver").get("/console/").context["decisions"]
     assert {item.url for item in offered.items} == {url, f"{LIST}{other.pk}/change/"}
