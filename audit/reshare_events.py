@@ -8,8 +8,9 @@ like the session of any other protocol.
 from collections.abc import Mapping
 from typing import Any
 
-# The operators' decisions about this vertex's old share. The subject is the `Deletion`.
+# The operators' decisions about this vertex's old share. The subject is the `Deletion` or `BulkDeletion`.
 DECISIONS = {
+    "bulk_deletion.cancelled": "{actor} cancelled a bulk deletion (deletions that stay pending: {deletions})",
     "deletion.confirmed": "{actor} confirmed the deletion of the old share of {key_id}",
     "deletion.password_refused": "The password of {actor} did not confirm a decision about {subject}",
     "deletion.proposed": "{actor} proposed the deletion of the old share of {key_id}",

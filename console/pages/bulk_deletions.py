@@ -84,8 +84,9 @@ class BulkDeletionPage(DecisionPage):
             "left_out": [line for line in lines if line.why_left_out],
             "is_approved": is_approved,
             "number_waiting": len(waiting),
+            "number_held": sum(1 for line in covered if line.item.deletion.held == Deletion.Held.CONFIRMATION),
             "warnings": _counted_warnings(waiting),
-            "reject_warning": "Cancelling casts no vote. The deletions that are not confirmed yet stay pending.",
+            "reject_warning": "Cancelling casts no vote, and withdraws none. The other deletions stay pending.",
         }
 
     def _ask_for_proofs(self) -> None:

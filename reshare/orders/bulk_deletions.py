@@ -19,6 +19,7 @@ from audit import services as audit
 from audit.models import Decision, Deletion
 from audit.names import names_of, uuids_in
 from keys import clock
+from keys.queries import is_stopped
 from reshare.models import BulkDeletion, BulkDeletionItem
 from reshare.orders import moves, queries
 from reshare.orders.bulk_checks import QuorumChange, check
@@ -131,20 +132,22 @@ def in_turn(items: QuerySet[BulkDeletionItem]) -> QuerySet[BulkDeletionItem]:
 
 
 def confirm_next() -> None:
-    """Confirm as many approved deletions as the pace allows. Only `listen` calls this, so no two callers compete."""
-    approved = in_turn(BulkDeletionItem.objects.filter(bulk__decision__isnull=False))
-    if not (queue := list(approved.values_list("bulk", "deletion")[: moves.AT_ONCE])):
-        return
-    places = queries.free_bulk_places(at_once=moves.AT_ONCE, unanswered=moves.UNANSWERED)
-    for bulk_id, deletion_id in queue[:places]:
-        _confirm(bulk_id, deletion_id)
+    """Confirm as many approved deletions as the pace allows. Only `listen` calls this, so no two callers compete.
+
+    A stopped vertex confirms none, because a delay before the vote only keeps the old share.
+    """
+    waiting = BulkDeletionItem.objects.filter(state=State.WAITING).values("bulk")
+    for bulk in BulkDeletion.objects.filter(id__in=waiting).exclude(decision=None).order_by("created_at"):
+        places = queries.free_bulk_places(bulk.id, at_once=moves.AT_ONCE, unanswered=moves.UNANSWERED)
+        for deletion_id in in_turn(bulk.items.all()).values_list("deletion", flat=True)[:places]:
+            _confirm(bulk.id, deletion_id)
 
 
 @transaction.atomic
 def _confirm(bulk_id: UUID, deletion_id: UUID) -> None:
     bulk = locked(bulk_id)
-    if not queries.try_lock_deletion(deletion_id):
-        return  # a worker or an operator is changing it, so the next sweep tries again
+    if is_stopped() or not queries.try_lock_deletion(deletion_id):
+        return  # a later sweep tries again
     waiting = bulk.items.filter(deletion=deletion_id, state=State.WAITING)
     if not _passing(bulk, list(waiting.select_related("deletion"))):
         return

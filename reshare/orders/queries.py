@@ -283,17 +283,21 @@ def move_has_place(move_id: UUID, *, at_once: int, unanswered: float) -> bool:
     return bool(execute(_HAS_PLACE, [at_once, unanswered, move_id]))
 
 
-def free_bulk_places(*, at_once: int, unanswered: float) -> int:
-    """Return how many deletions all approved bulk deletions together may confirm now, counted as for a move."""
+def free_bulk_places(bulk_id: UUID, *, at_once: int, unanswered: float) -> int:
+    """Return how many deletions a bulk deletion may confirm now, counted as for a move.
+
+    Those with the same holders share their places, because the same fault would leave all their keys unable to sign.
+    """
     query = f"""
         SELECT greatest(0, %s - count(*)) FROM reshare_reshare AS begun WHERE {_TAKES_PLACE} AND EXISTS (
             SELECT FROM audit_deletion AS deletion
               JOIN reshare_bulkdeletionitem AS item ON item.deletion_id = deletion.id
               JOIN reshare_bulkdeletion AS bulk ON bulk.id = item.bulk_id
              WHERE attempt = encode(begun.rid, 'hex') AND key_id = begun.old_share_id
-               AND item.facts IS NOT NULL AND bulk.decision_id IS NOT NULL)
+               AND item.state IN ('waiting', 'confirmed') AND bulk.decision_id IS NOT NULL
+               AND bulk.change = (SELECT change FROM reshare_bulkdeletion WHERE id = %s))
     """  # noqa: S608 - all parts are constants
-    [(places,)] = fetch(query, [at_once, unanswered])
+    [(places,)] = fetch(query, [at_once, unanswered, bulk_id])
     return int(places)
 
 

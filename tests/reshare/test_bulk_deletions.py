@@ -6,7 +6,8 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Deletion, Event
-from keys.models import ApiUser, KeyShare, Operator, ShareExport
+from keys.models import ApiUser, KeyShare, Operator, ShareExport, Stop
+from keys.safeguards import stopping
 from peers.models import PeerParty
 from reshare.engine.queries import decisions_about_each
 from reshare.history.selectors import account_of
@@ -230,7 +231,7 @@ def test_cancelling_casts_no_vote_and_stops_the_queue(pending, monkeypatch, is_a
     assert items(deletions[1:]) == ["waiting"]
 
 
-def test_pace_is_shared_by_all_bulk_deletions_and_an_unanswered_vote_frees_its_place(pending, monkeypatch):
+def test_pace_is_shared_by_the_same_holders_and_an_unanswered_vote_frees_its_place(pending, monkeypatch):
     monkeypatch.setattr(moves, "AT_ONCE", 1)
     deletions = [pending(), pending(), pending()]
     for deletion in deletions:
@@ -243,6 +244,26 @@ def test_pace_is_shared_by_all_bulk_deletions_and_an_unanswered_vote_frees_its_p
     row_of(deletions[1]).update(state="committed")
     bulk_deletions.confirm_next()
     assert states(deletions) == ["confirmed", "confirmed", "pending"]
+    approve(page_for([with_other_holders := pending("abg")]))
+    bulk_deletions.confirm_next()
+    assert states([deletions[2], with_other_holders]) == ["pending", "confirmed"]
+
+
+def test_queue_waits_while_the_vertex_is_stopped(pending):
+    approve(page_for(deletions := [pending()]))
+    stopping.stop(actor="admin", reason="to be safe")
+    bulk_deletions.confirm_next()
+    assert items(deletions) == ["waiting"]
+    Stop.objects.all().delete()
+    bulk_deletions.confirm_next()
+    assert items(deletions) == ["confirmed"]
+
+
+def test_page_says_that_a_held_confirmation_needs_a_rejection(pending):
+    approve(url := page_for([pending()]))
+    bulk_deletions.confirm_next()
+    Deletion.objects.update(held="confirmation")
+    assert "1 confirmation is held" in visible(client_of("viewer").get(url))
 
 
 def test_confirmation_ends_a_separate_proposal(pending):
