@@ -76,7 +76,8 @@ def _decisions(now: datetime) -> QuerySet[Any]:
     Those about moves of keys and deletions of old shares stay as long as the ledger, because auditors check them.
     """
     old = now - timedelta(seconds=max(settings.VERTEX_OPERATION_LIFE, settings.VERTEX_APPROVAL_LIFE))
-    ended = Decision.objects.exclude(state=Decision.State.PROPOSED).exclude(kind__in=("move", "deletion"))
+    ended = Decision.objects.exclude(state=Decision.State.PROPOSED)
+    ended = ended.exclude(kind__in=("move", "deletion", "bulk_deletion"))
     ended = ended.exclude(arguments__has_key="not_after", arguments__not_after__gte=int(now.timestamp()))
     return ended.filter(Q(decided_at=None) | Q(decided_at__lt=old), created_at__lt=old)
 

@@ -6,6 +6,7 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Deletion, Event
+from keys import retention
 from keys.models import ApiUser, KeyShare, Operator, ShareExport, Stop
 from keys.safeguards import stopping
 from peers.models import PeerParty
@@ -239,7 +240,7 @@ def test_pace_is_shared_by_the_same_holders_and_an_unanswered_vote_frees_its_pla
     for _ in range(2):
         bulk_deletions.confirm_next()
     assert states(deletions) == ["confirmed", "pending", "pending"]
-    monkeypatch.setattr(moves, "UNANSWERED", -60)
+    row_of(deletions[0]).update(orders={"confirm": {"at": (timezone.now() - timedelta(hours=1)).isoformat()}})
     bulk_deletions.confirm_next()
     row_of(deletions[1]).update(state="committed")
     bulk_deletions.confirm_next()
@@ -287,3 +288,10 @@ def test_overview_offers_a_proposed_bulk_deletion_instead_of_its_deletions(pendi
     submit_decision(client_of("operator"), url := page_for(chosen), reason="Ticket CHG-7")
     offered = client_of("approver").get("/console/").context["decisions"]
     assert {item.url for item in offered.items} == {url, f"{LIST}{other.pk}/change/"}
+
+
+def test_decision_is_kept_as_long_as_the_ledger(pending):
+    approve(page_for([pending()]))
+    long_ago = timezone.now() - timedelta(days=999)
+    Decision.objects.update(created_at=long_ago, decided_at=long_ago)
+    assert retention.delete_expired()["decisions"] == 0
