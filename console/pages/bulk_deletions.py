@@ -11,13 +11,14 @@ from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.utils.html import format_html
 
 from audit.models import Deletion
-from audit.risks import Risk, ranked
+from audit.risks import Risk, caution, ranked
 from audit.services import DeleteShare
 from console.pages.decisions import DecisionPage, decision_url
 from console.pages.holds import ask_on_opening
 from console.summaries.words import key_text
 from console.toolkit.wording.labels import Text, counted
-from console.toolkit.wording.summaries import Case, readings_of
+from console.toolkit.wording.parties import parties_text
+from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
 from reshare.models import BulkDeletion, BulkDeletionItem, Reshare
 from reshare.orders import bulk_deletions, moves
 from vertex.errors import ApiError
@@ -31,7 +32,7 @@ _WHY_LEFT_OUT: dict[str, str] = {
     State.ALARM: "Its reshare has an alarm.",
     State.NO_PROOF: "A new holder has not proved that it can use its share.",
     State.DIFFERENT: "Its holders or thresholds differ from the others', or a holder is not a known peer.",
-    State.CHANGED: "Its facts have changed since it was selected.",
+    State.CHANGED: "Its facts have changed since it was selected, or a holder has voted against it.",
     State.CANCELLED: "An operator cancelled this bulk deletion.",
 }
 
@@ -101,9 +102,20 @@ def _lines(items: Sequence[BulkDeletionItem]) -> list[KeyLine]:
         for item in items
     ]
     return [
-        KeyLine(item, key_text(texts.case, str(item.deletion.key_id)), texts.warnings if texts.case.is_open else [])
+        KeyLine(item, key_text(texts.case, str(item.deletion.key_id)), _warnings(item, texts))
         for item, texts in zip(items, readings_of(cases), strict=True)
     ]
+
+
+def _warnings(item: BulkDeletionItem, texts: DecisionTexts) -> list[Risk]:
+    if item.state != State.WAITING or item.facts is None:
+        return []
+    if not item.facts["against"]:
+        return texts.warnings
+    text = format_html(
+        "There is a vote against this change, by {}.", parties_text(item.facts["against"], texts.case.names)
+    )
+    return ranked([*texts.warnings, caution(text, "Ask why before you outvote it, which erases its share too.")])
 
 
 def _counted_warnings(lines: Sequence[KeyLine]) -> list[Risk]:

@@ -35,10 +35,14 @@ class QuorumChange(msgspec.Struct, frozen=True):
 
 
 class Check(NamedTuple):
-    """The present facts of a deletion. `state` is `WAITING`, or the reason why it needs a decision of its own."""
+    """The present facts of a deletion. `state` is `WAITING`, or the reason why it needs a decision of its own.
+
+    `against` has the keygen ids of the holders that have voted against its reshare.
+    """
 
     state: State
     change: QuorumChange
+    against: list[str]
 
 
 def check(deletions: Sequence[Deletion]) -> dict[UUID, Check]:
@@ -49,10 +53,13 @@ def check(deletions: Sequence[Deletion]) -> dict[UUID, Check]:
     rows = {(row.attempt, row.old_share_id): row for row in reshares.select_related("moved__move")}
     shares = queries.shares_with_owner_and_exports(each.key_id for each in deletions if each.key_id is not None)
     exported = {share.id for share, _, exports, *_ in shares if exports}
+    aborted = Deletion.objects.filter(attempt__in=[each.attempt for each in deletions], state=Deletion.State.ABORTED)
+    against = list(aborted.order_by("keygen_id").values_list("attempt", "keygen_id"))
     return {
         deletion.id: Check(
             _state(deletion, rows.get((deletion.attempt, deletion.key_id)), exported),
             _change(statements[deletion.id], names),
+            [party for attempt, party in against if attempt == deletion.attempt],
         )
         for deletion in deletions
     }

@@ -22,7 +22,7 @@ from keys import clock
 from keys.queries import is_stopped
 from reshare.models import BulkDeletion, BulkDeletionItem
 from reshare.orders import moves, queries
-from reshare.orders.bulk_checks import QuorumChange, check
+from reshare.orders.bulk_checks import Check, QuorumChange, check
 from vertex.errors import ApiError, get_or_refuse
 
 KIND = "bulk_deletion"  # of the decision, whose subject is the `BulkDeletion`
@@ -67,22 +67,23 @@ def select(chosen: QuerySet[Deletion]) -> BulkDeletion:
     with transaction.atomic():
         bulk, items = BulkDeletion.objects.create(change=msgspec.to_builtins(change)), []
         for deletion in deletions:
-            state = states[deletion.id]
-            if state == State.WAITING and checks[deletion.id].change != change:
+            state, found = states[deletion.id], checks[deletion.id]
+            if state == State.WAITING and found.change != change:
                 state = State.DIFFERENT
-            facts = _facts(deletion, names.get(str(deletion.key_id), "")) if state == State.WAITING else None
+            facts = _facts(deletion, found, names.get(str(deletion.key_id), "")) if state == State.WAITING else None
             items.append(BulkDeletionItem(bulk=bulk, deletion=deletion, state=state, facts=facts))
         BulkDeletionItem.objects.bulk_create(items)
     return bulk
 
 
-def _facts(deletion: Deletion, name: str) -> dict[str, str]:
+def _facts(deletion: Deletion, found: Check, name: str) -> dict[str, Any]:
     return {
         "name": name,
         "key_id": str(deletion.key_id),
         "public_key": deletion.statement["key"]["public_key"],
         "rid": deletion.attempt,
         "statement_hash": audit.statement_hash(deletion.statement).hex(),
+        "against": found.against,
     }
 
 
@@ -118,10 +119,9 @@ def _passing(bulk: BulkDeletion, items: Sequence[BulkDeletionItem]) -> list[Bulk
     """Return the items of a locked bulk deletion that still pass the checks, and leave out the others."""
     checks, change = check([item.deletion for item in items]), msgspec.convert(bulk.change, QuorumChange)
     for item in items:
-        found, shown = checks[item.deletion_id], cast("dict[str, str]", item.facts)
-        item.state = found.state
-        if found.state == State.WAITING and (found.change, _facts(item.deletion, shown["name"])) != (change, shown):
-            item.state = State.CHANGED
+        found, shown = checks[item.deletion_id], cast("dict[str, Any]", item.facts)
+        is_same = found.change == change and _facts(item.deletion, found, shown["name"]) == shown
+        item.state = State.CHANGED if found.state == State.WAITING and not is_same else found.state
     BulkDeletionItem.objects.bulk_update([item for item in items if item.state != State.WAITING], ["state"])
     return [item for item in items if item.state == State.WAITING]
 

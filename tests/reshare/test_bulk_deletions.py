@@ -6,10 +6,12 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Decision, Deletion, Event
+from audit.services import deletion_mark
 from keys import retention
 from keys.models import ApiUser, KeyShare, Operator, ShareExport, Stop
 from keys.safeguards import stopping
 from peers.models import PeerParty
+from reshare.engine.deletions import open_row
 from reshare.engine.queries import decisions_about_each
 from reshare.history.selectors import account_of
 from reshare.models import BulkDeletion, BulkDeletionItem, Move, MovedKey, Reshare, ShareReport
@@ -167,6 +169,22 @@ def test_deletions_must_have_the_same_holders_and_thresholds(pending, other):
     deletions = [pending(**other), pending(), pending()]
     choose(deletions)
     assert items(deletions) == ["different", "waiting", "waiting"]
+
+
+def test_vote_against_is_shown_and_a_later_one_leaves_the_deletion_out(pending):
+    def gamma_rejects(deletion):
+        row = row_of(deletion).get()
+        other = open_row(row, bytes.fromhex(row.old_parties[-1]), None)
+        deletion_mark(attempt=other.attempt, party=bytes(other.party), state="aborted")
+
+    deletions = [pending(), pending()]
+    gamma_rejects(deletions[0])
+    url = page_for(deletions)
+    assert "1 of 2 keys: There is a vote against this change, by gamma" in visible(client_of("operator").get(url))
+    approve(url)
+    gamma_rejects(deletions[1])
+    bulk_deletions.confirm_next()
+    assert items(deletions) == ["confirmed", "changed"]
 
 
 def test_unidentified_party_matches_no_other(pending):
