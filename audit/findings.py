@@ -18,12 +18,13 @@ class Findings:
     """A context manager around the whole check of a log. At its end, it raises what `verify` has passed over.
 
     That is Broken, which lists the faults, or UnreadableInput if the only faults are archived segments that were not
-    given. A gap counts as archived if the log's own `audit.sealed` event names the hash at its end.
+    given. A gap counts as archived if the log's own `audit.sealed` events name its start and the hash at its end.
     """
 
     def __init__(self) -> None:
         self._faults: list[chain.Broken] = []
         self._unlisted = 0
+        self._starts: set[str] = set()  # the numbers of the check's and of each segment's first event
         self._sealed: set[tuple[str, str]] = set()  # the number and hash of each segment's last event
 
     def verify(
@@ -31,9 +32,11 @@ class Findings:
     ) -> tuple[int, bytes]:
         """Do what `chain.verify` does, but continue after gaps and, if `passkeys` are checked, after their faults."""
         signatures = SignatureCheck(whole=after[0] == 0)
+        self._starts.add(str(after[0] + 1))
 
         def check(entry: chain.Entry) -> None:
             if entry.action == SEALED:
+                self._starts.add(str(entry.data.get("first")))
                 self._sealed.add((str(entry.data.get("last")), str(entry.data.get("hash"))))
             try:
                 if passkeys:
@@ -77,7 +80,7 @@ class Findings:
             )
 
     def _is_archived(self, gap: chain.Gap) -> bool:
-        return (str(gap.found.seq - 1), gap.found.previous.hex()) in self._sealed
+        return str(gap.seq) in self._starts and (str(gap.found.seq - 1), gap.found.previous.hex()) in self._sealed
 
 
 def _describe(gap: chain.Gap) -> str:

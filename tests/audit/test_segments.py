@@ -357,3 +357,13 @@ def test_event_list_survives_a_disk_that_is_full(
     assert verify().startswith("ok: 5 events")
     with transaction.atomic():
         record(action="test.happened", actor="system", subject="", data={})
+
+
+def test_gap_inside_a_segment_is_not_archived(events, tmp_path):
+    claim = {"first": 1, "last": 3, "hash": bytes(events[2].hash).hex()}
+    record(action="audit.sealed", actor="system", subject="x", data=claim)
+    head_sign(vertex="a", sign=sign)
+    exported, key = tmp_path / "log", tmp_path / "key"
+    key.write_bytes(PEM)
+    exported.write_text("".join(f"{line}\n" for line in log.export() if '"seq":3,' not in line))
+    assert offline.main([str(exported), "--key", str(key)]) == 1
