@@ -51,14 +51,14 @@ class Command(BaseCommand):
                 reset_password = [*reset_password, given.username] if given.password else reset_password
             else:
                 entries = _entries(given)
-            known = set(Operator.objects.values_list("username", flat=True))
+            known = set(Operator.objects.values_list("username", "groups__name"))
             changed = _apply(entries, enable, reset_password)
         except (EOFError, KeyboardInterrupt):
             raise CommandError("cancelled") from None
         except ValueError as error:
             raise CommandError(f"nothing was changed; correct the input and try again: {error}") from error
         self.stdout.write(f"{len(entries)} operator{pluralize(entries)}, changed: {', '.join(changed) or 'none'}")
-        for note in _notes([entry for entry in entries if entry.username in known], changed_passwords=reset_password):
+        for note in _notes(entries, known, changed_passwords=reset_password):
             self.stderr.write(note, style_func=self.style.WARNING)
 
 
@@ -66,10 +66,13 @@ def _username(text: str) -> str:
     return Operator.normalize_username(text.strip())
 
 
-def _notes(entries: list[OperatorEntry], *, changed_passwords: list[str]) -> Iterator[str]:
-    """Yield what the entries did not change, and how to change it."""
-    for entry in entries:
+def _notes(entries: list[OperatorEntry], known: set[tuple[str, str]], *, changed_passwords: list[str]) -> Iterator[str]:
+    """Yield what an outdated file would get wrong. `known` has the usernames and groups from before the change."""
+    names = {name for name, _ in known}
+    for entry in (entry for entry in entries if entry.username in names):
         name, operator = entry.username, Operator.objects.get(username=entry.username)
+        if gained := [group for group in entry.groups if (name, group) not in known]:
+            yield f"{name} was added to {', '.join(gained)}: if the file is outdated, correct it and load it again"
         if not operator.is_active:
             yield f"{name} stays disabled: remove the entry, or pass --enable {name}"
         elif name not in changed_passwords and entry.differs_from(operator):

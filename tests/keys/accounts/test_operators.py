@@ -84,6 +84,12 @@ def test_reloading_a_file_enables_nobody_and_reverts_no_password(monkeypatch, ca
     assert browser.get("/console/").status_code == 302, "the session from before the disabling works again"
 
 
+def test_loading_a_file_warns_about_each_added_group(monkeypatch, capsys) -> None:
+    ensure(monkeypatch, [ENTRY | {"groups": []}])
+    ensure(monkeypatch, [ENTRY | {"groups": ["approver"]}])
+    assert capsys.readouterr().err.startswith("anna was added to approver")
+
+
 @pytest.mark.parametrize("option", ["--enable ben", "--reset-password ben", "--reset-password anna"])
 def test_option_for_a_missing_entry_or_password_changes_nothing(monkeypatch, option) -> None:
     with pytest.raises(CommandError, match=f"nothing was changed.*{option.replace(' ', '.*')}"):
