@@ -1,7 +1,8 @@
 """Random histories in which two callers pay the same invoices, and follow any advice that either has ever received.
 
 They also resend any request under its old Idempotency-Key: whole, corrected, in part, or behind another payment. Each
-invoice must be paid at most once, and exactly once after the faults end.
+invoice must be paid at most once, and exactly once after the faults end. Some seeds leave out moved items or all
+batches, so that a frequent fault can't hide a rare one.
 
 For a long run, set PAYMENT_SEEDS=100000 and pass `--session-timeout=1800`.
 """
@@ -32,7 +33,7 @@ from wallets.ethereum.payments.states import STUCK_AFTER, unmined
 from wallets.models import Payment
 
 __all__ = ["scene"]
-SEEDS, IN_CI, STEPS = int(os.environ.get("PAYMENT_SEEDS", "40")), 2, 60
+SEEDS, IN_CI, STEPS = int(os.environ.get("PAYMENT_SEEDS", "42")), 3, 60
 WEIGHTS = {"pay": 4, "follow_advice": 9, "resend": 4, "advance": 6, "disturb": 5, "heal": 2, "end_signing": 3}
 WEIGHTS |= {"work": 3, "kill": 1, "kill_worker": 1, "mine": 1, "finalize": 1, "reorganize": 1}
 NODE_FAULTS = [
@@ -91,6 +92,8 @@ class History:
     scene: object
     monkeypatch: object
     random: Random
+    has_batches: bool
+    moves_items: bool  # whether an item's position can change between requests
     invoices: list[Invoice] = field(default_factory=list)
     sent: list[Request] = field(default_factory=list)
     advice: list = field(default_factory=list)  # functions that each follow one piece of advice
@@ -109,13 +112,16 @@ class History:
         return Item(self.invoices[-1], nonce=pending if self.chance(0.15) else None)
 
     def pay(self):
-        items = [self.new_item() for _ in range(self.random.choice([1, 1, 2, 3]))]
-        if items[0].nonce is None and self.chance(0.15):
+        items = [self.new_item() for _ in range(self.random.choice([1, 2, 2, 3]) if self.has_batches else 1)]
+        if self.has_batches and items[0].nonce is None and self.chance(0.15):
             items[0].invoice.has_twin = True
             self.invoices.append(replace(items[0].invoice))
             items.append(Item(self.invoices[-1]))
-        items = [replace(item, flaw=self.random.choice(["id", "field", *[""] * 8])) for item in items]
-        self.begin(Request(f"key {next(self.numbers)}", tuple(items), len(items) > 1 or self.chance(0.2)), items)
+        flaws = ["id" if self.moves_items else "", "field", *[""] * 8]
+        items = [replace(item, flaw=self.random.choice(flaws)) for item in items]
+        self.scene.local_failures += ["slow"] if self.chance(0.3) else []
+        is_array = len(items) > 1 or (self.has_batches and self.chance(0.2))
+        self.begin(Request(f"key {next(self.numbers)}", tuple(items), is_array), items)
 
     def begin(self, request, new_items):
         for item in new_items:
@@ -127,7 +133,7 @@ class History:
             return
         request = self.random.choice(self.sent[-6:] if self.chance() else self.sent)
         item = replace(self.random.choice(request.items), flaw="")
-        match self.random.choice(["whole", "alone", "behind another"]):
+        match self.random.choice(["whole", "alone", "behind another"]) if self.moves_items else "whole":
             case "alone" if not item.invoice.has_twin:
                 self.send(Request(request.key, (item,)))
             case "behind another" if not item.invoice.has_twin:
@@ -182,7 +188,7 @@ class History:
             if invoice.request.key == request.key:  # the callers share their records, so they choose one new key
                 renewed = Item(invoice)
                 self.begin(Request(f"key {next(self.numbers)}", (renewed,)), [renewed])
-            elif self.chance():
+            elif self.moves_items:
                 self.send(Request(request.key, (item,), is_aside=True))
 
         def check_chain():
@@ -234,6 +240,7 @@ class History:
     def end_signing(self):
         if self.scene.slow:
             self.scene.finish_slow(self.random.choice([None, *FAILURES]))
+            self.scene.work(int(self.chance(0.7)))
 
     def work(self):
         self.scene.work()
@@ -306,7 +313,7 @@ class History:
 def test_each_invoice_is_paid_exactly_once(scene, monkeypatch, seed):
     concurrent.install(scene, monkeypatch)
     scene.mines, scene.funds = False, 1_000 * ETHER
-    history = History(scene, monkeypatch, Random(seed))
+    history = History(scene, monkeypatch, Random(seed), has_batches=seed % 3 != 1, moves_items=seed % 3 == 0)
     try:
         for step in history.random.choices([*WEIGHTS], [*WEIGHTS.values()], k=STEPS):
             print(step, len(scene.mined), scene.final, sorted(scene.pool))
