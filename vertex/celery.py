@@ -26,7 +26,7 @@ from django.conf import settings
 from django.db import transaction
 from kombu.transport import redis as kombu_redis
 
-from vertex import celery_command, contacts
+from vertex import celery_command, contacts, shutdown
 
 celery_command.prepare()
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
@@ -131,7 +131,7 @@ class Yielding(bootsteps.StartStopStep):
         for name, queue in parent.app.amqp.queues.consume_from.items():
             if contacts.yields(name):
                 tasks.cancel_by_queue(name)
-            elif not tasks.consuming_from(name):
+            elif not (tasks.consuming_from(name) or shutdown.has_begun()):
                 tasks.add_queue(queue)
                 tasks.consume()
 
