@@ -57,6 +57,11 @@ PACKAGES = (
     Package("podman", "podman", "the charts' pods", only_suite="image"),
     Package("catatonit", "catatonit", "the charts' pods", only_suite="image"),
     Package("aardvark-dns", "/usr/lib/podman/aardvark-dns", "the charts' pods", only_suite="image"),
+    Package("nftables", "nft", "the silent network faults", only_suite="network"),
+    Package("iproute2", "ip", "the silent network faults", only_suite="network"),
+    Package("vde-wirefilter", "wirefilter", "the silent network faults", only_suite="network"),
+    Package("vdeplug", "vde_plug", "the silent network faults", only_suite="network"),
+    Package("haproxy", "haproxy", "the silent network faults", service="haproxy", only_suite="network"),
     Package("electrum", "electrum", "the Bitcoin wallet Electrum", only_suite="chains"),
     Package("libreoffice-calc-nogui", "soffice", "the CSV files in a spreadsheet", only_suite="browser"),
 )

@@ -2,7 +2,7 @@
 
 * ``cpu`` and ``schnorr`` measure protocols without a network.
 * ``rest`` measures a running cluster.
-* ``delay`` measures signatures of vertices that are far from the relay, behind a ``link``.
+* ``delay`` counts the network trips of vertices that are far from the relay.
 * ``peers`` compares signatures through one vertex with those in a room. It signs ``payments``.
 * ``burst`` measures an overloaded vertex.
 * ``plans`` and ``large_move`` measure ``bulk_moves``. ``processes`` reads CPU time and memory.

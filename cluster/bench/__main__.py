@@ -64,7 +64,7 @@ def main() -> int:
         mode = cast("WorkerMode", getattr(alone, "WORKER_MODE", "overwriting"))
         with (
             tempfile.TemporaryDirectory(prefix="vertex-bench-") as temporary,
-            Cluster(
+            getattr(alone, "CLUSTER", Cluster)(
                 parties,
                 arguments.run_dir or Path(temporary),
                 settings={"VERTEX_RATE": UNLIMITED},

@@ -15,7 +15,6 @@ from typing import Any
 import uvloop
 
 from cluster.bench.figures import Figure, say
-from cluster.bench.link import Link
 from cluster.bench.payments import RULES, check_signature, payment
 from cluster.bench.sustained import Connection
 from cluster.caller import new_room
@@ -25,12 +24,10 @@ from cluster.vertex import Vertex
 
 PARTIES = 3
 CLIENTS = 32
-DELAY = 50  # ms, one way, between each signer and the relay
 # Each kind of call has ROUNDS turns of TURN seconds. With many clients they are longer, because clients end unevenly.
 ROUNDS, TURN = 10, 0.75
 BUSY_ROUNDS, BUSY_TURN = 4, 5.0
 LONE_BAR, BUSY_BAR = 1.6, 1.5
-ROUND_TRIP = 4.0 * DELAY  # a round trip between two vertices passes the relay twice
 
 
 @dataclass
@@ -53,7 +50,7 @@ class CallTimes:
 
 
 def measure(cluster: Cluster) -> Iterator[Figure]:
-    """Yield the figures of a lone signature, of many clients, and of a distant relay.
+    """Yield the figures of a lone signature and of many clients.
 
     Raise Refused if a call fails, and RuntimeError if a signature is wrong.
     """
@@ -67,22 +64,6 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     room, through = key.compare(clients=CLIENTS, rounds=BUSY_ROUNDS, seconds=BUSY_TURN)
     more = {"room /s": room.rate, "through /s": through.rate} | _medians(room, through)
     yield Figure(f"peers rate ratio, {CLIENTS} clients", through.rate / room.rate, "", BUSY_BAR, more, at_least=True)
-    yield _far_from_the_relay(cluster)
-
-
-def _far_from_the_relay(cluster: Cluster) -> Figure:
-    """Compare the calls at two new vertices that reach the relay over a slow link. The third party is no peer."""
-    with Link(cluster.relay.port) as link:
-        signers = [cluster.add_vertex({"VERTEX_RELAY_URL": link.url}) for _ in range(2)]
-        introduce(cluster, signers)
-        key = PeersKey([*signers, cluster.vertices[0]], signers=2)
-        say(f"a lone signature with {DELAY} ms to the relay, in turns")
-        link.delay = DELAY / 1000
-        room, through = key.compare(clients=1, rounds=ROUNDS, seconds=2 * TURN)
-        for vertex in signers:
-            cluster.destroy_vertex(vertex.name)
-    name = f"peers sign p50 extra, {DELAY} ms to the relay"
-    return Figure(name, (through.median - room.median) / ROUND_TRIP, "round trips", 1, _medians(room, through))
 
 
 def _medians(room: CallTimes, through: CallTimes) -> dict[str, float]:
@@ -90,11 +71,11 @@ def _medians(room: CallTimes, through: CallTimes) -> dict[str, float]:
 
 
 class PeersKey:
-    """A new key of three vertices. The first `signers` of them are peers, and let the first one ask for payments."""
+    """A new key of three vertices. They are peers, and let the first one ask for payments."""
 
-    def __init__(self, vertices: Sequence[Vertex], signers: int = PARTIES) -> None:
+    def __init__(self, vertices: Sequence[Vertex]) -> None:
         self._shares, self._nonces = make_key(vertices), count()
-        for share in self._shares[:signers]:
+        for share in self._shares:
             allow(share, [vertices[0].name], RULES)
 
     def compare(self, *, clients: int, rounds: int, seconds: float) -> tuple[CallTimes, CallTimes]:

@@ -1,10 +1,7 @@
 """Tests of the benchmark. Its figures must have the documented names and form, and must measure the right things."""
 
 import json
-import socket
 from dataclasses import replace
-from socketserver import BaseRequestHandler, ThreadingTCPServer
-from threading import Thread
 from unittest.mock import patch
 
 import pytest
@@ -12,7 +9,6 @@ from coincurve import PrivateKey
 
 from cluster.bench import cpu, schnorr
 from cluster.bench.figures import Figure, of_times, quantile
-from cluster.bench.link import Link
 from cluster.bench.payments import check_signature, payment
 from mpc.hashing import TH
 from mpc.identity import Identity
@@ -130,25 +126,3 @@ def test_large_quorum_is_measured_less_often() -> None:
         figures = {figure.name: figure for figure in cpu.measure(runs=50)}
     assert figures["sign cpu 2-of-2"].more["n"] == 2 * 50 // 25
     assert figures["keygen cpu 2-of-2"].more["n"] == 2
-
-
-class Echo(BaseRequestHandler):
-    """A server that sends all data back."""
-
-    def handle(self) -> None:
-        while data := self.request.recv(1 << 16):
-            self.request.sendall(data)
-
-
-def test_link_delays_each_part_by_itself_in_both_directions() -> None:
-    sent = bytes(range(256)) * 2000
-    with ThreadingTCPServer(("127.0.0.1", 0), Echo) as server:
-        Thread(target=server.serve_forever, daemon=True).start()
-        with Link(server.server_address[1]) as link, socket.create_connection(link.address) as connection:
-            link.delay = 0.1
-            with patch.object(link._loop, "call_later", wraps=link._loop.call_later) as later:
-                connection.sendall(sent)
-                received = connection.makefile("rb").read(len(sent))
-        server.shutdown()
-    assert received == sent
-    assert sum(len(call.args[2]) for call in later.call_args_list if call.args[0] == 0.1) == 2 * len(sent)

@@ -7,7 +7,6 @@ import pytest
 
 from cluster.bench import (
     burst,
-    delay,
     erasure,
     growth,
     large_move,
@@ -81,31 +80,16 @@ def test_burst_is_refused_in_part_while_another_user_signs(cluster: Cluster) -> 
     assert rate.value == pytest.approx(rate.more["300 callers /s"] / rate.more["32 callers /s"])
 
 
-def test_signatures_are_measured_with_each_delay_to_the_relay(cluster: Cluster) -> None:
-    before = cluster.vertices[:]
-    with patch.multiple(delay, ROUNDS=1, EACH=2, DELAYS=(0, 50)):
-        figures = list(delay.measure(cluster))
-    for vertex in [each for each in cluster.vertices if each not in before]:
-        cluster.destroy_vertex(vertex.name)
-    assert names_of(figures) == [
-        f"sign rest {share} 2-of-3, {ms} ms to the relay" for ms in (0, 50) for share in ("p50", "p95", "p99")
-    ]
-
-
 def test_signatures_through_one_vertex_are_compared_with_those_in_a_room(cluster: Cluster) -> None:
-    before = cluster.vertices[:]
     shorter = {"ROUNDS": 1, "TURN": 0.2, "BUSY_ROUNDS": 1, "BUSY_TURN": 0.3, "CLIENTS": 4}
     with patch.multiple(peers, **shorter):
-        lone, busy, far = figures = list(peers.measure(cluster))
+        lone, busy = figures = list(peers.measure(cluster))
     assert [(figure.name, figure.bar, figure.at_least) for figure in figures] == [
         ("peers sign p50 ratio 2-of-3", 1.6, False),
         ("peers rate ratio, 4 clients", 1.5, True),
-        ("peers sign p50 extra, 50 ms to the relay", 1, False),
     ]
     assert lone.value == pytest.approx(lone.more["through p50"] / lone.more["room p50"])
     assert busy.value == pytest.approx(busy.more["through /s"] / busy.more["room /s"])
-    assert 200 * far.value == pytest.approx(far.more["through p50"] - far.more["room p50"])
-    assert cluster.vertices == before
 
 
 def test_vertex_with_more_rows_is_compared_with_one_with_fewer(cluster: Cluster, request) -> None:

@@ -25,6 +25,7 @@ FOLDER_MARKERS = {
     "fuzz": LONG,
     "image": LONG,
     "monitoring": LONG,
+    "network": LONG,
     "outside_calls": CHECK,
     "package": CHECK,
     "reshare/model": CHECK,
@@ -53,6 +54,7 @@ SLOW_SUITES = {
     "image": ["image", "package", "deploy"],
     "ledger": ["reshare/ledger"],
     "monitoring": ["monitoring"],
+    "network": ["network"],
     "outside-calls": ["outside_calls"],
     "peers": ["vertices/peers"],
     "recovery": ["vertices/recovery"],
@@ -66,7 +68,7 @@ SLOW_SUITES = {
 }
 SUITES = (FAST, CHECK, *SLOW_SUITES)
 # These suites load all cores by themselves.
-SERIAL_SUITES = {"bench", "drill", "drill-restore", "erasure", "ethereum", "image"}
+SERIAL_SUITES = {"bench", "drill", "drill-restore", "erasure", "ethereum", "image", "network"}
 
 # Tests that start real vertices. They get a longer timeout, and start first, in this order, because they are slowest.
 REAL_VERTICES = (
@@ -83,6 +85,7 @@ REAL_VERTICES = (
     "drill",
     "erasure",
     "cloud",
+    "network",
     "cluster",
     "bench",
     "fuzz",
