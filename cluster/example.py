@@ -79,6 +79,7 @@ def write_variables(cluster: Cluster, example: Mapping[str, str]) -> Path:
     variables |= {name.upper(): value for name, value in example.items() if name.startswith("api_key_")}
     for vertex in cluster.vertices:
         variables[f"CONSOLE_{vertex.name.upper()}"] = f"{vertex.url}/console/"
+        variables[f"ADMIN_TOKEN_{vertex.name.upper()}"] = vertex.admin_token
         variables[f"PASSWORD_{vertex.name.upper()}"] = vertex.admin_password
     lines = [
         shlex.join(["export", f"VERTEX_CLIENT_URL={url}", f"VERTEX_CLIENT_TOKEN={api_key}"]),

@@ -24,7 +24,7 @@ def blocks_of(page: str) -> list[str]:
 def with_ports_of(cluster: Cluster, block: str) -> str:
     """Replace the URLs of `make dev` with those of this cluster's vertices."""
     urls = {f"http://127.0.0.1:{DEFAULT_PORT + LISTENERS.index(each.name)}": each.url for each in cluster.vertices}
-    return re.sub(r"http://[^/]+", lambda found: urls[found[0]], block)
+    return re.sub(r"http://[\d.:]+", lambda found: urls[found[0]], block)
 
 
 class Shell:
@@ -60,8 +60,8 @@ class Shell:
 
 def follow_reshare_guide(shell: Shell, cluster: Cluster, confirm: Callable[[str], None]) -> list[str]:
     """Run the blocks of docs/start/reshare.md, and return their output. `confirm` gets the reshare's `rid`."""
-    generate, reshare, sign = (with_ports_of(cluster, block) for block in blocks_of("start/reshare.md"))
-    *outputs, variables = shell.run(f"set -a\n{generate}", reshare, "export -p")
+    api, generate, reshare, sign = (with_ports_of(cluster, block) for block in blocks_of("start/reshare.md"))
+    *outputs, variables = shell.run(f"set -a\n{api}\n{generate}", reshare, "export -p")
     *_, newest = listed(cluster.vertex("a"), "/reshares")
     confirm(newest["rid"])
 
@@ -70,4 +70,4 @@ def follow_reshare_guide(shell: Shell, cluster: Cluster, confirm: Callable[[str]
         return all(view["state"] == "clean" for view in views) and len(views[0]["party_names"]) == 4
 
     wait_until(is_finished, "the end of the reshare", every=0.2)
-    return [*outputs, *shell.run(f"{variables}\n{sign}")]
+    return [*outputs, *shell.run(f"{api}\n{variables}\n{sign}")]

@@ -57,7 +57,7 @@ def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, example, tmp_
     assert "Left: c. Joined: d." in report
 
 
-def test_reshare_guide_reaches_the_timeline_with_three_blocks_and_two_confirmations(cluster, example, tmp_path):
+def test_reshare_guide_reaches_the_timeline_with_four_blocks_and_two_confirmations(cluster, example, tmp_path):
     packages.need("curl", "jq")
     shell = Shell(tmp_path, cluster, example)
 
