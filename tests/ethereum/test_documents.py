@@ -12,7 +12,7 @@ from tests.ethereum.chain import ETHER, Chain
 from tests.ethereum.conftest import NewAccount
 from tests.ethereum.programs import Project
 
-README, GUIDE = CHECKOUT / "README.md", CHECKOUT / "docs" / "use/ethereum.md"
+GUIDE = CHECKOUT / "docs" / "use/ethereum.md"
 RECIPIENT = "0x" + "35" * 20
 # The interpreter of each section's first block, and the name of its file.
 PROGRAMS = {
@@ -28,15 +28,17 @@ def blocks(page: Path, heading: str) -> list[str]:
     return re.findall(r"^```\w+\n(.*?)^```$", section, re.DOTALL | re.MULTILINE)
 
 
-def test_readme_pays_with_the_example_key_up_to_its_limit(cluster: Cluster, chain: Chain, project: Project) -> None:
+def test_example_key_pays_up_to_its_limit(cluster: Cluster, chain: Chain, project: Project) -> None:
     example, before = make_example(cluster), chain.balance(RECIPIENT)
-    program, commands = blocks(README, "Pay with a key that nobody has")
-    (project.folder / "pay.py").write_text(program)
+    [funding] = re.findall(r"^cast rpc .*", GUIDE.read_text(), re.MULTILINE)
+    (project.folder / "pay.py").write_text(blocks(GUIDE, "web3.py")[0].replace("10**18", "6 * 10**18"))
+    commands = f"{funding}\npython pay.py\npython pay.py"
     done = project.attempt("sh", "-c", f"{wallet_variables(example)}\n{commands}", ETH_RPC_URL=chain.url)
     assert chain.balance(RECIPIENT) - before == 6 * ETHER, done.stderr
-    assert chain.receipt(done.stdout.split()[-1])["from"] == example["address"].lower()
-    assert "policy_validation_failed" in done.stderr
-    assert "the limit of 10 test ETH a day" in done.stderr
+    *_, paid, refusal = done.stdout.splitlines()
+    assert chain.receipt(paid)["from"] == example["address"].lower()
+    assert "policy_validation_failed" in refusal
+    assert "the limit of 10 test ETH a day" in refusal
 
 
 def test_each_program_of_the_guide_is_tested() -> None:
