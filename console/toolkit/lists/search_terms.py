@@ -102,7 +102,7 @@ class Term:
             found += _column(Decision.objects.filter(ABOUT_PLAN, has_words(PLANNED_NAMES, self.text)), "subject")
             for pem in _column(Peer.objects.filter(name__regex=whole_pattern(self.text)), "identity_key"):
                 moves = Plan.objects.filter(kind="move", text__contains=fingerprint(pem))
-                found += _column(moves.order_by("-created_at")[:MOST_KEYS])
+                found += _column(moves)
         return uuids_in([str(identifier) for identifier in found])
 
     @cached_property
