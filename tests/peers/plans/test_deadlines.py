@@ -7,6 +7,7 @@ import pytest
 from console.pages.decisions import decision_url
 from peers.plans import requests
 from tests.audit.console import client_of
+from tests.console import cases
 
 pytestmark = pytest.mark.usefixtures("operators")
 
@@ -40,3 +41,12 @@ def test_other_vertices_warn_as_the_driver_says(scene, stated, named):
     older = None if stated is None else scene.vertices(stated)
     [(_, position)] = scene.deliver("b", scene.opening(content, equal_deadlines=older))
     assert (warned_of(content.id), position.own_deadlines) == (named, True)
+
+
+def test_move_in_a_room_warns_where_a_deadline_is_not_the_default(settings, tmp_path):
+    settings.VERTEX_KEYSTORE = str(tmp_path / "keystore")
+    cases.learn_peers()
+    url = decision_url("move", cases.move([cases.new_key()]).subject)
+    assert 'id="deadlines"' not in client_of("approver").get(url).text
+    settings.VERTEX_VOTE_BY = 86_400
+    assert "VERTEX_VOTE_BY=86400" in client_of("approver").get(url).text
