@@ -392,6 +392,7 @@ def reshare_began() -> Act:
     Reshare.objects.filter(id=row.id).update(**unwritten)
     running = session("reshare", old_share("a"))
     Reshare.objects.filter(id=row.id).update(session=running)
+    running.params |= {"store_by": 120, "vote_by": 600_000}
     written = ReshareHandler()._store_attempt
     return lambda: written(running, Lease(running.id, 0), attempt.hello, run=Reshare.Run.HELLO)
 
