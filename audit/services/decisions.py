@@ -105,6 +105,7 @@ class DecisionKind(ABC):
     done: ClassVar[str] = "Decided."
     reject_title: ClassVar[str] = "Reject"
     people: ClassVar[int] = 2
+    logs_effects_first: ClassVar[bool] = False  # otherwise the decision's event precedes those of its effects
 
     @abstractmethod
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
@@ -188,9 +189,12 @@ def decide(*, kind: str, subject: str, answer: OperatorAnswer, arguments: Mappin
         check_signed(answer.actor, answer.proof)
     _end(decision, State.TAKEN, answer)
     decision.save()
-    with recorded_last():  # the decision's event precedes those of its effects
+    with recorded_last():
+        if decision_kind.logs_effects_first:
+            decision_kind.carry_out(decision)
         _record("decision.taken", decision, answer.actor, answer.proof)
-        decision_kind.carry_out(decision)
+        if not decision_kind.logs_effects_first:
+            decision_kind.carry_out(decision)
     return decision
 
 
