@@ -23,7 +23,7 @@ def register_summarisers() -> None:
     for kind in CALLS:
         register(kind.name, calls.call_summary, load=calls.load_calls)
     register("deletion", reshares.deletion_summary, load=reshares.load_deletions)
-    register("bulk_deletion", bulk_deletions.bulk_deletion_summary)
+    register("bulk_deletion", bulk_deletions.bulk_deletion_summary, load=bulk_deletions.load_deadlines)
     for name in reshares.ORDERS:
         register(name, reshares.order_summary, load=reshares.load_reshares)
     register("waive", reshares.waiver_summary, load=reshares.load_reshares)

@@ -1,15 +1,32 @@
 """The summary of the decision to delete many old shares."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
+from datetime import datetime
 
 import msgspec
 from django.utils.html import format_html
 
+from audit.names import uuids_in
 from audit.peer_names import keygen_ids_in
 from console.toolkit.wording.labels import as_sentence, counted, quoted, whole
 from console.toolkit.wording.parties import change_text, compared_quorums, stranger_warnings
 from console.toolkit.wording.summaries import Case, Summary
+from reshare.models import BulkDeletionItem, Reshare
 from reshare.orders.bulk_checks import QuorumChange
+from reshare.possession.selectors import vote_deadline
+
+
+def load_deadlines(cases: Sequence[Case]) -> dict[str, datetime]:
+    """Return the earliest time at which a reshare of each open bulk deletion aborts without enough votes."""
+    waiting = BulkDeletionItem.objects.filter(bulk__in=uuids_in([case.subject for case in cases if case.is_open]))
+    items = list(waiting.filter(state=BulkDeletionItem.State.WAITING).values_list("bulk", "deletion__attempt"))
+    rows = Reshare.objects.filter(rid__in=[bytes.fromhex(attempt) for _, attempt in items])
+    ends = {row.attempt: vote_deadline(row) for row in rows.only("rid", "state", "began_at", "vote_by")}
+    found: dict[str, datetime] = {}
+    for bulk_id, attempt in items:
+        if (end := ends.get(attempt)) is not None:
+            found[str(bulk_id)] = min(end, found.get(str(bulk_id), end))
+    return found
 
 
 def bulk_deletion_summary(case: Case) -> Summary:
@@ -34,6 +51,7 @@ def bulk_deletion_summary(case: Case) -> Summary:
             for entry, label in (("public_key", "public key"), ("key_id", "key id"), ("rid", "id of the change"))
         ),
         replaces=list(case.statement),
+        until=case.loaded,
         changes=[compared_quorums(names(change.old), names(change.new), thresholds)],
         heading=format_html("{} Delete {}?", as_sentence(text), shares) if case.is_open else "",
     )

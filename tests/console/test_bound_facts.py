@@ -26,6 +26,7 @@ READS = {
     "deletion": _ATTEMPT | _MOVE | {"audit_deletion": "who has asked, and for which share"},
     "move": _MOVE | {"reshare_movedkey": "the statement has the hash of their facts"},
     "backups_destroyed": {"audit_decision": "its deadline"},
+    "bulk_deletion": dict.fromkeys(("reshare_bulkdeletionitem", "audit_deletion", "reshare_reshare"), "its deadline"),
     "call": {"keys_keyshare": "a share's scheme and address are fixed"},
     **dict.fromkeys(
         ("speed_up_payment", "cancel_payment"),

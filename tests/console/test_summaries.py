@@ -159,7 +159,7 @@ def test_page_and_lists_begin_with_the_sentence_and_ids_are_folded(key: KeyShare
     decision = MAKERS[kind](key)
     answer = page_of(decision)
     assert visible(answer, "h1") == sentence
-    until = decision.created_at + timedelta(days=1 if kind in ("deletion", "backups_destroyed") else 7)
+    until = decision.created_at + timedelta(days=1 if kind in ("deletion", "bulk_deletion", "backups_destroyed") else 7)
     beginning = re.search(rf"{re.escape(sentence)} [^.]*{final}[^.]*\. Deadline: (\d+ \w+ \d+), ", visible(answer))
     assert beginning is not None
     assert beginning[1] == f"{until.day} {until:%b %Y}"
