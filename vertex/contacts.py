@@ -32,6 +32,9 @@ CHECK_EVERY, RETRY_IN, REPORT_EVERY = 4.0, 1.0, 1.0  # seconds
 # gap keeps a process from yielding to a replica that has lost the same part a moment later.
 REACHED_FOR, LOST_AFTER = 2.0, 6.0
 YIELD_AFTER = 5.0  # seconds for which a replica must be better off, because after an outage it may only be first
+# Each yield for only some of the relays doubles that delay, because a relay may fail for whichever replica is active,
+# and each handover of `listen` pauses signatures.
+LONGEST_DELAY, FORGET_YIELDS_AFTER = 3_600.0, 86_400.0
 REPORT_LIFE = 3.0  # seconds after which a process that has not reported is ignored
 process_started = Signal()  # with `process`. Its receiver calls `watch`
 
@@ -74,6 +77,11 @@ class Report(msgspec.Struct, frozen=True):
     def relays(self) -> set[str]:
         return self.contacts.keys() - ESSENTIAL
 
+    @property
+    def can_work(self) -> bool:
+        """True unless the process has lost an essential part or all relays."""
+        return self.lost.isdisjoint(ESSENTIAL) and not self.relays <= self.lost
+
     def is_worse_than(self, other: "Report") -> bool:
         """Return whether the other process reaches strictly more. Essential parts count before relays."""
         gains, losses = self.lost & other.reached, self.contacts.keys() - self.lost - other.reached
@@ -90,6 +98,7 @@ class Reporter:
         self.yielded = frozenset[str]()  # queues
         self._id = uuid4().hex
         self._worse_since: dict[str, float] = {}  # by queue
+        self._delay, self._delay_until = 0.0, 0.0  # the longer delay after yields for relays, and when it expires
 
     def report(self, process: str, queues: Collection[str]) -> None:
         """Publish this process's report, and decide which queues it leaves to its replicas."""
@@ -100,18 +109,23 @@ class Reporter:
             own = Report(process, socket.gethostname(), frozenset(queues), now, shifted)
             redis_commands.send(("HSET", _key(), self._id, msgspec.json.encode(own)), ("EXPIRE", _key(), 60))
         except redis.RedisError:  # the heartbeats log this
-            self._yield((), lost=())
+            self._yield((), lost=(), can_work=True)
             return
         others.pop(self._id, None)
         served = {queue for other in others.values() if own.is_worse_than(other) for queue in other.queues}
-        self._yield(own.queues & served, own.lost)
+        self._yield(own.queues & served, own.lost, can_work=own.can_work)
 
-    def _yield(self, queues: Iterable[str], lost: Iterable[str]) -> None:
+    def _yield(self, queues: Iterable[str], lost: Iterable[str], *, can_work: bool) -> None:
         now = time.monotonic()
         self._worse_since = {queue: self._worse_since.get(queue, now) for queue in queues}
-        yielded = frozenset(queue for queue, since in self._worse_since.items() if now - since >= YIELD_AFTER)
+        delay = self._delay if can_work and now < self._delay_until else YIELD_AFTER
+        yielded = frozenset(
+            queue for queue, since in self._worse_since.items() if queue in self.yielded or now - since >= delay
+        )
         if yielded - self.yielded:
             log.warning("process_yields", queues=sorted(yielded), lost=sorted(lost))
+            if can_work:
+                self._delay, self._delay_until = min(2 * delay, LONGEST_DELAY), now + FORGET_YIELDS_AFTER
         elif self.yielded - yielded:
             log.warning("process_resumes", queues=sorted(self.yielded - yielded))
         self.yielded = yielded

@@ -156,3 +156,39 @@ def test_listen_that_is_cut_off_does_not_blame_silent_peers(monkeypatch, setting
         reporter({RELAY: age}).report("listen", ["listen"])
         listen.listen({}, Mock(check_held=Mock(side_effect=psycopg.OperationalError)))
         assert liveness.was_interrupted() == is_interrupted
+
+
+def seconds_until_it_yields(own, ages, clock):
+    """Let a healthy process lose these parts, while its replica keeps them."""
+    own.contacts = worker({}).contacts
+    own.report("listen", ["listen"])
+    for seconds in range(0, 100, 5):
+        own.contacts = worker(ages).contacts
+        own.report("listen", ["listen"])
+        if own.yielded:
+            own.report("listen", ["listen"])
+            assert own.yielded, "a longer delay applies only to the next time"
+            return seconds
+        clock.now += 5
+    return None
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """The monotonic time of the processes, one of which is a healthy `listen`."""
+    worker({}).report("listen", ["listen"])
+    clock = Mock(now=time.monotonic(), monotonic=lambda: clock.now)
+    monkeypatch.setattr(contacts, "time", clock)
+    monkeypatch.setattr("tests.contacts.time", clock)
+    monkeypatch.setattr(contacts, "YIELD_AFTER", 5)
+    return clock
+
+
+def test_each_yield_for_one_of_two_relays_doubles_the_delay_of_the_next(monkeypatch, clock):
+    monkeypatch.setattr(contacts, "LONGEST_DELAY", 30)
+    own = worker({})
+    assert [seconds_until_it_yields(own, {SECOND: LOST}, clock) for _ in range(5)] == [5, 10, 20, 30, 30]
+    for ages in ({RELAY: LOST, SECOND: LOST}, {DATABASE: LOST}):
+        assert seconds_until_it_yields(own, ages, clock) == 5
+    clock.now += contacts.FORGET_YIELDS_AFTER
+    assert seconds_until_it_yields(own, {SECOND: LOST}, clock) == 5
