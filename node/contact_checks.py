@@ -5,7 +5,8 @@ from typing import Any
 from django.db import connections
 
 from keys.sessions import relays
-from vertex import contacts, queries
+from node import queries
+from vertex import contacts
 
 
 def watch_parts(process: str, **_: Any) -> None:
@@ -22,7 +23,9 @@ def start_in_worker(sender: Any, **_: Any) -> None:
 
 
 def _ping_database() -> None:
+    """Raise unless this process could work. A login alone would also pass without grants, or on a read-only server."""
     try:
-        queries.ping()
+        queries.check_database()
+        queries.check_tables()
     finally:
         connections.close_all()

@@ -1,6 +1,6 @@
 """The process `listen`. It receives news (`node.news`), runs jobs (`node.jobs`), and feeds the SIEM (`node.siem`).
 
-It also reports that it is alive. Only one such process of a vertex is active. The others stand by, and
+Only one such process of a vertex is active, and only that one sends heartbeats. The others stand by, and
 one of them takes over if the active one ends, or reaches fewer relays (`vertex.contacts`).
 """
 
@@ -33,6 +33,7 @@ log = structlog.get_logger()
 LISTEN_LOCK = 0x7665_7274  # number of the database lock that only one `listen` can hold; the others wait
 ROLE = "listen"  # the queue that its replicas share in `vertex.contacts`
 RETRY_IN = 1.0  # seconds until the next try, if the lock is taken or a back end does not answer
+LEAVE_FOR = 10.0  # seconds for which a process that yields leaves the lock to its replicas
 _terminated = Event()
 
 
@@ -44,7 +45,6 @@ def terminate(*_: object) -> NoReturn:
 
 def run() -> None:
     """Stand by until the lock is free, and then listen. Begin again if the lock is lost or a back end is down."""
-    has_heartbeat = False
     metrics.counts.start("listen")
     contacts.start("listen", [ROLE])
     log.info("listen_started")
@@ -54,11 +54,12 @@ def run() -> None:
                 stand_by(lock)
                 set_reconciled(False)
                 record_interruption()
-                if not has_heartbeat:
-                    start_heartbeat("listen")
-                    has_heartbeat = True
-                separate_inboxes()
-                listen({url: inboxes_at(url) for url in relay_urls()}, lock)
+                start_heartbeat("listen", stop=(released := Event()))
+                try:
+                    separate_inboxes()
+                    listen({url: inboxes_at(url) for url in relay_urls()}, lock)
+                finally:
+                    released.set()
         except Exception as error:
             if not is_backend_down(error):
                 raise
@@ -70,10 +71,12 @@ def run() -> None:
 
 
 def stand_by(lock: ProcessLock) -> None:
-    """Wait until this process holds the lock. Leave it to a replica that reaches more."""
-    while contacts.yields(ROLE) or not lock.try_take():
+    """Wait until this process holds the lock. A replica that reaches more gets the first chance, but may not use it."""
+    leave_until = time.monotonic() + LEAVE_FOR
+    while (contacts.yields(ROLE) and time.monotonic() < leave_until) or not lock.try_take():
         probe.touch()
         time.sleep(RETRY_IN)
+    contacts.resume(ROLE)
 
 
 def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:

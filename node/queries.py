@@ -4,6 +4,7 @@ from typing import Any
 
 import psycopg
 from django.db import OperationalError, connection
+from django.db.migrations.recorder import MigrationRecorder
 
 from keys.models import KeyShare
 from vertex.postgres.rows import execute, fetch
@@ -30,6 +31,11 @@ def check_database() -> None:
     if not is_writable:
         connection.connection.close()  # so that the pool connects again, perhaps to the new primary
         raise OperationalError("the database is read-only")
+
+
+def check_tables() -> None:
+    """Raise Django's database error unless this process can log in, and may read the tables."""
+    MigrationRecorder.Migration.objects.exists()
 
 
 def server_process(database: psycopg.Connection[Any]) -> int:

@@ -9,12 +9,12 @@ import math
 from threading import Event, Lock, Thread
 
 from django.db import connection
-from django.db.migrations.recorder import MigrationRecorder
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from node import queries
 from node.health import Probe
 from vertex import liveness, probe
 from vertex.errors import ApiError
@@ -26,7 +26,7 @@ _has_started, _checking = Event(), Lock()
 
 def check_servers() -> None:
     """Raise the error of PostgreSQL or Redis unless this process can log in to both, and may read the tables."""
-    MigrationRecorder.Migration.objects.exists()
+    queries.check_tables()
     liveness.connection().ping()
 
 

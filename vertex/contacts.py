@@ -14,7 +14,7 @@ import socket
 import time
 from collections.abc import Callable, Collection, Iterable
 from datetime import UTC, datetime
-from threading import Thread
+from threading import Lock, Thread
 from uuid import uuid4
 
 import msgspec
@@ -96,7 +96,7 @@ class Reporter:
     def __init__(self) -> None:
         self.contacts: dict[str, Contact] = {}
         self.yielded = frozenset[str]()  # queues
-        self._id = uuid4().hex
+        self._id, self._deciding = uuid4().hex, Lock()
         self._worse_since: dict[str, float] = {}  # by queue
         self._delay, self._delay_until = 0.0, 0.0  # the longer delay after yields for relays, and when it expires
 
@@ -116,19 +116,26 @@ class Reporter:
         self._yield(own.queues & served, own.lost, can_work=own.can_work)
 
     def _yield(self, queues: Iterable[str], lost: Iterable[str], *, can_work: bool) -> None:
-        now = time.monotonic()
-        self._worse_since = {queue: self._worse_since.get(queue, now) for queue in queues}
-        delay = self._delay if can_work and now < self._delay_until else YIELD_AFTER
-        yielded = frozenset(
-            queue for queue, since in self._worse_since.items() if queue in self.yielded or now - since >= delay
-        )
-        if yielded - self.yielded:
-            log.warning("process_yields", queues=sorted(yielded), lost=sorted(lost))
-            if can_work:
-                self._delay, self._delay_until = min(2 * delay, LONGEST_DELAY), now + FORGET_YIELDS_AFTER
-        elif self.yielded - yielded:
-            log.warning("process_resumes", queues=sorted(self.yielded - yielded))
-        self.yielded = yielded
+        with self._deciding:
+            now = time.monotonic()
+            self._worse_since = {queue: self._worse_since.get(queue, now) for queue in queues}
+            delay = self._delay if can_work and now < self._delay_until else YIELD_AFTER
+            yielded = frozenset(
+                queue for queue, since in self._worse_since.items() if queue in self.yielded or now - since >= delay
+            )
+            if yielded - self.yielded:
+                log.warning("process_yields", queues=sorted(yielded), lost=sorted(lost))
+                if can_work:
+                    self._delay, self._delay_until = min(2 * delay, LONGEST_DELAY), now + FORGET_YIELDS_AFTER
+            elif self.yielded - yielded:
+                log.warning("process_resumes", queues=sorted(self.yielded - yielded))
+            self.yielded = yielded
+
+    def resume(self, queue: str) -> None:
+        """Take a queue back, and begin the delay before the next yield again."""
+        with self._deciding:
+            self._worse_since.pop(queue, None)
+            self.yielded -= {queue}
 
 
 _own = Reporter()
@@ -177,6 +184,11 @@ def watch(part: str, check: Callable[[], object]) -> None:
 def yields(queue: str) -> bool:
     """Return whether this process should leave a queue's work to a replica."""
     return queue in _own.yielded
+
+
+def resume(queue: str) -> None:
+    """Record that this process does a queue's work again, because no replica has taken it."""
+    _own.resume(queue)
 
 
 def reports() -> list[Report]:

@@ -204,11 +204,13 @@ def compared(party: bytes) -> bool:
     return bool(done or (listed and not left))
 
 
-def start_heartbeat(process: str, queues: Collection[str] = ()) -> threading.Thread:
-    """Start a daemon thread that sends heartbeats until the process ends, even if Redis is down for a while."""
+def start_heartbeat(
+    process: str, queues: Collection[str] = (), *, stop: threading.Event | None = None
+) -> threading.Thread:
+    """Start a daemon thread that sends heartbeats until `stop` is set, even if Redis is down for a while."""
 
     def run() -> None:
-        while True:
+        while stop is None or not stop.is_set():
             probe.touch()
             try:
                 send_heartbeat(process, queues)

@@ -1,4 +1,4 @@
-"""Tests of how the `listen` process ends."""
+"""Tests of how the `listen` process ends its work."""
 
 import signal
 from threading import Event
@@ -9,6 +9,7 @@ import pytest
 from django.core.management import call_command
 
 from node import listen
+from vertex import liveness
 
 
 @pytest.mark.parametrize("interrupted", ["stand_by", "run_jobs"])
@@ -35,3 +36,24 @@ def test_sigterm_ends_the_process_even_if_the_database_fails_at_the_same_moment(
 
     monkeypatch.setattr(listen, interrupted, query)
     call_command("listen")
+
+
+def test_heartbeats_end_when_the_process_gives_up_its_lock(monkeypatch):
+    for name in ("ProcessLock", "metrics", "record_interruption", "separate_inboxes", "set_reconciled", "stand_by"):
+        monkeypatch.setattr(listen, name, Mock())
+    monkeypatch.setattr(listen.contacts, "start", Mock())
+    monkeypatch.setattr(listen, "relay_urls", list)
+    monkeypatch.setattr(listen, "_terminated", Event())
+    beaten, threads = Event(), []
+    monkeypatch.setattr(liveness, "probe", Mock())
+    monkeypatch.setattr(liveness, "send_heartbeat", lambda *_: beaten.set())
+    monkeypatch.setattr(listen, "start_heartbeat", lambda *a, **k: threads.append(liveness.start_heartbeat(*a, **k)))
+
+    def work(*_):
+        assert beaten.wait(10)
+        listen._terminated.set()
+
+    monkeypatch.setattr(listen, "listen", work)
+    listen.run()
+    threads[0].join(5)
+    assert not threads[0].is_alive()

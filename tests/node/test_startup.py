@@ -5,10 +5,10 @@ from unittest.mock import Mock
 
 import pytest
 from django.core.management import CommandError, call_command
-from django.db import OperationalError
+from django.db import OperationalError, ProgrammingError
 
 from audit.grants import grant
-from node import startup, worker
+from node import contact_checks, startup, worker
 from tests.api import error_of
 from tests.vertex.servers import application_role, own_redis, using_database, with_password
 from vertex import outages, probe
@@ -80,3 +80,12 @@ def test_command_names_the_setting_that_does_not_work(application_role, own_redi
     startup.liveness.connection.cache_clear()
     with pytest.raises(CommandError, match="check REDIS_URL"):
         call_command("check_servers")
+
+
+def test_process_reaches_its_database_only_if_it_may_use_the_tables(application_role):
+    role, url = application_role
+    with using_database(url), pytest.raises(ProgrammingError, match="permission denied"):
+        contact_checks._ping_database()
+    grant(role)
+    with using_database(url):
+        contact_checks._ping_database()

@@ -192,3 +192,22 @@ def test_each_yield_for_one_of_two_relays_doubles_the_delay_of_the_next(monkeypa
         assert seconds_until_it_yields(own, ages, clock) == 5
     clock.now += contacts.FORGET_YIELDS_AFTER
     assert seconds_until_it_yields(own, {SECOND: LOST}, clock) == 5
+
+
+def test_listen_takes_back_a_lock_that_its_replica_leaves_free(monkeypatch, clock):
+    monkeypatch.setattr(contacts, "_own", own := worker({}))
+    assert seconds_until_it_yields(own, {SECOND: LOST}, clock) == 5
+    begun = clock.now
+
+    def sleep(seconds):
+        clock.now += seconds
+        assert clock.now < begun + 60, "nobody listens"
+
+    clock.sleep = sleep
+    monkeypatch.setattr(listen, "time", clock)
+    monkeypatch.setattr(listen, "probe", Mock())
+    listen.stand_by(Mock(try_take=lambda: True))
+    assert clock.now - begun == pytest.approx(listen.LEAVE_FOR, abs=listen.RETRY_IN)
+    own.contacts = worker({SECOND: LOST}).contacts
+    own.report("listen", ["listen"])
+    assert not contacts.yields("listen"), "it keeps the lock for the next delay"
