@@ -64,6 +64,7 @@ class Report(msgspec.Struct, frozen=True):
     queues: frozenset[str]
     at: float
     contacts: dict[str, Contact]
+    epoch: int = 0  # of a worker that uses Vault (`keys.erasures.epochs`)
 
     @property
     def reached(self) -> set[str]:
@@ -96,6 +97,7 @@ class Reporter:
     def __init__(self) -> None:
         self.contacts: dict[str, Contact] = {}
         self.yielded = frozenset[str]()  # queues
+        self.epoch = 0
         self._id, self._deciding = uuid4().hex, Lock()
         self._worse_since: dict[str, float] = {}  # by queue
         self._delay, self._delay_until = 0.0, 0.0  # the longer delay after yields for relays, and when it expires
@@ -106,7 +108,7 @@ class Reporter:
             now, others = _read()
             offset = now - time.monotonic()
             shifted = {part: Contact(c.at + offset, c.every, c.is_first) for part, c in self.contacts.copy().items()}
-            own = Report(process, socket.gethostname(), frozenset(queues), now, shifted)
+            own = Report(process, socket.gethostname(), frozenset(queues), now, shifted, self.epoch)
             redis_commands.send(("HSET", _key(), self._id, msgspec.json.encode(own)), ("EXPIRE", _key(), 60))
         except redis.RedisError:  # the heartbeats log this
             self._yield((), lost=(), can_work=True)
@@ -161,6 +163,11 @@ def start(process: str, queues: Collection[str] = ()) -> None:
 def record(part: str, *, every: float) -> None:
     """Record that this process has just reached a part, which it checks again in `every` seconds."""
     _own.contacts[part] = Contact(time.monotonic(), every)
+
+
+def record_epoch(epoch: int) -> None:
+    """Add this worker's epoch to its reports."""
+    _own.epoch = epoch
 
 
 def watch(part: str, check: Callable[[], object]) -> None:

@@ -13,7 +13,7 @@ from keys.erasures import queries
 from keys.models import Erasure
 from keystore.epochs import Epochs
 from keystore.opening import directory_epochs
-from vertex import liveness
+from vertex import contacts, liveness
 from vertex.postgres.prepared import Connection
 from vertex.queries import check_writable_on
 
@@ -22,11 +22,12 @@ class DatabaseEpochs:
     """The epochs of workers that share no directory. The methods are those of `keystore.epochs.Epochs`.
 
     Each worker holds an advisory lock. That is weaker evidence, because a worker can outlive its connection, and
-    because commands take no lock.
+    because commands take no lock. So each worker also reports its epoch through Redis.
     """
 
     def __init__(self) -> None:
         self.own = self.current()
+        contacts.record_epoch(self.own)
         self._connect()
 
     def _connect(self) -> None:
@@ -54,7 +55,8 @@ class DatabaseEpochs:
         self.keep_lock()
         # After a restart of the database, the other workers need some time to take their locks again.
         is_too_early = time.monotonic() - self._connected_at < liveness.ALIVE_FOR
-        return is_too_early or any(held < epoch for held in queries.held_epochs())
+        reported = [report.epoch for report in contacts.reports() if report.process == "worker"]
+        return is_too_early or any(held < epoch for held in (*queries.held_epochs(), *reported))
 
     def cover_all_processes(self) -> bool:
         return True  # the result is marked as only reported anyway

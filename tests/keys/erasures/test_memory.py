@@ -24,7 +24,7 @@ from keystore.opening import directory_epochs
 from node.replacement import Replacement
 from tests.reshare.attempts import Attempt, old_quorum
 from tests.reshare.full_disk import FullDisk
-from vertex import liveness
+from vertex import contacts, liveness
 from vertex.postgres.rows import fetch
 
 SHARE = uuid4()
@@ -165,6 +165,35 @@ def test_workers_without_a_directory_only_report_the_fact_and_withdraw_it_if_one
         assert Erasure.objects.filter(UNANNOUNCED).exists(), "the peers must get the correction"
         assert Event.objects.get(action="erasure.memory_uncleared").data["key_ids"] == [str(SHARE)]
         disconnect_old_worker()
+        assert state() == "reported"
+    finally:
+        for worker in workers:
+            worker._connection.close()
+
+
+def test_earlier_worker_without_its_lock_keeps_the_fact_pending_while_it_reports(monkeypatch):
+    key = uuid4().hex
+    monkeypatch.setattr(contacts, "_key", lambda: key)
+    monkeypatch.setattr(contacts, "REPORT_LIFE", 600)
+    monkeypatch.setattr(liveness, "ALIVE_FOR", 0)
+    monkeypatch.setattr(memory, "worker_epochs", lambda: workers[-1])
+    workers = []
+
+    def start_worker():
+        monkeypatch.setattr(contacts, "_own", reporter := contacts.Reporter())
+        workers.append(epochs.DatabaseEpochs())
+        reporter.report("worker", ["sign"])
+        return reporter
+
+    try:
+        old = start_worker()
+        record_erasure("share", SHARE)
+        memory.advance()
+        start_worker()
+        contacts.Reporter().report("listen", ["listen"])
+        fetch("SELECT pg_terminate_backend(%s, 5000)", [workers[0]._connection.info.backend_pid])
+        assert state() == "pending"
+        liveness.connection().hdel(key, old._id)
         assert state() == "reported"
     finally:
         for worker in workers:
