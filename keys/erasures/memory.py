@@ -34,7 +34,9 @@ def uncleared() -> QuerySet[Erasure]:
 def still_erased(erasures: list[Erasure]) -> list[Erasure]:
     """Return the erasures whose data keys are still gone. If a key was restored, its erasure becomes pending again."""
     restored = {erasure.id for erasure in erasures if erasure.data_key and keystore().keys.exists(erasure.data_key)}
-    Erasure.objects.filter(id__in=restored).exclude(epoch=None).update(epoch=None, memory_cleared_at=None)
+    if restored:
+        rows = Erasure.objects.filter(id__in=restored).exclude(epoch=None)
+        rows.update(epoch=None, memory_cleared_at=None, memory_withdrawn_at=clock.now())
     return [erasure for erasure in erasures if erasure.id not in restored]
 
 
@@ -58,7 +60,13 @@ def _withdraw_reports() -> None:
     with transaction.atomic():
         if erasures := list(wrong.select_for_update(skip_locked=True)[:BATCH]):
             rows = Erasure.objects.filter(id__in=[erasure.id for erasure in erasures])
-            rows.update(memory_cleared_at=None, is_only_reported=False, is_announced=False, is_memory_announced=False)
+            rows.update(
+                memory_cleared_at=None,
+                memory_withdrawn_at=clock.now(),
+                is_only_reported=False,
+                is_announced=False,
+                is_memory_announced=False,
+            )
             _record("erasure.memory_uncleared", erasures)
 
 

@@ -7,7 +7,8 @@ from typing import Any
 from uuid import UUID
 
 import msgspec
-from django.db.models import Q
+from django.db.models import Max, Q
+from django.db.models.functions import Coalesce
 
 from keys.erasures.facts import Claim, ErasureFacts, Fact
 from keys.models import Erasure, ErasureClaim, KeyShare
@@ -22,13 +23,16 @@ def facts_of(share_ids: Iterable[UUID]) -> dict[UUID, ErasureFacts]:
 
 
 def own_claims(which: Q, at: datetime | None = None) -> list[Claim]:
-    """Return an unsigned claim about each of these erased shares. By default, it is dated by its latest fact."""
+    """Return an unsigned claim about each of these erased shares. By default, it is dated by its latest change."""
     shares = KeyShare.objects.filter(which).order_by("created_at")
     rows = list(shares.values_list("id", "gid", "identity__public", "created_at"))
     found, claims = facts_of(row[0] for row in rows), []
+    erasures = Erasure.objects.filter(share_id__in=found).values_list("share_id")
+    pending_since = dict(erasures.annotate(since=Max(Coalesce("memory_withdrawn_at", "created_at"))))
     for share_id, gid, party, created_at in rows:
         facts = found[share_id]
-        latest = max(facts.memory.time or created_at, facts.snapshots.time or created_at)
+        since = pending_since.get(share_id, created_at)
+        latest = max(since, facts.memory.time or since, facts.snapshots.time or since)
         claims.append(Claim(bytes(gid or b"").hex(), bytes(party).hex(), facts, at or latest))
     return claims
 

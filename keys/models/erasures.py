@@ -34,7 +34,9 @@ class Erasure(models.Model):
     # The first epoch (`keystore.epochs`) whose processes can't have seen the secret. None until that epoch has begun.
     epoch = models.BigIntegerField(null=True)
     memory_cleared_at = models.DateTimeField(null=True)
-    # True if that time relies on the workers' database connections, as with Vault, instead of the kernel's locks.
+    # The last time at which the memory became pending again. It dates the claim that replaces the earlier one.
+    memory_withdrawn_at = models.DateTimeField(null=True)
+    # True if `memory_cleared_at` relies on the workers' connections, as with Vault, instead of the kernel's locks.
     is_only_reported = models.BooleanField(db_default=False)
     # True if the next rotation of the root key makes the secret unreadable in all snapshots.
     has_snapshot_protection = models.BooleanField(db_default=False)

@@ -6,18 +6,22 @@ import subprocess
 import sys
 import time
 from pathlib import Path
+from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
 from django.db import OperationalError
+from django.db.models import Q
+from django.utils import timezone
 
 from audit.models import Event
 from audit.services import events as appending
 from keys.erasures import epochs, memory
 from keys.erasures.queries import record_erasure
-from keys.erasures.selectors import facts_of
-from keys.models import Erasure, KeyShare
+from keys.erasures.selectors import facts_of, own_claims
+from keys.models import ApiUser, Erasure, KeyShare
 from keys.models.erasures import UNANNOUNCED
+from keys.shares.identities import identity_create
 from keystore import keystore
 from keystore.epochs import epochs_of
 from keystore.opening import directory_epochs
@@ -215,3 +219,24 @@ def test_worker_whose_directory_was_replaced_keeps_the_fact_pending(settings):
     shutil.copytree(Path(settings.VERTEX_KEYSTORE).rename(f"{settings.VERTEX_KEYSTORE}.old"), settings.VERTEX_KEYSTORE)
     Replacement().step()
     assert state() == "pending"
+
+
+@pytest.mark.parametrize("cause", ["earlier worker", "restored data key", "second erasure"])
+def test_claim_that_is_pending_again_is_newer_than_the_one_it_replaces(monkeypatch, cause):
+    user = ApiUser.objects.create(name="owner of the erased share")
+    share = KeyShare.objects.create(user=user, identity=identity_create(), scheme="ecdsa")
+    record_erasure("share", share.id)
+    Erasure.objects.update(epoch=2, memory_cleared_at=timezone.now(), is_only_reported=True)
+    [stale] = own_claims(Q(id=share.id))
+    if cause == "earlier worker":
+        monkeypatch.setattr(memory, "worker_epochs", lambda: Mock(spec=epochs.DatabaseEpochs))
+        monkeypatch.setattr(memory.queries, "held_epochs", lambda: [1])
+        memory._withdraw_reports()
+    elif cause == "restored data key":
+        Erasure.objects.update(data_key=keystore().keys.make(), is_only_reported=False)
+        memory.still_erased(list(Erasure.objects.all()))
+    else:
+        record_erasure("share", share.id)
+    [claim] = own_claims(Q(id=share.id))
+    assert (stale.facts.memory.state, claim.facts.memory.state) == ("reported", "pending")
+    assert claim.at > stale.at
