@@ -6,6 +6,7 @@ still deciding, so everyone learns of a request at once, although they may appro
 
 Peers whose last signature succeeded are preferred. One faulty peer can spoil at most t attempts per relay. Only if no
 quorum is left without a silent peer is that peer asked again, because failovers and forgotten connections pass quickly.
+It then gets one new room, and the other peers' failures still count.
 """
 
 from collections.abc import Collection, Sequence
@@ -110,6 +111,8 @@ class History(Struct, omit_defaults=True):
     wakes: int = 0  # the number of peers' letters that have ended a wait
     retries: int = 0  # the number of waits that were short, because a peer was down
     silent_at: float = 0  # the Unix time at which silent peers first left no quorum
+    awaits_silent: bool = False  # whether the current wait is only for silent peers
+    reinvited: list[str] = []  # the peers that have had a room since `silent_at`
     cancelled_by: str = ""  # who has cancelled it, for the error message
     # The peers that have reported their share of this generation as active, and whether they were asked again for that.
     activated: dict[str, bool] = {}
@@ -117,6 +120,8 @@ class History(Struct, omit_defaults=True):
     def begin(self, step: RequestStep, peers: Collection[str], relay: str = "") -> None:
         """Record the beginning of an attempt."""
         self.tried = self._tried_for(peers)
+        if step == RequestStep.ROOM and self.silent_at:
+            self.reinvited = sorted({*self.reinvited, *peers})
         self.step, self.asked, self.relay, self.begun = step, sorted(peers), relay, True
         self.statuses = {peer: status for peer, status in self.statuses.items() if peer not in self.asked}
 
@@ -246,11 +251,31 @@ class History(Struct, omit_defaults=True):
             status.outcome == "approval" and peer not in self.decisions for peer, status in self.statuses.items()
         )
 
+    def await_silent(self, now: float) -> None:
+        """Record that the next wait is only for silent peers. `now` is the Unix time."""
+        self.silent_at, self.awaits_silent = self.silent_at or now, True
+
+    def end_wait(self) -> None:
+        """Begin again. After a wait for silent peers, keep the failures of all others."""
+        if not self.awaits_silent:
+            self.begin_again()
+            return
+        awaited = self.awaited_peers()
+        blamed = {
+            peer: status
+            for peer, status in self.statuses.items()
+            if peer not in awaited and status.outcome in ("silent", "failed", "refused")
+        }
+        failed = [peers for peers in self.failed if awaited.isdisjoint(peers) or blamed.keys() & peers]
+        strikes, alone = self.strikes, self.alone
+        self.begin_again()
+        self.statuses, self.failed, self.strikes, self.alone = blamed, failed, strikes, alone
+
     def begin_again(self) -> None:
         """Forget everything but refusals, after a wait."""
         self.statuses = {peer: status for peer, status in self.statuses.items() if status.outcome == "refused"}
         self.step, self.strikes, self.failed, self.local_failures, self.alone = RequestStep.NONE, {}, [], 0, False
-        self.tried, self.local_failure, self.rechecked = [], "", True
+        self.tried, self.local_failure, self.rechecked, self.awaits_silent = [], "", True, False
 
     def begin_generation(self) -> None:
         """Forget everything about the old quorum but the refusals of its policies."""
@@ -259,7 +284,7 @@ class History(Struct, omit_defaults=True):
             peer: status for peer, status in self.statuses.items() if status.err_type == "policy_validation_failed"
         }
         self.asked, self.activated, self.retries, self.begun, self.rechecked = [], {}, 0, False, False
-        self.silent_at = 0
+        self.silent_at, self.reinvited = 0, []
 
     def readmit_activated(self) -> None:
         """Let each peer be asked once more that was behind, and has reported its share as active.
@@ -317,6 +342,10 @@ class History(Struct, omit_defaults=True):
     def silent_peers(self) -> set[str]:
         """Return the peers whose messages have not arrived."""
         return {peer for peer, status in self.statuses.items() if status.is_silence}
+
+    def awaited_peers(self) -> set[str]:
+        """Return the silent peers that have not had their new room yet."""
+        return self.silent_peers().difference(self.reinvited)
 
     def lacks_only(self, absent: Collection[str], candidates: Candidates) -> bool:
         """Return whether these peers would complete a quorum with those that have done nothing wrong."""

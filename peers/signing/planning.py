@@ -123,7 +123,7 @@ class _Plan:
             self._changes.end(request, no_signature(request, self._holders, late=True))
             return RequestStep.NONE, []
         if history.step == RequestStep.WAIT:
-            history.begin_again()
+            history.end_wait()
             self._changes.keep(request)
         history.readmit_activated()
         only_asks = "only_asks" in row.item
@@ -149,7 +149,7 @@ class _Plan:
         ):
             self._pause(request, self._recheck_in)
         elif step == RequestStep.NONE and not is_patient and self._may_outlast_silence(request, candidates):
-            history.silent_at = history.silent_at or self._now.timestamp()
+            history.await_silent(self._now.timestamp())
             self._pause(request, self._patience / 4)
         else:
             self._changes.end(
@@ -166,7 +166,7 @@ class _Plan:
         Once a signature share has left, the caller should learn that at once.
         """
         history = request.history
-        if history.released or not history.lacks_only(history.silent_peers() - {*self._holders.down}, candidates):
+        if history.released or not history.lacks_only(history.awaited_peers() - {*self._holders.down}, candidates):
             return False
         answered_by = self._now + self._patience + self._recheck_in
         is_brief = not history.silent_at or answered_by.timestamp() < history.silent_at + BRIEF_SILENCE
@@ -220,7 +220,7 @@ class _Plan:
         self._pause(request, min(SHORTEST_PAUSE, (request.history.retry_pause() or SHORTEST_PAUSE) / 8))
 
     def _pause(self, request: Request, pause: timedelta) -> None:
-        """Let a request begin again after a pause, with all peers that have not refused."""
+        """Let a request begin again after a pause."""
         request.history.step, request.row.due_at = RequestStep.WAIT, min(request.row.deadline, self._now + pause)
         self._changes.keep(request)
 

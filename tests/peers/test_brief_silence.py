@@ -13,7 +13,7 @@ from peers.models import Activity, SigningRequest
 from peers.signing import replies
 from peers.signing.history import BRIEF_SILENCE, RequestStep
 from tests.peers.test_generations import key, scene
-from tests.peers.test_outages import end, open_session, refuses, running, silent
+from tests.peers.test_outages import cheats, end, open_session, refuses, running, silent
 
 __all__ = ["key", "running", "scene"]
 pytestmark = pytest.mark.usefixtures("heartbeats")
@@ -120,3 +120,33 @@ def test_silence_after_a_release_is_reported_at_once(key):
     times_out("b", round=RELEASED)
     seconds, error = seconds_until_its_end(operation)
     assert (seconds, error["err_type"]) == (0, "may_be_signed")
+
+
+def rooms_until_its_end(operation, faults, *, ready):
+    """Let each peer fail each room by its fault, while those in `ready` answer questions. Return the rooms' peers."""
+    rooms = []
+    for _ in range(60):
+        operation.refresh_from_db()
+        if operation.state != "pending":
+            return rooms
+        row = SigningRequest.objects.get()
+        if session := open_session():
+            [peer] = session.params["peers"]
+            rooms.append(peer)
+            faults[peer](peer)
+        elif row.history.get("step") == RequestStep.CHECK and row.history["asked"] == [ready]:
+            replies.record_answer(ready, Answer(row.attempt, others=Reply("ready")))
+        else:
+            sweep_after(2.5)
+    raise AssertionError("the request never ends")
+
+
+def test_peer_that_has_failed_gets_no_new_room_while_another_is_silent(key):
+    assert rooms_until_its_end(ask(key), {"b": silent, "c": cheats}, ready="c") == ["b", "c"]
+
+
+@pytest.mark.parametrize("fault", [silent, times_out])
+def test_peer_that_says_it_is_ready_and_then_stalls_gets_one_new_room(key, fault):
+    operation = ask(key, signers=["b"])
+    assert rooms_until_its_end(operation, {"b": fault}, ready="b") == ["b", "b"]
+    assert operation.result["err_code"] == "peer_unavailable"
