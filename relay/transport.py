@@ -36,7 +36,11 @@ class RelayUnavailable(Exception):
     """The relay did not answer, sent an invalid answer, or is at its limit. The call can be repeated."""
 
 
-class _Restarting(RelayUnavailable):
+class _Unreachable(RelayUnavailable):
+    """The error for a failed connection or a gateway error. Unlike a limit, it affects all calls to the relay."""
+
+
+class _Restarting(_Unreachable):
     """The error for a broken connection, or a proxy's answer, while the relay restarts. The client repeats the call."""
 
 
@@ -80,7 +84,7 @@ def exception_for(status: int, error: Error) -> RelayRefused | RelayUnavailable:
 
 @contextmanager
 def failing_fast() -> Iterator[None]:
-    """Once a relay was unavailable in this block, fail this thread's further calls to it without waiting again."""
+    """Once a relay was unreachable in this block, fail this thread's further calls to it without waiting again."""
     token = _failures.set({})
     try:
         yield
@@ -185,7 +189,7 @@ class Transport:
             answer = connection.request(method, path, headers, body, timeout=self._timeout, wait=wait)
         except ConnectionFailed as error:
             idle.clear()  # the others have probably been lost too, and each would cost another timeout
-            raise (_Restarting if error.broken else RelayUnavailable)(str(error)) from None
+            raise (_Restarting if error.broken else _Unreachable)(str(error)) from None
         insort(idle, connection, key=attrgetter("has_sent_much"))
         return answer
 
@@ -196,7 +200,7 @@ class Transport:
             raise RelayUnavailable(failures[self._url])
         try:
             yield
-        except RelayUnavailable as error:
+        except _Unreachable as error:
             if failures is not None:
                 failures[self._url] = str(error)
             raise
