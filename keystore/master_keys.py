@@ -43,7 +43,8 @@ def printed_key(setting: str, command: str) -> str:
 
 def _run(setting: str, command: str) -> str:
     try:
-        output = commands.output_of(commands.words_of(command), timeout=TIMEOUT)
+        with commands.masked_stderr() as stderr:
+            output = commands.output_of(commands.words_of(command), timeout=TIMEOUT, stderr=stderr)
     except InputError as error:
         raise KeystoreClosed(f"{setting} failed: {error}") from None
     try:

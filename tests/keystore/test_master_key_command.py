@@ -2,6 +2,7 @@
 
 import shlex
 import traceback
+from contextlib import suppress
 from io import StringIO
 from pathlib import Path
 
@@ -170,3 +171,17 @@ REFUSED = {
 def test_settings_are_refused_without_showing_the_key(variables, message):
     report = environment.read({"VERTEX_MASTER_KEY_COMMAND": "sops decrypt key"} | variables).report()
     assert (message in report, KEY in report) == (True, False)
+
+
+@pytest.mark.parametrize(
+    "body",
+    [f"set -x; echo {KEY}", f"printf {KEY[:30]} >&2; sleep 0.05; printf {KEY[30:].upper()} >&2; exit 1"],
+    ids=["trace", "in two pieces, before a failure"],
+)
+def test_key_is_masked_in_the_commands_standard_error(command, capfd, body):
+    command.change(f"echo 'sops: a warning' >&2; {body}")
+    with suppress(KeystoreClosed):
+        keystore()
+    logged = capfd.readouterr().err
+    assert KEY[:30] not in logged
+    assert ("sops: a warning" in logged, "[hidden]" in logged) == (True, True)

@@ -1,17 +1,22 @@
 """Programs that an option or setting names. They run without a shell, and errors never repeat their output."""
 
 import os
+import re
 import selectors
 import shlex
 import signal
+import string
 import subprocess
 import time
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from threading import Thread
 from typing import IO, cast
 
 from vertex_input.errors import InputError
 
 MAX_OUTPUT = 65_536  # bytes
+KEY_DIGITS = "[0-9a-fA-F]{48,}"  # a key of 32 bytes, even if some digits are missing, but no GPG fingerprint
 
 
 class CommandFailed(InputError):
@@ -29,15 +34,20 @@ def words_of(command: str) -> list[str]:
     return words
 
 
-def output_of(words: list[str], stdin: bytes = b"", *, timeout: float | None = None) -> bytes:
-    """Run a program, and return what it prints. Its standard error goes to ours. `stdin` must fit into a pipe.
+def output_of(
+    words: list[str], stdin: bytes = b"", *, timeout: float | None = None, stderr: int | None = None
+) -> bytes:
+    """Run a program, and return what it prints. `stdin` must fit into a pipe.
 
+    Its standard error goes to the file descriptor `stderr`, or else to ours.
     With a `timeout` in seconds, which needs POSIX, the program has no terminal and is killed with its children.
     Raise InputError if it can't start, and CommandFailed if it fails, takes too long or prints too much.
     """
     has_timeout = timeout is not None
     try:
-        process = subprocess.Popen(words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=has_timeout)
+        process = subprocess.Popen(
+            words, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=stderr, start_new_session=has_timeout
+        )
     except OSError as error:
         raise InputError(f"can't start {words[0]}: {error.strerror}") from None
     with process:
@@ -59,6 +69,34 @@ def output_of(words: list[str], stdin: bytes = b"", *, timeout: float | None = N
     if process.returncode:
         raise CommandFailed(f"{words[0]} exited with status {process.returncode}")
     return output
+
+
+@contextmanager
+def masked_stderr() -> Iterator[int]:
+    """Yield a file descriptor whose data goes to our standard error, without anything that looks like a key."""
+    source, sink = os.pipe()
+    thread = Thread(target=_forward_masked, args=[source], name="stderr", daemon=True)
+    thread.start()
+    try:
+        yield sink
+    finally:
+        os.close(sink)
+        thread.join(1)  # the program may have left an agent running that keeps the pipe open
+
+
+def _forward_masked(source: int) -> None:
+    def write(text: bytes) -> None:
+        with suppress(OSError):
+            os.write(2, re.sub(KEY_DIGITS.encode(), b"[hidden]", text))
+
+    held = b""  # digits at the end of a piece, which may be the beginning of a key
+    with open(source, "rb", buffering=0) as pipe:
+        while piece := pipe.read(MAX_OUTPUT):
+            text = held + piece
+            end = len(text.rstrip(string.hexdigits.encode()))
+            write(text[:end])
+            held = text[end:][-MAX_OUTPUT:]
+    write(held)
 
 
 def _read_within(process: "subprocess.Popen[bytes]", stdout: IO[bytes], timeout: float) -> bytes:

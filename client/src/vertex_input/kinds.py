@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from vertex_input import files, values
-from vertex_input.commands import words_of
+from vertex_input.commands import KEY_DIGITS, words_of
 from vertex_input.environment import about_file, one_line
 from vertex_input.errors import InputError
 
@@ -124,8 +124,11 @@ def hex_key(text: str) -> str:
 def key_command(text: str) -> str:
     """Return a command that prints a key. Other processes can read its arguments, so it must not contain the key."""
     words = words_of(one_line(text))
-    if any(re.fullmatch("(0x)?[0-9a-f]{64}", word.lower()) for word in words):
-        raise InputError("contains a key: name a program that prints it, such as `sops decrypt FILE`")
+    if any(re.search(KEY_DIGITS, word) for word in words):
+        raise InputError(
+            "contains a key: name a program that prints it, such as `sops decrypt FILE`. If these hex digits are "
+            "not a key, put the command into a script"
+        )
     if {"|", "<", ">", "&&", ";"} & set(words):
         raise InputError("runs with no shell: put pipes and redirections into a script")
     return text

@@ -61,7 +61,8 @@ SPELLINGS = {
     ),
     "path": {"/srv/a b": "/srv/a b", "keystore": "keystore", "~/keystore": NO, "-----BEGIN CERTIFICATE-----": NO},
     "key_command": {text: text for text in ("sops decrypt /a", "print-key 'a b' --all")}
-    | each((KEY, f"echo {KEY}", "a | b", 'a "b'), NO),
+    | each((KEY, f"echo {KEY}", "a | b", 'a "b'), NO)
+    | each((f'sh -c "echo {KEY}"', f"a --key={KEY.upper()}", f"VERTEX_MASTER_KEY={KEY}", KEY[:-1], f"{KEY},"), NO),
     "certificate_file": {"/dev/null": "/dev/null", "/nonexistent": NO, "/": NO, __file__: NO},
     "authority_file": {certifi.where(): certifi.where()} | each(("/dev/null", "/nonexistent", "/", __file__), NO),
     "http_url": _NO_URLS
