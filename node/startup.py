@@ -8,6 +8,9 @@ the errors that name the cause. Relays aren't checked, because another company m
 import math
 from threading import Event, Lock, Thread
 
+import redis
+import structlog
+from django.db import Error as DatabaseError
 from django.db import connection
 from drf_spectacular.utils import extend_schema
 from rest_framework import serializers
@@ -21,6 +24,7 @@ from vertex.errors import ApiError
 from vertex.openapi import refuses
 from vertex.outages import despite_outages
 
+log = structlog.get_logger()
 _has_started, _checking = Event(), Lock()
 
 
@@ -65,6 +69,10 @@ class Started(Probe):
             try:
                 check_servers()
                 _has_started.set()
+            except (DatabaseError, redis.RedisError) as error:
+                part = "redis" if isinstance(error, redis.RedisError) else "database"
+                log.warning("health_check_failed", check=part, error=f"{type(error).__name__}: {error}")
+                raise ApiError("not_ready", f"not started: {part}") from None
             finally:
                 _checking.release()
         if not _has_started.is_set():

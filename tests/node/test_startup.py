@@ -89,3 +89,15 @@ def test_process_reaches_its_database_only_if_it_may_use_the_tables(application_
     grant(role)
     with using_database(url):
         contact_checks._ping_database()
+
+
+@pytest.mark.parametrize("part", ["database", "redis"])
+def test_anonymous_caller_learns_only_the_failing_part(anonymous, application_role, own_redis, monkeypatch, part):
+    monkeypatch.setattr(startup, "log", log := Mock())
+    role, url = application_role
+    grant(role)
+    own_redis.REDIS_URL = with_password(own_redis.REDIS_URL, "wrong")
+    with using_database(with_password(url, "wrong") if part == "database" else url):
+        response = anonymous.call("GET /health/started")
+    assert (error_of(response), response.json()["err_msg"]) == ((503, "not_ready"), f"not started: {part}")
+    assert "password" in log.warning.call_args.kwargs["error"]
