@@ -13,13 +13,13 @@ from functools import partial
 import msgspec
 import structlog
 from django.db import IntegrityError, transaction
-from django.db.models import Count, Q
+from django.db.models import Count, Q, QuerySet
 
 from audit import services as audit
 from audit.services import revived
 from peers.letters.opening import MAX_SKEW, ReceivedLetter
-from peers.letters.plan_kinds import Ask, Cause, End, Position, Start
-from peers.models import Peer, Plan
+from peers.letters.plan_kinds import MAX_KEYS, Ask, Cause, End, Position, Start
+from peers.models import Peer, Plan, PlannedKey
 from peers.plans import attempts, driving, ending, grants, own_part, pacing, party_proofs, relay_choice, signatures
 from peers.plans.causes import LetterRefused
 from peers.plans.content import LIFE, PlanContent, digest_of, is_sound, parse, works_without
@@ -36,6 +36,8 @@ from vertex.requests import bound_request_id, valid_request_id
 log = structlog.get_logger()
 MAX_OPEN = 100  # plans of one peer that are open, or have just ended without an approval
 MAX_IN_VAIN = 10_000  # keys in similar plans of one peer that have ended without an approval within a day
+# The same for all of its plans. The largest request fits, so a vertex that joins, and knows no key, admits its retry.
+MAX_TOTAL_IN_VAIN = MAX_OPEN * MAX_KEYS
 MOST_ABSENT = 3  # plans with this many absent vertices or more are similar
 MAX_TEXT = 400_000  # characters of a plan
 ENDED_COUNT = timedelta(minutes=10)
@@ -107,7 +109,10 @@ def _store(received: ReceivedLetter, sender: str, letter: Ask) -> bool:
                 return True
             if _counted(asked_by, received) >= MAX_OPEN:
                 return False
-            if _keys_in_vain(asked_by, received, content.kind, len(set(letter.absent))) > MAX_IN_VAIN:
+            ended = _ended_in_vain(asked_by, received)
+            if _similar_keys(ended, content.kind, len(set(letter.absent))) > MAX_IN_VAIN or _is_over_total(
+                ended, content
+            ):
                 raise LetterRefused("busy")
             if Move.objects.filter(id=content.id).exists():
                 raise LetterRefused("invalid")
@@ -133,15 +138,31 @@ def _counted(asked_by: str, received: ReceivedLetter) -> int:
     return recent.filter(Q(ended_at=None) | in_vain).count()
 
 
-def _keys_in_vain(asked_by: str, received: ReceivedLetter, kind: str, absent: int) -> int:
-    """Count the keys of today's unapproved plans of this kind, and with this number of absent vertices.
+def _ended_in_vain(asked_by: str, received: ReceivedLetter) -> QuerySet[Plan]:
+    """Return a peer's plans of the last day that have ended without an approval."""
+    today = Plan.objects.filter(asked_by=asked_by, created_at__gt=received.now - timedelta(days=1))
+    return today.filter(approved_at=None, move__approved_at=None, ended_at__isnull=False)
+
+
+def _is_over_total(ended: QuerySet[Plan], content: PlanContent) -> bool:
+    """Return whether the ended plans have too many keys, unless the new plan has only keys that are among them.
+
+    Only keys that this vertex holds are recognised, because a peer can invent others.
+    """
+    counted = PlannedKey.objects.filter(plan__in=ended)
+    if counted.count() <= MAX_TOTAL_IN_VAIN:
+        return False
+    gids = [bytes.fromhex(key.gid) for key in content.keys if key.gid]
+    return counted.filter(share__gid__in=gids).values("share__gid").distinct().count() < len(content.keys)
+
+
+def _similar_keys(ended: QuerySet[Plan], kind: str, absent: int) -> int:
+    """Count the keys of the ended plans of this kind, and with this number of absent vertices.
 
     Any member can end a plan, so a leaver can use up the initiator's allowance. That must block neither the retry in
     which it is absent, nor other kinds of plans. Only the driver could say who ended a plan, and it may lie.
     """
-    today = Plan.objects.filter(asked_by=asked_by, kind=kind, created_at__gt=received.now - timedelta(days=1))
-    ended = today.filter(approved_at=None, move__approved_at=None, ended_at__isnull=False)
-    by_absent = ended.values_list("absent").annotate(number=Count("keys"))
+    by_absent = ended.filter(kind=kind).values_list("absent").annotate(number=Count("keys"))
     return sum(number for names, number in by_absent if min(len(names), MOST_ABSENT) == min(absent, MOST_ABSENT))
 
 

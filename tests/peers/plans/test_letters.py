@@ -247,6 +247,26 @@ def test_leaver_that_rejects_a_large_move_can_not_block_the_retry_without_it(
     assert scene.deliver("b", scene.question(scene.content("key", "", "ab")))[0][1].stage == "checked"
 
 
+def test_total_of_keys_in_vain_covers_all_kinds_but_admits_keys_that_are_counted(
+    scene: Scene, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def answer(content: PlanContent, absent: str = "") -> str:
+        position = scene.deliver("b", scene.question(content, absent=scene.vertices(absent)))[0][1]
+        return position.cause.code if position.cause else position.stage
+
+    monkeypatch.setattr(answering, "MAX_TOTAL_IN_VAIN", 1)
+    keys = [scene.key(), scene.key()]
+    first = scene.content("move", "abc", "abd", keys)
+    assert answer(first) == "checked"
+    scene.deliver("b", End(first.id, 0, scene.cause("c", "rejected")))
+    assert answer(scene.content("key", "", "ab")) == "busy"
+    assert answer(scene.content("refresh", "abc", "abc")) == "busy"
+    assert answer(scene.content("move", "abc", "abd", [keys[0], scene.key()]), absent="c") == "busy"
+    assert answer(scene.content("move", "abc", "abd", keys), absent="c") == "checked"
+    Plan.objects.update(created_at=timezone.now() - timedelta(hours=25))
+    assert answer(scene.content("key", "", "ab")) == "checked"
+
+
 def test_one_letter_causes_few_refusals_of_rooms(scene: Scene, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(pacing, "BATCH", 2)
     plan = scene.waiting("move", "joining", keys=3)
