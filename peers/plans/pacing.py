@@ -19,7 +19,6 @@ from peers.letters.plan_kinds import MAX_KEYS
 from peers.models import Activity, Plan
 from peers.plans import queries, waking
 from peers.plans.state import IN_PROTOCOL, PlanState
-from reshare.orders.moves import UNANSWERED
 
 BATCH = 10  # keys of a move whose protocols run together
 KIT_BATCH = 2  # fewer, because such a session keeps its thread while it waits
@@ -89,7 +88,7 @@ def take_slots(state: PlanState, number: int) -> bool:
         state.changed()  # so the peers are asked now, and their answers queue the plan again
         return False
     plan.slots += number
-    plan.slots_until = state.now + timedelta(seconds=UNANSWERED)
+    plan.slots_until = state.now + timedelta(seconds=settings.VERTEX_STORE_BY / 2)
     return True
 
 

@@ -138,7 +138,7 @@ def confirm_next() -> None:
     """
     waiting = BulkDeletionItem.objects.filter(state=State.WAITING).values("bulk")
     for bulk in BulkDeletion.objects.filter(id__in=waiting).exclude(decision=None).order_by("created_at"):
-        places = queries.free_bulk_places(bulk.id, at_once=moves.AT_ONCE, unanswered=moves.UNANSWERED)
+        places = queries.free_bulk_places(bulk.id, at_once=moves.AT_ONCE, unanswered=moves.unanswered_after())
         for deletion_id in in_turn(bulk.items.all()).values_list("deletion", flat=True)[:places]:
             _confirm(bulk.id, deletion_id)
 

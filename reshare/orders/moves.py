@@ -33,12 +33,17 @@ from vertex.postgres.rows import attach
 log = structlog.get_logger()
 AT_ONCE = 10  # maximum number of keys between commit and completion, in all approved moves of the same vertices
 LIFE = timedelta(days=30)  # time after the approval in which reshares can begin
-# Seconds after which a key that makes no progress stops holding up others. A vote that the other parties have not
-# followed then no longer counts as one of the `AT_ONCE`, and a protocol loses its slot at the driver.
-UNANSWERED: float = settings.VERTEX_STORE_BY / 2
 CHANGED = "the key's share, policies, copies or kits have changed since it was shown to operators: ask again"
 _AT_REST = (KeyShare.State.CREATED, KeyShare.State.ACTIVE)
 _USABLE = (*_AT_REST, KeyShare.State.RETIRING)
+
+
+def unanswered_after() -> float:
+    """Return the seconds after which a vote that the other parties have not followed stops counting for `AT_ONCE`.
+
+    The minimum keeps a small setting from letting through more votes than a slow party can follow.
+    """
+    return max(60, settings.VERTEX_STORE_BY / 2)
 
 
 def locked(move_id: str) -> Move:
@@ -175,7 +180,7 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
     if not moved_ids:
         return set()
     confirmed = set()
-    ready, keeping = queries.ready_deletions(moved_ids, at_once=AT_ONCE, unanswered=UNANSWERED)
+    ready, keeping = queries.ready_deletions(moved_ids, at_once=AT_ONCE, unanswered=unanswered_after())
     for move, key, deletion in ready:
         if leave_out_changed([key]):
             continue
@@ -183,7 +188,7 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
             with transaction.atomic():
                 # With this lock, nothing is confirmed after a pause, and two workers can't both take the last place.
                 queries.lock_places_later(move.id)
-                if not queries.move_has_place(move.id, at_once=AT_ONCE, unanswered=UNANSWERED):
+                if not queries.move_has_place(move.id, at_once=AT_ONCE, unanswered=unanswered_after()):
                     continue
                 if not queries.try_lock_deletion(deletion):
                     continue  # a wait would hold up the whole move; the key's own worker tries again

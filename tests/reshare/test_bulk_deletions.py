@@ -268,6 +268,21 @@ def test_pace_is_shared_by_the_same_holders_and_an_unanswered_vote_frees_its_pla
     assert states([deletions[2], with_other_holders]) == ["pending", "confirmed"]
 
 
+@pytest.mark.parametrize(("store_by", "held_at", "free_at"), [(2, 30, 61), (600, 200, 301)])
+def test_unanswered_vote_keeps_its_place_for_at_least_a_minute(
+    pending, monkeypatch, settings, store_by, held_at, free_at
+):
+    settings.VERTEX_STORE_BY = store_by
+    monkeypatch.setattr(moves, "AT_ONCE", 1)
+    approve(page_for(deletions := [pending(), pending()]))
+    bulk_deletions.confirm_next()
+    [first] = [deletion for deletion in deletions if states([deletion]) == ["confirmed"]]
+    for age, waiting in ((held_at, 1), (free_at, 0)):
+        row_of(first).update(orders={"confirm": {"at": (timezone.now() - timedelta(seconds=age)).isoformat()}})
+        bulk_deletions.confirm_next()
+        assert states(deletions).count("pending") == waiting
+
+
 def test_queue_waits_while_the_vertex_is_stopped(pending):
     approve(page_for(deletions := [pending()]))
     stopping.stop(actor="admin", reason="to be safe")
