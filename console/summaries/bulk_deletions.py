@@ -2,11 +2,11 @@
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
+from uuid import UUID
 
 import msgspec
 from django.utils.html import format_html
 
-from audit.names import uuids_in
 from audit.peer_names import keygen_ids_in
 from console.toolkit.wording.labels import as_sentence, counted, quoted, whole
 from console.toolkit.wording.parties import change_text, compared_quorums, stranger_warnings
@@ -18,7 +18,7 @@ from reshare.possession.selectors import vote_deadline
 
 def load_deadlines(cases: Sequence[Case]) -> dict[str, datetime]:
     """Return the earliest time at which a reshare of each open bulk deletion aborts without enough votes."""
-    waiting = BulkDeletionItem.objects.filter(bulk__in=uuids_in([case.subject for case in cases if case.is_open]))
+    waiting = BulkDeletionItem.objects.filter(bulk__in=[UUID(case.subject) for case in cases if case.is_open])
     items = list(waiting.filter(state=BulkDeletionItem.State.WAITING).values_list("bulk", "deletion__attempt"))
     rows = Reshare.objects.filter(rid__in=[bytes.fromhex(attempt) for _, attempt in items])
     ends = {row.attempt: vote_deadline(row) for row in rows.only("rid", "state", "began_at", "vote_by")}
