@@ -77,7 +77,7 @@ def key_of_payment(payment: Payment) -> list[str]:
 def names_in(subject: str, statement: Mapping[str, Any]) -> list[str]:
     """Return the keys or companies of a decision that is about several."""
     names = [holding["key"] for holding in statement.get("holdings", ())]
-    names += [peer["name"] for peer in statement.get("peers", ())]
+    names += [each["name"] for entry in ("peers", "deletions") for each in statement.get(entry, ())]
     moved = MovedKey.objects.filter(move__in=list(map(UUID, uuids_in([subject]))), refused="").order_by("id")
     return [*dict.fromkeys(names), *moved.values_list("facts__name", flat=True)]
 
