@@ -89,6 +89,8 @@ def check(method: str, path: str, response: Any) -> None:
     assert str(response.status_code) in operation["responses"], f"undocumented status: {where}"
     answer = dereferenced(operation["responses"][str(response.status_code)])
     for name, header in answer["headers"].items():
+        if name not in response.headers and not dereferenced(header)["required"]:
+            continue
         validator = jsonschema_rs.Draft202012Validator(dereferenced(header)["schema"])
         assert validator.is_valid(response.headers.get(name)), f"{name}: {response.headers.get(name)!r}: {where}"
     media_type = response.headers["Content-Type"].partition(";")[0]
