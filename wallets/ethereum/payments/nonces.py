@@ -112,11 +112,7 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation, earli
         if proposal.request.nonce is None:
             given = replace(given, nonce=next(nonce for nonce in count(given.nonce) if nonce not in held))
         _check_funds(given, [held[nonce] for nonce in held if proposal.mined <= nonce < given.nonce], proposal)
-        gaps = [
-            version_id
-            for version_id, nonce, message in others
-            if (nonce, message) == (given.nonce, None) and version_id != stored.id
-        ]
+        gaps = [pk for pk, nonce, message in others if (nonce, message) == (given.nonce, None) and pk != stored.id]
         for gap in Payment.objects.filter(id__in=gaps) if gaps else ():
             delete_gap(gap)
         stored.nonce, stored.message, stored.began_at = given.nonce, given.encode(), clock.now()
@@ -163,9 +159,8 @@ def _begin_call(stored: Payment, operation: Operation, *changed: str) -> None:
 def _check_funds(given: Unsigned, earlier: list[bytes], proposal: Proposal) -> None:
     """Raise ApiError if the account can't pay for a transaction after the unmined messages with lower nonces."""
     unmined = list(map(Unsigned.decode, earlier))
-    if (
-        cost := sum(unsigned.value + unsigned.max_fee + proposal.data_fee for unsigned in (given, *unmined))
-    ) > proposal.balance:
+    cost = sum(unsigned.value + unsigned.max_fee + proposal.data_fee for unsigned in (given, *unmined))
+    if cost > proposal.balance:
         others = f" including earlier payments ({len(unmined)})" if unmined else ""
         needed, there = (amount(wei, [given.chain_id]) for wei in (cost, proposal.balance))
         text = f"the value and fee can total {needed}{others}, but the account has {there}"

@@ -104,9 +104,7 @@ def settle(chain: ChainClient, versions: Versions) -> Steps[bool]:
         mined = yield from _find(chain, versions)
     except NodeError as error:
         with nonces.locked(first):
-            Payment.objects.filter(id__in=[version.id for version in versions.fixed], used_at=None).update(
-                used_at=Now()
-            )
+            Payment.objects.filter(id__in=[row.id for row in versions.fixed], used_at=None).update(used_at=Now())
         if isinstance(error, _NotShown):
             _store_unknown(versions, (yield from _latest_block(chain)))
         raise
@@ -169,10 +167,8 @@ def _find(chain: ChainClient, versions: Versions) -> Steps[_Mined]:
 
     A peer that has withheld its last message has a signature that this vertex never saw, with another hash.
     """
-    for version in reversed(versions.rows):
-        if version.signed is not None and (
-            mined := (yield from _if_mined(chain, version.unsigned, bytes(version.signed)))
-        ):
+    for row in reversed(versions.rows):
+        if row.signed is not None and (mined := (yield from _if_mined(chain, row.unsigned, bytes(row.signed)))):
             return mined
     return (yield from _find_in_blocks(chain, versions.first))
 
@@ -212,11 +208,8 @@ def _find_in_blocks(chain: ChainClient, payment: Payment) -> Steps[_Mined]:
 def _if_mined(chain: ChainClient, transaction: Unsigned, signed: bytes) -> Steps[_Mined | None]:
     wanted = f"0x{keccak256(signed).hex()}"
     receipt = (yield from chain.answered("eth_getTransactionReceipt", wanted)).answer()
-    if (
-        isinstance(receipt, dict)
-        and str(receipt.get("transactionHash")).lower() == wanted
-        and receipt.get("blockNumber")
-    ):
+    is_wanted = isinstance(receipt, dict) and str(receipt.get("transactionHash")).lower() == wanted
+    if is_wanted and receipt.get("blockNumber"):
         return _Mined(transaction, signed, wanted, receipt.get("status") == "0x0", block_number(receipt["blockNumber"]))
     return None
 

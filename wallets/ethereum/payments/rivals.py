@@ -51,9 +51,7 @@ def rivals_of(chain: ChainClient, request: TransactionRequest, earlier: Sequence
     if not is_meant and request.price is None:
         return Rivals([version.unsigned for version in held])
     # The node may refuse the vertex's own prices because it has a transaction that the vertex doesn't know.
-    sent = [
-        version.unsigned for version in earlier if version.is_accepted or version in held or not _names_price(version)
-    ]
+    sent = [row.unsigned for row in earlier if row.is_accepted or row in held or not _names_price(row)]
     if earlier and earlier[-1].is_rejected and not held:
         sent += yield from _unknown_rivals(chain, request)
     untaken = [version.unsigned for version in earlier if not version.is_accepted]

@@ -54,11 +54,7 @@ def _propose(
     chain: ChainClient, payment: Payment, request: TransactionRequest, earlier: list[Payment]
 ) -> Steps[Proposal]:
     """Return the transaction for a version, and choose the approval that it needs."""
-    same = [
-        version
-        for version in earlier
-        if pays_the_same(version.unsigned, request) and version.user_id == payment.user_id
-    ]
+    same = [row for row in earlier if pays_the_same(row.unsigned, request) and row.user_id == payment.user_id]
     asked = request
     if same and not same[-1].is_rejected:
         asked = replace(request, gas=(yield from _gas_of_speed_up(chain, request, same[-1].unsigned.gas)))

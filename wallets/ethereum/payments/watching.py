@@ -125,9 +125,7 @@ def _record_use(chain: ChainClient, payment: Payment, now: datetime) -> Steps[No
     has_ended = payment.is_final
     if not has_ended:
         finality, versions = (yield from outcomes.finality_of(chain)), versions_of(payment)
-        is_plain = payment.mined_hash is not None and [payment.mined_hash] == [
-            version.hash for version in versions.rows
-        ]
+        is_plain = payment.mined_hash is not None and [payment.mined_hash] == [row.hash for row in versions.rows]
         if not is_plain or payment.used_block is None or finality.covers(payment, now):
             with suppress(NodeError):  # a repetition searches again
                 yield from outcomes.settle(chain, versions)
