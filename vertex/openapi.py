@@ -130,6 +130,8 @@ class ErrorSerializer(serializers.Serializer[Any]):
             replace="Speed the payment up or cancel it.",
             check="Check on the chain whether the transaction with this nonce is your payment.",
             none="Nothing, because another transaction has used the nonce.",
+            new_key="Send this payment alone with a new `Idempotency-Key`.",
+            conflict="The key belongs to another payment. Use a new key only if this is a separate payment.",
         ),
     )
     errors = serializers.ListField(  # type: ignore[assignment]

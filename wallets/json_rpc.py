@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NamedTuple
 
 from django.conf import settings
 
@@ -25,7 +25,16 @@ PARSE_ERROR, INVALID_REQUEST, UNKNOWN_METHOD, INVALID_PARAMS, REFUSED = -32700, 
 _REPEATED_AFTER = re.compile("rate limit|rate exceeded|too many requests|request limit|header not found", re.IGNORECASE)
 _OWN_FIELDS = ("err_type", "err_code", "err_msg", "retry_key", "advice")
 Json = dict[str, Any]
-Handler = Callable[[str, list[Any], int | None], Steps[Any]]
+
+
+class Place(NamedTuple):
+    """The id of a call, and its index if it is in an array."""
+
+    id: int | float | str
+    position: int | None
+
+
+Handler = Callable[[str, list[Any], Place], Steps[Any]]
 
 
 class RpcError(Exception):
@@ -56,7 +65,7 @@ def invalid(text: str, code: int = INVALID_REQUEST) -> RpcError:
 
 
 def answer(body: Any, handler: Handler) -> Json | list[Json]:
-    """Return the answer to a call, or to an array of calls. `handler` gets each call's method, parameters and index."""
+    """Return the answer to a call, or to an array of calls. `handler` gets each call's method, parameters and place."""
     if not isinstance(body, list):
         return _answer(body, run_together([_call(body, handler, None)])[0])
     if not body:
@@ -112,7 +121,7 @@ def _call(call: Any, handler: Handler, position: int | None) -> Steps[Any]:
     params = call.get("params")
     if not isinstance(params, list | None):
         raise invalid("params must be an array", INVALID_PARAMS)
-    return (yield from handler(call["method"], params or [], position))
+    return (yield from handler(call["method"], params or [], Place(call["id"], position)))
 
 
 def _id_of(call: Any) -> int | float | str | None:

@@ -27,6 +27,7 @@ from tests.peers.made import new_peer
 from tests.wallets.nodes import Asked, scripted_node
 from tests.wallets.pool import ETHER, NODES, SENDER, Json, Pool, Refusal, Signed
 from transactions.ethereum import Unsigned, keccak256
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from wallets.ethereum.payments import watching
 from wallets.models import Payment
@@ -111,8 +112,8 @@ class Scene(Pool):
         for request in opened:
             if request.row.decision is not None:
                 text = "operators must approve, or use Prefer: respond-async"
-                waits = ApiError("policy_validation_failed", text, decision_id=request.row.decision)
-                self._end(request, waits)
+                waits = {"code": ErrorCode.APPROVAL_REQUIRED, "decision_id": request.row.decision}
+                self._end(request, ApiError("policy_validation_failed", text, **waits))
             elif "only_asks" in request.row.item:
                 self._end(request, {})
             elif (local_failure := self.local_failures.pop(0) if self.local_failures else None) == "slow":

@@ -1,10 +1,13 @@
 """A keyed payment has one identity, and is settled once: with one nonce, or with one refusal."""
 
+from contextlib import contextmanager
 from datetime import timedelta
+from uuid import uuid4
 
 import pytest
 from django.db import IntegrityError, connection
 from django.db.migrations.executor import MigrationExecutor
+from django.db.models import F
 from django.db.models.functions import Now
 
 from tests.keys.policed import decide_waiting_call
@@ -13,26 +16,52 @@ from tests.wallets.cases import BY_PEER, FILLED, NO_QUORUM, ONCE, REFUSED, SEND,
 from tests.wallets.concurrent import PausedRequest
 from tests.wallets.pool import ETHER, GWEI
 from tests.wallets.scene import BUSY, OTHER, PAYMENT, URL, refusing, scene
+from vertex.errors import ApiError
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
 
 pytestmark = pytest.mark.long
 __all__ = ["scene"]
 A, B, TOO_MUCH = PAYMENT, PAYMENT | {"to": OTHER}, PAYMENT | {"value": hex(200 * ETHER)}
-MALFORMED = PAYMENT | {"gas": "many"}
+MALFORMED, LOW_GAS, CHANGED = A | {"gas": "many"}, A | {"gas": hex(100)}, A | {"value": hex(ETHER + 1)}
+READ, REUSED = {"id": "read", "method": "eth_chainId"}, "idempotency_key_reused"
 FASTER = {"maxFeePerGas": hex(50 * GWEI), "maxPriorityFeePerGas": hex(5 * GWEI)}
 
 
-def call(payment):
-    return {"id": 1, "method": "eth_sendTransaction", "params": [payment]}
+def call(payment, call_id=1):
+    return {"id": call_id, "method": "eth_sendTransaction", "params": [payment]}
 
 
-def batch(scene, *payments, key="K"):
+def batch(scene, *payments, key="K", ids=None, reads=0):
     """Return each item's hash, or else its advice, error code or error type."""
-    replies = scene.api.call(URL, list(map(call, payments)), idempotency_key=key).json()
+    calls = [READ] * reads + list(map(call, payments, ids or [1] * len(payments)))
+    replies = scene.api.call(URL, calls, idempotency_key=key).json()[reads:]
     errors = [reply.get("error", {}).get("data", {}) for reply in replies]
     named = [error.get("advice") or error.get("err_code") or error.get("err_type") for error in errors]
     return [reply.get("result", name) for reply, name in zip(replies, named, strict=True)]
+
+
+def leave_open(scene, *payments, **more):
+    scene.lies["eth_getBalance"] = lambda truth: BUSY
+    outcomes = batch(scene, *payments, **more)
+    scene.lies = {}
+    return outcomes
+
+
+def pass_time(**duration):
+    Payment.objects.update(asked_at=F("asked_at") - timedelta(**duration))
+    delete_old_payments()
+
+
+@contextmanager
+def last_release():
+    """Yield the payments in the last release's schema, and then upgrade."""
+    try:
+        old = MigrationExecutor(connection).migrate([("wallets", "0006_refused_at")]).apps
+        yield old.get_model("wallets", "Payment").objects
+    finally:
+        executor = MigrationExecutor(connection)
+        executor.migrate(executor.loader.graph.leaf_nodes("wallets"))
 
 
 def test_refused_item_of_a_batch_never_pays_under_its_key(scene, settings):
@@ -52,7 +81,7 @@ def test_batch_item_can_be_retried_after_a_passing_failure_or_an_approval(scene)
     scene.local_failures = [NO_QUORUM]
     limit(scene, approve_above=ETHER)
     large = B | {"value": hex(2 * ETHER)}
-    assert batch(scene, A, large) == ["executor_result", REFUSED]
+    assert batch(scene, A, large) == ["executor_result", "approval_required"]
     decide_waiting_call(approve=True)
     assert batch(scene, A, large) == [signed.hash for signed in scene.mined]
 
@@ -70,14 +99,14 @@ def test_refusal_keeps_the_reason_of_a_revert(scene):
     assert scene.error["data"]["data"] == "0x08c379a0"
 
 
-@pytest.mark.parametrize(("first", "advice"), [(TOO_MUCH, "new_key"), (B, None)], ids=["refused", "paid"])
+@pytest.mark.parametrize(("first", "advice"), [(TOO_MUCH, "new_key"), (B, "conflict")], ids=["refused", "paid"])
 def test_changed_payment_is_advised_a_new_key_only_if_the_first_can_never_pay(scene, first, advice):
     outcome = scene.pay("K", **first)
     assert (scene.pay("K"), scene.error["data"]["err_code"]) == ("bad_request_params", "idempotency_key_reused")
     assert scene.advice == advice
     scene.funds, signed = 1_000 * ETHER, len(scene.signed)
     assert scene.pay("K", **first) == outcome
-    assert (batch(scene, first, A)[1], len(scene.signed)) == (advice or "idempotency_key_reused", signed)
+    assert (batch(scene, first, A)[1], len(scene.signed)) == (advice, signed)
 
 
 def test_payment_keeps_its_identity_at_any_position(scene):
@@ -88,10 +117,97 @@ def test_payment_keeps_its_identity_at_any_position(scene):
 
 
 def test_identical_items_stay_apart_when_one_is_corrected(scene):
+    assert batch(scene, MALFORMED, A) == ["bad_request_params", scene.mined[0].hash]
+    assert batch(scene, A, A) == [scene.mined[1].hash, scene.mined[0].hash]
+    assert batch(scene, A) == [REUSED]
+
+
+@pytest.mark.parametrize("reads", [0, 1, 2])
+def test_key_accepts_no_twin_of_a_payment_that_needs_a_new_key(scene, reads):
     scene.local_failures = [BY_PEER]
     assert batch(scene, MALFORMED, A) == ["bad_request_params", "new_key"]
-    assert batch(scene, A, A) == [scene.mined[0].hash, "new_key"]
-    assert batch(scene, A) == ["idempotency_key_reused"]
+    assert (batch(scene, A, A, reads=reads), scene.signed) == (["new_key", "new_key"], [])
+
+
+@pytest.mark.parametrize(
+    ("refused", "first_ids", "reversed_ids", "is_matched"),
+    [(LOW_GAS, [1, 1], [1, 1], True), (A, [1, 2], [2, 1], True), (LOW_GAS, [1, 2], [1, 2], False)],
+    ids=["by fees", "by id", "renumbered"],
+)
+def test_reordered_twins_keep_their_outcomes(scene, refused, first_ids, reversed_ids, is_matched):
+    scene.local_failures = [BY_PEER] if refused == A else []
+    first = batch(scene, refused, A, ids=first_ids)
+    assert first == ["new_key", scene.signed[0].hash]
+    assert batch(scene, A, refused, ids=reversed_ids) == (first[::-1] if is_matched else [REUSED] * 2)
+    assert batch(scene, refused, A, ids=[2, 3], reads=1) == [REUSED] * 2
+    assert (batch(scene, refused, A, ids=first_ids), len(scene.signed)) == (first, 1)
+
+
+def test_twins_with_new_ids_are_paid_but_never_advised_to_pay_again(scene):
+    leave_open(scene, A, A, A, ids=[1, 2, 3])
+    scene.local_failures = [BY_PEER]
+    assert batch(scene, A, A, A, ids=[4, 5, 6]) == [REUSED, scene.signed[0].hash, scene.signed[1].hash]
+    assert batch(scene, A, A, A, ids=[1, 2, 3]) == ["new_key", scene.signed[0].hash, scene.signed[1].hash]
+
+
+def test_twin_that_names_its_nonce_does_not_stand_for_the_other(scene):
+    batch(scene, A, MALFORMED)
+    for _ in range(2):
+        assert batch(scene, A | {"nonce": "0x0"}, A) == [scene.mined[0].hash, scene.mined[1].hash]
+
+
+@pytest.mark.parametrize("ids", [[1, 1], [1, 2]])
+def test_refused_twin_does_not_block_the_original_batch(scene, ids):
+    leave_open(scene, A, B, ids=ids)
+    refusal = leave_open(scene, A, A, ids=ids)[1]
+    assert batch(scene, A, B, ids=ids) == [scene.mined[0].hash, scene.mined[1].hash]
+    assert batch(scene, A, A, ids=ids) == [scene.mined[0].hash, refusal]
+
+
+def test_payment_that_its_key_will_never_pay_says_so(scene):
+    batch(scene, B, MALFORMED)
+    assert (scene.pay("K"), scene.advice) == ("bad_request_params", "conflict")
+    assert batch(scene, B, A) == [scene.mined[0].hash, "conflict"]
+
+
+def test_key_remembers_an_open_payment_for_as_long_as_it_is_used(scene):
+    leave_open(scene, A)
+    for _ in range(2):
+        pass_time(days=29)
+        assert batch(scene, CHANGED) != ["new_key"]
+    assert (scene.pay("K"), scene.paid()) == (scene.mined[0].hash, ONCE)
+
+
+def test_key_of_a_speed_up_is_remembered(scene):
+    scene.mines = False
+    scene.pay("K"), scene.pay("K2", nonce=0, **FASTER)
+    pass_time(days=29)
+    assert scene.pay("K2", **FASTER) == "bad_request_params"
+    assert [signed.transaction.nonce for signed in scene.signed] == [0, 0]
+
+
+@pytest.mark.parametrize("is_retried", [True, False])
+def test_refused_payment_that_was_paid_without_its_key_gets_no_new_key(scene, is_retried):
+    scene.funds = 0
+    assert scene.pay("K", nonce=0) == "executor_result"
+    scene.funds = 10 * ETHER
+    paid = scene.pay(nonce=0)
+    assert not is_retried or scene.pay("K", nonce=0) == paid
+    assert (scene.pay("K", nonce=1), scene.advice == "new_key") == ("bad_request_params", False)
+    assert (scene.pay("K", nonce=0), scene.paid()) == (paid, ONCE)
+
+
+def test_timeout_while_operators_decide_is_no_refusal(scene):
+    scene.local_failures = [ApiError(REFUSED, "no quorum signed in time", code="timed_out", decision_id=uuid4())]
+    assert [*batch(scene, A), *batch(scene, A)] == ["timed_out", scene.mined[0].hash]
+
+
+def test_operators_rejection_is_a_refusal(scene):
+    limit(scene, approve_above=ETHER // 2)
+    scene.pay("K")
+    decide_waiting_call(approve=False)
+    assert (scene.pay("K"), scene.advice) == (REFUSED, None)
+    assert (scene.pay("K", value="0x5"), scene.advice) == ("bad_request_params", "new_key")
 
 
 @pytest.mark.parametrize("key", ["K", None])
@@ -191,23 +307,31 @@ def test_payments_of_the_last_release_pay_at_most_once_after_the_upgrade(scene, 
     fail("unsent", eth_sendRawTransaction=lambda truth: BUSY)
     fail("withheld", "withheld")
     pay_unanswered(scene, monkeypatch, key="signing", to=to["signing"])
-    try:
-        old = MigrationExecutor(connection).migrate([("wallets", "0006_refused_at")]).apps
-        rows = old.get_model("wallets", "Payment").objects
+    with last_release() as rows:
         rows.filter(idempotency_key__startswith="refused").update(refused_at=Now())
         rows.filter(idempotency_key__endswith="approval").update(decisions={"": []})
         rows.filter(idempotency_key="second").update(idempotency_key="paid twice", position=1)
         rows.filter(idempotency_key="batch").update(idempotency_key="refused in a batch", position=1)
-    finally:
-        executor = MigrationExecutor(connection)
-        executor.migrate(executor.loader.graph.leaf_nodes("wallets"))
     scene.finish_slow()
     advice = {}
     for name in names * 2:
         pay(name, "refused in a batch" if name == "batch" else name)
         advice[name] = scene.advice
     recipients = [recipient for _, recipient, _ in scene.paid()]
-    unusual = {"paid twice": 2, "refused in a batch": 0}
+    unusual = {"paid twice": 2, "refused": 0, "refused in a batch": 0}
     assert {name: recipients.count(to[name]) for name in names} == dict.fromkeys(names, 1) | unusual
-    final = dict.fromkeys(names[7:9], "new_key") | dict.fromkeys(names[-2:], "check")
+    final = dict.fromkeys(names[6:9], "new_key") | dict.fromkeys(names[-2:], "check")
     assert advice == dict.fromkeys(names) | final
+
+
+@pytest.mark.parametrize("key", ["K", None])
+def test_nonce_that_the_last_release_may_have_named_is_kept(scene, monkeypatch, key):
+    pay_unanswered(scene, monkeypatch, key=key)
+    with last_release() as rows:
+        assert not rows.get().is_released
+    scene.finish_slow(NO_QUORUM)
+    scene.local_failures = [NO_QUORUM]
+    scene.work()
+    scene.local_failures = []
+    faster = scene.pay(nonce=0, **FASTER)
+    assert (scene.pay(key), scene.paid()) == (faster, ONCE)

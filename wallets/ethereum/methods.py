@@ -14,7 +14,7 @@ from wallets.ethereum.payments.finding import Payer
 from wallets.ethereum.payments.paying import pay
 from wallets.ethereum.refusals import PaymentError
 from wallets.ethereum.requests import signed_bytes
-from wallets.json_rpc import INVALID_PARAMS, REFUSED, UNKNOWN_METHOD, RpcError
+from wallets.json_rpc import INVALID_PARAMS, REFUSED, UNKNOWN_METHOD, Place, RpcError
 from wallets.steps import Steps
 
 # A list, because a node may also have methods that administer it or use its own accounts.
@@ -38,16 +38,16 @@ class Methods:
     def __init__(self, chain: ChainClient, payer: Payer, *, geth: bool) -> None:
         self._chain, self._payer, self._geth = chain, payer, geth
 
-    def call(self, method: str, params: list[Any], position: int | None) -> Steps[Any]:
-        """Return the result of one call, which may have a position in a batch. Raise RpcError or ApiError."""
+    def call(self, method: str, params: list[Any], place: Place) -> Steps[Any]:
+        """Return the result of one call. Raise RpcError or ApiError."""
         try:
-            return (yield from self._result(method, params, position))
+            return (yield from self._result(method, params, place))
         except BadParams as error:  # after INVALID_PARAMS, viem sends a payment again under another method's name
             raise RpcError.of(error, REFUSED if method == "eth_sendTransaction" else INVALID_PARAMS) from error
         except (NodeFailed, PaymentError) as error:
             raise RpcError.of(error, REFUSED, **error.facts) from error
 
-    def _result(self, method: str, params: list[Any], position: int | None) -> Steps[Any]:
+    def _result(self, method: str, params: list[Any], place: Place) -> Steps[Any]:
         chain = self._chain
         match method:
             case "eth_chainId":
@@ -62,7 +62,7 @@ class Methods:
                 return addresses_of(chain.asker.user)
             case "eth_sendTransaction":
                 request = transaction_request(expect(params, "transaction")[0], chain.id)
-                return (yield from pay(chain, self._payer, request, position))
+                return (yield from pay(chain, self._payer, request, place))
             case "eth_signTransaction":
                 request = transaction_request(expect(params, "transaction")[0], chain.id)
                 signed = yield from signatures.sign_transaction(chain, request)

@@ -6,6 +6,7 @@ from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 _PREFIX = "nothing was signed: "  # releases have stored this text in payments' errors
+UNMATCHED = "has identical payments: resend the original batch with its ids and fees, or see GET /wallets/payments"
 
 
 class NothingSigned(ApiError):
@@ -26,6 +27,11 @@ class PaymentError(ApiError):
     @property
     def body(self) -> dict[str, Any]:
         return super().body | ({"advice": self.facts["advice"]} if "advice" in self.facts else {})
+
+
+def key_reused(reason: str) -> ApiError:
+    """Return the error for an item that doesn't fit its Idempotency-Key."""
+    return ApiError("bad_request_params", f"this Idempotency-Key {reason}", code=ErrorCode.IDEMPOTENCY_KEY_REUSED)
 
 
 def reason_in(error: ApiError) -> str:

@@ -10,7 +10,8 @@ UPDATE wallets_payment AS payment SET occurrence = numbered.occurrence
 #
 # 1. A payment that has given its nonce back may have been sped up with that nonce. One that waits for an approval stays
 #    open, unless a later transaction of its account has a nonce that a caller chose.
-# 2. A refused payment may have moved to a new key if it was in a batch, or if an identical one followed it.
+# 2. A refused payment may have moved to a new key. Its row doesn't show whether it was in a batch.
+# 3. A response may have named the nonce of a payment that is being signed.
 SETTLE_UNSIGNED_PAYMENTS = """
 UPDATE wallets_payment AS payment SET is_refusal_final = true, settled_refusal = jsonb_build_object(
            'err_type', 'executor_result', 'err_code', 'nothing_signed', 'advice', 'check',
@@ -27,12 +28,10 @@ UPDATE wallets_payment AS payment
    SET settled_refusal = jsonb_build_object(
            'err_type', 'executor_result', 'err_code', 'nothing_signed',
            'err_msg', 'nothing was signed: this payment was refused before an upgrade'),
-       is_refusal_final = position > 0 OR EXISTS (
-           SELECT FROM wallets_payment AS other
-            WHERE other.user_id = payment.user_id AND other.id <> payment.id
-              AND (other.idempotency_key = payment.idempotency_key
-                   OR other.fingerprint = payment.fingerprint AND other.created_at > payment.created_at))
+       is_refusal_final = true
  WHERE idempotency_key IS NOT NULL AND message IS NULL AND refused_at IS NOT NULL AND settled_refusal IS NULL;
+
+UPDATE wallets_payment SET is_released = true WHERE message IS NOT NULL AND signed IS NULL AND NOT fills_gap;
 """
 TRIGGERS = """
 CREATE FUNCTION wallets_settled_once() RETURNS trigger LANGUAGE plpgsql AS $$
@@ -79,6 +78,9 @@ class Migration(migrations.Migration):
             model_name='payment', name='is_refusal_final', field=models.BooleanField(db_default=False, default=False)
         ),
         migrations.AddField(model_name='payment', name='question', field=models.UUIDField(null=True)),
+        migrations.AddField(
+            model_name='payment', name='label', field=models.CharField(db_default='', default='', max_length=64)
+        ),
         # Pending checks of the foreign key would keep the table from being altered after the updates.
         migrations.RunSQL(
             ['SET CONSTRAINTS ALL IMMEDIATE', NUMBER_IDENTICAL_PAYMENTS, SETTLE_UNSIGNED_PAYMENTS],

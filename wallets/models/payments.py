@@ -48,6 +48,7 @@ class Payment(models.Model):
     idempotency_key = models.CharField(max_length=200, null=True)
     occurrence = models.SmallIntegerField(default=0, db_default=0)  # numbers the identical payments of one key
     position = models.SmallIntegerField(default=0)  # in the batch that first had it. It only orders identical payments
+    label = models.CharField(max_length=64, default="", db_default="")  # hash of its first item's JSON-RPC id and fees
     names_nonce = models.BooleanField(default=False)  # whether the caller has chosen the nonce
     fills_gap = models.BooleanField(default=False)
     original = models.UUIDField(null=True)  # the id of the first version, if this is a later one

@@ -28,8 +28,8 @@ def with_decisions(known: dict[str, list[str]], error: ApiError) -> dict[str, li
 
 def is_awaited(error: ApiError) -> bool:
     """Return whether an error says that the payment depends on an approval, here or at a peer."""
-    at_peers = any(peer["outcome"] == "approval" for peer in error.peers)
-    return error.code == ErrorCode.APPROVAL_REQUIRED or error.decision_id is not None or at_peers
+    here = error.code == ErrorCode.APPROVAL_REQUIRED or bool(error.decision_id and error.code)  # a rejection has none
+    return here or any(peer["outcome"] == "approval" for peer in error.peers)
 
 
 @transaction.atomic

@@ -2,7 +2,8 @@
 
 An Idempotency-Key identifies its payments by their content, whatever their places in a batch. It accepts a new payment
 only from a request that also has all its earlier ones, such as a corrected batch. Any other is stored as refused, so
-that it can't pay under this key after its caller has moved it to another.
+that it can't pay under this key after its caller has moved it to another. Identical items are told apart by their
+labels (JSON-RPC id and fees), and then by their order.
 
 Without an Idempotency-Key or nonce, a request continues the oldest open one with the same user, chain, sender,
 recipient, value and data. A request stays open after an error or a disconnect. It closes when it returns a hash or
@@ -13,7 +14,7 @@ is final.
 import time
 from collections import Counter, defaultdict
 from dataclasses import replace
-from functools import partial
+from itertools import count
 from typing import Any
 from uuid import UUID
 
@@ -23,6 +24,7 @@ from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from keys.calls.call import check_idempotency_key
+from mpc.hashing import TH
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.link import LinkState
@@ -30,13 +32,15 @@ from vertex.locks import queued
 from vertex.outages import despite_outages
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import queries
+from wallets.ethereum.refusals import UNMATCHED, key_reused
+from wallets.json_rpc import Place
 from wallets.models import Payment
 from wallets.signing import Asker
 from wallets.steps import Steps
 from wallets.visits import BEAT, Visit
 
 log = structlog.get_logger(__name__)
-_REUSED = partial(ApiError, "bad_request_params", code=ErrorCode.IDEMPOTENCY_KEY_REUSED)
+_NOT_ACCEPTED = {"settled_refusal": key_reused("was used for another payment").body, "is_refusal_final": True}
 
 
 class Payer:
@@ -45,21 +49,24 @@ class Payer:
     def __init__(self, asker: Asker, visit: Visit, idempotency_key: str | None) -> None:
         self.asker, self._visit, self._key = asker, visit, idempotency_key
         self._requests: dict[int, TransactionRequest] = {}
+        self._labels: dict[int, str] = {}
         self._keyed: dict[int, Payment] | None = None
+        self.guessed: set[UUID] = set()  # identical payments that only their order has matched with items
         self._attended: list[UUID] = []
         self._answered: list[UUID] = []
 
-    def find(self, request: TransactionRequest, position: int) -> Steps[Payment]:
+    def find(self, request: TransactionRequest, place: Place) -> Steps[Payment]:
         """Return the payment that a request continues, or a new one. Raise ApiError if that can't be decided."""
         check_idempotency_key(self._key)
         if self._key is None and request.nonce is None:
             return self._attend(request)
-        self._requests[position] = request
+        at = place.position or 0
+        self._requests[at], self._labels[at] = request, TH("item", repr([place.id, request.named_fees]).encode()).hex()
         yield  # so that the batch's other payments are known
-        found = self._without_key(request) if self._key is None else self._with_key(self._key, position)
-        if request.nonce is not None and not (found.is_fixed or found.is_refusal_final):
-            found = self._fixed_with_nonce(request) or found
-        self._continue(Payment.objects.filter(id=found.id))
+        own = self._without_key(request) if self._key is None else self._with_key(self._key, at)
+        found = own if request.nonce is None or own.is_fixed else self._fixed_with_nonce(request) or own
+        for payment in {own, found}:
+            self._continue(Payment.objects.filter(id=payment.id))
         return found
 
     def has_other_key(self, payment: Payment) -> bool:
@@ -96,10 +103,44 @@ class Payer:
 
     def _with_key(self, key: str, position: int) -> Payment:
         if self._keyed is None:
-            self._keyed = _payments_of_key(self.asker, key, self._requests)
+            with queued("idempotency key", self.asker.user.id, key), transaction.atomic():
+                queries.lock_key(self.asker.user.id, key)
+                matched = self._match_items(key)
+            self._keyed = matched  # only after the commit
         if position not in self._keyed:
-            raise _REUSED("this Idempotency-Key has more such payments than this request: resend the original batch")
+            raise key_reused(UNMATCHED)
         return self._keyed[position]
+
+    def _match_items(self, key: str) -> dict[int, Payment]:
+        """Return the key's payment for each position, and store new ones. Leave out items that we can't tell apart."""
+        others = Q(is_refusal_final=True, settled_refusal__err_code=ErrorCode.IDEMPOTENCY_KEY_REUSED)
+        others &= ~Q(fingerprint__in=[request.fingerprint for request in self._requests.values()])
+        stored = list(Payment.objects.filter(~others, user=self.asker.user, idempotency_key=key).order_by("occurrence"))
+        found = {at: row for at, request in self._requests.items() for row in stored if _adds_its_nonce(request, row)}
+        unnamed = [row for row in stored if row not in found.values()]
+        groups: dict[bytes, dict[int, str]] = defaultdict(dict)
+        for at in sorted(self._requests.keys() - found.keys()):
+            groups[self._requests[at].fingerprint][at] = self._labels[at]
+        counts = Counter(bytes(row.fingerprint) for row in unnamed if not row.reuses_key)
+        is_whole = all(len(groups.get(fingerprint, ())) >= needed for fingerprint, needed in counts.items())
+        for fingerprint, labels in groups.items():
+            equal = [row for row in stored if row.fingerprint == fingerprint]
+            twins = _candidates([row for row in equal if row in unnamed], Counter(labels.values()))
+            if Counter(row.label for row in twins) <= Counter(labels.values()):
+                refusal = {} if is_whole and not any(row.is_refusal_final for row in equal) else _NOT_ACCEPTED
+                missing = Counter(labels.values()) - Counter(row.label for row in twins)
+                numbers = count(equal[-1].occurrence + 1 if equal else 0)
+                for at in sorted(labels, key=lambda at: any(row.position == at for row in twins)):
+                    if missing[labels[at]]:
+                        missing[labels[at]] -= 1
+                        item = {"idempotency_key": key, "occurrence": next(numbers), "position": at}
+                        twins.append(_create(self.asker, self._requests[at], label=labels[at], **item, **refusal))
+                twins.sort(key=lambda row: (row.label, row.position))
+                found.update(zip(sorted(labels, key=labels.__getitem__), twins, strict=True))
+            elif len(twins) == len(labels) and len({row.is_refusal_final for row in twins}) == 1:  # by order alone
+                found.update(zip(labels, sorted(twins, key=lambda row: row.position), strict=True))
+                self.guessed.update(row.id for row in twins if len(twins) > 1 and not row.is_refusal_final)
+        return found
 
     def _without_key(self, request: TransactionRequest) -> Payment:
         with queued("account", request.chain, request.sender), transaction.atomic():
@@ -169,35 +210,10 @@ def _create(asker: Asker, request: TransactionRequest, **fields: Any) -> Payment
     return Payment.objects.create(**account, **named, **fields, fingerprint=request.fingerprint)
 
 
-def _payments_of_key(asker: Asker, key: str, requests: dict[int, TransactionRequest]) -> dict[int, Payment]:
-    """Return the payment for each position of one HTTP request, and store the new ones.
-
-    Leave out identical items of which the key has more than the request, because we can't tell which are meant.
-    """
-    others = Q(is_refusal_final=True, settled_refusal__err_code=ErrorCode.IDEMPOTENCY_KEY_REUSED)
-    others &= ~Q(fingerprint__in=[request.fingerprint for request in requests.values()])
-    with queued("idempotency key", asker.user.id, key), transaction.atomic():
-        queries.lock_key(asker.user.id, key)
-        stored = list(Payment.objects.filter(~others, user=asker.user, idempotency_key=key))
-        found = {at: row for at, request in requests.items() for row in stored if _adds_its_nonce(request, row)}
-        places = defaultdict(list)
-        for at in sorted(requests.keys() - found.keys()):
-            places[requests[at].fingerprint].append(at)
-        accepted = (row for row in stored if not row.reuses_key and row not in found.values())
-        counts = Counter(bytes(row.fingerprint) for row in accepted)
-        is_whole = all(len(places.get(fingerprint, ())) >= count for fingerprint, count in counts.items())
-        refusal = _REUSED("this Idempotency-Key was used for another payment").body
-        refused = {} if is_whole else {"settled_refusal": refusal, "is_refusal_final": True}
-        for fingerprint, positions in places.items():
-            twins = [row for row in stored if row.fingerprint == fingerprint]
-            if len(twins) > len(positions):
-                continue
-            added = [at for at in positions if all(row.position != at for row in twins)]
-            for at in added[: len(positions) - len(twins)]:
-                place = {"position": at, "occurrence": max((row.occurrence + 1 for row in twins), default=0)}
-                twins.append(_create(asker, requests[at], idempotency_key=key, **place, **refused))
-            found.update(zip(positions, sorted(twins, key=lambda row: row.position), strict=True))
-    return found
+def _candidates(twins: list[Payment], labels: Counter[str]) -> list[Payment]:
+    """Drop identical payments that the key never accepted, unless a request with these labels has items for them."""
+    spare = labels - Counter(row.label for row in twins if not row.reuses_key)
+    return [row for row in twins if not row.reuses_key or row.label in spare] or twins
 
 
 def _adds_its_nonce(request: TransactionRequest, payment: Payment) -> bool:

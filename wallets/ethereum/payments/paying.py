@@ -14,21 +14,22 @@ from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.params import BadParams, TransactionRequest
 from wallets.ethereum.payments import nonces, outcomes, replacing, sending, settlement, signing
 from wallets.ethereum.payments.finding import Payer
+from wallets.json_rpc import Place
 from wallets.models import Payment
 from wallets.steps import Steps
 
 log = structlog.get_logger(__name__)
 
 
-def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, position: int | None) -> Steps[str]:
-    """Return the hash of a request's transaction once the node has it, or raise ApiError. `position` is in a batch."""
+def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, place: Place) -> Steps[str]:
+    """Return the hash of a request's transaction once the node has it, or raise ApiError."""
     if request.type == 3:
         raise BadParams("a vertex can't send blobs: use eth_signTransaction, then send it with its blobs yourself")
-    chain, in_batch = replace(chain, asker=payer.asker), position is not None
+    chain, in_batch = replace(chain, asker=payer.asker), place.position is not None
     chain.asker.check_time()
     signer_of(chain.asker.user, request.sender)
     chain.require_node("use eth_signTransaction")
-    payment = yield from payer.find(request, position or 0)
+    payment = yield from payer.find(request, place)
     until = time.monotonic() + chain.asker.left_to_sign
     try:
         settlement.reopen(payment, in_batch=in_batch)
@@ -42,7 +43,7 @@ def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, position:
             found = yield from _continue(chain.afresh(), payer, stored, request)
     except Exception as error:
         stored = despite_outages(partial(settlement.settle, payment, error, in_batch=in_batch), until=until)
-        response = settlement.error_for(stored, as_api_error(error))
+        response = settlement.error_for(stored, as_api_error(error), is_guess=payment.id in payer.guessed)
         if response.err_type == "not_paid":
             payer.record_answer(payment)
         raise response from None

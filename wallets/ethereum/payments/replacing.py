@@ -20,6 +20,7 @@ from wallets.ethereum.payments import nonces, outcomes, sending, signing
 from wallets.ethereum.payments.settlement import error_for
 from wallets.ethereum.payments.states import status_of
 from wallets.ethereum.payments.versions import Versions, pays_the_same, versions_of
+from wallets.ethereum.refusals import key_reused
 from wallets.models import Payment, VersionRequest
 from wallets.steps import Steps
 
@@ -100,11 +101,7 @@ def _version_for_key(key: str, chosen: Payment, request: TransactionRequest, ord
             stored.version, stored.named_fees = chosen, request.named_fees
             stored.save()
         elif stored.named_fees != request.named_fees:
-            raise ApiError(
-                "bad_request_params",
-                "this Idempotency-Key was already used with different fees; choose a new one",
-                code=ErrorCode.IDEMPOTENCY_KEY_REUSED,
-            )
+            raise key_reused("was already used with different fees; choose a new one")
         return stored.version
 
 

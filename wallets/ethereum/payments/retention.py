@@ -20,7 +20,8 @@ def delete_old_payments() -> bool:
     """Delete one batch of payments that were never signed, and one of mined ones. Return whether more may be left."""
     expired = Now() - timedelta(seconds=settings.VERTEX_OPERATION_LIFE)
     idle = Q(asked_at__lt=Now() - WAITING_LIFE) | Q(decisions={})
-    idle &= Q(is_refusal_final=False) | Q(asked_at__lt=expired)  # or its Idempotency-Key could pay again
+    same_key = Payment.objects.filter(user=OuterRef("user"), idempotency_key=OuterRef("idempotency_key"))
+    idle &= ~Q(Exists(same_key.filter(asked_at__gte=expired)))  # a key's advice depends on all its payments
     unsigned = Payment.objects.filter(idle, message=None, due_at=None, asked_at__lt=Now() - REFUSED_LIFE)
     never_signed = list(unsigned.select_for_update(skip_locked=True)[:BATCH])
     for payment in never_signed:

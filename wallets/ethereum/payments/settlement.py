@@ -18,7 +18,7 @@ from vertex.retry_advice import add_sentence, lacks_advice
 from wallets.ethereum.payments import approvals, nonces
 from wallets.ethereum.payments.states import STUCK_AFTER, status_of
 from wallets.ethereum.payments.versions import Versions, is_cancellation, pays_the_same, versions_of
-from wallets.ethereum.refusals import PaymentError, reason_in
+from wallets.ethereum.refusals import UNMATCHED, PaymentError, key_reused, reason_in
 from wallets.history.notes import note_versions
 from wallets.models import Payment
 
@@ -96,8 +96,10 @@ class OtherKey(ApiError):
     """The reason against a new Idempotency-Key that may mean an earlier payment's speed-up, or a further payment."""
 
 
-def error_for(payment: Payment, cause: ApiError) -> ApiError:
+def error_for(payment: Payment, cause: ApiError, *, is_guess: bool = False) -> ApiError:
     """Return the response for a settled payment. Its row chooses the advice, and `cause` gives the reason."""
+    if is_guess and (payment.is_refusal_final or payment.used_at):  # the advice to pay again may be for its twin
+        return key_reused(UNMATCHED)
     if payment.message is None:
         return cause if payment.settled_refusal is None else _refusal(payment, payment.settled_refusal)
     versions = versions_of(payment)
@@ -152,7 +154,8 @@ def _refusal(payment: Payment, body: dict[str, Any]) -> PaymentError:
     facts: dict[str, Any] = {name: body[name] for name in ("data", "advice") if name in body}
     if refusal.code == ErrorCode.NONCE_TOO_LOW:  # its message says when a new key is safe
         facts |= {"nonce": payment.nonce, "advice": "check"}
-    elif payment.reuses_key and payment.of_same_key().filter(is_refusal_final=False).exists():
+    elif payment.reuses_key and _key_may_pay(payment):
+        facts["advice"] = "conflict"
         sentence = "Retry that one unchanged. Only if this one is separate, send it alone with a new Idempotency-Key"
     elif payment.is_refusal_final and "advice" not in facts:
         facts["advice"], sentence = "new_key", "This key will never pay it, so use a new Idempotency-Key"
@@ -160,3 +163,10 @@ def _refusal(payment: Payment, body: dict[str, Any]) -> PaymentError:
         sentence = "Once the cause is fixed, retry with the same Idempotency-Key"
     text = add_sentence(refusal.message, sentence) if sentence else refusal.message
     return PaymentError(refusal.err_type, text, facts, refusal, code=refusal.code)
+
+
+def _key_may_pay(payment: Payment) -> bool:
+    """Return whether a payment of this key is not finally refused, or was made with its nonce under another key."""
+    rows = payment.of_same_key()
+    made = Payment.objects.filter(user=payment.user_id, names_nonce=True, fingerprint__in=rows.values("fingerprint"))
+    return rows.filter(is_refusal_final=False).exists() or made.exclude(message=None).exists()
