@@ -1,8 +1,9 @@
 """Random histories in which two callers pay the same invoices, and follow any advice that either has ever received.
 
-They also resend any request under its old Idempotency-Key: whole, corrected, in part, or behind another payment. Each
-invoice must be paid at most once, and exactly once after the faults end. Some seeds leave out moved items or all
-batches, so that a frequent fault can't hide a rare one.
+They also resend any request under its old Idempotency-Key: whole, corrected, reordered, renumbered, in part, or behind
+another payment. They pay invoices that have a nonce without their key too, and hours pass. Each invoice must be paid at
+most once, and exactly once after the faults end. Some seeds leave out moved items or all batches, so that a frequent
+fault can't hide a rare one.
 
 For a long run, set PAYMENT_SEEDS=100000 and pass `--session-timeout=1800`.
 """
@@ -29,13 +30,14 @@ from tests.wallets.pool import ETHER, GWEI, SENDER
 from tests.wallets.scene import BUSY, SILENCE, refusing, scene
 from vertex.errors import ApiError
 from wallets.ethereum.payments import nonces, sending
+from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.ethereum.payments.states import STUCK_AFTER, unmined
 from wallets.models import Payment
 
 __all__ = ["scene"]
 SEEDS, IN_CI, STEPS = int(os.environ.get("PAYMENT_SEEDS", "42")), 3, 60
 WEIGHTS = {"pay": 4, "follow_advice": 9, "resend": 4, "advance": 6, "disturb": 5, "heal": 2, "end_signing": 3}
-WEIGHTS |= {"work": 3, "kill": 1, "kill_worker": 1, "mine": 1, "finalize": 1, "reorganize": 1}
+WEIGHTS |= {"work": 3, "kill": 1, "kill_worker": 1, "mine": 1, "finalize": 1, "reorganize": 1, "pass_time": 2}
 NODE_FAULTS = [
     {"*": lambda truth: SILENCE},
     {SEND: lambda truth: BUSY},
@@ -54,6 +56,7 @@ class Invoice:
     """One debt. Its recipient identifies it on the chain, unless it has a twin. `request` is its latest whole one."""
 
     to: str
+    number: int
     has_twin: bool = False
     request: "Request | None" = None
     hash: str | None = None
@@ -66,12 +69,15 @@ class Item:
     value: int = ETHER
     price: int | None = None
     flaw: str = ""
+    gas: int | None = None
+    id_offset: int = 0
 
     def call(self):
         payment = {"from": SENDER, "to": self.invoice.to, "value": self.value, "nonce": self.nonce}
         payment |= {"maxFeePerGas": self.price, "maxPriorityFeePerGas": self.price and self.price // 4}
-        payment |= {"gas": "many"} if self.flaw == "field" else {}
-        return {"id": None if self.flaw == "id" else 1, "method": "eth_sendTransaction", "params": [payment]}
+        payment |= {"gas": "many" if self.flaw == "field" else self.gas}
+        call_id = None if self.flaw == "id" else self.invoice.number + self.id_offset
+        return {"id": call_id, "method": "eth_sendTransaction", "params": [payment]}
 
 
 @dataclass(frozen=True)
@@ -99,6 +105,7 @@ class History:
     advice: list = field(default_factory=list)  # functions that each follow one piece of advice
     running: list[tuple[Request, PausedRequest]] = field(default_factory=list)
     numbers: count = field(default_factory=lambda: count(1))
+    verdicts: dict = field(default_factory=dict)  # by key and invoice: whether it was paid, or needs a new key
     is_calm: bool = False
 
     def chance(self, part=0.5):
@@ -107,16 +114,16 @@ class History:
     # --- the callers ---
 
     def new_item(self):
-        self.invoices.append(Invoice(f"0x{0x1000 + next(self.numbers):040}"))
+        self.invoices.append(Invoice(f"0x{0x1000 + (number := next(self.numbers)):040}", number))
         pending = int(self.scene.truth("eth_getTransactionCount", [SENDER, "pending"]), 16)
-        return Item(self.invoices[-1], nonce=pending if self.chance(0.15) else None)
+        return Item(self.invoices[-1], nonce=pending if self.chance(0.2) else None)
 
     def pay(self):
         items = [self.new_item() for _ in range(self.random.choice([1, 2, 2, 3]) if self.has_batches else 1)]
-        if self.has_batches and items[0].nonce is None and self.chance(0.15):
+        if self.has_batches and items[0].nonce is None and self.chance(0.4):
             items[0].invoice.has_twin = True
-            self.invoices.append(replace(items[0].invoice))
-            items.append(Item(self.invoices[-1]))
+            self.invoices.append(replace(items[0].invoice, number=next(self.numbers)))
+            items.append(Item(self.invoices[-1], gas=self.random.choice([None, 100, 30_000])))  # 100 is refused
         flaws = ["id" if self.moves_items else "", "field", *[""] * 8]
         items = [replace(item, flaw=self.random.choice(flaws)) for item in items]
         self.scene.local_failures += ["slow"] if self.chance(0.3) else []
@@ -133,7 +140,15 @@ class History:
             return
         request = self.random.choice(self.sent[-6:] if self.chance() else self.sent)
         item = replace(self.random.choice(request.items), flaw="")
-        match self.random.choice(["whole", "alone", "behind another"]) if self.moves_items else "whole":
+        if item.nonce is not None and item.value == ETHER and self.chance():
+            self.send(Request(None, (item,), is_aside=True))
+        ways = ["whole", "alone", "behind another", "reordered", "renumbered"]
+        match self.random.choice(ways) if self.moves_items else "whole":
+            case "reordered":
+                self.send(replace(request, items=request.items[::-1]))
+            case "renumbered" if all(each.invoice.hash or self.was_sent(each) for each in request.items):
+                offset = 1000 * next(self.numbers)
+                self.send(replace(request, items=tuple(replace(x, id_offset=offset) for x in request.items[::-1])))
             case "alone" if not item.invoice.has_twin:
                 self.send(Request(request.key, (item,)))
             case "behind another" if not item.invoice.has_twin:
@@ -141,6 +156,11 @@ class History:
                 self.begin(Request(request.key, (other, item), is_array=True), [other])
             case _:
                 self.send(request)
+
+    def was_sent(self, item):
+        """Return whether the vertex knows an item's first id, with which its caller retries in the end."""
+        known = Payment.objects.filter(idempotency_key=item.invoice.request.key).count()
+        return not item.invoice.has_twin or known >= len(item.invoice.request.items)
 
     def follow_advice(self):
         if self.advice:
@@ -175,6 +195,7 @@ class History:
             return
         for item, reply in zip(request.items, paused.response if request.is_array else [paused.response], strict=True):
             print("  got", request.key, item.invoice.to[-4:], reply.get("result") or reply["error"]["message"])
+            self.check_verdict(request, item, reply)
             if "error" in reply:
                 self.read_error(request, item, reply["error"]["data"])
             elif item.invoice.request.key == request.key:
@@ -223,7 +244,8 @@ class History:
             self.advice.append(lambda: self.send(request.corrected()))
         if error["err_type"] == "may_be_signed" and "nonce" in error:
             self.advice.append(speed_up)
-        if error.get("err_code") == "nothing_signed" and item.value == ETHER and not request.is_array:
+        is_unsigned = error.get("err_code") == "nothing_signed" or error["err_type"] == "not_ready"
+        if is_unsigned and item.value == ETHER and not request.is_array:
             self.advice.append(change_amount)
 
     # --- the faults ---
@@ -233,6 +255,11 @@ class History:
             self.scene.lies = self.random.choice(NODE_FAULTS)
         else:
             self.scene.local_failures += self.random.choices(["slow"] * 4 + ["withheld", None, *FAILURES], k=2)
+
+    def pass_time(self):
+        if not self.running:
+            Payment.objects.update(asked_at=F("asked_at") - timedelta(hours=2))
+            delete_old_payments()
 
     def heal(self):
         self.scene.lies = {}
@@ -271,6 +298,12 @@ class History:
         del self.scene.mined[self.random.randint(self.scene.final, len(self.scene.mined)) :]
 
     # --- the verdict ---
+
+    def check_verdict(self, request, item, reply):
+        """One key never gives an invoice both a hash and the advice to use a new key, even if nobody follows it."""
+        is_paid = "result" in reply
+        if (is_paid or reply["error"]["data"].get("advice") == "new_key") and item.nonce is None and not item.id_offset:
+            assert self.verdicts.setdefault((request.key, item.invoice), is_paid) == is_paid, "contradictory advice"
 
     def check(self):
         """No invoice has two nonces with which it could still be paid."""
