@@ -96,7 +96,8 @@ def _vouch(row: Reshare, snapshot: Snapshot, due: Sequence[ProofChallenge]) -> b
         (receipt.kind, receipt.party, receipt.rid) == (Kind.STORED, snapshot.view.me, rid)
         for receipt in snapshot.view.receipts
     )
-    if share is None or not has_stored or row.state not in Reshare.OPEN:
+    # The row's state lags behind the steps, which may just have discarded the share of an aborted attempt.
+    if share is None or not has_stored or row.state not in Reshare.OPEN or rid in snapshot.view.facts.aborted:
         return False
     is_in_doubt = any(holder.here and (holder.loss or holder.asked_since) for holder in snapshot.holders[rid])
     if rid not in snapshot.own_checks and not (due or row.wants_proofs or is_in_doubt):

@@ -294,3 +294,13 @@ def test_holder_without_its_identity_key_falls_silent(sites, rows):
     sites.vote(rows, "a")
     assert (statuses(sites, rows, "a")["d"], statuses(sites, rows, "d")["d"]) == ("silent", "lost")
     assert old_states(sites, rows, "ab") == ["retiring"] * 2
+
+
+def test_share_that_an_abort_discards_is_not_reported_as_missing(sites, rows):
+    abort(row_at(sites, rows, "b"))
+    sites.run()
+    abort(row_at(sites, rows, "a"))
+    request_proofs(Reshare.objects.all())
+    sites.run()
+    assert row_at(sites, rows, "a").new_share.state == "discarded"
+    assert not Event.objects.filter(action="holder.share_missing").exists()
