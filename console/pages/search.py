@@ -33,7 +33,7 @@ LISTS = {
     "reshare.Move": ("title", "state_badge", "created_at"),
     "peers.Plan": ("title", "state_badge", "created_at"),
     "reshare.Reshare": ("key", "title", "state_badge", "created_at"),
-    "audit.Deletion": ("key", "whose", "state_badge", "created_at"),
+    "audit.Deletion": ("key", "whose", "state_badge"),  # a time here would read as that of the erasure
     "peers.Custodian": ("name",),
     "keys.Policy": ("name",),
     "keys.Rule": ("name",),
