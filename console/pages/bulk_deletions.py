@@ -44,6 +44,8 @@ def open_bulk_deletion(request: HttpRequest, chosen: QuerySet[Deletion]) -> Http
     except ApiError as error:
         messages.error(request, f"Nothing was confirmed: {error}.")
         return None
+    if bulk_deletions.covered_items().filter(bulk=bulk).exists():
+        messages.info(request, "Your selection is already part of this bulk deletion. To change it, cancel it first.")
     return HttpResponseRedirect(decision_url(bulk_deletions.KIND, str(bulk.id)))
 
 
@@ -62,6 +64,8 @@ class KeyLine(NamedTuple):
 class BulkDeletionPage(DecisionPage):
     """The decision about many old shares. After the approval, it shows how far their confirmations are."""
 
+    rejected = "Cancelled. The deletions stay pending, so you can select them again."
+
     def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
         self.bulk = BulkDeletion.objects.get(id=UUID(subject))
         if self.bulk.decision_id is None:
@@ -79,7 +83,10 @@ class BulkDeletionPage(DecisionPage):
         is_approved = self.bulk.decision_id is not None
         if not is_approved:
             self._ask_for_proofs()
-        return super().context() | {
+        context = super().context()
+        if self.question is None:
+            context |= {"meaning": "", "closed": "", "why_over": "" if is_approved else self.closed}
+        return context | {
             "above_facts": "console/parts/bulk_deletion.html",
             "covered": covered,
             "left_out": [line for line in lines if line.why_left_out],

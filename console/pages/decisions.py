@@ -46,6 +46,7 @@ from console.toolkit.wording.decision_notes import (
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge
 from console.toolkit.wording.summaries import Case, readings_of
+from reshare.orders.bulk_decision import DeleteShares
 from vertex.errors import ApiError
 
 State = Decision.State
@@ -75,6 +76,7 @@ class DecisionPage:
     """
 
     above_form: ClassVar[str] = ""  # a template that stands between the facts and the decision's form
+    rejected: ClassVar[str] = "Rejected."  # the message after a rejection
     in_form: ClassVar[str] = ""  # a template with further fields of the decision's form
 
     def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
@@ -154,7 +156,7 @@ class DecisionPage:
         answer, kind = self.answer(), self.decision_kind.name
         if self.form.cleaned_data["decision"] == "reject":
             reject(kind=kind, subject=self.subject, answer=answer)
-            return "Rejected."
+            return self.rejected
         decision = decide(kind=kind, subject=self.subject, answer=answer, arguments=self.arguments)
         proposed = "Proposed: another operator must approve what you were shown."
         return proposed if decision.state == State.PROPOSED else self.done()
@@ -286,7 +288,7 @@ class DecisionAdmin(ExportingAdmin):
             raise PermissionDenied
         if not isinstance(decision, Decision) or decision.kind not in DECISION_KINDS:
             raise Http404
-        if decision.state == State.PROPOSED:
+        if decision.state == State.PROPOSED or (decision.kind, decision.state) == (DeleteShares.name, State.TAKEN):
             return HttpResponseRedirect(decision_url(decision.kind, decision.subject))
         return self._page(request, None, decision)
 

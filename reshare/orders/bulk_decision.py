@@ -30,6 +30,8 @@ class DeleteShares(DecisionKind):
         bulk = bulk_deletions.locked(UUID(subject))
         if bulk.decision_id is not None:
             raise ApiError("already_voted", "this bulk deletion was already approved")
+        if bulk.items.filter(state=State.CANCELLED).exists():
+            raise ApiError("already_voted", "an operator cancelled this bulk deletion")
         if not self.may_reject(subject):
             raise ApiError("deletion_not_ready", "all of the selected deletions are left out")
         owners = bulk.items.filter(facts__isnull=False).values_list("deletion__owner", flat=True).distinct()

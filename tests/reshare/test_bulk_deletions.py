@@ -161,6 +161,8 @@ def test_page_lists_what_changed_between_the_approvals_and_never_covers_it(pendi
     row_of(deletions[0]).update(alarms=[])
     assert "votes for 1 deletion," in submit_decision(client_of("approver"), url).content.decode()
     bulk_deletions.confirm_next()
+    past = client_of("viewer").get(f"/console/audit/decision/{Decision.objects.get().id}/change/", follow=True)
+    assert "Left out: 2 keys" in visible(past)
     assert (items(deletions), states(deletions)) == (["alarm", "changed", "confirmed"], ["pending"] * 2 + ["confirmed"])
 
 
@@ -241,7 +243,8 @@ def test_cancelling_casts_no_vote_and_stops_the_queue(pending, monkeypatch, is_a
     url = page_for(deletions)
     approve(url) if is_approved else submit_decision(client_of("operator"), url)
     bulk_deletions.confirm_next()
-    submit_decision(client_of("operator"), url, decision="reject", reason="Wrong keys")
+    page = visible(submit_decision(client_of("operator"), url, decision="reject", reason="Wrong keys"))
+    assert ("an operator cancelled this bulk deletion" in page, "Confirm only if" in page) == (not is_approved, False)
     monkeypatch.setattr(moves, "AT_ONCE", 10)
     bulk_deletions.confirm_next()
     assert states(deletions) == ["confirmed" if is_approved else "pending", "pending"]
