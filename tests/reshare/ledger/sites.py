@@ -332,3 +332,4 @@ def sites(databases, vertex, settings, tmp_path):
         yield made
     finally:
         use_database(*own)
+        connection.close_pool()  # other threads, such as a page's health checks, have connected it to a site's database
