@@ -48,7 +48,8 @@ def test_first_page_links_to_what_needs_a_decision(attempt: Attempt) -> None:
     deletions = Deletion.objects.filter(own=True, ready_at__isnull=False, state="pending")
     urls = {reverse("admin:audit_deletion_change", args=[each.pk]) for each in deletions}
     assert urls
-    assert set(re.findall(r'href="([^"]+)"', section(page("operator"), "decide-now"))) == urls
+    in_bulk = reverse("admin:audit_deletion_changelist") + "?state__exact=pending&own__exact=1"
+    assert set(re.findall(r'href="([^"]+)"', section(page("operator"), "decide-now"))) == {*urls, in_bulk}
     decide("supersede", attempt.row("a").id, "operator:operator")
     about = f"/console/audit/decision/about/supersede/{attempt.row('a').id}/"
     assert "You proposed this" in section(page("operator"), "decide-now")
