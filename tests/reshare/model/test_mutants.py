@@ -1,7 +1,4 @@
-"""Tests that put deliberate mistakes into the commit rule: the search must find each one.
-
-docs/internals/lifecycle.md lists the mistakes.
-"""
+"""Tests that put deliberate mistakes into the commit rule: the search must find each one."""
 
 import pytest
 
