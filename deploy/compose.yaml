@@ -58,8 +58,7 @@ services:
     command: [vertex, worker]
     pids_limit: 2000 # two workers overlap during a replacement
     mem_limit: 2560m
-    # Keeps TCP's window open between signatures. If your runtime refuses it, add `sysctls: !reset {}` in an override.
-    sysctls: { net.ipv4.tcp_slow_start_after_idle: 0 }
+    sysctls: { net.ipv4.tcp_slow_start_after_idle: 0 } # keeps TCP's window open between signatures
     env_file: [vertex.env, worker.env]
     environment:
       <<: *environment

@@ -29,6 +29,8 @@ FORMAT = 1
 FORMAT_FILE = "format"
 # Git's patterns for all files that can contain secrets. An installation is often in a checkout, or below one.
 PRIVATE = ("/secrets/", "/vertices/", "/*first-release*/", "/*.env", "/redis.conf", "/compose.override.yaml")
+SYSCTLS = Path("/proc/sys")
+_SYSCTL_LINE = re.compile(r"(?m)^ *sysctls: \{ ([\w.]+): .*\n")
 
 
 def check_format(directory: Path) -> None:
@@ -93,8 +95,15 @@ def write(directory: Path, files: Mapping[str, str], copies: Sequence[str]) -> N
 
 
 def release_files(copies: Sequence[str]) -> dict[str, str]:
-    """Return the names in an installation and the contents of these files of PACKAGES."""
-    return {Path(each).name: (PACKAGES / each).read_text("utf-8") for each in copies}
+    """Return the names in an installation and the contents of these files of PACKAGES.
+
+    A container doesn't start if Compose sets a sysctl that it lacks. `init` runs in one too, so it leaves those out.
+    """
+    return {Path(each).name: _SYSCTL_LINE.sub(_if_supported, (PACKAGES / each).read_text("utf-8")) for each in copies}
+
+
+def _if_supported(line: re.Match[str]) -> str:
+    return line[0] if SYSCTLS.joinpath(*line[1].split(".")).exists() else ""
 
 
 def ignore_file(directory: Path) -> dict[str, str]:

@@ -13,8 +13,7 @@ services:
     <<: *service
     image: ${PROXY_IMAGE:-haproxy:3.2}
     env_file: [proxy.env]
-    # Keeps TCP's window open between signatures. If your runtime refuses it, add `sysctls: !reset {}` in an override.
-    sysctls: { net.ipv4.tcp_slow_start_after_idle: 0 }
+    sysctls: { net.ipv4.tcp_slow_start_after_idle: 0 } # keeps TCP's window open between signatures
     ports: ["${HTTPS_PORT:-443}:8443"]
     volumes: ["./proxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
     secrets: [certificate, certificate_key]

@@ -45,6 +45,19 @@ def read(directory: Path) -> dict[str, str]:
     return {str(path.relative_to(directory)): path.read_text() for path in directory.rglob("*") if path.is_file()}
 
 
+@pytest.mark.parametrize("is_supported", [True, False])
+def test_compose_sets_a_sysctl_only_where_containers_have_it(tmp_path, access, monkeypatch, is_supported):
+    monkeypatch.setattr("deploy.directory.SYSCTLS", tmp_path / "sys")
+    (tmp_path / "sys/net/ipv4").mkdir(parents=True)
+    if is_supported:
+        (tmp_path / "sys/net/ipv4/tcp_slow_start_after_idle").touch()
+    assert make_vertex(tmp_path / "alpha", access) == main(["update", "relay"]) == 0
+    for directory, service in (("alpha", "worker"), ("relay", "proxy")):
+        services = yaml.safe_load((tmp_path / directory / "compose.yaml").read_text())["services"]
+        sysctls = {name: each["sysctls"] for name, each in services.items() if "sysctls" in each}
+        assert sysctls == ({service: {"net.ipv4.tcp_slow_start_after_idle": 0}} if is_supported else {})
+
+
 def test_directory_has_every_file_that_its_compose_file_names(tmp_path: Path, access: Path) -> None:
     assert make_vertex(tmp_path / "alpha", access) == 0
     for directory in (tmp_path / "alpha", tmp_path / "relay"):
