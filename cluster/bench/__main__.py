@@ -1,7 +1,9 @@
 """`python -m cluster.bench`: JSON lines on standard output, progress on standard error."""
 
 import argparse
+import os
 import signal
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -27,6 +29,7 @@ from cluster.bench import (
 from cluster.bench.figures import say
 from cluster.cluster import UNLIMITED, Cluster
 from cluster.vertex import WorkerMode
+from vertex.supervisor import overwriting_allocator
 
 # `make bench` runs `cpu`, `rest` and these parts. They share a cluster, so those that introduce peers come last.
 HEADLINE: dict[str, Any] = {"service": service, "peers": peers, "burst": burst, "pause": pause}
@@ -42,6 +45,16 @@ BY_NAME: dict[str, Any] = {
 }
 
 
+def measure_in_memory(runs: int) -> None:
+    """Show the protocols' figures under the workers' allocator, which only a new process can get."""
+    if all(os.environ.get(name, "").endswith(value) for name, value in overwriting_allocator({}).items()):
+        for figure in (*cpu.measure(runs=runs), *schnorr.measure(runs=runs)):
+            figure.show()
+    else:
+        command = [sys.executable, "-m", "cluster.bench", "--only", "cpu", "--runs", str(runs)]
+        subprocess.run(command, env={**os.environ, **overwriting_allocator(os.environ)}, check=True)
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(prog="python -m cluster.bench", description=__doc__)
     parser.add_argument("--runs", type=int, default=50, help="number of measured runs of each call")
@@ -54,10 +67,7 @@ def main() -> int:
     # Turn SIGTERM into KeyboardInterrupt, so that the cluster stops its servers.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if arguments.only in (None, "cpu"):
-        for figure in cpu.measure(runs=arguments.runs):
-            figure.show()
-        for figure in schnorr.measure(runs=arguments.runs):
-            figure.show()
+        measure_in_memory(arguments.runs)
     if arguments.only != "cpu":
         alone = BY_NAME.get(arguments.only)
         parties = getattr((HEADLINE | BY_NAME).get(arguments.only), "PARTIES", rest.PARTIES)

@@ -7,6 +7,7 @@ from unittest.mock import patch
 import pytest
 from coincurve import PrivateKey
 
+from cluster.bench import __main__ as command
 from cluster.bench import cpu, schnorr
 from cluster.bench.figures import Figure, of_times, quantile
 from cluster.bench.payments import check_signature, payment
@@ -119,6 +120,18 @@ def test_all_figures_of_a_quorum_are_measured() -> None:
     assert (by_name["sign payload per pair"].bar, by_name["setup payload per pair"].bar) == (49_000, 15_500)
     assert 4_720 + 44_068 + 64 < by_name["sign payload per pair"].value <= 49_000
     assert 65 + 8_480 + 6_144 + 64 < by_name["setup payload per pair"].value <= 15_500
+
+
+def test_protocols_are_measured_with_the_allocator_of_the_workers(monkeypatch, capsys):
+    monkeypatch.setenv("GLIBC_TUNABLES", "glibc.malloc.arena_max=2")
+    with patch("subprocess.run") as run:
+        command.measure_in_memory(1)
+    environment = run.call_args.kwargs["env"]
+    assert (environment["PYTHONMALLOC"], "perturb" in environment["GLIBC_TUNABLES"]) == ("malloc", True)
+    assert capsys.readouterr().out == ""
+    with patch.dict("os.environ", environment), patch.object(cpu, "QUORUMS", ()), patch("subprocess.run") as run:
+        command.measure_in_memory(1)
+    assert ("sign cpu ed25519" in capsys.readouterr().out, run.called) == (True, False)
 
 
 def test_large_quorum_is_measured_less_often() -> None:
