@@ -129,9 +129,18 @@ def test_supervised_workers_are_compared_with_plain_ones(cluster: Cluster, reque
     request.addfinalizer(lambda: [cluster.destroy_vertex(vertex.name) for vertex in cluster.vertices[before:]])
     with patch.multiple(erasure, ROUNDS=2, EACH=5, MOVES=2, _IDLE_AFTER=0), patch.object(service, "idle_load", dict):
         *ratios, failed = erasure.measure(cluster)
-    assert [(ratio.bar, ratio.more["n"]) for ratio in ratios] == [(1.05, 2), (None, 2), (1.1, 2)]
+    assert [ratio.bar for ratio in ratios] == [None, 1.05, None, None, None, 1.1]
+    assert [ratio.more["n"] for ratio in ratios] == [2] * 6
     assert all(0 < ratio.more["p25"] <= ratio.value <= ratio.more["p75"] for ratio in ratios)
     assert failed.value == 0
+
+
+def test_moves_that_overlap_the_start_of_a_worker_are_reported_separately():
+    def moves(*seconds):  # a negative number marks an overlap, and the first round only warms up
+        return [erasure.Move(abs(each), overlaps_start=each < 0) for each in (99, *seconds)]
+
+    figures = erasure.pause_figures(moves(1, 1, -5, 1), moves(2, 2, 2, 2), moves(3, -9, 3, 3))
+    assert [(figure.value, figure.more["n"]) for figure in figures] == [(2, 3), (3, 2), (7, 2)]
 
 
 def test_vertex_with_a_filled_vault_signs_after_each_start(cluster: Cluster) -> None:
