@@ -62,10 +62,11 @@ class Network:
     def __init__(self, folder: Path, stack: ExitStack) -> None:
         if missing := [package for program, package in PROGRAMS.items() if not shutil.which(program)]:
             raise StartError(f"a test network needs further packages: apt-get install {' '.join(missing)}")
-        self._folder, self._stack, self._numbers = folder, stack, count(1)
+        self._folder, self._numbers = folder, count(1)
         self._wires: list[subprocess.Popen[bytes]] = []
         self._names: dict[str, str] = {}
         stack.enter_context(_new_namespace())
+        self._stack = stack.enter_context(ExitStack())  # for later hosts too, even after `stack.pop_all()`
         self.router = Host("router", SERVERS)
         self.router.ip("link set lo up", f"address add {SERVERS}/24 dev lo")
         self.router.sysctl("ipv4.ip_forward", 1)

@@ -15,7 +15,7 @@ from cluster.hosts import SERVERS
 from cluster.peers import allow, call, introduce, make_key, wait_for_names, wait_until
 from cluster.rundir import RunDir
 from cluster.vault import Vault
-from tests.drill.site import Replica
+from tests.drill.site import Replica, configure
 from tests.vaults import need_vault
 
 DELAY = 40  # ms
@@ -176,6 +176,8 @@ def test_vertices_follow_a_promoted_database_while_the_old_one_is_silent(cluster
     standby = Replica(folder, cluster.servers.postgres)
     standby._settings = {**standby._settings, "listen_addresses": address}
     request.addfinalizer(standby.abandon)
+    # The old primary would wait for its replica when the cluster drops its databases.
+    request.addfinalizer(partial(configure, cluster.servers.postgres, "synchronous_standby_names", ""))
     standby.start()
     with ExitStack() as faults:
         for vertex in (*cluster.hosts_of_a, cluster.b):
