@@ -80,7 +80,7 @@ def is_meant(name, text, value):
             return text.lower() == value.lower() or (value == "off" and SWITCH[text.lower()] is False)
         case "hex_key":
             return int("".join(text.split()), 16).to_bytes(32).hex() == value
-        case "one_line" | "Secret" | "path" | "mail_url" | "certificate_file" | "authority_file":
+        case "one_line" | "key_command" | "Secret" | "path" | "mail_url" | "certificate_file" | "authority_file":
             return text == value
         case "http_url" | "public_url":
             return text.lower().replace(":443", "").rstrip("/") == value.lower().replace(":443", "").rstrip("/")
