@@ -303,7 +303,7 @@ def test_payments_of_the_last_release_pay_at_most_once_after_the_upgrade(scene, 
     for name in names[-2:]:
         fail(name, NO_QUORUM)
         scene.pay(to=to[name], nonce=len(scene.mined))  # the speed-up from a wallet
-    fail("approval", NO_QUORUM)
+    fail("approval", eth_getBalance=lambda truth: BUSY)
     fail("unsent", eth_sendRawTransaction=lambda truth: BUSY)
     fail("withheld", "withheld")
     pay_unanswered(scene, monkeypatch, key="signing", to=to["signing"])

@@ -8,8 +8,8 @@ UPDATE wallets_payment AS payment SET occurrence = numbered.occurrence
 """
 # Earlier releases didn't store what they had advised, so we assume the worst that each row allows.
 #
-# 1. A payment that has given its nonce back may have been sped up with that nonce. One that waits for an approval stays
-#    open, unless a later transaction of its account has a nonce that a caller chose.
+# 1. A payment that has given its nonce back may have been sped up with that nonce, or may be yet. This includes one
+#    that waits for a peer's approval, because its row doesn't show whether a response named the nonce.
 # 2. A refused payment may have moved to a new key. Its row doesn't show whether it was in a batch.
 # 3. A response may have named the nonce of a payment that is being signed.
 SETTLE_UNSIGNED_PAYMENTS = """
@@ -18,11 +18,7 @@ UPDATE wallets_payment AS payment SET is_refusal_final = true, settled_refusal =
            'err_msg', 'nothing was signed: before an upgrade, this payment had a nonce and gave it back, so this key '
                || 'will never pay it. Look up the account''s transactions. Pay with a new Idempotency-Key only if '
                || 'none of them, such as your own speed-up, is this payment')
- WHERE idempotency_key IS NOT NULL AND message IS NULL AND began_at IS NOT NULL AND NOT names_nonce
-   AND (decisions = '{}' OR EXISTS (
-           SELECT FROM wallets_payment AS later
-            WHERE (later.chain, later.sender) = (payment.chain, payment.sender) AND later.names_nonce
-              AND later.message IS NOT NULL AND later.created_at > payment.created_at));
+ WHERE idempotency_key IS NOT NULL AND message IS NULL AND began_at IS NOT NULL AND NOT names_nonce;
 
 UPDATE wallets_payment AS payment
    SET settled_refusal = jsonb_build_object(
