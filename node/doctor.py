@@ -117,10 +117,13 @@ def _settings() -> Iterator[Fault]:
 
 def _database() -> Iterator[Fault]:
     try:
-        yield from starmap(Fault, server_checks.pooler_faults())
+        pooler_faults = list(starmap(Fault, server_checks.pooler_faults()))
     except ReadOnly as error:
         yield Fault(str(error), server_checks.FIND_PRIMARY)
         return
+    yield from pooler_faults
+    if any(fault.mend == server_checks.USE_SESSION_MODE for fault in pooler_faults):
+        return  # the other checks would fail, because their prepared statements need one session
     if role := queries.role_without_grants():
         yield Fault(
             f"the database role {role} may not use the vertex's tables",

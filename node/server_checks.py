@@ -29,6 +29,7 @@ from vertex.queries import check_writable_on
 from wallets.ethereum.node import Node, NodeRefused, NodeUnavailable
 from wallets.models import FinalizingChain
 
+USE_SESSION_MODE = "set its pool_mode = session"
 FIND_PRIMARY = (
     "point DATABASE_URL to the primary or list all hosts, promote the replica, "
     "or turn default_transaction_read_only off"
@@ -57,10 +58,7 @@ def pooler_faults() -> Iterator[tuple[str, str]]:
         rounds = {(queries.server_process(one), queries.server_process(other)) for _ in range(_ROUNDS)}
         is_pooled = queries.server_process(one) != one.info.backend_pid
     if len(rounds) > 1 or any(first == second for first, second in rounds):
-        yield (
-            "a connection pooler shares sessions between connections, which breaks locking",
-            "set its pool_mode = session",
-        )
+        yield "a connection pooler shares sessions between connections, which breaks locking", USE_SESSION_MODE
     if is_pooled and (lacking := _lacking_keepalives(parameters)):
         yield "PgBouncer lets a disconnected host keep its locks for too long", f"set in pgbouncer.ini: {lacking}"
 
