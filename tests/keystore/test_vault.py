@@ -30,7 +30,7 @@ pytestmark = pytest.mark.long
 
 NAME = "acceptor/01/02"
 RECORD = f"one/records/{path_of(NAME)}"
-MANUAL = (Path(__file__).parents[2] / "docs/run/keystore.md").read_text()
+MANUAL = (Path(__file__).parents[2] / "docs/run/keystore.md").read_text().partition("### Vault")[2].split("\n## ")[0]
 
 
 def open_store(server: VaultProxy, prefix: str = "one", **access: Any) -> VaultKeystore:
