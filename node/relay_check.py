@@ -74,7 +74,7 @@ def _slow_start_cost() -> str:
     """Return what this container's lack of the recommended sysctl costs, if the default relay is distant."""
     client = relays.relay(relays.resolve(None))
     with suppress(OSError, RelayRefused, RelayUnavailable):
-        if SLOW_START.read_text().strip() != "0":
+        if not SLOW_START.exists() or SLOW_START.read_text().strip() != "0":
             client.ping()
             if client.round_trip >= DISTANT:
                 return (

@@ -199,7 +199,8 @@ def test_doctor_lists_the_relays_if_there_are_several(use, monkeypatch):
 
 
 @pytest.mark.parametrize(
-    ("sysctl", "round_trip", "is_advised"), [("1", 0.24, True), ("0", 0.24, False), ("1", 0.001, False), ("", 1, False)]
+    ("sysctl", "round_trip", "is_advised"),
+    [("1", 0.24, True), ("0", 0.24, False), ("1", 0.001, False), ("", 0.24, True)],
 )
 def test_doctor_says_what_slow_start_costs_with_a_distant_relay(monkeypatch, tmp_path, sysctl, round_trip, is_advised):
     monkeypatch.setattr(relay_check, "SLOW_START", tmp_path / "sysctl")
