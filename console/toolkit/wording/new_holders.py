@@ -134,7 +134,7 @@ class NewHolderTexts:
         if holder.status == HolderStatus.NOT_CHECKED:
             if holder.answers_challenges:
                 return "not checked", "warn", "this vertex took no part in the room, so it can't ask for a proof"
-            return "not checked", "warn", "it runs an older release, which can't prove its share again"
+            return "not checked", "warn", "it stored its share under an older release, so it can't be asked for a proof"
         if holder.is_unresponsive:
             if holder.asked_since is None:
                 return "can't be asked", "bad", "this vertex no longer has the reshare's room"
