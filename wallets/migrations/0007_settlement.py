@@ -17,7 +17,8 @@ UPDATE wallets_payment AS payment SET is_refusal_final = true, settled_refusal =
            'err_type', 'executor_result', 'err_code', 'nothing_signed', 'advice', 'check',
            'err_msg', 'nothing was signed: before an upgrade, this payment had a nonce and gave it back, so this key '
                || 'will never pay it. Look up the account''s transactions. Pay with a new Idempotency-Key only if '
-               || 'none of them, such as your own speed-up, is this payment')
+               || 'none of them, such as your own speed-up, is this payment. Never send it with a nonce that an error '
+               || 'named before the upgrade')
  WHERE idempotency_key IS NOT NULL AND message IS NULL AND began_at IS NOT NULL AND NOT names_nonce;
 
 UPDATE wallets_payment AS payment
