@@ -13,7 +13,6 @@ import pycurl
 
 TOTAL_TIMEOUT = 60.0  # seconds in which the whole answer must arrive, not counting the wait for messages
 MAX_ANSWER = 32 << 20  # bytes; twice the relay's default limit on an answer
-LONG_BODY = 16 << 10  # bytes; more than TCP sends in the first round trip of a new connection
 # Seconds after which the kernel gives up a connection whose packets are not acknowledged. With a keepalive probe each
 # second, this also ends unused connections and long polls that a NAT or a load balancer has forgotten.
 UNACKNOWLEDGED = 3
@@ -77,7 +76,7 @@ class Connection:
             raise ConnectionFailed("the address is invalid", broken=False)
         proxy = None if proxy_bypass(host) else getproxies().get(urlsplit(url).scheme)
         self._url, self._curl, self._transfer = url, pycurl.Curl(), _Transfer()
-        self.has_sent_much = False  # if so, TCP has opened its congestion window
+        self._most_sent = self._most_received = 0  # bytes in one request
         options: dict[int, Any] = {
             pycurl.NOSIGNAL: 1,  # required for threads
             pycurl.HTTP_VERSION: pycurl.CURL_HTTP_VERSION_1_1,
@@ -117,9 +116,15 @@ class Connection:
             raise ConnectionFailed(self._reason(*error.args), broken=error.args[0] in _BROKEN) from None
         answer = b"".join(transfer.chunks)
         transfer.chunks.clear()
-        is_same = not curl.getinfo(pycurl.NUM_CONNECTS)  # libcurl replaces a closed connection by itself
-        self.has_sent_much = len(body) > LONG_BODY or (self.has_sent_much and is_same)
+        if curl.getinfo(pycurl.NUM_CONNECTS):  # libcurl replaces a closed connection by itself
+            self._most_sent = self._most_received = 0
+        self._most_sent, self._most_received = max(self._most_sent, len(body)), max(self._most_received, len(answer))
         return curl.getinfo(pycurl.RESPONSE_CODE), answer
+
+    @property
+    def window(self) -> int:
+        """An estimate in bytes of how far TCP has opened its congestion windows, in both directions together."""
+        return self._most_sent + self._most_received
 
     def _reason(self, code: int, text: str) -> str:
         """Describe an error, always in the same words, because the client doesn't log the same description twice."""

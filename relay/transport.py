@@ -178,7 +178,7 @@ class Transport:
     ) -> tuple[int, bytes]:
         """Send a request on the `depth`-th best idle connection, or on a new one. Return the answer's status and body.
 
-        Connections that have sent a long message are best, because the next one needs no slow start there.
+        Connections that have carried the longest messages are best, because the next one needs no slow start there.
         """
         idle = idle_connections(self._url, self._trust)
         try:
@@ -190,7 +190,7 @@ class Transport:
         except ConnectionFailed as error:
             idle.clear()  # the others have probably been lost too, and each would cost another timeout
             raise (_Restarting if error.broken else _Unreachable)(str(error)) from None
-        insort(idle, connection, key=attrgetter("has_sent_much"))
+        insort(idle, connection, key=attrgetter("window"))
         return answer
 
     @contextmanager

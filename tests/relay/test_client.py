@@ -225,6 +225,25 @@ def test_ping_keeps_two_connections_open_and_calls_stay_on_the_one_that_has_sent
         fake_relay.answers_with(503, b"").ping()
 
 
+@pytest.mark.parametrize(("sent", "received"), [(30_000, 30_000), (44_000, 0)])
+def test_connection_with_the_widest_windows_stays_first_after_a_parallel_call(fake_relay, sent, received):
+    def call(sent, received):
+        fake_relay.body = b" " * received + b"{}"
+        relay.call("POST", "/", msgspec.json.Decoder(), body=bytes(sent))
+
+    url = f"http://127.0.0.1:{fake_relay.server_address[1]}"
+    relay = transport.Transport(url, "key", timeout=5, trust=None, on_failure=pytest.fail)
+    idle = connection.idle_connections(url, None)
+    call(44_000, 44_000)
+    busy = idle.pop()
+    call(sent, received)
+    idle.append(busy)
+    relay.ping()
+    call(0, 0)
+    widest, other, *_, last = fake_relay.clients
+    assert last == widest != other
+
+
 def test_forked_process_uses_a_connection_of_its_own(fake_relay: FakeRelay) -> None:
     relay = fake_relay.answers_with(200, exchanged(GOOD))
     for _ in range(2):
