@@ -91,6 +91,8 @@ def routes_with_key_ids() -> Iterator[tuple[str, Any, Any]]:
 
 
 ROUTES = {route: (view, wanted) for route, view, wanted in routes_with_key_ids()}
+# A list's filter finds all of the caller's keys with that public key, or none. The other routes need exactly one.
+LOOKUPS = {route: each for route, each in ROUTES.items() if route != "GET /reshares"}
 # Values for the required fields of these routes. A field that is missing here fails the tests of its route.
 VALUES: dict[str, Any] = {
     "action": "backup",
@@ -186,7 +188,7 @@ def test_every_route_answers_a_public_key_like_its_shares_id(alice: Api, admin: 
 
 def test_every_route_refuses_the_public_key_of_two_keys_and_lists_them(alice: Api, admin: Api) -> None:
     keys = {scheme: [generations(alice, "active", scheme=scheme)[0] for _ in range(2)] for scheme in STORED}
-    for route in ROUTES:
+    for route in LOOKUPS:
         _, body = answer(route, SHOWN[scheme_of(route)], alice, admin)
         assert "bad_request_params" in body, (route, body)
         assert all(str(key.id) in body for key in keys[scheme_of(route)]), (route, body)
@@ -195,7 +197,7 @@ def test_every_route_refuses_the_public_key_of_two_keys_and_lists_them(alice: Ap
 def test_no_route_finds_another_users_public_key(alice: Api, bob: Api, admin: Api) -> None:
     for scheme in STORED:
         generations(bob, "active", scheme=scheme)
-    for route, (view, _) in ROUTES.items():
+    for route, (view, _) in LOOKUPS.items():
         if IsAdmin not in view.cls.permission_classes:
             assert "key_id_not_exists" in answer(route, SHOWN[scheme_of(route)], alice, admin)[1], route
 
