@@ -589,7 +589,7 @@ def test_call_changes_nothing_if_its_event_cannot_be_written(
     refused: list[str] = []
 
     def refuse(fields: dict[str, Any]) -> bool:
-        if fields["action"] == "holding.declared" != action:  # it precedes the event of an export or restore
+        if fields["action"] in {"holding.declared", "decision.taken"} - {action}:  # these precede the call's own event
             return False
         refused.append(fields["action"])
         return True
