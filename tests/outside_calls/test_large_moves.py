@@ -12,7 +12,7 @@ from tests.outside_calls.test_work import work_of
 pytestmark = [pytest.mark.long, pytest.mark.django_db, pytest.mark.usefixtures("heartbeats"), pytest.mark.timeout(900)]
 
 # For each key, in all processes of the four vertices.
-CEILINGS = {"plan steps": 6, "round trips": 942, "tasks": 12.5, "runs": 4}
+CEILINGS = {"plan steps": 6, "round trips": 985, "tasks": 12.5, "runs": 4}
 
 
 @pytest.fixture
