@@ -4,8 +4,14 @@ from datetime import UTC, datetime, timedelta
 
 from django.conf import settings
 
+from audit import services as audit
 from audit.models import Decision
 from keys import clock
+
+
+def longest_wait() -> timedelta:
+    """Return how long a call can wait for its decision and then use the approval, which gets at least a day."""
+    return audit.PROPOSAL_LIFE + max(timedelta(days=1), timedelta(seconds=settings.VERTEX_APPROVAL_LIFE))
 
 
 def is_in_force(decision: Decision) -> bool:

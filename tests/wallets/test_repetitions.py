@@ -164,6 +164,17 @@ def test_only_payments_that_no_request_can_continue_are_deleted(scene: Scene) ->
     assert (Payment.objects.get().nonce, Decision.objects.get().state) == (1, "void")
 
 
+def test_unsigned_payment_is_kept_while_its_approval_can_count(scene, settings):
+    settings.VERTEX_APPROVAL_LIFE = 30 * 86_400
+    limit(scene, approve_above=0)
+    assert scene.pay() == REFUSED
+    decide_waiting_call(approve=True)
+    for days, left in ((36, 1), (38, 0)):
+        Payment.objects.update(asked_at=Now() - timedelta(days=days))
+        delete_old_payments()
+        assert Payment.objects.count() == left
+
+
 @pytest.mark.parametrize(
     ("lie", "heard", "first_is_paid"),
     [(refusing("execution reverted"), "executor_result", False), (lambda truth: BUSY, "not_ready", True)],

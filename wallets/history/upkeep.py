@@ -7,8 +7,8 @@ from django.db.models import Exists, OuterRef, Q
 
 from audit.models import Decision
 from keys import clock
+from keys.policies.approval_life import longest_wait
 from keys.retention import BATCH
-from wallets.ethereum.payments.retention import WAITING_LIFE
 from wallets.history.from_log import read_log
 from wallets.history.merging import locked
 from wallets.history.old_speed_ups import join_old_speed_ups
@@ -25,7 +25,7 @@ def maintain_history() -> bool:
         rejected = waiting.filter(Exists(decision.filter(state=Decision.State.REJECTED)))
         rejected.update(outcome="refused", reason="an operator rejected this call")
         has_ended = Exists(decision.filter(state__in=(Decision.State.VOID, Decision.State.EXPIRED)))
-        waiting.filter(Q(time__lt=now - WAITING_LIFE) | Q(has_ended)).update(outcome="abandoned", reason="")
+        waiting.filter(Q(time__lt=now - longest_wait()) | Q(has_ended)).update(outcome="abandoned", reason="")
         old = PaymentRecord.objects.filter(
             outcome__in=set(UNSIGNED) - {"waiting"},
             is_payment__in=(True, False),  # so that the index also bounds the time

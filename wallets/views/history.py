@@ -72,7 +72,7 @@ class PaymentRecordAnswer(serializers.Serializer[Any]):
             waiting="Needs an approval, or a retry after the approval. A peer's rejection appears only after a retry.",
             refused="Refused, so this vertex has not signed. See `reason`.",
             failed="Failed before this vertex signed. See `reason`.",
-            abandoned="Its decision has lapsed, or it has waited for 8 days.",
+            abandoned="Its decision has lapsed, or it has waited too long, by default for 8 days.",
             may_be_signed="This vertex sent its signature share, but has no signature.",
             signed="Signed. Only the chain shows whether it was paid.",
             paid="Mined successfully.",

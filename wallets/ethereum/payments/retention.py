@@ -7,19 +7,20 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, Q
 from django.db.models.functions import Now
 
+from keys.policies.approval_life import longest_wait
 from keys.retention import BATCH
 from wallets.ethereum.payments import approvals
 from wallets.ethereum.payments.versions import rows_of
 from wallets.models import Payment
 
-REFUSED_LIFE, WAITING_LIFE = timedelta(hours=1), timedelta(days=8)  # operators have 7 days to decide
+REFUSED_LIFE = timedelta(hours=1)
 
 
 @transaction.atomic
 def delete_old_payments() -> bool:
     """Delete one batch of payments that were never signed, and one of mined ones. Return whether more may be left."""
     expired = Now() - timedelta(seconds=settings.VERTEX_OPERATION_LIFE)
-    idle = Q(asked_at__lt=Now() - WAITING_LIFE) | Q(decisions={})
+    idle = Q(asked_at__lt=Now() - longest_wait()) | Q(decisions={})
     same_key = Payment.objects.filter(user=OuterRef("user"), idempotency_key=OuterRef("idempotency_key"))
     idle &= ~Q(Exists(same_key.filter(asked_at__gte=expired)))  # a key's advice depends on all its payments
     unsigned = Payment.objects.filter(idle, message=None, due_at=None, asked_at__lt=Now() - REFUSED_LIFE)
