@@ -35,6 +35,7 @@ SOURCES = """
     console/test_kit_making.py
     console/test_agreement.py::test_pages_say_that_passkeys_need_a_host_name
     console/test_changes.py::test_bad_query_and_operator_without_a_group_are_refused
+    console/test_deletion_page.py::test_form_without_csrf_token_decides_nothing
     console/test_deletion_page.py::test_second_operator_must_approve_on_the_page
     console/test_payments.py::test_page_of_a_key_shows_hash_nonce_and_state_of_a_wallets_payments
     console/test_payments.py::test_texts_of_the_caller_are_marked_escaped_and_shown_whole
@@ -48,6 +49,8 @@ SOURCES = """
     keys/accounts/test_passkeys.py::test_operator_with_a_passkey_signs_in_only_with_it
     keys/accounts/test_passkeys.py::test_further_passkey_needs_the_signature_of_another_one
     keys/accounts/test_signing_in.py::test_token_is_made_only_shortly_after_signing_in
+    reshare/test_bulk_deletions.py::test_page_lists_what_changed_between_the_approvals_and_never_covers_it
+    reshare/test_move_backups.py::test_page_asks_to_destroy_the_backups_only_while_the_proofs_are_fresh
     wallets/test_history.py::test_console_shows_a_refused_call_once_and_exports_all_digits
 """
 STATELESS = ("404.html", "500.html", "too_large.html")

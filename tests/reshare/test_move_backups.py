@@ -8,6 +8,7 @@ from django.db.models import F
 from django.utils import timezone
 
 from audit.models import Decision, Deletion, Holding
+from console.pages.decisions import decision_url
 from keys.models import Receipt, ShareExport
 from node.notices.decisions import waiting_decisions
 from reshare.ledger.selectors import ledgers_of
@@ -23,6 +24,7 @@ from tests.console.pages import visible
 from tests.decided import abort, confirm, decide
 from tests.reshare.console import submit_decision
 from tests.reshare.moves import approve, ask, reject, wanted
+from tests.reshare.possession.scene import age_here
 from tests.reshare.requests import reshare, run_all
 from vertex.errors import ApiError
 from vertex.liveness import set_reconciled
@@ -100,6 +102,16 @@ def test_backup_stays_listed_if_the_others_commit_and_the_decision_stays_open(ve
     decide(KIND, asked[1].id, "admin", acknowledged=True)
     declare_task()
     assert backup_of(b).ended_at is not None
+
+
+def test_page_asks_to_destroy_the_backups_only_while_the_proofs_are_fresh(vertex, backed_up, operators):
+    a, b, _ = backed_up
+    move = approve(move_of(b, backed_up))
+    reshare(vertex, [a, b], [], 2)
+    url = decision_url(KIND, str(move.id))
+    assert "Destroy the backups now" in visible(client_of("operator").get(url))
+    age_here()
+    assert "Don't destroy any backup yet" in visible(client_of("operator").get(url))
 
 
 def test_aborted_reshare_withdraws_the_question_and_leaves_the_backup(vertex, backed_up):
