@@ -77,6 +77,7 @@ class Connection:
         proxy = None if proxy_bypass(host) else getproxies().get(urlsplit(url).scheme)
         self._url, self._curl, self._transfer = url, pycurl.Curl(), _Transfer()
         self._most_sent = self._most_received = 0  # bytes in one request
+        self.window = 0  # an estimate in bytes of how far TCP has opened its congestion windows in both directions
         options: dict[int, Any] = {
             pycurl.NOSIGNAL: 1,  # required for threads
             pycurl.HTTP_VERSION: pycurl.CURL_HTTP_VERSION_1_1,
@@ -119,12 +120,8 @@ class Connection:
         if curl.getinfo(pycurl.NUM_CONNECTS):  # libcurl replaces a closed connection by itself
             self._most_sent = self._most_received = 0
         self._most_sent, self._most_received = max(self._most_sent, len(body)), max(self._most_received, len(answer))
+        self.window = self._most_sent + self._most_received
         return curl.getinfo(pycurl.RESPONSE_CODE), answer
-
-    @property
-    def window(self) -> int:
-        """An estimate in bytes of how far TCP has opened its congestion windows, in both directions together."""
-        return self._most_sent + self._most_received
 
     def _reason(self, code: int, text: str) -> str:
         """Describe an error, always in the same words, because the client doesn't log the same description twice."""

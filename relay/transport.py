@@ -190,6 +190,7 @@ class Transport:
         except ConnectionFailed as error:
             idle.clear()  # the others have probably been lost too, and each would cost another timeout
             raise (_Restarting if error.broken else _Unreachable)(str(error)) from None
+        # Threads share the list without a lock. This call is atomic only because its key runs no Python code.
         insort(idle, connection, key=attrgetter("window"))
         return answer
 

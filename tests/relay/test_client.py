@@ -2,6 +2,7 @@
 
 import gzip
 import os
+import sys
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -242,6 +243,23 @@ def test_connection_with_the_widest_windows_stays_first_after_a_parallel_call(fa
     call(0, 0)
     widest, other, *_, last = fake_relay.clients
     assert last == widest != other
+
+
+def test_other_threads_can_take_connections_while_one_is_put_back(fake_relay):
+    def switch_threads(frame, event, _):
+        if event == "call" and frame.f_back.f_code.co_name == "_send" and idle:
+            idle.pop()
+
+    relay = fake_relay.answers_with(200, exchanged(GOOD))
+    url = f"http://127.0.0.1:{fake_relay.server_address[1]}"
+    idle = connection.idle_connections(url, None)
+    idle += [connection.Connection(url, None) for _ in range(16)]
+    sys.setprofile(switch_threads)
+    try:
+        exchange(relay)
+    finally:
+        sys.setprofile(None)
+    assert idle[-1].window > 0
 
 
 def test_forked_process_uses_a_connection_of_its_own(fake_relay: FakeRelay) -> None:
