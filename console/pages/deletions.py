@@ -44,7 +44,7 @@ from console.toolkit.lists.old_shares import ADDED_COLUMNS, rows_of
 from console.toolkit.lists.period import CreationFilter
 from console.toolkit.wording.accounts import OLD_SHARES, VOTES, AccountTexts, asked_by_text
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import Text, as_sentence, badge, joined
+from console.toolkit.wording.labels import Text, as_sentence, badge, joined, typed_text
 from console.toolkit.wording.parties import is_verified, parties_text, vertex_label
 from console.toolkit.wording.summaries import Case, readings_of
 from mpc.identity import decode_keygen_id
@@ -186,7 +186,8 @@ class DeletionAdmin(ExportingAdmin):
             return ": ".join(filter(None, (shown.decided_by, shown.decision)))
         answers = shown.own_decision.answers if shown.own_decision else [(shown.decided_by, deletion.reason)]
         people = joined(actor_name(actor, names) for actor, _ in answers)
-        quoted = format_html_join("", '<small class="vx-stakes">“{}”</small>', ((text,) for _, text in answers if text))
+        texts = ((typed_text(text),) for _, text in answers if text)
+        quoted = format_html_join("", '<small class="vx-stakes">“{}”</small>', texts)
         return format_html('<span class="vx-summary">{}: {}{}</span>', people, shown.decision, quoted)
 
     @display(description="asked by")

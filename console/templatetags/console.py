@@ -15,7 +15,7 @@ from django.utils.text import capfirst
 from audit.passkeys import is_at_ip_address
 from console.toolkit.menu import CHANGES, TITLES, Menu, menu
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import badge, name_and_id, plain_state, short, whole, with_capital
+from console.toolkit.wording.labels import badge, name_and_id, plain_state, short, typed_text, whole, with_capital
 from console.toolkit.wording.parties import party_label
 from vertex.contacts import cut_off_clause
 
@@ -25,6 +25,7 @@ register.filter("party", name_and_id)
 register.filter("vertex", party_label)
 register.filter("short", short)
 register.filter("whole", whole)
+register.filter("typed", typed_text)
 register.filter("actor", actor_name)
 register.filter("with_capital", stringfilter(with_capital))
 register.simple_tag(cut_off_clause)

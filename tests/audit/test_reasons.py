@@ -10,6 +10,7 @@ from django.utils import timezone
 
 from audit.models import Decision, Event
 from keys import retention
+from keys.safeguards import stopping
 from tests.audit.console import client_of
 from tests.audit.shown import ready_deletion
 from tests.console.pages import visible
@@ -45,6 +46,19 @@ def test_both_operators_and_reasons_are_shown(proposed, answer, action):
     assert both.items() <= exported(client, Decision)[0].items()
     assert Event.objects.latest("seq").action == action, "the decision's event comes first"
     assert both.items() <= Event.objects.get(action=action).data.items()
+
+
+def test_a_reason_cannot_reorder_the_text_of_a_page(operators, settings):
+    settings.VERTEX_TWO_PERSON, reason, shown = True, "سلام\u202e\nticket 7", "سلام\\u202e\nticket 7"
+    deletion, client = ready_deletion(), client_of("approver")
+    url = reverse("admin:audit_deletion_change", args=[deletion.pk])
+    decide("deletion", deletion.pk, "operator:operator", reason=reason)
+    pages = [client.get(url), submit_decision(client, url, reason=reason)]
+    pages += [client.get(reverse(f"admin:audit_{model}_changelist")) for model in ("deletion", "event")]
+    stopping.stop(actor="operator:operator", reason=reason)
+    pages.append(client.get(reverse("admin:keys_stop_changelist")))
+    assert [(shown in page.text, "\u202e" in page.text) for page in pages] == [(True, False)] * len(pages)
+    assert reasons() == [(reason, reason)]
 
 
 def test_proposal_of_an_earlier_release_keeps_its_reason(proposed):

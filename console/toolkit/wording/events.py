@@ -19,7 +19,7 @@ from audit.names import TypedName, names_of
 from audit.peer_names import FIELD, as_keygen_id, parties_in, with_peers
 from audit.services.decisions import DECISION_KINDS
 from console.toolkit.wording.effects import html
-from console.toolkit.wording.labels import all_quoted, begins_with_own_word, named, short, whole
+from console.toolkit.wording.labels import all_quoted, begins_with_own_word, named, short, typed_text, whole
 from console.toolkit.wording.parties import change_of, quorum_text
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
@@ -252,7 +252,7 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
         text, shown["effects"] = f"{text}. The request: {{effects}}", html(wording.phrase())
     text += " (concerns {other_peers})" if others else ""
     if event.action.startswith(_EXPLAINED) and event.actor != "system" and event.data.get("reason"):
-        text, shown["given"] = f"{text}. Reason: “{{given}}”", str(event.data["reason"])
+        text, shown["given"] = f"{text}. Reason: “{{given}}”", typed_text(str(event.data["reason"]))
     whole_text = format_html(text, **shown | {"actor": actor_name(event.actor, names), "other_peers": others})
     has_capital = not text.startswith("{holder}") and begins_with_own_word(_TAG.sub("", whole_text))
     capital = " vx-capital" if has_capital else ""

@@ -9,6 +9,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from audit.names import ReportedName, TypedName
+from vertex_input.characters import escaped
 
 Text = SafeString | str  # HTML, or plain text that templates escape
 Fact = tuple[Text, Text]  # a label and a value
@@ -208,3 +209,8 @@ def as_sentence(text: Text) -> SafeString:
 def with_capital(message: str) -> str:
     """Return a message with a capital first letter, unless it may begin with a value."""
     return message[0].upper() + message[1:] if begins_with_own_word(message) else message
+
+
+def typed_text(text: str) -> str:
+    """Return a person's text with escapes for characters that are invisible or reorder others. Lines and tabs stay."""
+    return re.sub(r"[^\t\n\r]+", lambda line: escaped(line[0]), text)
