@@ -26,6 +26,7 @@ class OldQuorum(NamedTuple):
 
     since: datetime
     gid: str
+    is_parked: bool
 
 
 def standing() -> QuerySet[Holding]:
@@ -74,9 +75,9 @@ def old_quorums() -> list[OldQuorum]:
     rows = standing().filter(gid__in=sizes.filter(rows__gte=F("needed")).values("gid"))
     generations = _exposure(rows.order_by(*_BEST_FIRST)).generations
     return sorted(
-        OldQuorum(generation.holdings[0].since, generation.gid)
-        for generation in generations
-        if generation.is_old_quorum
+        OldQuorum(each.holdings[0].since, each.gid, all(row.kind == Holding.Kind.PARKED for row in each.holdings))
+        for each in generations
+        if each.is_old_quorum
     )
 
 

@@ -231,7 +231,10 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
     """Yield the title, the advice and the start of each alarm for the overview."""
     if quorums := holdings.old_quorums():
         title = f"{len(quorums)} old quorum{pluralize(len(quorums))} could still sign"
-        yield title, "Have the shares and copies destroyed, or move the funds", quorums[0].since
+        advice = "Have the shares and copies destroyed, or move the funds"
+        if all(quorum.is_parked for quorum in quorums):
+            advice = "These are unused shares of an aborted change. They are destroyed once all old holders abort it"
+        yield title, advice, quorums[0].since
     if (disputed := holdings.disputed().order_by("since").first()) is not None:
         title = "A statement about a share or copy was signed by someone other than its vertex"
         yield title, "Somebody has read a backup. Remove its holder from the quorum, or move the funds", disputed.since

@@ -55,7 +55,9 @@ def test_pages_api_and_metrics_agree(operators, admin, bob, case):
         assert not held or (
             "<i>Hot</i>" in text and f"gamma: {Holding(kind=held[0][1], is_old=True).label} since" in text
         )
-    assert ("1 old quorum could still sign" in visible(viewer.get("/console/"))) == (verdict == QUORUM)
+    overview = visible(viewer.get("/console/"))
+    assert ("1 old quorum could still sign" in overview) == (verdict == QUORUM)
+    assert ("unused shares of an aborted change" in overview) == (case == "parked shares")
     assert bob.call("GET /ledger").json()["results"] == []
     for route in ("ledger", "ledger/receipts"):
         assert error_of(bob.call(f"GET /keys/{key.id}/{route}"))[1] == "key_id_not_exists"
