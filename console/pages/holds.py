@@ -17,12 +17,14 @@ from console.toolkit.wording.parties import vertex_labels
 from keys.accounts.sessions import REFRESH
 from keys.receipts.signed import ABORTED, CONFIRMED
 from reshare.engine.held_keys import SAMPLE, held_reshares
+from reshare.evidence.counting import attempt_of
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import Supersede, Waive
 from reshare.orders.moves import is_confirmation_paused
 from reshare.orders.waivers import request_proofs
 from reshare.possession.selectors import vote_deadline, with_shares
 from reshare.possession.status import holders_now
+from reshare.rule.facts import aborted_needed
 
 _REFRESHED = 200  # with more keys, the page about backups is too costly to update by itself
 
@@ -47,6 +49,8 @@ def hold_of(texts: NewHolderTexts, deletion: Deletion | None) -> dict[str, Any] 
     is_committed = row.state == Reshare.State.COMMITTED
     hold: dict[str, Any] = {"step": held, "is_committed": is_committed, "is_blocked": is_blocked}
     hold["is_paused"] = held == Deletion.Held.CONFIRMATION and is_confirmation_paused(row)
+    if is_blocked and not is_committed:
+        hold["rejections_needed"] = max(0, aborted_needed(attempt_of(row)) - len(texts.account.against))
     if may_vote:
         hold["aborts_at"] = vote_deadline(row)
     if deletion is not None and DeleteShare().may_reject(str(deletion.pk)):

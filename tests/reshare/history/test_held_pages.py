@@ -132,6 +132,19 @@ def test_lost_share_is_never_shown_as_stored_and_the_page_says_how_to_start_agai
     assert "Waive" not in held
 
 
+def test_page_about_a_lost_share_counts_the_rejections_that_abort_the_change(sites):
+    sites.generate("abc")
+    rows = deal(sites, "abc", "abd")
+    lose_new_share(sites, rows, "d")
+    sites.run()
+    held = element(look(sites), 'id="held"', "div")
+    assert held.startswith("A new holder has lost its share.")
+    assert ("2 more rejections would abort" in held, "survives fewer further losses" in held) == (True, True)
+    submit_decision(sites.console("a"), url(), decision="reject")
+    sites.run()
+    assert "1 more rejection would abort" in element(look(sites), 'id="held"', "div")
+
+
 def test_held_erasure_has_no_deadline_and_cannot_be_rejected(sites):
     sites.generate("abc")
     rows = deal(sites, "abc")
