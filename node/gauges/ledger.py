@@ -41,8 +41,12 @@ def missing_shares() -> Iterator[Metric]:
             counts["cannot_sign"] += 1
         else:
             counts["2+" if survival.lost_vertices >= 2 else str(survival.lost_vertices)] += 1
-    meaning = "Keys with a current share missing at any holder, by the further losses that they survive"
-    yield gauges("vertex_keys_with_missing_shares", meaning, "survives", counts)
+    yield gauges(
+        "vertex_keys_with_missing_shares",
+        "Keys with a current share missing at any holder, by the further losses that they survive",
+        "survives",
+        counts,
+    )
 
 
 def erasures() -> Iterator[Metric]:

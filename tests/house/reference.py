@@ -131,6 +131,8 @@ def declared_metrics(source):
                 labels = re.findall(r"\w+", ast.unparse(third)) if isinstance(third, ast.List | ast.Constant) else []
                 kind = function.lower() if function in ("Counter", "Histogram") else "gauge"
                 yield f"{name}_total" if kind == "counter" else name, kind, labels, text
+            case [function, ast.Constant(str(name)), _, *_] if function and METRIC.fullmatch(name):
+                raise ValueError(f"write the help of {name} as a literal, or the manual can't list it")
 
 
 def all_metrics():
