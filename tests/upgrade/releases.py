@@ -67,12 +67,13 @@ RELEASES = (
 
 
 def release_of(commit):
-    """Return the release with this commit. A commit after the newest release is started like that release."""
+    """Return the release with this commit. Any other commit is started like the last release before it."""
     full = resolve(commit)
     for release in RELEASES:
         if full.startswith(release.commit):
             return release
-    if git("merge-base", "--is-ancestor", resolve(RELEASES[-1].commit), full).returncode == 0:
-        return replace(RELEASES[-1], commit=full[:8])
+    for release in reversed(RELEASES):
+        if git("merge-base", "--is-ancestor", resolve(release.commit), full).returncode == 0:
+            return replace(release, commit=full[:8])
     known = ", ".join(release.commit for release in RELEASES)
-    raise Unavailable(f"{commit} is not a release: name one of {known}, or a commit after the last one")
+    raise Unavailable(f"{commit} is not a release: name one of {known}, or a later commit")
