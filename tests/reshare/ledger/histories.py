@@ -5,6 +5,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 
 from audit.losses import SHARES
+from audit.models import Deletion
 from audit.services import OperatorAnswer
 from keys.exports.backup import parse_content
 from keys.kits.backup_container import Container
@@ -23,6 +24,7 @@ from reshare.ledger.intake import take
 from reshare.ledger.losses import LOST
 from reshare.models import Reshare
 from reshare.orders import attempt_orders
+from reshare.orders.decisions import Waive
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import confirm, decide
 from tests.reshare.ledger.sites import NAMES
@@ -213,7 +215,10 @@ class History:
         """Let a holder record a vertex that is down as lost, or else any one holding."""
         self.sites.become(at or self.holder())
         subjects = [f"{HOLDER}{name}" for name in sorted(self.sites.down)]
-        for subject in [*subjects, *LOST.candidates().order_by("since").values_list("id", flat=True)[:1]]:
+        holdings = LOST.candidates().order_by("since")
+        if self.open and self.open.threshold == len(self.open.new):
+            holdings = holdings.exclude(gid=self.open.gid)  # no waiver could release the held erasures
+        for subject in [*subjects, *holdings.values_list("id", flat=True)[:1]]:
             with suppress(ApiError):  # it has nothing that is not recorded yet
                 return decide(LOST.name, subject, "admin", acknowledged=True)
         return False
@@ -282,7 +287,8 @@ class History:
         row = Reshare.objects.get(rid=attempt.rid)
         if how == CONFIRMED:
             confirm(row)
-        else:
+            attempt.votes[name] = how = self._release_hold(name, row)
+        if how == REJECTED:
             attempt.reasons[name] = f"{name} has no ticket for change {len(self.attempts)}"
             attempt_orders.abort(row=row, answer=OperatorAnswer("admin", attempt.reasons[name]))
         sites.run()
@@ -295,6 +301,21 @@ class History:
         elif cast.count(REJECTED) >= sites.threshold:
             attempt.outcome, self.open = "aborted", None
         return True
+
+    def _release_hold(self, name, row):
+        """Waive the proofs that a confirmation waits for. Return the vote, which is REJECTED if no waiver is offered.
+
+        A vertex holds its vote if it has recorded a new share as lost, or if its restored database has no room.
+        """
+        self.sites.run()
+        self.sites.become(name)
+        if not Deletion.objects.filter(attempt=row.attempt, own=True, held=Deletion.Held.CONFIRMATION).exists():
+            return CONFIRMED
+        row.refresh_from_db()
+        if Waive().refusal(row):
+            return REJECTED
+        assert decide(Waive.name, row.id, "admin", acknowledged=True)
+        return CONFIRMED
 
     def _carry(self, attempt):
         """Copy an attempt's receipts between its parties if one is not in its room, as `vertex-client carry` does."""
