@@ -63,6 +63,7 @@ RELEASES = (
     Release("5fced2a8", dialect="Decisions", protocol=2, **_BEFORE_0_4),
     Release("828711d7", dialect="Decisions", protocol=2),
     Release("5e5a3e78", dialect="Decisions", protocol=2),
+    Release("6fe4b4a0", dialect="Decisions", protocol=2),
 )
 
 
