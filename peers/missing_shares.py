@@ -60,13 +60,14 @@ def _next_time(report: ShareReport, now: datetime) -> datetime | None:
 
 
 def receive(letter: WhichParties) -> None:
-    """Store the valid reports about shares of generations that this vertex holds, or is asked to vote for."""
+    """Store the valid reports about the generations that this vertex holds, or that its reshares concern."""
     for encoded in letter.share_reports:
         report = messages.parse(encoded)
         if not isinstance(report, messages.Report) or PartyIdentity.objects.filter(public=report.party).exists():
             continue
         holds = Q(gid=report.gid, parties__contains=[report.party.hex()])
         awaits = Q(new_gid=report.gid, new_parties__contains=[report.party.hex()])
+        awaits |= Q(gid=report.gid, old_parties__contains=[report.party.hex()], completed_at=None)
         is_known = KeyShare.objects.filter(holds).exists() or Reshare.objects.filter(awaits).exists()
         if is_known and not _is_found_too_soon(report):
             reports.store(report, encoded)

@@ -135,6 +135,8 @@ class Reshare(models.Model):
     orders = models.JSONField(default=dict)
     # The new holders that operators have waived: {party in hex: {"status", "at"}}.
     waivers = models.JSONField(default=dict, db_default={})
+    # The lost old shares despite which operators let this party give up the new ones (reshare.possession.old_quorum).
+    accepted_losses = models.JSONField(null=True)
     wants_proofs = models.BooleanField(default=False, db_default=False)  # operators wait to see fresh proofs
     # Pairs of receipts in which a party contradicts itself, as [[the party's keygen id, kind, kind], …].
     conflicts = models.JSONField(default=list)

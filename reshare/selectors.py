@@ -28,7 +28,7 @@ from reshare.history.selectors import Account, Participant, account_of
 from reshare.history.timeline import timeline_of
 from reshare.models import Move, Reshare
 from reshare.orders import decisions
-from reshare.possession.selectors import held_step, holder_data, open_holders, vote_deadline
+from reshare.possession.selectors import held_step, holder_data, open_holders, open_old_quorum, vote_deadline
 from reshare.rule.types import VOTES, Kind
 from vertex.errors import ApiError
 
@@ -158,7 +158,7 @@ def reshare_detail(row: Reshare, account: Account | None = None, *, with_reasons
     Operators write their reasons for each other and for auditors, so an API user must not get them.
     """
     pause = pause_of(row)
-    options = options_for(row)
+    options, old = options_for(row), open_old_quorum(row)
     account = account or account_of(row)
     steps = progress(account)
     is_known = all(party["completed"] is not False for party in steps["parties"])
@@ -174,6 +174,8 @@ def reshare_detail(row: Reshare, account: Account | None = None, *, with_reasons
         "asked_by": account.reasons.asked_by,
         "own_decisions": [_own_decision(decision, with_reasons) for decision in account.reasons.decisions],
         "new_holders": list(map(holder_data, open_holders(row))),
+        "old_losses": [loss.to_data() for loss in old.losses],
+        "old_quorum_short": old.is_short,
         "held": held_step(row),
         "vote_deadline": vote_deadline(row),
         "timeline": [

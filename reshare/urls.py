@@ -43,5 +43,6 @@ urlpatterns = [
         for name in ("supersede", "carry", "agree", "discard")
     ),
     path("reshares/<str:name>/waive", views.WaiveView.as_view()),
+    path("reshares/<str:name>/override", views.OverrideView.as_view()),
     path("reshares/<str:name>/receipts", views.Receipts.as_view()),
 ]

@@ -37,8 +37,9 @@ from keys.views.decisions import check_exports_destroyed
 from reshare import selectors
 from reshare.models import Reshare
 from reshare.orders import attempt_orders
-from reshare.orders.decisions import Waive
+from reshare.orders.decisions import Override, Waive
 from reshare.serializers.progress import (
+    OverrideSerializer,
     ReshareAnswer,
     ReshareListAnswer,
     ResharePageSerializer,
@@ -227,7 +228,10 @@ class AbortView(OperatorDecision):
     @refuses(*_OF_A_VOTE)
     @extend_schema(request=VoteSerializer, parameters=[NAME], responses={200: ReshareAnswer})
     def post(self, request: Request, name: str) -> Response:
-        """Vote to abort a reshare, withdrawing a held confirmation."""
+        """Vote to abort a reshare, withdrawing a held confirmation.
+
+        The vote waits while the old shares may not be enough to sign.
+        """
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         attempt_orders.abort(row=row, answer=operator_answer(request, valid(VoteSerializer, request.data)))
         row.refresh_from_db()
@@ -276,6 +280,25 @@ class WaiveView(OperatorDecision):
         fields = valid(WaiverSerializer, request.data)
         answer = operator_answer(request, fields, acknowledged=fields["checked_with_holders"])
         audit.decide(kind=Waive.name, subject=str(row.id), answer=answer)
+        row.refresh_from_db()
+        return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
+
+
+class OverrideView(OperatorDecision):
+    """POST /reshares/{id}/override"""
+
+    @refuses(*_OF_A_VOTE)
+    @extend_schema(request=OverrideSerializer, parameters=[NAME], responses={200: ReshareAnswer})
+    def post(self, request: Request, name: str) -> Response:
+        """Allow an abort or a discard despite lost old shares.
+
+        This can lose the key. It binds only this vertex, and a further loss cancels it. If two operators must decide,
+        this call only proposes it.
+        """
+        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
+        fields = valid(OverrideSerializer, request.data)
+        answer = operator_answer(request, fields, acknowledged=fields["accept_key_loss"])
+        audit.decide(kind=Override.name, subject=str(row.id), answer=answer)
         row.refresh_from_db()
         return Response(selectors.reshare_detail(row, with_reasons=principal_in(request).user is None))
 

@@ -121,6 +121,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /reshares/{name}/agree": "agree",
         "POST /reshares/{name}/carry": "carry",
         "POST /reshares/{name}/discard": "discard",
+        "POST /reshares/{name}/override": "override",
         "POST /reshares/{name}/supersede": "supersede",
         "POST /reshares/{name}/waive": "waive",
         "POST /decisions/{decision_id}/approve": "any",

@@ -31,10 +31,11 @@ class Deletion(models.Model):
         ABORTED = "aborted"
 
     class Held(models.TextChoices):
-        """The step that waits for the new holders to prove their shares."""
+        """The step that waits for evidence that the generation which it keeps can sign."""
 
         CONFIRMATION = "confirmation"  # it has had no effect yet, so operators can still reject it
         ERASURE = "erasure"
+        REJECTION = "rejection"
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)
     attempt = models.CharField(max_length=64)  # id of the reshare attempt (rid) in hex

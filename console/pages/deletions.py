@@ -26,7 +26,7 @@ from audit.statement import DeletionStatement
 from console.pages import ledger
 from console.pages.bulk_deletions import open_bulk_deletion
 from console.pages.decisions import DecisionPage
-from console.pages.holds import ask_on_opening, hold_of
+from console.pages.holds import ask_on_opening, hold_of, old_losses_of
 from console.pages.receipts import urls as receipt_urls
 from console.summaries.reshares import deletion_change, party_names, with_signed
 from console.summaries.words import key_text
@@ -261,7 +261,10 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     is_abandoned = reshare is not None and reshare.state in (Reshare.State.ABORTED, Reshare.State.SUPERSEDED)
     if reshare is not None and is_abandoned:
         change = as_sentence(f"This change was {reshare.state}")
-    fate = "is kept until the new holders have proved their shares" if deletion.held else _HEADINGS[share]
+    own, is_unproved = _own(deletion), deletion.held not in ("", Deletion.Held.REJECTION)
+    fate = "is kept until the new holders have proved their shares" if is_unproved else _HEADINGS[share]
+    if texts and deletion.keygen_id in texts.old.missing:
+        fate = "is reported as missing"
     stated = format_html("{} The old share of {} at {} {}{}.", change, key, holder, fate, cause)
     is_running = reshare is not None and reshare.state in Reshare.OPEN
     is_held = deletion.held == Deletion.Held.CONFIRMATION
@@ -282,7 +285,8 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
         "reshare": reshare,
         "statement": statement,
         "texts": texts,
-        "hold": hold_of(texts.new, _own(deletion)) if texts else None,
+        "hold": hold_of(texts, own) if texts else None,
+        "old_losses": old_losses_of(texts, own) if texts else None,
         "asks": asks,
         "is_open": is_open,
         "is_running": is_running,
@@ -322,6 +326,8 @@ def _reject_warning(statement: DeletionStatement, texts: AccountTexts | None, *,
     provided = ", provided that enough new holders prove their shares"
     if texts is not None and texts.account.reshare.state == Reshare.State.COMMITTED:
         return f"{withdraws}Enough holders have already confirmed, so the old share is still erased{provided}."
+    if texts is not None and texts.old.quorum.holds_abort:
+        return f"{withdraws}Old shares are lost, so a rejection waits: no vote is cast, and the change stays open."
     if required >= len(statement.old.parties):
         return f"{withdraws}This change needs every old holder, so rejecting it aborts it."
     others = [party for party in texts.account.old_holders if not party.here] if texts else []

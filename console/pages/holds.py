@@ -1,4 +1,4 @@
-"""The parts of pages about reshares that wait for proofs from their new holders."""
+"""The parts of pages about reshares that wait for proofs from their new holders, or that have lost old shares."""
 
 from typing import Any
 from uuid import UUID
@@ -11,15 +11,15 @@ from audit.models import Deletion
 from audit.services import DeleteShare
 from console.pages.decisions import DecisionPage, decision_url
 from console.summaries.reshares import party_names
+from console.toolkit.wording.accounts import AccountTexts
 from console.toolkit.wording.labels import joined
-from console.toolkit.wording.new_holders import NewHolderTexts, may_destroy_backups
+from console.toolkit.wording.new_holders import may_destroy_backups
 from console.toolkit.wording.parties import vertex_labels
 from keys.accounts.sessions import REFRESH
-from keys.receipts.signed import ABORTED, CONFIRMED
 from reshare.engine.held_keys import SAMPLE, held_reshares
 from reshare.evidence.counting import attempt_of
 from reshare.models import Move, Reshare
-from reshare.orders.decisions import Supersede, Waive
+from reshare.orders.decisions import Override, Supersede, Waive
 from reshare.orders.moves import is_confirmation_paused
 from reshare.orders.waivers import request_proofs
 from reshare.possession.selectors import vote_deadline, with_shares
@@ -35,30 +35,49 @@ def ask_on_opening(request: HttpRequest, reshares: QuerySet[Reshare]) -> None:
         request_proofs(reshares)
 
 
-def hold_of(texts: NewHolderTexts, deletion: Deletion | None) -> dict[str, Any] | None:
+def hold_of(account: AccountTexts, deletion: Deletion | None) -> dict[str, Any] | None:
     """Return the variable `hold` of `console/parts/hold.html`, or None if no new holder delays the reshare.
 
     `deletion` is that of this vertex's old share, if it has one.
     """
+    texts, old = account.new, account.old
     row, held = texts.account.reshare, deletion.held if deletion else ""
+    held = "" if held == Deletion.Held.REJECTION else held
     is_blocked = any(holder.is_blocking for holder in texts.holders) or texts.has_too_few_shares
     if not texts.is_open or texts.account.unstored or not (held or is_blocked):
         return None
-    own = next((party for party in texts.account.old_holders if party.here), None)
-    may_vote = own is not None and not own.received.keys() & {CONFIRMED, ABORTED}
     is_committed = row.state == Reshare.State.COMMITTED
     hold: dict[str, Any] = {"step": held, "is_committed": is_committed, "is_blocked": is_blocked}
     hold["is_paused"] = held == Deletion.Held.CONFIRMATION and is_confirmation_paused(row)
-    if is_blocked and not is_committed:
+    hold["is_short"] = old.quorum.is_short
+    if is_blocked and not is_committed and not old.quorum.is_short:
         hold["rejections_needed"] = max(0, aborted_needed(attempt_of(row)) - len(texts.account.against))
-    if may_vote:
+    if old.may_vote and not old.is_serious:
         hold["aborts_at"] = vote_deadline(row)
-    if deletion is not None and DeleteShare().may_reject(str(deletion.pk)):
-        hold["reject_url"] = reverse("admin:audit_deletion_change", args=[deletion.pk]) + "#decide"
+    if deletion is not None and not old.quorum.holds_abort and DeleteShare().may_reject(str(deletion.pk)):
+        hold["reject_url"] = _form_url(deletion)
     for kind in (Waive(), Supersede()):
         if kind.refusal(row) is None:
             hold[f"{kind.name}_url"] = decision_url(kind.name, str(row.id))
     return hold | {"may_be_superseded": Supersede().is_ordered(row)}
+
+
+def old_losses_of(account: AccountTexts, deletion: Deletion | None) -> dict[str, Any] | None:
+    """Return the variable `old_losses` of `console/parts/old_losses.html`, or None if no old share is lost."""
+    old, row = account.old, account.account.reshare
+    if not old.is_shown:
+        return None
+    shown: dict[str, Any] = {"is_serious": old.is_serious, "heading": old.heading(), "claims": old.claims()}
+    is_undecided = deletion is not None and deletion.ready_at and deletion.state != Deletion.State.CONFIRMED
+    if deletion is not None and is_undecided and old.may_vote and not account.new.has_too_few_shares:
+        shown["confirm_url"] = _form_url(deletion)
+    if Override().refusal(row) is None:
+        shown["override_url"] = decision_url(Override.name, str(row.id))
+    return shown | {"consequence": old.consequence()}
+
+
+def _form_url(deletion: Deletion) -> str:
+    return reverse("admin:audit_deletion_change", args=[deletion.pk]) + "#decide"
 
 
 def move_hold(move: Move) -> dict[str, Any] | None:

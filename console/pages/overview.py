@@ -76,6 +76,7 @@ ALARMS = {
     "unsigned_receipt": "a receipt was not signed by its holder's vertex",
     "share_missing": "a new holder has lost its share, so keep the old shares and their backups",
     "holder_silent": "a new holder is not responding, so the old shares are not erased yet",
+    "old_shares_lost": "the old shares may not be enough to sign, so keep the new ones",
 }
 SHOWN_FOR = timedelta(days=30)  # the other holders need not ever let this vertex join again
 
@@ -267,14 +268,16 @@ def _leavers() -> Iterator[Item]:
 
 
 def _held(section: Section) -> Iterator[Item]:
-    """Yield this vertex's confirmations and erasures that wait for proofs from the new holders."""
+    """Yield this vertex's votes and erasures that wait for evidence that the key survives them."""
     unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)
     deletions = section.first(unerased.exclude(held="").order_by("created_at"), "held deletion", "?own__exact=1")
     names = names_of(str(deletion.key_id) for deletion in deletions) if deletions else {}
     for deletion in deletions:
         title, key = f"An old share's {deletion.held} is held:", names.get(str(deletion.key_id), "")
         since = deletion.confirmed_at or deletion.created_at
-        yield Item(title, key, "Waiting for the new holders to prove their shares", since, _deletion_url(deletion.pk))
+        is_rejection = deletion.held == Deletion.Held.REJECTION
+        cause = "Old shares are lost" if is_rejection else "Waiting for the new holders to prove their shares"
+        yield Item(title, key, cause, since, _deletion_url(deletion.pk))
 
 
 def _late() -> Section:

@@ -21,7 +21,7 @@ from audit.models import Deletion
 from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import links
-from console.pages.holds import hold_of
+from console.pages.holds import hold_of, old_losses_of
 from console.pages.ledger import remain_of
 from console.pages.report import report_page
 from console.summaries.reshares import signed_names, with_signed
@@ -183,7 +183,8 @@ class ReshareAdmin(GrowingAdmin):
             **_rings(texts),
             "texts": texts,
             "asked_by": asked_by_text(account.reasons, names),
-            "hold": hold_of(texts.new, deletion),
+            "hold": hold_of(texts, deletion),
+            "old_losses": old_losses_of(texts, deletion),
             "row": row,
             "remains": row.state not in Reshare.OPEN and remain_of([row.identity_id]),
             "over": row.state in Reshare.OVER or row.lost_at is not None,
@@ -258,6 +259,8 @@ def _rings(texts: AccountTexts) -> dict[str, Ring]:
         name, title = texts.names.get(party.keygen_id), plain_name(party.keygen_id, texts.names)
         if party.old_share is not None:
             state, tone = OLD_SHARES[party.old_share]
+            if party.keygen_id in texts.old.missing:
+                state, tone = "missing", "bad"
             old.append((name, tone, f"{title}: old share {state}"))
         if party.new_share is not None:
             state, tone = ("not in use", "gone") if is_unused else _NEW_SHARES[party.new_share]

@@ -26,6 +26,7 @@ def register_summarisers() -> None:
     register("bulk_deletion", bulk_deletions.bulk_deletion_summary, load=bulk_deletions.load_deadlines)
     for name in reshares.ORDERS:
         register(name, reshares.order_summary, load=reshares.load_reshares)
+    register("override", reshares.override_summary, load=reshares.load_reshares)
     register("waive", reshares.waiver_summary, load=reshares.load_reshares)
     register("move", moves.move_summary, load=moves.load_moves)
     register("move", plans.planned_move_summary, load=plans.load_plans, having="plan")

@@ -14,6 +14,7 @@ from audit.statement import DeletionStatement
 from console.summaries.words import key_text
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Fact, Text, as_sentence, counted, facts, joined, whole
+from console.toolkit.wording.old_quorum import claims_text
 from console.toolkit.wording.parties import (
     NO_PEER,
     change_of,
@@ -192,6 +193,22 @@ def order_summary(case: Case) -> Summary:
         warnings.append(danger(text, "Ask that company whether it has sent them."))
     changes, ids = [quorum_change(old, new, loaded["thresholds"], names)], party_ids([*old, *new], names)
     return Summary(wish, final, warnings, ids=ids, replaces=["two_faces", "restored", "unsigned"], changes=changes)
+
+
+def override_summary(case: Case) -> Summary:
+    """Return the summary of the decision to give up the new shares although the old ones may be lost."""
+    loaded, losses = case.loaded, case.statement["losses"]
+    old, new, names = loaded["old"], loaded["new"], with_signed(case.names, loaded["signed"])
+    claims = claims_text(((loss["keygen_id"], loss["cause"]) for loss in losses), names)
+    doubt = claims or "Too few old holders have shown that they still have their shares."
+    return Summary(
+        format_html("give up the new shares of {} although old shares may be lost", key_text(case, loaded["key_id"])),
+        "If too few old shares exist, the key is lost for good.",
+        [danger(doubt, "Approve only if the old shares have just signed, or the key is no longer needed.")],
+        ids=party_ids([*old, *new], names),
+        replaces=["losses"],
+        changes=[quorum_change(old, new, loaded["thresholds"], names)],
+    )
 
 
 def waiver_summary(case: Case) -> Summary:

@@ -326,6 +326,13 @@ groups:
           summary: "A reshare at {{ $labels.vertex }} is held, because a new holder has not proved its share."
           description: The reshare's page names the holder. Ask it to start its vertex, and the reshare continues by itself. You can also reject the change, or waive the proof.
           manual: docs/use/quorum-changes.md#a-held-confirmation
+      - alert: VertexOldSharesLost
+        expr: max by (vertex) (vertex_alarms{alarm="old_shares_lost"}) > 0
+        labels: { severity: critical }
+        annotations:
+          summary: "A reshare at {{ $labels.vertex }} can't be aborted, because the old shares may not be enough to sign."
+          description: Keep the new shares. The reshare's page says who reports each loss. Confirm the deletion to complete the change, or have the old share repaired.
+          manual: docs/use/quorum-changes.md#a-lost-old-share
       - alert: VertexShareMissing
         expr: max by (vertex, survives) (vertex_keys_with_missing_shares) > 0
         labels: { severity: critical }

@@ -16,7 +16,7 @@ from peers.plans.progress import is_uncertain, refusal_of, report_of
 from peers.plans.state import read
 from reshare.history.selectors import account_of
 from reshare.models import MovedKey, Reshare
-from reshare.possession.selectors import open_holders
+from reshare.possession.selectors import open_holders, open_old_quorum
 from reshare.selectors import progress
 from vertex.errors import ApiError
 from wallets.ethereum.accounts import signer_of
@@ -56,6 +56,10 @@ def holders_concerned(reshare: Reshare, trouble: str) -> str:
         "share_missing": [holder.keygen_id for holder in blocking if holder.loss],
         "holder_silent": [holder.keygen_id for holder in blocking if not holder.loss],
     }
+    if trouble == "old_shares_lost":
+        old = open_old_quorum(reshare)
+        silent = [holder.keygen_id for holder in old.missed_among(open_holders(reshare))]
+        return companies([loss.keygen_id for loss in old.losses] + silent)
     return companies(by_trouble.get(trouble, ()))
 
 

@@ -3,7 +3,7 @@
 Each alarm is stored in the row of its attempt, in an audit event and in the log. Prometheus counts them.
 """
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from datetime import datetime, timedelta
 from enum import StrEnum
 
@@ -13,11 +13,12 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from keys.models import KeyShare
+from reshare.engine.snapshot import Snapshot
 from reshare.models import Reshare
-from reshare.possession.status import NewHolder, shares_left
+from reshare.possession.status import shares_left
 from reshare.rule.facts import conflicts
-from reshare.rule.types import Attempt, Deadline
-from reshare.rule.view import View, restored
+from reshare.rule.types import Attempt, Deadline, New
+from reshare.rule.view import restored
 
 State = Reshare.State
 
@@ -32,19 +33,12 @@ class Alarm(StrEnum):
     UNSIGNED_RECEIPT = "unsigned_receipt"  # a receipt lacks the signature of its party's vertex
     SHARE_MISSING = "share_missing"  # a new holder has lost its share, so the old shares must stay
     HOLDER_SILENT = "holder_silent"  # a new holder has not answered a challenge to prove its share
+    OLD_SHARES_LOST = "old_shares_lost"  # the old shares may not be enough to sign, so the new ones must stay
 
 
-def alarms_of(
-    row: Reshare,
-    attempt: Attempt,
-    state: Reshare.State,
-    view: View,
-    now: datetime,
-    *,
-    is_lost: bool = False,
-    holders: Sequence[NewHolder] = (),
-) -> list[str]:
+def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, snapshot: Snapshot, *, is_lost: bool) -> list[str]:
     """Return the current alarms of one reshare attempt, sorted by name. `is_lost`: all shares that remain are lost."""
+    view, now, holders = snapshot.view, snapshot.now, snapshot.holders.get(attempt.rid, ())
     found = {Alarm.UNSIGNED_RECEIPT} if row.unsigned else set()
     late = {deadline for deadline, rid in view.overdue if rid == attempt.rid}
     unstored = Deadline.STORE_BY in late and attempt.rid not in view.facts.stored
@@ -57,6 +51,8 @@ def alarms_of(
     for holder in holders if state in Reshare.OPEN else ():
         if holder.is_blocking or (holder.loss and shares_left(holders) < row.new_threshold):  # even if it is waived
             found.add(Alarm.SHARE_MISSING if holder.loss else Alarm.HOLDER_SILENT)
+    if _lacks_old_shares(attempt.rid, state, snapshot):
+        found.add(Alarm.OLD_SHARES_LOST)
     pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()
     if any(attempt.rid in (pair.first.rid, pair.second.rid) for pair in pairs):
         found.add(Alarm.EQUIVOCATION)
@@ -64,6 +60,17 @@ def alarms_of(
     if (view.acceptor.restored and not has_ended) or (restored(view) and view.old_key):
         found.add(Alarm.RESTORED)
     return sorted(str(alarm) for alarm in found)
+
+
+def _lacks_old_shares(rid: bytes, state: Reshare.State, snapshot: Snapshot) -> bool:
+    """Return whether losses of old shares need attention. A reshare that replaces one lost holder is no such case."""
+    if (old := snapshot.old_quorums.get(rid)) is None:
+        return False
+    is_undecided = state in (State.RUNNING, State.VOTING)
+    if is_undecided and rid in snapshot.held_aborts:
+        return old.holds_abort or bool(old.missed_among(snapshot.holders.get(rid, ())))
+    is_parked = state == State.ABORTED and snapshot.view.new.get(rid) == New.PARKED
+    return (is_undecided or is_parked) and old.is_short and old.has_accidents
 
 
 def _passed(since: datetime | None, seconds: int, now: datetime) -> bool:

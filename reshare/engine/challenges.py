@@ -14,6 +14,7 @@ from audit import services as audit
 from audit.models import Deletion
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
+from reshare.engine.old_losses import report_old_losses
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence.counting import attempt_of, counted_receipts
 from reshare.models import ProofChallenge, Reshare, ShareReport
@@ -21,8 +22,8 @@ from reshare.orders.wake import wake_worker
 from reshare.possession import messages, reports
 from reshare.possession.messages import Challenge, Report
 from reshare.possession.status import Loss, NewHolder, new_holders
-from reshare.rule.table import EnabledTransition
-from reshare.rule.types import Holder, HolderStatus, Kind
+from reshare.rule.guards import may_abort, silent_holders
+from reshare.rule.types import Attempt, Holder, HolderStatus, Kind
 from reshare.rule.view import permits_vote, survives
 
 REQUEST_PAUSE = timedelta(seconds=20)  # between the challenges that operators request by opening a page
@@ -49,10 +50,12 @@ def exchange_proofs(snapshot: Snapshot) -> None:
 
     This updates `snapshot.holders`, and puts what each attempt's room must have into `snapshot.messages`.
     """
+    is_asked = False
     for rid, row in snapshot.rows.items():
         _mark_held(row, snapshot)
         if rid in snapshot.holders:
-            _exchange(row, snapshot)
+            is_asked |= _exchange(row, snapshot)
+    report_old_losses(snapshot, is_asked=is_asked)
 
 
 def _mark_held(row: Reshare, snapshot: Snapshot) -> None:
@@ -61,18 +64,23 @@ def _mark_held(row: Reshare, snapshot: Snapshot) -> None:
     is_paused = rid in snapshot.paused and row.state == Reshare.State.VOTING
     if is_paused or any(move.transition.order for move in snapshot.held.get(rid, ())):
         held = Deletion.Held.CONFIRMATION
+    is_undecided = rid not in snapshot.view.facts.committed | snapshot.view.facts.aborted
+    if is_undecided and any(move.transition.name == "abort" for move in snapshot.held_aborts.get(rid, ())):
+        held = Deletion.Held.REJECTION
     if held != snapshot.stored_holds.get(rid, ""):
         audit.deletion_hold(attempt=row.attempt, party=snapshot.view.me, held=held)
 
 
-def _exchange(row: Reshare, snapshot: Snapshot) -> None:
+def _exchange(row: Reshare, snapshot: Snapshot) -> bool:
+    """Exchange the proofs of one attempt. Return whether another party or an operator has asked for them."""
     rid, me, now = bytes(row.rid or b""), snapshot.view.me, snapshot.now
     challenges = {bytes(challenge.party): challenge for challenge in row.challenges.all()}
     own = challenges.pop(me, None)
-    has_news = _vouch(row, snapshot, [each for each in challenges.values() if _may_answer(each, now)])
+    due = [each for each in challenges.values() if _may_answer(each, now)]
+    has_news = _vouch(row, snapshot, due)
     receipts = counted_receipts(row, snapshot.signed)
     holders = snapshot.holders[rid] = new_holders(row, receipts, now, own=snapshot.own_checks.get(rid))
-    is_due = row.session_id is not None and _is_challenge_due(row, own, holders, snapshot.held.get(rid, ()), now)
+    is_due = row.session_id is not None and _is_challenge_due(row, own, holders, snapshot)
     if is_due and (asked := _ask(row, own, holders, now)) is not None:
         own, has_news = asked, True
     if row.wants_proofs:
@@ -82,6 +90,7 @@ def _exchange(row: Reshare, snapshot: Snapshot) -> None:
     snapshot.messages[rid] = [bytes(message) for message in outgoing if message]
     if has_news and row.session_id is not None:
         wake_worker(row)  # this worker may be running another attempt's session
+    return bool(due) or row.wants_proofs
 
 
 def _may_answer(challenge: ProofChallenge, now: datetime) -> bool:
@@ -117,28 +126,38 @@ def _is_challenge_due(
     row: Reshare,
     last: ProofChallenge | None,
     holders: Sequence[NewHolder],
-    held: Sequence[EnabledTransition],
-    now: datetime,
+    snapshot: Snapshot,
 ) -> bool:
+    attempt, now = attempt_of(row), snapshot.now
+    held, missed = snapshot.held.get(attempt.rid, ()), _missed_by_deadline(attempt, snapshot)
     others = [holder for holder in holders if holder.answers_challenges and not holder.here]
-    if not others or not (held or row.wants_proofs):
+    if not others or not (held or missed or row.wants_proofs):
         return False
     if last is None or last.asked_at is None or (row.wants_proofs and now > last.asked_at + REQUEST_PAUSE):
         return True
-    if not held:
+    if not (held or missed):
         return False
+    if any(holder.party in missed and holder.asked_since is None for holder in others):
+        return True
     # Ask at once if fresh proofs from the holders that have answered would suffice.
     hoped = [
         Holder(HolderStatus.PROVED) if each in others and _would_prove(each) else each.evidence for each in holders
     ]
     guard = permits_vote if all(move.transition.name == "confirm" for move in held) else survives
-    attempt = attempt_of(row)
-    if guard(hoped, attempt) and not guard([holder.evidence for holder in holders], attempt):
+    if held and guard(hoped, attempt) and not guard([holder.evidence for holder in holders], attempt):
         return True
     unanswered = [holder.asked_since for holder in others if holder.asked_since is not None]
     if not unanswered:
         return False
     return now > last.asked_at + min(max(last.asked_at - min(unanswered), FIRST_RETRY), LAST_RETRY)
+
+
+def _missed_by_deadline(attempt: Attempt, snapshot: Snapshot) -> frozenset[bytes]:
+    """Return the old holders whose responses this party needs before it votes to abort at the deadline."""
+    view, held = snapshot.view, snapshot.held_aborts.get(attempt.rid, ())
+    if any(move.transition.name == "abort late" for move in held) and may_abort(view, attempt, attempt.ballot):
+        return silent_holders(view, attempt).intersection(attempt.old)
+    return frozenset()
 
 
 def _would_prove(holder: NewHolder) -> bool:

@@ -34,6 +34,7 @@ class FoundAttempt(NamedTuple):
     has_losses: bool  # whether operators have recorded a holding of its old or new generation as lost
     held: str | None  # `Deletion.held` of this party's row
     has_proofs: bool  # whether it has a challenge, or a report about a new share
+    has_old_reports: bool  # whether an old share was ever reported as missing
 
 
 def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAttempt]]:
@@ -46,7 +47,9 @@ def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAt
                           AND held.lost_at IS NOT NULL AND held.ended_at IS NULL),
                deletion.held,
                EXISTS (SELECT FROM reshare_proofchallenge WHERE reshare_id = attempt.id)
-               OR EXISTS (SELECT FROM reshare_sharereport AS report WHERE report.gid = attempt.new_gid)
+               OR EXISTS (SELECT FROM reshare_sharereport AS report WHERE report.gid = attempt.new_gid),
+               EXISTS (SELECT FROM reshare_sharereport AS report
+                        WHERE report.gid = attempt.gid AND missing_at IS NOT NULL)
           FROM reshare_reshare AS attempt
           JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
           LEFT JOIN keys_keyshare AS old ON old.id = old_share_id

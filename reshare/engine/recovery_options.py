@@ -8,6 +8,7 @@ from typing import Any
 
 from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
+from reshare.possession.old_quorum import old_quorum_now
 from reshare.rule import facts as reading
 from reshare.rule.facts import Facts
 from reshare.rule.types import Attempt, Kind, Mode, Receipt
@@ -68,15 +69,23 @@ def options_for(row: Reshare) -> RecoveryOptions | None:
     receipts = [
         receipt for attempt_row in rows for receipt in held_rule_receipts(bytes(attempt_row.rid or b""), attempt_row)
     ]
-    return options_from_receipts(attempts[bytes(row.rid)], tuple(attempts.values()), receipts, set(row.orders))
+    lost = old_quorum_now(row).lost
+    return options_from_receipts(attempts[bytes(row.rid)], tuple(attempts.values()), receipts, set(row.orders), lost)
 
 
 def options_from_receipts(
-    attempt: Attempt, attempts: tuple[Attempt, ...], receipts: list[Receipt], orders: set[str]
+    attempt: Attempt,
+    attempts: tuple[Attempt, ...],
+    receipts: list[Receipt],
+    orders: set[str],
+    lost: frozenset[bytes] = frozenset(),
 ) -> RecoveryOptions:
-    """Return the recovery options of `attempt`, given all attempts to replace the same shares and their receipts."""
+    """Return the recovery options of `attempt`, given all attempts to replace the same shares and their receipts.
+
+    `lost` are the old parties whose shares are known to be gone.
+    """
     facts = reading.count(attempts, receipts)
-    gone = {receipt.party for receipt in receipts if receipt.kind == Kind.DELETED}
+    gone = lost | {receipt.party for receipt in receipts if receipt.kind == Kind.DELETED}
     needed = reading.promises_needed(attempts)
     holding = len(set(attempt.old) - gone)
     supersede = SupersedeOption(not facts.complete and holding >= needed, "supersede" in orders, holding, needed)

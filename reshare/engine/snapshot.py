@@ -19,10 +19,11 @@ from reshare.evidence import acceptor_record, other_attempts
 from reshare.evidence.counting import attempt_of, converted, counted_receipts, held_rule_receipts, rule_receipts
 from reshare.models import Reshare
 from reshare.orders import moves, sharing_orders
+from reshare.possession.old_quorum import OldQuorum, old_quorum
 from reshare.possession.reports import check_own
 from reshare.possession.status import NewHolder, new_holders
 from reshare.rule import guards
-from reshare.rule.table import EnabledTransition, enabled_by_proofs
+from reshare.rule.table import EnabledTransition, enabled_by_old_quorum, enabled_by_proofs
 from reshare.rule.types import (
     Attempt,
     Deadline,
@@ -35,7 +36,7 @@ from reshare.rule.types import (
     Receipt,
     Run,
 )
-from reshare.rule.view import View, unfinished
+from reshare.rule.view import View, completed, given_up, unfinished
 
 OLD_STATES = [str(state) for state in Old]
 NEW_STATES = frozenset(str(state) for state in New)
@@ -60,6 +61,10 @@ class Snapshot:
     held: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # the moves that wait for proofs
     paused: Set[bytes] = frozenset()  # the attempts whose held confirmation waits for its move to continue
     stored_holds: Mapping[bytes, str] = field(default_factory=dict)  # `Deletion.held`
+    # The following are only set if an abort depends on the old shares now, or one of them may be lost.
+    old_check: HolderStatus | None = None  # the result of reading the old share back
+    old_quorums: dict[bytes, OldQuorum] = field(default_factory=dict)
+    held_aborts: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # votes and discards
     messages: dict[bytes, list[bytes]] = field(default_factory=dict)  # for the room, once `advance` has ended
 
     def shares_without_key(self) -> list[KeyShare]:
@@ -122,16 +127,63 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     orders = _orders(view, rows, has_orders) - {Order(OrderKind.CONFIRM, rid) for rid in paused}
     view = replace(view, orders=orders, session_keys_left=keys_left)
     snapshot = Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found), paused=paused)
-    return _with_holders(snapshot, found)
+    return _with_evidence(snapshot, found)
 
 
-def _with_holders(snapshot: Snapshot, found: list[queries.FoundAttempt]) -> Snapshot:
-    """Add the new holders' statuses. If a vote or an accept depends on them, read this party's new share back first."""
+def _with_evidence(snapshot: Snapshot, found: list[queries.FoundAttempt]) -> Snapshot:
+    """Add what is known about the shares of both generations, and the moves that wait for more."""
+    forward, back = enabled_by_proofs(snapshot.view), enabled_by_old_quorum(snapshot.view)
+    snapshot = _with_old_quorums(_with_holders(snapshot, found, forward, back), found, is_wanted=bool(back))
+    held, held_aborts = _held_among(forward, snapshot.view), _held_among(back, snapshot.view)
+    stored_holds = {each.rid: each.held or "" for each in found}
+    return replace(snapshot, held=held, held_aborts=held_aborts, stored_holds=stored_holds)
+
+
+def _held_among(moves: Iterable[EnabledTransition], view: View) -> dict[bytes, list[EnabledTransition]]:
+    held: dict[bytes, list[EnabledTransition]] = {}
+    for move in moves:
+        if move.attempt is not None and not move.transition.when(view, move.attempt, move.ballot):
+            held.setdefault(move.attempt.rid, []).append(move)
+    return held
+
+
+def check_old_share(view: View, share: KeyShare | None) -> HolderStatus | None:
+    """Read this party's old share back. Return None if it never had one, or has given it up."""
+    return None if share is None or given_up(view) else check_own(share)
+
+
+def _with_old_quorums(snapshot: Snapshot, found: list[queries.FoundAttempt], *, is_wanted: bool) -> Snapshot:
+    """Add the losses of old shares. If an abort depends on them (`is_wanted`), read this party's share back first."""
+    view, share = snapshot.view, snapshot.old_share
+    is_own_gone = share is not None and not view.old_key and not given_up(view)
+    has_records = any(attempt.has_old_reports or attempt.has_losses for attempt in found)
+    if completed(view) or not (is_wanted or is_own_gone or has_records):
+        return snapshot
+    own = check_old_share(view, share) if is_wanted or is_own_gone else None
+    quorums = {rid: old_quorum(row, snapshot.signed, own=own) for rid, row in snapshot.rows.items()}
+    losses = {party for quorum in quorums.values() for party in quorum.lost}
+    if share is not None and own != HolderStatus.PROVED and is_wanted:  # also if the keystore can't tell
+        losses.add(view.me)
+    overrides = {Order(OrderKind.OVERRIDE, rid) for rid, quorum in quorums.items() if quorum.is_overridden}
+    view = replace(
+        view, old_reads_back=own == HolderStatus.PROVED, old_losses=frozenset(losses), orders=view.orders | overrides
+    )
+    return replace(snapshot, view=view, old_check=own, old_quorums=quorums)
+
+
+def _with_holders(
+    snapshot: Snapshot,
+    found: list[queries.FoundAttempt],
+    forward: Sequence[EnabledTransition],
+    back: Sequence[EnabledTransition],
+) -> Snapshot:
+    """Add the new holders' statuses. If a `forward` move depends on them, read this party's new share back first."""
     view = snapshot.view
-    wanted = enabled_by_proofs(view)
+    proving = {move.attempt.rid for move in forward if move.attempt}
+    late = {move.attempt.rid for move in back if move.attempt and move.transition.name == "abort late"}
     for attempt in found:
-        row, is_wanted = attempt.row, any(move.attempt and move.attempt.rid == attempt.rid for move in wanted)
-        if is_wanted and view.me.hex() in row.new_parties:
+        row, is_wanted = attempt.row, attempt.rid in proving | late
+        if attempt.rid in proving and view.me.hex() in row.new_parties:
             snapshot.own_checks[attempt.rid] = check_own(row.new_share)
         is_own_gone = row.new_share is not None and attempt.rid not in view.new_keys and row.state in Reshare.OPEN
         if row.new_gid and (is_wanted or is_own_gone or attempt.has_proofs or attempt.has_losses or row.wants_proofs):
@@ -139,12 +191,12 @@ def _with_holders(snapshot: Snapshot, found: list[queries.FoundAttempt]) -> Snap
             snapshot.holders[attempt.rid] = new_holders(
                 row, counted, snapshot.now, own=own, has_records=attempt.has_proofs or attempt.has_losses
             )
-    view = replace(view, holders={rid: [each.evidence for each in known] for rid, known in snapshot.holders.items()})
-    held: dict[bytes, list[EnabledTransition]] = {}
-    for move in wanted:
-        if move.attempt is not None and not move.transition.when(view, move.attempt, move.ballot):
-            held.setdefault(move.attempt.rid, []).append(move)
-    return replace(snapshot, view=view, held=held, stored_holds={each.rid: each.held or "" for each in found})
+    holders = {rid: [each.evidence for each in known] for rid, known in snapshot.holders.items()}
+    silent = {
+        rid: frozenset(each.party for each in known if each.is_silent and not each.here)
+        for rid, known in snapshot.holders.items()
+    }
+    return replace(snapshot, view=replace(view, holders=holders, silent=silent))
 
 
 def _attempts(

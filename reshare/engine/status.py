@@ -144,8 +144,7 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         signers = expected_in(row, snapshot)
         if (unsigned := unsigned_parties(row, snapshot, signers)) != row.unsigned:
             row.unsigned = changes["unsigned"] = unsigned
-        holders = snapshot.holders.get(attempt.rid, ())
-        alarms = alarms_of(row, attempt, state, snapshot.view, now, is_lost=losses.is_final, holders=holders)
+        alarms = alarms_of(row, attempt, state, snapshot, is_lost=losses.is_final)
         if alarms != row.alarms:
             changes["alarms"] = alarms
         steps = unlogged_steps(row, snapshot, signers)

@@ -6,6 +6,8 @@
   It also ends the alarm about receipts that their vertex has not signed.
 * `discard` destroys the new share of an aborted attempt.
 * `waive` lets the vote and the erasure go ahead without the proofs of some new holders. It is stored in `waivers`.
+* `override` lets this party give up the new shares although the old ones may be lost. It is stored in
+  `accepted_losses`.
 """
 
 from abc import abstractmethod
@@ -18,14 +20,17 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, Question
 from keys import clock
-from keys.models import KeyShare
+from keys.models import KeyShare, Receipt
 from mpc.identity import decode_keygen_id
+from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
 from reshare.orders import moves, queries, sharing_orders, waivers
 from reshare.orders.attempt_orders import add_order
 from reshare.orders.wake import wake_worker
+from reshare.possession.old_quorum import OldQuorum, old_quorum_now
 from reshare.possession.status import holders_now, shares_left
-from reshare.rule.types import OrderKind
+from reshare.rule.facts import count
+from reshare.rule.types import VOTES, OrderKind
 from vertex.errors import ApiError
 
 State, ShareState = Reshare.State, KeyShare.State
@@ -39,6 +44,7 @@ class AttemptDecisionKind(DecisionKind):
     """
 
     order: ClassVar[OrderKind]
+    condition: ClassVar[str] = ""  # what each operator must confirm
 
     @abstractmethod
     def refusal(self, row: Reshare) -> tuple[str, str] | None: ...
@@ -47,7 +53,8 @@ class AttemptDecisionKind(DecisionKind):
         row = _locked(subject)
         if (refusal := self.refusal(row)) is not None:
             raise ApiError(*refusal)
-        return Question(statement_of(self.name, row), row.user_id, audit.owner_actors(row.user.owner_name))
+        involved = audit.owner_actors(row.user.owner_name)
+        return Question(statement_of(self.name, row), row.user_id, involved, self.condition)
 
     def carry_out(self, decision: Decision) -> None:
         add_order(_locked(decision.subject), self.order, actor=decision.decided_by or "", reason=decision.reason)
@@ -77,6 +84,8 @@ class Supersede(AttemptDecisionKind):
             return "bad_request_params", "only an attempt whose outcome is still undecided can be superseded"
         if row.old_share is None or row.old_share.state not in HOLDING:
             return "share_superseded", "this vertex can't reshare the key again because it no longer holds an old share"
+        if old_quorum_now(row).left < attempt_of(row).p:
+            return "bad_request_params", "too few old shares are left for another reshare"
         return None
 
 
@@ -142,9 +151,64 @@ class Discard(AttemptDecisionKind):
     order = OrderKind.DROP
 
     def refusal(self, row: Reshare) -> tuple[str, str] | None:
-        if row.state != State.ABORTED or row.new_share is None or row.new_share.state != ShareState.PARKED:
+        if not _has_parked_share(row):
             return "bad_request_params", "this vertex has no parked share from an aborted attempt"
+        if (doubt := _doubt_about_discarding(row, old_quorum_now(row))) is not None:
+            advice = "If you accept that the key may be lost, first decide to give up the new shares anyway (override)"
+            return "deletion_not_ready", f"the key may depend on this share, because {doubt}. {advice}"
         return None
+
+
+def _has_parked_share(row: Reshare) -> bool:
+    return row.state == State.ABORTED and row.new_share is not None and row.new_share.state == ShareState.PARKED
+
+
+def _doubt_about_discarding(row: Reshare, old: OldQuorum) -> str | None:
+    """Return why the commit rule would keep a parked share despite an order, or None if it wouldn't."""
+    if old.is_overridden:
+        return None
+    if old.is_short:
+        return "too few old shares are left to sign"
+    attempt = attempt_of(row)
+    if attempt.rid not in count([attempt], list(held_rule_receipts(attempt.rid, row))).kept:
+        return f"fewer than {attempt.t} old holders have shown by their votes to abort that they have their shares"
+    return None
+
+
+class Override(AttemptDecisionKind):
+    name = "override"
+    title = "Give up the new shares anyway"
+    meaning = (
+        "This vertex keeps this change alive because the old shares may not be enough to sign. With this decision, a "
+        "rejection or the deadline makes it vote to abort, and it may destroy its new share once the change is "
+        "aborted. Use it only if a report of a loss is false, or if the key is no longer needed. A further loss "
+        "cancels this decision."
+    )
+    done = "Decided: lost old shares no longer keep this vertex from giving up the new ones."
+    condition = "confirm that you accept that the key may be lost for good"
+
+    def refusal(self, row: Reshare) -> tuple[str, str] | None:
+        if _has_parked_share(row):
+            is_needed = _doubt_about_discarding(row, old_quorum_now(row)) is not None
+        else:
+            is_needed = _may_vote(row) and old_quorum_now(row).holds_abort
+        if not is_needed:
+            return "bad_request_params", "no lost old share keeps this vertex from aborting or discarding this change"
+        return None
+
+    def carry_out(self, decision: Decision) -> None:
+        row = _locked(decision.subject)
+        Reshare.objects.filter(id=row.id).update(accepted_losses=decision.statement["losses"])
+        wake_worker(row)
+
+    def is_ordered(self, row: Reshare) -> bool:
+        return row.accepted_losses is not None and old_quorum_now(row).is_overridden
+
+
+def _may_vote(row: Reshare) -> bool:
+    if row.old_share is None or row.state not in (State.RUNNING, State.VOTING):
+        return False
+    return not Receipt.objects.filter(subject=row.rid, party=row.identity.public, kind__in=VOTES).exists()
 
 
 class Waive(AttemptDecisionKind):
@@ -175,7 +239,7 @@ class Waive(AttemptDecisionKind):
             queries.lock_move_later(move_id)
         question = super().question(subject, arguments)
         owners = moves.owner_actors(move_id) if move_id is not None else frozenset()
-        return replace(question, involved=question.involved | owners, condition=self.condition)
+        return replace(question, involved=question.involved | owners)
 
     def carry_out(self, decision: Decision) -> None:
         statuses = {decode_keygen_id(each["keygen_id"]): each["status"] for each in decision.statement["holders"]}
@@ -186,7 +250,7 @@ class Waive(AttemptDecisionKind):
 
 
 CHOICES: dict[str, AttemptDecisionKind] = {
-    kind.name: kind for kind in (Supersede(), Carry(), Agree(), Discard(), Waive())
+    kind.name: kind for kind in (Supersede(), Carry(), Agree(), Discard(), Waive(), Override())
 }
 
 
@@ -205,6 +269,9 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
             {"keygen_id": each.keygen_id, "status": str(each.status)} for each in waivers.waivable(holders_now(row))
         ]
         return {"decision": name, "reshare": str(row.id), "rid": row.attempt, "holders": holders}
+    if name == Override.name:
+        losses = [loss.to_data() for loss in old_quorum_now(row).losses]
+        return {"decision": name, "reshare": str(row.id), "rid": row.attempt, "losses": losses}
     return {
         "decision": name,
         "reshare": str(row.id),

@@ -44,6 +44,8 @@ def record_asked(gid: bytes, parties: Iterable[bytes], now: datetime) -> None:
 def receive_answer(row: Reshare, report: Report, encoded: bytes) -> bool:
     """Store a report from an attempt's room, with its proof if it answers this party. Return whether it was news."""
     statement, me = preimages.statement_of(row), bytes(row.identity.public)
+    if report.gid == row.gid:
+        return report.party != me and report.party.hex() in row.old_parties and store(report, encoded)
     if statement is None or report.gid != statement.gid_new or report.party not in {*statement.new_identities} - {me}:
         return False
     challenge = messages.parse(report.challenge)

@@ -7,6 +7,7 @@ from django.db.models import Q, QuerySet
 
 from audit.models import Deletion
 from reshare.models import Reshare
+from reshare.possession.old_quorum import OldQuorum, old_quorum_now
 from reshare.possession.status import NewHolder, holders_now
 
 
@@ -15,8 +16,18 @@ def open_holders(row: Reshare) -> list[NewHolder]:
     return holders_now(row) if row.state in Reshare.OPEN else []
 
 
+def open_old_quorum(row: Reshare) -> OldQuorum:
+    """Return the old quorum of a reshare. Its losses no longer matter once a reshare has replaced it."""
+    is_needed = row.state in Reshare.OPEN or (row.state == Reshare.State.ABORTED and not _is_replaced(row))
+    return old_quorum_now(row) if is_needed else OldQuorum(row, [])
+
+
+def _is_replaced(row: Reshare) -> bool:
+    return Reshare.objects.filter(gid=row.gid, completed_at__isnull=False).exists()
+
+
 def held_step(row: Reshare) -> str | None:
-    """Return the `Deletion.Held` step of this vertex that waits for the new holders, if there is one."""
+    """Return the `Deletion.Held` step of this vertex that waits for evidence, if there is one."""
     if row.state not in Reshare.OPEN:
         return None
     deletions = Deletion.objects.filter(attempt=row.attempt, party=row.identity.public, erased_at=None)

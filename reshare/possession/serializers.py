@@ -1,4 +1,4 @@
-"""Answers about the new holders of a reshare."""
+"""Answers about the new holders and the lost old shares of a reshare."""
 
 from typing import Any
 
@@ -7,6 +7,20 @@ from rest_framework import serializers
 from keys.serializers import help_texts
 from keys.serializers.answer_fields import KeygenId
 from vertex.openapi import with_values
+
+
+class OldLossAnswer(serializers.Serializer[Any]):
+    keygen_id = KeygenId(help_text=help_texts.KEYGEN_ID)
+    here = serializers.BooleanField(help_text="Whether this vertex is the holder.")
+    cause = serializers.CharField(
+        help_text=with_values(
+            "The evidence that the old share is gone.",
+            missing="The holder reports its share as missing.",
+            recorded="This vertex's operators have recorded the holder as lost.",
+            erased="The holder has erased or deleted its share.",
+        )
+    )
+    since = serializers.DateTimeField(allow_null=True, help_text="When a report of a missing share arrived, or null.")
 
 
 class NewHolderAnswer(serializers.Serializer[Any]):

@@ -53,7 +53,7 @@ class NewHolder:
     loss: Loss | None
     proved_at: datetime | None
     asked_since: datetime | None  # the time of the oldest challenge that it hasn't answered
-    is_unresponsive: bool  # silent although it was asked, or because it can't be asked
+    is_overdue: bool  # it has not answered a challenge in time, or it is silent and can't be asked
     answers_challenges: bool
     warning: ShareState | None  # why it couldn't sign at its last report, although it had its share
 
@@ -65,6 +65,16 @@ class NewHolder:
     def evidence(self) -> Holder:
         """This holder as the commit rule sees it."""
         return Holder(self.status, self.is_waived)
+
+    @property
+    def is_unresponsive(self) -> bool:
+        """Whether it is silent although it was asked, or because it can't be asked."""
+        return self.status == HolderStatus.SILENT and self.is_overdue
+
+    @property
+    def is_silent(self) -> bool:
+        """Whether its vertex may be gone, even if a waiver or a reported loss explains its new share."""
+        return self.status == HolderStatus.SILENT or self.is_overdue
 
     @property
     def is_blocking(self) -> bool:
@@ -151,13 +161,13 @@ def _holder(
     else:
         status = HolderStatus.SILENT
 
-    is_overdue = report.asked_since is not None and now > report.asked_since + PATIENCE
+    has_timed_out = report.asked_since is not None and now > report.asked_since + PATIENCE
     has_no_room = not here and row.session_id is None  # as after a restore of the database
-    is_unresponsive = status == HolderStatus.SILENT and (is_overdue or has_no_room)
+    is_overdue = has_timed_out or (has_no_room and status == HolderStatus.SILENT)
     waiver = row.waivers.get(party.hex(), {})
     is_waived = waiver.get("status") == status  # it covers only what operators saw
     if is_waived and status == HolderStatus.SILENT:
-        is_waived = is_unresponsive and not here and _covers_silence(datetime.fromisoformat(waiver["at"]), report, now)
+        is_waived = is_overdue and not here and _covers_silence(datetime.fromisoformat(waiver["at"]), report, now)
     return NewHolder(
         party=party,
         here=here,
@@ -166,7 +176,7 @@ def _holder(
         loss=loss,
         proved_at=proved_at,
         asked_since=report.asked_since,
-        is_unresponsive=is_unresponsive,
+        is_overdue=is_overdue,
         answers_challenges=not is_older_release,
         warning=None if report.state in (ShareState.READY, ShareState.MISSING) else ShareState(report.state),
     )

@@ -23,6 +23,7 @@ class Facts(NamedTuple):
     failed: frozenset[bytes] = frozenset()
     committed: frozenset[bytes] = frozenset()  # Attempts with enough CONFIRMED receipts to be committed.
     aborted: frozenset[bytes] = frozenset()  # Attempts with enough ABORTED receipts to be aborted.
+    kept: frozenset[bytes] = frozenset()  # Attempts with t ABORTED receipts, each of which shows an old share.
     unanimous: frozenset[bytes] = frozenset()  # Attempts with an ABORTED receipt of every old party.
     deleting: frozenset[bytes] = frozenset()  # Attempts with a DELETED receipt of an old party, for any ballot.
     complete: frozenset[Ballot] = frozenset()  # Ballots with enough DELETED receipts to be complete.
@@ -69,6 +70,10 @@ def confirmed_needed(attempt: Attempt) -> int:
 
 def aborted_needed(attempt: Attempt) -> int:
     return attempt.n - attempt.d + 1
+
+
+def kept_needed(attempt: Attempt) -> int:
+    return attempt.t
 
 
 def deleted_needed(attempt: Attempt) -> int:
@@ -179,7 +184,7 @@ def read(attempts: Collection[Attempt], receipts: Collection[Receipt]) -> Facts:
 
 def count(attempts: Collection[Attempt], receipts: Collection[Receipt]) -> Facts:
     """Return the same facts as `read`, but without the search for conflicts. `conflicted` is always False."""
-    stored, failed, committed, aborted, unanimous, deleting = (set[bytes]() for _ in range(6))
+    stored, failed, committed, aborted, kept, unanimous, deleting = (set[bytes]() for _ in range(7))
     complete, proposed, carriable = (set[Ballot]() for _ in range(3))
     for attempt in attempts:
         signers: dict[Kind, set[bytes]] = {}
@@ -199,6 +204,7 @@ def count(attempts: Collection[Attempt], receipts: Collection[Receipt]) -> Facts
             (Kind.FAILED, 1, failed),
             (Kind.CONFIRMED, confirmed_needed(attempt), committed),
             (Kind.ABORTED, aborted_needed(attempt), aborted),
+            (Kind.ABORTED, kept_needed(attempt), kept),
             (Kind.ABORTED, attempt.n, unanimous),
             (Kind.DELETED, 1, deleting),
         ):
@@ -213,6 +219,7 @@ def count(attempts: Collection[Attempt], receipts: Collection[Receipt]) -> Facts
         failed=frozenset(failed),
         committed=frozenset(committed),
         aborted=frozenset(aborted),
+        kept=frozenset(kept),
         unanimous=frozenset(unanimous),
         deleting=frozenset(deleting),
         complete=frozenset(complete),

@@ -6,7 +6,7 @@ which a restore may have set back.
 
 from mpc.wire import MAX_K
 from reshare.rule import view as v
-from reshare.rule.types import Attempt, Ballot, Deadline, DeletionState, Kind, New, Old, Run
+from reshare.rule.types import Attempt, Ballot, Deadline, DeletionState, Kind, New, Old, OrderKind, Run
 from reshare.rule.view import View
 
 _WAITING = frozenset({New.QUARANTINED, New.PARKED})
@@ -78,9 +78,28 @@ def confirm_gone(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     return may_confirm(view, attempt, ballot) and v.given_up(view) and not view.old_key and not v.on_hold(view)
 
 
+def vouches_for_old_share(view: View) -> bool:
+    return view.old_reads_back and not v.given_up(view)
+
+
+def is_overridden(view: View, attempt: Attempt) -> bool:
+    """Return whether operators have accepted that giving up the attempt's new shares may lose the key."""
+    return view.ordered(OrderKind.OVERRIDE, attempt.rid)
+
+
 def may_abort(view: View, attempt: Attempt, ballot: Ballot) -> bool:
+    """Return whether this party may vote to abort.
+
+    The new holders destroy their shares on these votes, also those of older releases. So each vote must be evidence
+    that an old share exists.
+    """
     accepted = view.acceptor.accepted
-    return may_vote(view, attempt) and (accepted is None or accepted.rid != attempt.rid)
+    keeps_key = vouches_for_old_share(view) and not v.is_short(attempt, view.old_losses)
+    return (
+        may_vote(view, attempt)
+        and (accepted is None or accepted.rid != attempt.rid)
+        and (keeps_key or is_overridden(view, attempt))
+    )
 
 
 def abort_failed(view: View, attempt: Attempt, ballot: Ballot) -> bool:
@@ -91,7 +110,17 @@ def abort_failed(view: View, attempt: Attempt, ballot: Ballot) -> bool:
 def abort_late(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     unstored = (Deadline.STORE_BY, attempt.rid) in view.overdue and attempt.rid not in view.facts.stored
     late = unstored or (Deadline.VOTE_BY, attempt.rid) in view.overdue
-    return late and may_abort(view, attempt, ballot) and not v.restored(view)
+    keeps_key = not v.is_short(attempt, view.old_losses | silent_holders(view, attempt)) or is_overridden(view, attempt)
+    return late and keeps_key and may_abort(view, attempt, ballot) and not v.restored(view)
+
+
+def silent_holders(view: View, attempt: Attempt) -> frozenset[bytes]:
+    """Return the holders that count as lost for a deadline, because a vote is final and nobody has decided on it.
+
+    Holders answer challenges only while the attempt can still complete.
+    """
+    can_complete = attempt.rid in view.facts.stored and attempt.rid not in view.facts.aborted
+    return view.silent.get(attempt.rid, frozenset()) if can_complete else frozenset()
 
 
 # Guards for accepting a ballot and erasing the old share (lifecycle.md, step 5)
@@ -194,16 +223,23 @@ def discard_superseded(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     return waiting(view, attempt) and bool(complete) and attempt.rid not in complete and not v.on_hold(view)
 
 
+def old_quorum_remains(view: View, attempt: Attempt) -> bool:
+    """Return whether the key survives without the new shares of an aborted attempt, or operators accept that risk."""
+    remains = attempt.rid in view.facts.kept and not v.is_short(attempt, view.old_losses)
+    return remains or is_overridden(view, attempt)
+
+
 def discard_unanimous(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     """Return whether to destroy the new share of an aborted attempt, because all old parties have voted to abort."""
     parked = waiting(view, attempt) and view.new.get(attempt.rid) == New.PARKED
     over = attempt.rid in view.facts.unanimous and attempt.rid not in view.facts.completed
-    return parked and over and not v.on_hold(view)
+    return parked and over and old_quorum_remains(view, attempt) and not v.on_hold(view)
 
 
 def discard_parked(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     parked = waiting(view, attempt) and view.new.get(attempt.rid) == New.PARKED
-    return parked and attempt.rid in view.facts.aborted and attempt.rid not in view.facts.completed
+    over = attempt.rid in view.facts.aborted and attempt.rid not in view.facts.completed
+    return parked and over and old_quorum_remains(view, attempt)
 
 
 def discard_failed(view: View, attempt: Attempt, ballot: Ballot) -> bool:

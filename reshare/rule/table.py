@@ -26,6 +26,7 @@ from reshare.rule.types import (
     Mode,
     New,
     Old,
+    Order,
     OrderKind,
     Receipt,
 )
@@ -224,6 +225,9 @@ TABLE: tuple[Transition, ...] = (
 # The transitions whose guards need evidence that the new shares still exist.
 NEEDS_PROOFS = frozenset({"confirm", "accept confirmed", "accept following", "accept gone", "accept ordered"})
 _NEEDING_PROOFS = tuple(transition for transition in TABLE if transition.name in NEEDS_PROOFS)
+# The transitions whose guards need evidence that the old shares still exist.
+NEEDS_OLD_QUORUM = frozenset({"abort", "abort failed", "abort late", "discard unanimous", "discard parked"})
+_NEEDING_OLD_QUORUM = tuple(transition for transition in TABLE if transition.name in NEEDS_OLD_QUORUM)
 
 
 def _subjects(view: View) -> dict[str, list[tuple[Attempt | None, Ballot | None]]]:
@@ -254,3 +258,11 @@ def enabled_by_proofs(view: View) -> list[EnabledTransition]:
     """Return the votes and accepts that may happen if every new holder proves its share."""
     proved = {attempt.rid: [Holder(HolderStatus.PROVED)] * len(attempt.new) for attempt in view.attempts}
     return list(enabled(replace(view, holders=proved), _NEEDING_PROOFS))
+
+
+def enabled_by_old_quorum(view: View) -> list[EnabledTransition]:
+    """Return the votes to abort and the discards that may happen if the old shares exist."""
+    if v.completed(view):
+        return []
+    overrides = {Order(OrderKind.OVERRIDE, attempt.rid) for attempt in view.attempts}
+    return list(enabled(replace(view, orders=view.orders | overrides), _NEEDING_OLD_QUORUM))

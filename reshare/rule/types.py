@@ -203,6 +203,7 @@ class OrderKind(StrEnum):
     DROP = "drop"
     DELETE = "delete"
     AGREE = "agree"
+    OVERRIDE = "override"
 
 
 class Order(NamedTuple):

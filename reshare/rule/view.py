@@ -1,6 +1,6 @@
 """Everything that one party knows about one generation of shares, and conditions that several transitions use."""
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence, Set
 from dataclasses import dataclass, field
 
 from mpc.wire import MAX_K, MAX_K_STEP
@@ -54,6 +54,9 @@ class View:
     orders: frozenset[Order] = frozenset()
     session_keys_left: bool = False  # whether a session key that could reveal the old share still exists
     holders: Mapping[bytes, Sequence[Holder]] = field(default_factory=dict)  # an attempt without them can't proceed
+    old_reads_back: bool = False  # whether this party has just read its old share back from storage
+    old_losses: frozenset[bytes] = frozenset()  # the old parties whose shares are known to be lost, erased or deleted
+    silent: Mapping[bytes, frozenset[bytes]] = field(default_factory=dict)  # the new holders with no recent response
     facts: Facts = _UNREAD
 
     def __post_init__(self) -> None:
@@ -105,6 +108,11 @@ def permits_vote(holders: Sequence[Holder], attempt: Attempt) -> bool:
     The second condition matters because a party of an older release erases its share on the votes alone.
     """
     return all(holder.passes or holder.is_waived for holder in holders) and survives(holders, attempt)
+
+
+def is_short(attempt: Attempt, lost: Set[bytes]) -> bool:
+    """Return whether too few old shares remain to sign without those of the `lost` parties."""
+    return len(set(attempt.old) - lost) < attempt.t
 
 
 def ballots(view: View, attempt: Attempt) -> Iterator[Ballot]:

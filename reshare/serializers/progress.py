@@ -21,7 +21,7 @@ from reshare.engine.alarms import Alarm
 from reshare.history.serializers import OldHolderAnswer, OwnDecisionAnswer, TimelineEntryAnswer
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES
-from reshare.possession.serializers import NewHolderAnswer
+from reshare.possession.serializers import NewHolderAnswer, OldLossAnswer
 from vertex.openapi import ErrorSerializer, with_values
 
 
@@ -40,6 +40,14 @@ class WaiverSerializer(DecisionSerializer):
         required=False,
         default=False,
         help_text="Must be true. It states that you have asked the holders whether they still have their new shares.",
+    )
+
+
+class OverrideSerializer(DecisionSerializer):
+    """An operator's approval of giving up the new shares despite lost old ones."""
+
+    accept_key_loss = StrictBooleanField(
+        required=False, default=False, help_text="Must be true. It states that you accept that the key may be lost."
     )
 
 
@@ -121,6 +129,7 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
             unsigned_receipt="A receipt lacks the signature of its party's vertex.",
             share_missing="A new holder has lost its share, so the deletions are held.",
             holder_silent="A new holder has not answered a request to prove its share.",
+            old_shares_lost="The old shares may not be enough to sign, so the vertex doesn't give up the new ones.",
         ),
     )
 
@@ -158,6 +167,7 @@ class DecisionAnswer(serializers.Serializer[Any]):
             agree="Continue despite suspicious receipts or a restored keystore.",
             discard="Destroy the unused new share of an aborted reshare.",
             waive="Go ahead without the proofs of the new holders that are lost or not responding.",
+            override="Allow an abort or a discard although the old shares may not be enough to sign.",
         ),
     )
     open = serializers.BooleanField(help_text="Whether operators can choose this option now.")
@@ -194,18 +204,25 @@ class ReshareAnswer(ReshareLineAnswer):
         help_text="Whether each new holder still has its share. Empty until the shares are computed, and after the "
         "reshare has completed or been given up. The key's ledger reports later losses in `survives`.",
     )
+    old_losses = OldLossAnswer(
+        many=True, help_text="The old shares that are known to be gone. Empty once a reshare has replaced them."
+    )
+    old_quorum_short = serializers.BooleanField(
+        help_text="Whether too few old shares remain to sign after `old_losses`. Rejections and deadlines then wait."
+    )
     held = serializers.CharField(
         allow_null=True,
         help_text=with_values(
-            "This vertex's step that waits for `new_holders` to prove their shares, or null. It continues by itself.",
+            "This vertex's step that waits for evidence that the key survives it, or null. It continues by itself.",
             confirmation="The deletion is confirmed, but the vertex has not voted. Operators can still abort.",
             erasure="The vertex keeps its old share until enough new shares are proved.",
+            rejection="The reshare is rejected, but the vertex has not voted because of `old_losses`.",
         ),
     )
     vote_deadline = serializers.DateTimeField(
         allow_null=True,
-        help_text="When the old holders that have not voted, even with a held confirmation, vote to abort. Null once "
-        "the reshare is committed or has ended.",
+        help_text="When the old holders that have not voted, even with a held confirmation, vote to abort, unless "
+        "the old shares may not be enough to sign. Null once the reshare is committed or has ended.",
     )
     timeline = TimelineEntryAnswer(many=True, help_text="The steps so far, the earliest first.")
     party_names = PartyNames()

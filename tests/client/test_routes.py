@@ -135,6 +135,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
         {"reason": "r", "exports_destroyed": True},
     ),
     "abort": (Vertex.abort("I"), "POST /reshares/I/abort", {}),
+    "override": (Vertex.override("I", accept_key_loss=True), "POST /reshares/I/override", {"accept_key_loss": True}),
     "waive": (Vertex.waive("I", checked_with_holders=True), "POST /reshares/I/waive", {"checked_with_holders": True}),
     "decide": (
         Vertex.decide("I", "carry", statement_hash="aa"),

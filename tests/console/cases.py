@@ -180,7 +180,14 @@ def _vertex_found(key: KeyShare) -> Decision:
 
 def _discard(key: KeyShare) -> Decision:
     parked = new_key(gid=b"\x33" * 32, state="parked")
-    return asked("discard", reshare(key, state="aborted", new_share=parked).id)
+    return asked("discard", reshare(key, state="aborted", new_share=parked, accepted_losses=[]).id)
+
+
+def _override(key: KeyShare) -> Decision:
+    row = reshare(key)
+    for party in row.old_parties:
+        ShareReport.objects.create(gid=row.gid, party=bytes.fromhex(party), state="missing")
+    return asked("override", row.id)
 
 
 def _waive(key: KeyShare) -> Decision:
@@ -230,6 +237,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "agree": lambda key: asked("agree", reshare(key, conflicts=[[IDS["b"], "A", "B"]]).id),
     "discard": _discard,
     "waive": _waive,
+    "override": _override,
     "policy_of_key": lambda key: asked(
         "policy_of_key", changed(key, policy=policy("Old")).id, policy_id=str(policy("Limits").id)
     ),

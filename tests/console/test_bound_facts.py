@@ -22,7 +22,7 @@ _MOVE = {"reshare_move": "names of vertices, and whether this approval is the fi
 # Whatever can change while the statement stays the same belongs into the statement, or into `Summary.advice`.
 READS = {
     **{kind: {"keys_keyshare": "a share's quorum is fixed"} for kind in ("reshare", "delete")},
-    **dict.fromkeys(("supersede", "carry", "agree", "discard", "waive"), _ATTEMPT | _MOVE),
+    **dict.fromkeys(("supersede", "carry", "agree", "discard", "waive", "override"), _ATTEMPT | _MOVE),
     "deletion": _ATTEMPT | _MOVE | {"audit_deletion": "who has asked, and for which share"},
     "move": _MOVE | {"reshare_movedkey": "the statement has the hash of their facts"},
     "backups_destroyed": {"audit_decision": "its deadline"},

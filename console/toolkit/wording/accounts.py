@@ -11,6 +11,7 @@ from django.utils.html import format_html
 
 from console.toolkit.wording.labels import Text, badge, bold, counted, joined
 from console.toolkit.wording.new_holders import NewHolderTexts
+from console.toolkit.wording.old_quorum import OldQuorumTexts
 from console.toolkit.wording.parties import change_of, is_verified, keygen_ids, parties_text, vertex_label
 from console.toolkit.wording.summaries import asker
 from keys.erasures.facts import NO_STATEMENT
@@ -62,7 +63,7 @@ _STEPS = {
     Step.DISPUTED: "A receipt in the name of {holder} is disputed",
     Step.ERASED: "{holder} erased its old share",
     Step.COMPLETED: "Complete: the new shares can sign",
-    Step.CANCELLED: "Aborted: too many holders voted against, so the old shares stay in use",
+    Step.CANCELLED: "Aborted: too many holders voted against",
     Step.LOST: "The remaining shares were recorded as lost",
     Step.MEMORY_CLEARED: "{holder} cleared its old share from memory",
     Step.SNAPSHOTS_UNREADABLE: "{holder} made its old share unreadable in earlier disk snapshots",
@@ -117,6 +118,11 @@ class AccountTexts:
         """The texts about the new holders' proofs."""
         return NewHolderTexts(self.account, self.names)
 
+    @cached_property
+    def old(self) -> OldQuorumTexts:
+        """The texts about lost old shares."""
+        return OldQuorumTexts(self.account, self.new.holders, self.names)
+
     @property
     def stored(self) -> list[str]:
         """The holders that have stored their new shares, and are not known to have lost them since."""
@@ -138,6 +144,7 @@ class AccountTexts:
             vote = badge(*VOTES[party.vote]) if party.vote else ""
             vote = badge("held", "warn") if party.is_held else vote
             share = badge(*OLD_SHARES[party.old_share]) if party.old_share else ""
+            share = badge("missing", "bad") if party.keygen_id in self.old.missing else share
             new = badge(party.new_share) if party.new_share else ""
             new = badge(loss, "bad") if (loss := self.new.losses.get(party.keygen_id)) else new
             yield HolderRow(party, _ROLES[party.role], vote, _vote_note(party), share, self.share_note(party), new)

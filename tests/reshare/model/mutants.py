@@ -15,7 +15,7 @@ from reshare.rule.facts import promises_needed
 from reshare.rule.steps import Database, Erase, Send
 from reshare.rule.table import TABLE, Transition
 from reshare.rule.types import Ballot, Kind, Old, Run
-from tests.reshare.model.sizes import ACCEPTED_BOTH, DEALT_A, DEALT_B, EQUAL, LOSING, ONE, TWO, WITH_LIAR
+from tests.reshare.model.sizes import ACCEPTED_BOTH, DEALT_A, DEALT_B, EQUAL, LOSING, LOSING_OLD, ONE, TWO, WITH_LIAR
 from tests.reshare.model.world import Size
 
 REFRESH_22 = Size(2, 0, 2, 0)
@@ -153,7 +153,16 @@ _TRUSTS_DELETED = Patch(
     guards, "new_shares_suffice", lambda seen, attempt: attempt.rid in seen.facts.deleting or _suffice(seen, attempt)
 )
 
+_UNREAD = Patch(guards, "vouches_for_old_share", lambda seen: True)
+
 MUTANTS = (
+    *(Mutant(f"aborting without a read-back: {name}", size, (_UNREAD,), "I1") for name, size in LOSING_OLD.items()),
+    Mutant(
+        "discarding without t votes to abort",
+        LOSING_OLD["2-of-3 with d one higher, two losses"],
+        (Patch(facts, "kept_needed", facts.aborted_needed),),
+        "I1",
+    ),
     *(Mutant(f"accepting without proofs: {name}", size, (_UNCHECKED,), "I1") for name, size in LOSING.items()),
     Mutant("trusting another party's DELETED", LOSING["2-of-3, a leaver that doesn't check"], (_TRUSTS_DELETED,), "I1"),
     Mutant(

@@ -38,7 +38,17 @@ LOSING = {
     "2-of-3, a leaver that doesn't check": Size(2, 3, 0, 1, ONE, 2, losses=1, unchecking=1),
 }
 
+# Sizes in which an old holder loses its share while the votes are pending.
+LOSING_OLD = {
+    "2-of-2": Size(2, 0, 2, 1, old_losses=1),
+    "2-of-3, two losses": Size(2, 3, 0, 1, ONE, 2, old_losses=2),
+    "2-of-2, two attempts": Size(2, 2, 0, 1, TWO, 3, old_losses=1),
+    "2-of-3, two attempts": Size(2, 3, 0, 1, TWO, 2, old_losses=2),
+    "2-of-3 with d one higher, two losses": Size(2, 3, 0, 1, extra=1, old_losses=2),
+}
+
 SMALL: dict[str, Run] = {
+    **{f"an old share is lost: {name}": Run(size, False, _FORWARD | {"lose old"}) for name, size in LOSING_OLD.items()},
     **{f"a new share is lost: {name}": Run(size, False, _FORWARD | {"lose a"}) for name, size in LOSING.items()},
     "a spare new share is lost, always finishes": Run(Size(2, 3, 0, 2, ONE, 2, losses=1), True, _CARRIED | {"lose a"}),
     "refresh of 2-of-2, database and every step explicit, restores": Run(

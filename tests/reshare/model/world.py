@@ -15,6 +15,8 @@ The model needs few states, and they still cover every case:
   any number of restores.
 * **Losses.** With `losses`, a new holder may lose its stored share until the attempt's first accept. Evidence is
   instant, and operators waive each lost holder for the vote. A silent holder would only forbid moves.
+* **Old losses.** With `old_losses`, an old holder may lose its share until it votes to abort, provided that some
+  attempt has all its new shares. No other party learns of the loss, so the votes alone must protect the key.
 * **Parties** of one role are interchangeable, so a state is a sorted tuple.
 """
 
@@ -41,7 +43,17 @@ from reshare.rule.types import (
     Run,
 )
 from reshare.rule.view import View
-from tests.reshare.model.knowledge import ACCEPTED, LOST, MARKS, ME, Knowledge, PossibleKnowledge, split_receipts
+from tests.reshare.model.knowledge import (
+    ACCEPTED,
+    DROPPED,
+    LOST,
+    LOST_OLD,
+    MARKS,
+    ME,
+    Knowledge,
+    PossibleKnowledge,
+    split_receipts,
+)
 
 GID = b"gid"
 DIGEST = b"digest of "
@@ -81,6 +93,7 @@ class Size(NamedTuple):
     forgetful: bool = False  # a deliberate mistake: a restore loses the acceptor record as well
     losses: int = 0  # maximum number of new shares that their holders may lose
     unchecking: int = 0  # leaving parties of an older release, which never check the new holders
+    old_losses: int = 0  # maximum number of old shares that their holders may lose
 
     @property
     def new_t(self) -> int:
@@ -283,6 +296,7 @@ class World:
                 acceptor=local.acceptor,
                 old=state if local.role < 2 else None,
                 old_key=local.old_key,
+                old_reads_back=local.old_key,
                 new={rid: row for rid, row in rows.items() if row is not None},
                 new_keys=local.new_keys,
                 receipts=frozenset() if self.size.forgetful else sent,
@@ -318,6 +332,8 @@ class World:
             case Seal(rid):
                 return local._replace(new_keys=local.new_keys | {rid})
             case Drop(rid):
+                if self.size.old_losses and rid in local.new_keys:
+                    local = local._replace(sent=local.sent | {Receipt(DROPPED, ME, rid, 0)})
                 return local._replace(new_keys=local.new_keys - {rid})
             case Erase(gid):
                 if gid != GID and local.new_keys:  # deliberate mistake: a wrong `gid` erases the newest share
@@ -372,6 +388,9 @@ class World:
             for rid in self._losable(local, known):
                 lost = local._replace(new_keys=local.new_keys - {rid}, sent=local.sent | {Receipt(LOST, ME, rid, 0)})
                 after.setdefault(self.intern(lost), f"lose {rid.decode()}")
+            if self._may_lose_old_share(local, known):
+                lost = local._replace(old_key=False, sent=local.sent | {Receipt(LOST_OLD, ME, b"", 0)})
+                after.setdefault(self.intern(lost), "lose old")
             after.pop(identifier, None)
             found = self._moves[key] = tuple((name, result) for result, name in after.items())
         return found
@@ -394,6 +413,11 @@ class World:
         if len(known.lost) >= self.size.losses:
             return []
         return [rid for rid in sorted(local.new_keys - known.accepted) if local.acceptor.has_issued(Kind.STORED, rid)]
+
+    def _may_lose_old_share(self, local: Local, known: Knowledge) -> bool:
+        has_aborted = any(receipt.kind == Kind.ABORTED for receipt in local.acceptor.issued)
+        has_new_quorum = bool(known.facts.stored - known.dropped)
+        return local.old_key and not has_aborted and has_new_quorum and known.old_losses < self.size.old_losses
 
     def _restored(self, local: Local) -> Iterator[Local]:
         """Yield the party's state after its database was restored to a time before the first attempt."""

@@ -36,6 +36,15 @@ def age(sites, by=timedelta(minutes=3)):
         age_here(by)
 
 
+def pass_deadline(sites):
+    """Let the time for the votes pass at all vertices, and run those that are up."""
+    age(sites)
+    for name in NAMES:
+        sites.become(name)
+        Reshare.objects.update(began_at=F("began_at") - timedelta(days=30))
+    sites.run()
+
+
 def row_at(sites, rows, name):
     sites.become(name)
     return Reshare.objects.get(id=rows[name])

@@ -55,6 +55,7 @@ def view(me: bytes = A, receipts: set[Receipt] | frozenset[Receipt] = frozenset(
         "attempts": (ATTEMPT,),
         "old": Old.RETIRING if me in ATTEMPT.old else None,
         "old_key": me in ATTEMPT.old,
+        "old_reads_back": me in ATTEMPT.old and changes.get("old_key", True),
         "deletions": {RID: DeletionState.PENDING},
         "holders": dict.fromkeys((RID, OTHER), [PROVED] * 3),
     }
@@ -77,6 +78,12 @@ def move(seen: View, name: str) -> EnabledTransition:
 QUARANTINED: dict[str, Any] = {"new": {RID: New.QUARANTINED}, "new_keys": frozenset({RID})}
 GONE: dict[str, Any] = {"old": Old.ERASED, "old_key": False}
 PARKED: dict[str, Any] = {"new": {RID: New.PARKED}, "new_keys": frozenset({RID})}
+ABORTS: dict[str, dict[str, Any]] = {
+    "abort": {"receipts": STORED, "orders": orders(OrderKind.ABORT)},
+    "abort failed": {"receipts": receipts_of(Kind.FAILED, D)},
+    "abort late": {"receipts": STORED, "overdue": frozenset({(Deadline.VOTE_BY, RID)})},
+}
+OVERRIDE, OVERRIDDEN = orders(OrderKind.OVERRIDE), {"old_reads_back": False, "old_losses": frozenset({A, B})}
 CASES: list[tuple[str, View, set[str]]] = [
     ("deals in its first attempt", view(runs={RID: Run.HELLO}), {"deal"}),
     ("does not deal below a promise", view(runs={RID: Run.HELLO}, acceptor=HIGHER), set()),
@@ -164,6 +171,56 @@ CASES: list[tuple[str, View, set[str]]] = [
         set(),
     ),
     ("parks the new share on abort", view(D, receipts=ABORTED, **QUARANTINED), {"park"}),
+    *(
+        (f"{name} {condition}", view(**given, **changes), set() if waits else {name})
+        for name, given in ABORTS.items()
+        for condition, changes, waits in (
+            ("with one spare share lost", {"old_losses": frozenset({C})}, False),
+            ("waits without a read-back", {"old_reads_back": False}, True),
+            ("waits if the quorum is short", {"old_losses": frozenset({B, C})}, True),
+        )
+    ),
+    *(
+        (f"{name} by override", view(**given | OVERRIDDEN | {"orders": OVERRIDE | given.get("orders", set())}), {name})
+        for name, given in ABORTS.items()
+    ),
+    ("aborts late with one holder silent", view(**ABORTS["abort late"], silent={RID: frozenset({B})}), {"abort late"}),
+    (
+        "does not abort late if a silent holder's share is needed",
+        view(**ABORTS["abort late"], silent={RID: frozenset({B})}, old_losses=frozenset({C})),
+        set(),
+    ),
+    (
+        "aborts by order although a silent holder's share is needed",
+        view(**ABORTS["abort"], silent={RID: frozenset({B})}, old_losses=frozenset({C})),
+        {"abort"},
+    ),
+    (
+        "keeps a parked share despite all votes if the quorum is short",
+        view(D, receipts=ABORTED | receipts_of(Kind.ABORTED, C), old_losses=frozenset({B, C}), **PARKED),
+        set(),
+    ),
+    (
+        "keeps a parked share despite an order if the quorum is short",
+        view(D, receipts=ABORTED, orders=orders(OrderKind.DROP), old_losses=frozenset({B, C}), **PARKED),
+        set(),
+    ),
+    (
+        "keeps a parked share despite an order if fewer than t have aborted",
+        view(
+            D,
+            STORED | receipts_of(Kind.ABORTED, A),
+            attempts=(ATTEMPT._replace(d=3),),
+            orders=orders(OrderKind.DROP),
+            **PARKED,
+        ),
+        set(),
+    ),
+    (
+        "drops a parked share by override",
+        view(D, receipts=ABORTED, **OVERRIDDEN, orders=OVERRIDE | orders(OrderKind.DROP), **PARKED),
+        {"discard parked"},
+    ),
     ("keeps a parked share", view(D, receipts=ABORTED, **PARKED), set()),
     (
         "drops a parked share if all have aborted",

@@ -38,6 +38,16 @@ class OldHolder:
 
 
 @dataclass(frozen=True)
+class OldLoss:
+    """An old share that is known to be gone while its reshare has not replaced it."""
+
+    keygen_id: str
+    here: bool
+    cause: Literal["missing", "recorded", "erased"] | str
+    since: datetime | None
+
+
+@dataclass(frozen=True)
 class NewHolder:
     """A holder of the new quorum, as one vertex sees it. The OpenAPI document describes the values.
 
@@ -129,7 +139,8 @@ class Reshare(ReshareLine):
     """A reshare as one vertex knows it: both quorums, the progress of each party, and the steps that are missing.
 
     * `new_holders`: empty unless the reshare is open, and for vertices before 0.6.0.
-    * `held`: the vertex's step that waits for their proofs. A held `confirmation` has not voted yet.
+    * `held`: the vertex's step that waits for evidence. A held `confirmation` or `rejection` has not voted yet.
+    * `old_quorum_short`: too few old shares remain to sign after `old_losses`, so rejections and deadlines wait.
     * `vote_deadline`: the time at which the old holders that have not voted abort the reshare.
     """
 
@@ -159,7 +170,9 @@ class Reshare(ReshareLine):
     old_holders: tuple[OldHolder, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.5.0
     timeline: tuple[TimelineEntry, ...] = field(default=(), kw_only=True)
     new_holders: tuple[NewHolder, ...] = field(default=(), kw_only=True)
-    held: Literal["confirmation", "erasure"] | str | None = field(default=None, kw_only=True)
+    held: Literal["confirmation", "erasure", "rejection"] | str | None = field(default=None, kw_only=True)
+    old_losses: tuple[OldLoss, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.7.0
+    old_quorum_short: bool = field(default=False, kw_only=True)
     vote_deadline: datetime | None = field(default=None, kw_only=True)
     asked_by: str | None = field(default=None, kw_only=True)
     own_decisions: tuple[OwnDecision, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.6.0

@@ -132,7 +132,12 @@ def _holders(progress: Progress) -> Iterator[Text]:
 
 def _holds(progress: Progress) -> Iterator[Text]:
     """Yield what is held, and what operators can do if a holder is the cause."""
+    if any(view.old_quorum_short and view.state in ("running", "voting") for view in progress.views.values()):
+        yield Text("too few old shares are left to sign: only completing this reshare keeps the key", style="red")
     for name, step in progress.held.items():
+        if step == "rejection":
+            yield Text(printable(f"{name}: rejection held because of lost old shares, so it has not voted"), "yellow")
+            continue
         effect = "it has not voted yet" if step == "confirmation" else "it keeps its old share"
         yield Text(printable(f"{name}: {step} held until the new shares are proved, so {effect}"), style="yellow")
     if not progress.blocking:

@@ -104,7 +104,7 @@ class Progress:
 
     @property
     def held(self) -> dict[str, str]:
-        """The step that waits for the new holders' proofs, `confirmation` or `erasure`, by vertex."""
+        """The step that waits for evidence, `confirmation`, `erasure` or `rejection`, by vertex."""
         return {name: view.held for name, view in self._open_views.items() if view.held}
 
     @property
@@ -174,7 +174,7 @@ class Progress:
         missing = max(0, (self.deletions_required or 0) - self.confirmed - (len(unvoted) - len(undecided)))
         if missing and self.state == "voting":
             return f"{missing} more of {', '.join(undecided)} to confirm the deletion of the old share"
-        if self.held:
+        if set(self.held.values()) - {"rejection"}:
             return "the new holders to prove their shares"
         if left := [party.name for party in self.parties if party.deleted is False]:
             return f"{', '.join(left)} to erase the old share"

@@ -186,6 +186,17 @@ class ReshareRoutes:
         )
 
     @Route
+    def override(
+        self, reshare_id: str, *, accept_key_loss: bool, reason: str | None = None, statement_hash: str | None = None
+    ) -> Call[Reshare]:
+        """Allow an abort or a discard although the old shares may not be enough to sign (admin).
+
+        `accept_key_loss` must be True, because this can lose the key."""
+        return _vote(
+            reshare_id, "override", accept_key_loss=accept_key_loss, reason=reason, statement_hash=statement_hash
+        )
+
+    @Route
     def reshare_receipts(self, reshare_id: str) -> Call[Receipts]:
         """Return the vertex's receipts about a reshare."""
         return Call("GET", path("reshares", reshare_id, "receipts"), read(Receipts), idempotent=True)

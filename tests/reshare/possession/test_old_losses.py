@@ -1,0 +1,188 @@
+"""An abort keeps the old quorum, so rejections, deadlines and discards wait while that quorum may be gone."""
+
+from datetime import timedelta
+from pathlib import Path
+
+import pytest
+
+from keys.models import Receipt
+from mpc.identity import encode_keygen_id
+from peers import missing_shares
+from peers.letters.kinds import WhichParties
+from reshare.ledger.losses import LOST
+from reshare.models import ShareReport
+from reshare.orders.decisions import CHOICES
+from reshare.possession.old_quorum import old_quorum_now
+from reshare.selectors import reshare_detail
+from tests.decided import abort, decide
+from tests.reshare.history.pages import deletion_url, element, reshare_url
+from tests.reshare.possession.matrix import signs, stored_shares
+from tests.reshare.possession.scene import age, deletion_at, pass_deadline, row_at
+from vertex.errors import ApiError
+
+pytestmark = pytest.mark.check
+
+
+@pytest.fixture
+def rows(sites):
+    """A pending reshare of a 2-of-2 key from a and b to 2 of a, b and d."""
+    sites.generate("ab")
+    return sites.deal("abd")
+
+
+def old_key_file(sites, rows, name):
+    return Path(sites.keystores[name]) / "keys" / row_at(sites, rows, name).old_share.data_key
+
+
+def remove(path):
+    path.unlink()
+
+
+def damage(path):
+    path.write_bytes(path.read_bytes()[:-1])
+
+
+def new_states(sites, rows, names="abd"):
+    return [row_at(sites, rows, name).new_share.state for name in names]
+
+
+def aborters(sites, name):
+    sites.become(name)
+    return {sites.owners[party] for party in Receipt.objects.filter(kind="ABORTED").values_list("party", flat=True)}
+
+
+def offered(sites, rows, name):
+    row = row_at(sites, rows, name)
+    return {kind for kind, choice in CHOICES.items() if choice.refusal(row) is None}
+
+
+def can_sign(sites, rows):
+    row = row_at(sites, rows, "a")
+    return signs(stored_shares(sites)[row.new_gid], row.public_key)
+
+
+@pytest.mark.parametrize("lose", [remove, damage])
+def test_deadline_keeps_the_new_shares_and_a_confirmation_saves_the_key(sites, rows, lose):
+    lose(old_key_file(sites, rows, "b"))
+    pass_deadline(sites)
+    assert (aborters(sites, "d"), new_states(sites, rows)) == (set(), ["quarantined"] * 3)
+    for name in "abd":
+        detail = reshare_detail(row_at(sites, rows, name))
+        losses = [(loss["keygen_id"], loss["cause"]) for loss in detail["old_losses"]]
+        assert losses == [(encode_keygen_id(party), "missing") for party, x in sites.owners.items() if x == "b"]
+        assert (detail["old_quorum_short"], "old_shares_lost" in detail["alarms"]) == (True, True)
+        assert (detail["ways_on"]["supersede"]["open"], "supersede" in offered(sites, rows, name)) == (False, False)
+    sites.vote(rows, "a")
+    assert can_sign(sites, rows)
+
+
+@pytest.mark.parametrize("lose", [remove, damage])
+def test_rejections_wait_and_the_pages_say_why(sites, rows, lose):
+    lose(old_key_file(sites, rows, "b"))
+    sites.vote(rows, "b", abort)
+    browser = sites.console("a")
+    sites._learn_parties()
+    page = browser.get(deletion_url(deletion_at(sites, rows, "a")))
+    assert "b reports that its old share is missing" in element(page, 'id="old-losses"', "div")
+    assert "a rejection waits" in element(page, 'id="reject-warning"', "p")
+    sites.vote(rows, "a", abort)
+    assert (aborters(sites, "d"), new_states(sites, rows)) == (set(), ["quarantined"] * 3)
+    assert [reshare_detail(row_at(sites, rows, name))["held"] for name in "ab"] == ["rejection"] * 2
+    page = sites.console("d").get(reshare_url(row_at(sites, rows, "d")))
+    assert "the key depends on the new shares" in element(page, 'id="old-losses"', "div")
+
+
+def test_repaired_share_lets_the_abort_continue(sites, rows):
+    path = old_key_file(sites, rows, "b")
+    content = path.read_bytes()
+    damage(path)
+    sites.vote(rows, "b", abort)
+    sites.vote(rows, "a", abort)
+    age(sites)
+    path.write_bytes(content)
+    sites.run()
+    assert new_states(sites, rows) == ["discarded"] * 3
+
+
+def test_loss_of_a_spare_old_share_holds_only_its_own_holders_vote(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    remove(old_key_file(sites, rows, "c"))
+    sites.run()
+    assert [row_at(sites, rows, name).alarms for name in "abcd"] == [[]] * 4
+    assert [len(old_quorum_now(row_at(sites, rows, name)).losses) for name in "abcd"] == [1] * 4
+    pass_deadline(sites)
+    assert (aborters(sites, "d"), new_states(sites, rows)) == ({"a", "b"}, ["parked"] * 3)
+    assert decide("discard", row_at(sites, rows, "d").id, "admin")
+    sites.run()
+    assert new_states(sites, rows, "d") == ["discarded"]
+
+
+def test_deadline_waits_for_a_needed_old_holder_that_does_not_respond(sites, rows):
+    sites.down.add("b")
+    pass_deadline(sites)
+    age(sites, timedelta(seconds=20))
+    sites.run()
+    assert aborters(sites, "a") == set()
+    assert "old_shares_lost" in row_at(sites, rows, "a").alarms
+    page = sites.console("a").get(deletion_url(deletion_at(sites, rows, "a")))
+    assert "whose old share is needed" in element(page, 'id="old-losses"', "div")
+    sites.down.clear()
+    sites.run()
+    assert new_states(sites, rows) == ["discarded"] * 3
+
+
+def test_holder_that_is_recorded_as_lost_holds_a_rejection(sites, rows):
+    sites.down.add("b")
+    sites.become("a")
+    sites._learn_parties()
+    assert decide(LOST.name, "holder:b", "admin", acknowledged=True)
+    sites.vote(rows, "a", abort)
+    assert (aborters(sites, "a"), deletion_at(sites, rows, "a").held) == (set(), "rejection")
+
+
+def test_loss_after_the_votes_keeps_the_parked_shares_even_against_an_order(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    sites.vote(rows, "ab", abort)
+    assert decide("discard", row_at(sites, rows, "d").id, "admin")
+    sites.down.add("d")
+    for name in "ab":
+        remove(old_key_file(sites, rows, name))
+    sites.run()
+    sites.become("a")
+    letter = WhichParties(None, {}, share_reports=list(ShareReport.objects.values_list("message", flat=True)))
+    sites.become("d")
+    missing_shares.receive(letter)
+    sites.down.clear()
+    sites.run()
+    assert (new_states(sites, rows), row_at(sites, rows, "d").alarms) == (["parked"] * 3, ["old_shares_lost"])
+    with pytest.raises(ApiError, match="too few old shares"):
+        decide("discard", row_at(sites, rows, "a").id, "admin")
+    assert decide("override", row_at(sites, rows, "d").id, "admin", acknowledged=True)
+    sites.run()
+    assert new_states(sites, rows) == ["parked", "parked", "discarded"]
+
+
+def test_override_lets_the_abort_continue(sites, rows):
+    assert "override" not in offered(sites, rows, "a")
+    remove(old_key_file(sites, rows, "b"))
+    pass_deadline(sites)
+    with pytest.raises(ApiError, match="may be lost"):
+        decide("override", row_at(sites, rows, "a").id, "admin")
+    for name in "ab":
+        assert decide("override", row_at(sites, rows, name).id, "admin", acknowledged=True)
+    sites.run()
+    assert new_states(sites, rows) == ["discarded", "discarded", "parked"]
+
+
+def test_new_loss_voids_an_override(sites):
+    sites.generate("abc", 3)
+    rows = sites.deal("abd")
+    remove(old_key_file(sites, rows, "b"))
+    sites.run()
+    assert decide("override", row_at(sites, rows, "a").id, "admin", acknowledged=True)
+    remove(old_key_file(sites, rows, "c"))
+    sites.run()
+    sites.vote(rows, "a", abort)
+    assert (aborters(sites, "a"), "override" in offered(sites, rows, "a")) == (set(), True)
