@@ -1,0 +1,260 @@
+"""The steps of operators, and the list of those that a vertex offers them now.
+
+Operators make no blind decisions: they waive only intact shares, and override only if enough old shares are intact.
+"""
+
+from contextlib import suppress
+
+from django.conf import settings
+from django.db import transaction
+
+from audit import services as audit
+from audit.models import Deletion
+from audit.services import OperatorAnswer
+from audit.services.decisions import DECISION_KINDS
+from keys.models import Stop
+from keys.safeguards import stopping
+from peers.models import Plan
+from peers.plans.orders import plan_cancel
+from reshare.models import BulkDeletion, Reshare
+from reshare.orders import bulk_deletions, moves
+from reshare.orders.decisions import CHOICES
+from reshare.possession.selectors import open_holders
+from reshare.services.receive_receipts import bundle_of, receive
+from tests.reshare.ledger.sites import NAMES
+from tests.reshare.simulator.claims import check_pages
+from tests.reshare.simulator.steps import action, reshare_of, reshares_of, step
+from tests.reshare.simulator.truth import Waiver
+from tests.reshare.simulator.world import OPERATORS
+from vertex.errors import ApiError
+
+ANN, BOB = (f"operator:{name}" for name in OPERATORS)
+
+
+def _deletion(row):
+    return Deletion.objects.filter(attempt=row.attempt, party=row.identity.public).values_list("id", flat=True).first()
+
+
+def _suspended_share(row):
+    return next((share.id for share in (row.new_share, row.old_share) if share and share.suspended), None)
+
+
+def _last_bulk():
+    return BulkDeletion.objects.order_by("created_at").values_list("id", flat=True).last()
+
+
+# The subject of each kind of decision that concerns one reshare.
+SUBJECTS = dict.fromkeys(CHOICES, lambda row: row.id) | {
+    "deletion": _deletion,
+    "move": lambda row: row.moved and row.moved.move_id,
+    "let_act": _suspended_share,
+    "lift_bans": lambda row: row.new_share_id if row.scheme == "ecdsa" else None,
+}
+OTHER_ACTIONS = ("reject", "stop", "start", "pause", "cancel_move", "bulk_deletion", "cancel_bulk_deletion")
+OFFERS = (*SUBJECTS, *OTHER_ACTIONS, "vertex_lost", "vertex_found", "look", "pass_receipts")
+
+
+def _statement_hash(kind, subject):
+    """Return the hash of the facts that a decision's page shows, or None if the decision is not offered."""
+    with suppress(ApiError), transaction.atomic():
+        return audit.statement_hash(DECISION_KINDS[kind].question(str(subject), {}).statement)
+    return None
+
+
+def approve_subject(world, kind, subject, operators=2):
+    """Let so many operators approve at the current vertex. Return the decision once it is taken, or else None."""
+    for _ in range(operators):
+        if subject is None or (seen := _statement_hash(kind, subject)) is None:
+            return None
+        proposal = audit.open_proposal(kind=kind, subject=str(subject))
+        actor = BOB if proposal is not None and proposal.proposed_by == ANN else ANN
+        answer = OperatorAnswer(actor, "checked", seen, in_person=True, acknowledged=True)
+        try:
+            decision = audit.decide(kind=kind, subject=str(subject), answer=answer)
+        except ApiError as error:
+            world.truth.violate(f"{kind} was offered, but refused", error.message)
+            return None
+        world.truth.proposed.setdefault(decision.id, world.truth.time)
+        if decision.state == "taken":
+            world.reached[kind] += 1
+            return decision
+    return None
+
+
+def _at_each(world, names, do):
+    """Call `do` at each of these vertices that is online. The vertex may refuse it."""
+    for name in names:
+        if name in world.online:
+            with world.process(name), suppress(ApiError):
+                do()
+            world.settle()
+
+
+def _with_row(world, at, key, row, do):
+    _at_each(world, at, lambda: (reshare := reshare_of(world, key, row)) and do(reshare))
+
+
+@action
+def approve(world, *, at, what, key=1, row=0, operators=2):
+    """Approve a decision about a reshare. With `operators=1`, give only the next of the two approvals."""
+
+    def decide(reshare):
+        if what not in SUBJECTS or not _is_responsible(world.truth, what, reshare):
+            return
+        silent = _silent_vertices(world.truth, reshare) if what == "waive" else ()
+        if (decision := approve_subject(world, what, SUBJECTS[what](reshare), operators)) is None:
+            return
+        rids, times = (
+            None if reshare.moved_id else {bytes(reshare.rid)},
+            (world.truth.proposed[decision.id], world.truth.time),
+        )
+        world.truth.waivers += [Waiver(settings.VERTEX_NAME, holder, rids, *times) for holder in silent]
+        if what == "override" and bytes(reshare.rid) in world.truth.attempts:
+            world.truth.attempts[bytes(reshare.rid)].is_overridden = True
+
+    _with_row(world, at, key, row, decide)
+
+
+def _silent_vertices(truth, row):
+    return sorted({truth.vertex_of(holder.party) or "" for holder in open_holders(row) if holder.is_unresponsive})
+
+
+def _is_responsible(truth, what, row):
+    """Return whether operators who have called the other holders would make this decision."""
+    if what == "override":
+        old = truth.generation(bytes(row.gid))
+        return len(list(filter(truth.is_intact, old))) >= row.old_threshold
+    if what == "waive":
+        same = Reshare.objects.filter(moved__move=row.moved.move_id, state__in=Reshare.OPEN) if row.moved else [row]
+        silent = _silent_vertices(truth, row)
+        shares = [share for each in same for share in truth.new_shares(bytes(each.rid or b""))]
+        return all(truth.is_intact(share) for share in shares if share.vertex in silent)
+    return True
+
+
+def _reject(world, kind, subject, name):
+    if subject is not None:
+        audit.reject(kind=kind, subject=str(subject), answer=OperatorAnswer(ANN, "not agreed"))
+        world.reached[name] += 1
+
+
+@action
+def reject(world, *, at, key=1, row=0):
+    _with_row(world, at, key, row, lambda reshare: _reject(world, "deletion", _deletion(reshare), "reject"))
+
+
+@action
+def look(world, *, at, key=1, row=0):
+    """Open a reshare's pages, which also asks the new holders for proofs."""
+    _with_row(world, at, key, row, lambda reshare: check_pages(world, reshare))
+
+
+@action
+def pass_receipts(world, *, at, to, key=1, row=0):
+    """Take a file with a reshare's receipts to other vertices."""
+    files = []
+    _with_row(world, at, key, row, lambda reshare: files.append((bytes(reshare.rid), bundle_of(bytes(reshare.rid)))))
+    for rid, bundle in files:
+        _at_each(world, to, lambda rid=rid, bundle=bundle: receive(rid=rid, bundle=bundle, actor=ANN))
+        world.reached["pass_receipts"] += 1
+
+
+@action
+def stop(world, *, at):
+    _at_each(world, at, lambda: stopping.stop(actor=ANN, reason="an incident") and world.reached.update(["stop"]))
+
+
+@action
+def start(world, *, at, operators=2):
+    _at_each(world, at, lambda: approve_subject(world, "start", stopping.SUBJECT, operators))
+
+
+@action
+def pause(world, *, at, key=1, row=0):
+    def pause_move(reshare):
+        if reshare.moved is not None:
+            moves.pause(reshare.moved.move, actor=ANN)
+            world.reached["pause"] += 1
+
+    _with_row(world, at, key, row, pause_move)
+
+
+@action
+def cancel_move(world, *, at, key=1, row=0):
+    def cancel(reshare):
+        if _has_open_plan(reshare):
+            plan_cancel(plan_id=reshare.moved.move_id, actor=ANN)
+            world.reached["cancel_move"] += 1
+
+    _with_row(world, at, key, row, cancel)
+
+
+def _has_open_plan(row):
+    return row.moved is not None and Plan.objects.filter(id=row.moved.move_id, ended_at=None).exists()
+
+
+def _pending():
+    return Deletion.objects.filter(own=True, state="pending").exclude(ready_at=None)
+
+
+@action
+def delete_in_bulk(world, *, at, operators=2):
+    """Select all pending deletions and approve them. The next sweep confirms them."""
+    _at_each(
+        world, at, lambda: approve_subject(world, "bulk_deletion", bulk_deletions.select(_pending()).id, operators)
+    )
+    world.wait(2)
+
+
+@action
+def cancel_bulk_deletion(world, *, at):
+    _at_each(world, at, lambda: _reject(world, "bulk_deletion", _last_bulk(), "cancel_bulk_deletion"))
+
+
+@action
+def record(world, *, at, holder, what, operators=2):
+    """Record another vertex as lost (`vertex_lost`), or take that back (`vertex_found`)."""
+    _at_each(world, at, lambda: approve_subject(world, what, f"holder:{holder}", operators))
+
+
+def offers(world, at, wanted=OFFERS):
+    """Return the steps that a vertex offers its operators now, by kind. Only kinds in `wanted` are looked for."""
+    world.enter(at)
+    found = {kind: [] for kind in OFFERS}
+    for key in range(1, len(world.truth.keys) + 1):
+        for number, row in enumerate(reshares_of(world, key)[:3]):
+            for kind, offered in _offers_about(world, row, wanted, at=at, key=key, row=number):
+                found[kind].append(offered)
+    found["start" if Stop.objects.exists() else "stop"].append(
+        step("start" if Stop.objects.exists() else "stop", at=at)
+    )
+    if "bulk_deletion" in wanted and _pending().exists():
+        found["bulk_deletion"].append(step("delete_in_bulk", at=at))
+    if (
+        "cancel_bulk_deletion" in wanted
+        and (bulk := _last_bulk())
+        and DECISION_KINDS["bulk_deletion"].may_reject(str(bulk))
+    ):
+        found["cancel_bulk_deletion"].append(step("cancel_bulk_deletion", at=at))
+    for kind in {"vertex_lost", "vertex_found"}.intersection(wanted):
+        holders = [name for name in NAMES if name != at and _statement_hash(kind, f"holder:{name}")]
+        found[kind] += [step("record", at=at, holder=name, what=kind) for name in holders]
+    return {kind: steps for kind, steps in found.items() if steps and kind in wanted}
+
+
+def _offers_about(world, reshare, wanted, **where):
+    for kind in (kind for kind in SUBJECTS if kind in wanted):
+        if kind in CHOICES and (CHOICES[kind].refusal(reshare) or (kind == "supersede" and kind in reshare.orders)):
+            continue
+        subject = SUBJECTS[kind](reshare)
+        if subject and _statement_hash(kind, subject) and _is_responsible(world.truth, kind, reshare):
+            yield kind, step("approve", what=kind, **where)
+    if (deletion := _deletion(reshare)) and DECISION_KINDS["deletion"].may_reject(str(deletion)):
+        yield "reject", step("reject", **where)
+    if reshare.ended_at is None:
+        yield "look", step("look", **where)
+        yield "pass_receipts", step("pass_receipts", to=NAMES.replace(where["at"], ""), **where)
+    if reshare.state in Reshare.OPEN and reshare.moved is not None and reshare.moved.move.state == "approved":
+        yield "pause", step("pause", **where)
+    if _has_open_plan(reshare):
+        yield "cancel_move", step("cancel_move", **where)

@@ -1,0 +1,102 @@
+"""The oracle for the end of a history: when the faults end, operators who follow the pages get a signature.
+
+Lost files and disks stay lost. The key must be usable if enough shares of a generation and their identity keys aren't.
+"""
+
+from collections import defaultdict
+from contextlib import suppress
+
+from keys.models import KeyShare
+from keys.shares.identities import identity_open
+from keys.shares.storage import pairs_open, share_open
+from tests.reshare.ledger.sites import NAMES
+from tests.reshare.possession.matrix import UNREADABLE, Stored, _may_sign, signs
+from tests.reshare.simulator import faults, operators, requests
+
+ROUNDS = 5
+# What operators do to get a key back, in this order.
+_REMEDIES = ("start", "agree", "let_act", "pass_receipts", "move", "deletion", "waive", "carry", "lift_bans")
+
+
+def end_faults(world):
+    machines = world.machines
+    machines.crash_in.clear()
+    machines.places.clear()
+    machines.offsets = dict.fromkeys(NAMES, max(machines.offsets.values()))
+    for name in NAMES:
+        world.network.release(name, backwards=False)
+        faults.come_back(world, at=name)
+        if name in world.truth.damaged:
+            world.restart(name)
+    world.settle()
+    world.wait(61)
+
+
+def check_recovery(world):
+    for number, public_key in enumerate(world.truth.keys, 1):
+        if _should_survive(world, public_key) and not _recover(world, number, public_key):
+            shares = [(name, row.generation, row.state, row.suspended) for name, row in _rows(world, public_key)]
+            cause = "with" if any(file in world.truth.originals for file in _pair_files(world.truth)) else "without"
+            signature = f"intact shares are out of reach, {cause} a lost pair state"
+            world.truth.violate(signature, f"key {number}: {shares}")
+
+
+def _pair_files(truth):
+    return [file for share in truth.shares.values() for file in share.pair_files]
+
+
+def _rows(world, public_key):
+    for name in world.online:
+        world.enter(name)
+        for row in KeyShare.objects.filter(public_key=public_key).exclude(sealed_share=None).select_related("identity"):
+            yield name, row
+
+
+def _open_shares(world, public_key):
+    """Return the shares that open together with their identity keys, by generation and party."""
+    found = defaultdict(dict)
+    for _, row in _rows(world, public_key):
+        with suppress(*UNREADABLE):
+            stored = Stored(identity_open(row.identity), share_open(row), dict(pairs_open(row)), _may_sign(row))
+            found[bytes(row.gid)][stored.share.identity] = stored
+    return found
+
+
+def _should_survive(world, public_key):
+    def has_identity(share):
+        world.enter(share.vertex)
+        row = KeyShare.objects.filter(identity__public=share.party).first()
+        with suppress(*UNREADABLE):
+            return row is not None and identity_open(row.identity) is not None
+        return False
+
+    quorums = world.truth.quorums(public_key)
+    return any(len(list(filter(has_identity, shares))) >= shares[0].threshold for shares in quorums)
+
+
+def _recover(world, key, public_key):
+    for _ in range(ROUNDS):
+        if _signs(world, public_key):
+            return True
+        for remedy in _REMEDIES:
+            for name in world.online:
+                for offered in operators.offers(world, name, [remedy]).get(remedy, ()):
+                    offered.run(world)
+        _repair_pairs(world, key, public_key)
+        world.wait(61)
+        world.wait(20)
+    return _signs(world, public_key)
+
+
+def _signs(world, public_key):
+    return any(signs(shares, public_key) for shares in _open_shares(world, public_key).values())
+
+
+def _repair_pairs(world, key, public_key):
+    """Reshare a key among the holders of usable shares that only lack pair states."""
+    for shares in _open_shares(world, public_key).values():
+        usable = [stored.share for stored in shares.values() if stored.may_sign]
+        if usable and len(usable) >= usable[0].t and not signs(shares, public_key):
+            to = "".join(sorted(world.truth.vertex_of(share.identity) for share in usable))
+            requests.supersede(world, to=to, key=key, absent="".join(sorted(set(NAMES) - set(to))))
+            world.settle()

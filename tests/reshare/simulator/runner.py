@@ -1,0 +1,159 @@
+"""The functions that play histories, shrink those with a violation, and sum up a run."""
+
+import time
+from collections import Counter
+from dataclasses import dataclass, field
+
+from reshare.models import Reshare
+from reshare.rule.table import TABLE
+from tests.reshare.simulator import claims, recovery
+from tests.reshare.simulator.generator import Generator, opening
+from tests.reshare.simulator.operators import OFFERS
+from tests.reshare.simulator.steps import ACTIONS, step
+from tests.reshare.simulator.world import Checkpoint
+
+MAX_CHECKPOINTS = 60
+_OPENING = ("create_keys", "set_places", "reshare", "move", "move_through")
+
+
+@dataclass
+class Outcome:
+    """A played history. `violations` has the details by signature, and `found_at` the number of steps until each."""
+
+    steps: list
+    violations: dict
+    found_at: dict
+    excuses: Counter
+
+
+class Simulator:
+    """The player of histories. Each starts from the same four empty vertices."""
+
+    def __init__(self, world):
+        self.world, self._checkpoints = world, {(): Checkpoint(world)}
+
+    def run_seed(self, seed):
+        return self.play(opening(seed), lambda: Generator(self.world, seed))
+
+    def play(self, steps, more=tuple, *, until=None):
+        """Play these steps and those of `more()`, and end the faults. Stop early at the violation `until`."""
+        world, played, found_at = self.world, self._open(steps), {}
+        for source in (lambda: steps[len(played) :], more):
+            for each in self._keeping_time(source()):
+                self._play_step(each, played)
+                found_at = dict.fromkeys(world.truth.violations, len(played)) | found_at
+                if until in found_at:
+                    return Outcome(played, world.truth.violations, found_at, world.truth.excuses)
+        self._end()
+        found_at = dict.fromkeys(world.truth.violations, len(played)) | found_at
+        return Outcome(played, world.truth.violations, found_at, world.truth.excuses)
+
+    def _keeping_time(self, steps):
+        """Yield steps, and take back the time that choosing each one took, because a replay doesn't choose."""
+        before = self.world.truth.time
+        for each in steps:
+            self.world.truth.time = before
+            yield each
+            before = self.world.truth.time
+        self.world.truth.time = before
+
+    def _open(self, steps):
+        """Play a history's opening from checkpoints, which are made as needed. Return its steps."""
+        played = []
+        for each in steps[:3]:
+            if each.name not in _OPENING:
+                break
+            if (*played, each) in self._checkpoints:
+                played.append(each)
+                continue
+            self._checkpoints[tuple(played)].load(self.world)
+            self._play_step(each, played)
+            self._checkpoints[tuple(played)] = Checkpoint(self.world)
+        self._checkpoints[tuple(played)].load(self.world)
+        if len(self._checkpoints) > MAX_CHECKPOINTS:
+            self._checkpoints = {key: value for key, value in self._checkpoints.items() if len(key) < 2}
+        return played
+
+    def _play_step(self, each, played):
+        world = self.world
+        world.random.seed(f"{each} {played.count(each)}")  # ids stay the same when other steps are removed
+        world.touched.clear()
+        played.append(each)
+        before = self._progress()
+        each.run(world)
+        world.truth.date_losses()
+        world.settle()
+        waiving = {waiver.at for waiver in world.truth.waivers}
+        self._check(sorted(world.touched if self._progress() != before else world.touched & waiving))
+
+    def _progress(self):
+        """Return a value that changes with each vote and erasure. Checking the API after every step would be slow."""
+        attempts = self.world.truth.attempts.values()
+        return [(len(each.votes), len(each.accepts)) for each in attempts if each.votes]
+
+    def _check(self, names):
+        world = self.world
+        for name in (name for name in names if name in world.online):
+            with world.process(name):
+                claims.check_single_quorum(world.truth)
+                for row in Reshare.objects.filter(rid__in=list(world.truth.attempts)[-3:]).select_related("identity"):
+                    claims.check_api(world.truth, row)
+
+    def _end(self):
+        world = self.world
+        world.random.seed("the end")
+        recovery.end_faults(world)
+        recovery.check_recovery(world)
+        self._check(world.online)
+        for name in world.online:
+            with world.process(name):
+                claims.check_returned_keys(world.truth)
+                claims.check_report(world.truth)
+
+    def shrink(self, steps, signature, seconds=90):
+        """Return a short history with the same violation, by removing steps and arguments for at most `seconds`."""
+        deadline = time.monotonic() + seconds
+
+        def fails(candidate):
+            return time.monotonic() < deadline and signature in self.play(candidate, until=signature).violations
+
+        for size in (8, 4, 2, 1, 1):
+            end = len(steps)
+            while end > 1:
+                candidate = steps[: max(1, end - size)] + steps[end:]
+                if size < len(steps) / 2 + 1 and fails(candidate):
+                    steps = candidate
+                end = min(end - size, len(steps))
+        for index in range(len(steps)):
+            for name, _ in steps[index].arguments:
+                if name in (ACTIONS[steps[index].name].__kwdefaults__ or ()):
+                    simpler = step(steps[index].name, **{k: v for k, v in steps[index].arguments if k != name})
+                    if fails(candidate := [*steps[:index], simpler, *steps[index + 1 :]]):
+                        steps = candidate
+        return steps
+
+
+@dataclass
+class Summary:
+    """The totals of a run. `seeds` has the seeds with each violation, by signature."""
+
+    histories: int = 0
+    steps: int = 0
+    excuses: Counter = field(default_factory=Counter)
+    seeds: dict = field(default_factory=dict)
+
+    def add(self, seed, outcome):
+        self.histories += 1
+        self.steps += len(outcome.steps)
+        self.excuses += outcome.excuses
+        for signature in outcome.violations:
+            self.seeds.setdefault(signature, []).append(seed)
+
+    def lines(self, world):
+        yield f"{self.histories} histories, {self.steps} steps"
+        yield from (f"Excused {number} times: {excuse}" for excuse, number in self.excuses.most_common())
+        unreached = [transition.name for transition in TABLE if not world.transitions[transition.name]]
+        yield f"Transitions never reached: {', '.join(unreached) or 'none'}"
+        yield f"Actions never reached: {', '.join(kind for kind in OFFERS if not world.reached[kind]) or 'none'}"
+        for signature, seeds in self.seeds.items():
+            yield f"VIOLATION in {len(seeds)} histories: {signature} (seeds {', '.join(map(str, seeds[:8]))})"

@@ -1,0 +1,265 @@
+"""The four vertices of a simulation, and the scheduler that runs their workers and `listen`.
+
+As in production, a session continues only if the relay's news, a task or a sweep wakes it.
+"""
+
+import copy
+import logging
+import random
+import sys
+import traceback
+from collections import Counter, defaultdict
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from pathlib import Path
+from types import SimpleNamespace
+
+from django.conf import settings
+from django.db import connection
+
+from keys.accounts.operators import OperatorEntry, operator_ensure
+from keys.shares.storage import ShareUnusable
+from keystore import KeystoreError
+from keystore.files import FileKeys
+from node import jobs
+from node.news import handle_news
+from peers.delivery import deliver
+from peers.letters import sending
+from peers.models import Peer
+from reshare.engine.step_runner import StepRunner
+from reshare.orders import moves
+from reshare.rule.steps import Journal
+from tests.audit.console import PASSWORD
+from tests.life import RELAY, Killed
+from tests.reshare.ledger.sites import NAMES
+from tests.reshare.simulator import votes
+from tests.reshare.simulator.clocks import TICK, Clock, install_clock
+from tests.reshare.simulator.destruction import judging_destruction
+from tests.reshare.simulator.network import Network
+from tests.reshare.simulator.truth import Truth
+from vertex import liveness
+from vertex.celery import app
+
+OPERATORS = ("ann", "bob")
+MAX_ROUNDS = 150
+# These jobs have nothing to do with shares, and would only cost time.
+_UNRELATED = (
+    "payment",
+    "webhook",
+    "signing",
+    "peer-",
+    "letterboxes",
+    "rule-questions",
+    "address",
+    "sealed",
+    "refusals",
+)
+_UNRELATED += ("awaited", "lost-requests", "retention", "scheduled", "audit-head")
+_JOBS = [job for job in jobs.JOBS if not any(word in job.name for word in _UNRELATED)]
+
+
+@dataclass
+class Machines:
+    """The state of the vertices' machines. Each collection is by vertex."""
+
+    offline: set = field(default_factory=set)
+    crashed: set = field(default_factory=set)  # these must restart when they return
+    crash_in: dict = field(default_factory=dict)  # the steps of transitions until the crash
+    offsets: dict = field(default_factory=lambda: dict.fromkeys(NAMES, 0.0))  # of the clocks, in seconds
+    places: dict = field(default_factory=dict)  # how many keys a move or bulk deletion confirms at once
+    tasks: dict = field(default_factory=lambda: defaultdict(list))  # each is (due time, name, arguments)
+    backups: dict = field(default_factory=dict)  # of the databases
+
+
+class World:
+    """The simulated vertices. `transitions` and `reached` count all histories' transitions and actions."""
+
+    def __init__(self, sites, monkeypatch):
+        self.sites, self.machines, self.truth, self.clock = sites, Machines(), Truth(), Clock()
+        self.random, self.touched = random.Random(), set()
+        self.transitions, self.reached = Counter(), Counter()
+        self._usual_places, letterboxes = moves.AT_ONCE, {}
+        self.network = sites.vertex.relay = Network(
+            letterboxes, lambda message: self.truth.see_posted(message), lambda message: self.truth.see_read(message)
+        )
+        self._patch(monkeypatch)
+        for name in NAMES:
+            sites.become(name)
+            install_clock()
+            self.enter(name)
+            letterboxes |= dict.fromkeys(Peer.objects.values_list("letterbox", flat=True), name)
+            for operator in OPERATORS:
+                entry = OperatorEntry(username=operator, password=PASSWORD, groups=["approver"])
+                operator_ensure(entry=entry, actor="system")
+        settings.VERTEX_TWO_PERSON = True
+
+    def _patch(self, monkeypatch):
+        destroy, run_step = FileKeys.destroy, StepRunner.run_step
+
+        def judged_destroy(keys, ref):
+            with judging_destruction(self.truth, ref):
+                destroy(keys, ref)
+
+        def watched_step(runner, head):
+            step, view = runner.steps[0], runner._snapshot.view
+            votes.see_attempts(self.truth, view.attempts)
+            run_step(runner, head)
+            self.transitions[runner._move.transition.name] += 1
+            if isinstance(step, Journal):
+                self.truth.find_shares()
+                votes.see_journal(self.truth, view.me, view.gid)
+            self._count_down_to_crash()
+
+        def send_task(name, args=(), countdown=0, **options):
+            task = (self.truth.time + countdown if countdown else 0, name, list(args))
+            if task not in (queued := self.machines.tasks[settings.VERTEX_NAME]):
+                queued.append(task)
+
+        monkeypatch.setattr(FileKeys, "destroy", judged_destroy)
+        monkeypatch.setattr(StepRunner, "run_step", watched_step)
+        monkeypatch.setattr(app, "send_task", send_task)
+        monkeypatch.setattr(moves, "AT_ONCE", moves.AT_ONCE)
+        monkeypatch.setattr("os.urandom", self.random.randbytes)
+        monkeypatch.setattr("django.utils.timezone.now", self.clock.now)
+        monkeypatch.setattr("peers.ledger.time", SimpleNamespace(time=self.clock.time))
+        monkeypatch.setattr(sending, "_skipped_until", {})
+        monkeypatch.setattr(logging.root, "handlers", [_LoggedErrors(self)])
+
+    def _count_down_to_crash(self):
+        name, crash_in = settings.VERTEX_NAME, self.machines.crash_in
+        if name in crash_in:
+            crash_in[name] -= 1
+            if crash_in[name] <= 0:
+                del crash_in[name]
+                raise Killed
+
+    @property
+    def online(self):
+        return [name for name in NAMES if name not in self.machines.offline | self.truth.lost_disks]
+
+    def enter(self, name):
+        """Make the process this vertex, a moment later than before."""
+        self.sites.become(name)
+        self.truth.time += TICK
+        self.clock.set(self.truth.time + self.machines.offsets[name])
+        moves.AT_ONCE = self.machines.places.get(name, self._usual_places)
+
+    @contextmanager
+    def process(self, name):
+        """Run the `with` block as a process of this vertex, which may crash or raise an error."""
+        self.enter(name)
+        self.touched.add(name)
+        try:
+            yield
+        except Killed:
+            self.machines.offline.add(name)
+            self.machines.crashed.add(name)
+        except Exception as error:
+            self.see_error(error)
+        connection.close()
+
+    def see_error(self, error):
+        """Record an error of the product as a violation, unless a storage fault explains it."""
+        if isinstance(error, ShareUnusable | KeystoreError) and settings.VERTEX_NAME in self.truth.damaged:
+            return
+        frames = [frame for frame in traceback.extract_tb(error.__traceback__) if "site-packages" not in frame.filename]
+        place = f"{Path(frames[-1].filename).name}:{frames[-1].name}" if frames else "an unknown place"
+        self.truth.violate(f"{type(error).__name__} in {place}", "".join(traceback.format_exception(error)))
+
+    def settle(self):
+        """Run the vertices that are online until none has work left."""
+        for _ in range(MAX_ROUNDS):
+            if not [name for name in NAMES if self._work(name)]:
+                return
+        self.truth.violate("the vertices never come to rest", dict(self.machines.tasks))
+        self.machines.tasks.clear()
+
+    def _work(self, name):
+        """Give a vertex its news and letters, and run its tasks. Return whether there were any."""
+        traffic, news, letters = self.network.traffic, [], []
+        if name not in self.online:
+            traffic.letters.pop(name, None)  # the relay keeps a letter only for seconds
+            return False
+        if name not in traffic.deaf:
+            news, letters = traffic.news.pop(name, []), traffic.letters.pop(name, [])
+        if news:
+            with self.process(name):
+                handle_news(RELAY, news)
+        for letter in letters[:: -1 if name in traffic.reversed else 1]:
+            traffic.delivered[name].append(letter)
+            if name in self.online:
+                with self.process(name):
+                    deliver(RELAY, letter.letterbox, letter.body)
+        due = sorted(task for task in self.machines.tasks[name] if task[0] <= self.truth.time)
+        for task in due:
+            if name in self.online:
+                self.machines.tasks[name].remove(task)
+                with self.process(name):
+                    app.tasks[task[1]].run(*task[2])
+        return bool(news or letters or due)
+
+    def sweep(self, name, *, housekeeping):
+        with self.process(name):
+            jobs.run_jobs(job for job in _JOBS if housekeeping or job.every == 1)
+
+    def wait(self, seconds):
+        """Let time pass, and then let each vertex that is online sweep once."""
+        self.truth.time += seconds
+        for name in self.online:
+            self.sweep(name, housekeeping=seconds >= 30)
+        self.settle()
+
+    def restart(self, name):
+        """Start a vertex's processes again. They have lost their tasks, and first compare database and keystore."""
+        self.machines.crashed.discard(name)
+        self.machines.offline.discard(name)
+        self.machines.tasks[name] = [(0, "reshare.reconcile", [])]
+        self.enter(name)
+        liveness.set_reconciled(False)
+
+
+class _LoggedErrors(logging.Handler):
+    """The log handler that reports the exceptions that the product catches and only logs."""
+
+    def __init__(self, world):
+        super().__init__(logging.ERROR)
+        self._world = world
+
+    def emit(self, record):
+        has_traceback = record.exc_info or (isinstance(record.msg, dict) and record.msg.get("exc_info"))
+        if has_traceback and isinstance(error := sys.exception(), Exception):
+            self._world.see_error(error)
+
+
+class Checkpoint:
+    """A copy of a world at rest, so that histories with the same first steps run them only once."""
+
+    def __init__(self, world):
+        self._databases = {name: world.sites.copy_database(name) for name in NAMES}
+        self._files = {file: file.read_bytes() for file in _keystore_files(world)}
+        self._state = copy.deepcopy((world.machines, world.truth, world.network.rooms, world.network.traffic))
+
+    def load(self, world):
+        world.machines, world.truth, world.network.rooms, world.network.traffic = copy.deepcopy(self._state)
+        for file in _keystore_files(world):
+            file.unlink()
+        for file, content in self._files.items():
+            write_private(file, content)
+        redis = liveness.connection()
+        for name in NAMES:
+            world.sites.load_database(name, self._databases[name])
+            if names := redis.keys(f"{name}:*"):
+                redis.delete(*names)
+            liveness.set_reconciled(True)
+
+
+def _keystore_files(world):
+    roots = map(Path, world.sites.keystores.values())
+    return [
+        file for root in roots for part in ("keys", "journal") for file in (root / part).iterdir() if file.is_file()
+    ]
+
+
+def write_private(file, content):
+    file.touch(mode=0o600)
+    file.write_bytes(content)
