@@ -102,6 +102,12 @@ def set_deletion_state(*, attempt: str, party: bytes, state: str, at: datetime, 
     return bool(update(Deletion, condition, [attempt, party, list(if_in)], {"state": state, f"{state}_at": at}))
 
 
+def set_deletion_hold(*, attempt: str, party: bytes, state: str, held: str, is_waiting: bool) -> bool:
+    """Set what a deletion waits for, if it is in this state. Return True if so."""
+    condition = "attempt = %s AND party = %s AND state = %s"
+    return bool(update(Deletion, condition, [attempt, party, str(state)], {"held": held, "is_waiting": is_waiting}))
+
+
 def update_deletion_later(deletion: Deletion, fields: dict[str, Any]) -> None:
     """Set fields of a deletion in the database, together with the transaction's next statement or its commit."""
     update_later(deletion, fields)

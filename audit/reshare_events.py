@@ -15,6 +15,7 @@ DECISIONS = {
     "deletion.password_refused": "The password of {actor} did not confirm a decision about {subject}",
     "deletion.proposed": "{actor} proposed the deletion of the old share of {key_id}",
     "deletion.rejected": "{actor} rejected the deletion of the old share of {key_id}",
+    "deletion.withdrawn": "The deletion of the old share of {key_id} is pending again after a cancellation by {actor}",
 }
 # The state of the reshare as a whole. Here and below, the subject is the `Reshare`.
 STATES = {

@@ -21,7 +21,8 @@ class Deletion(models.Model):
            +-----------+-> aborted
 
     A deletion is `aborted` when the party votes to abort the reshare. If the reshare completes nevertheless, the party
-    still erases its old share.
+    still erases its old share. Until this vertex has voted, its operators can change their decision, and a cancelled
+    move or bulk deletion makes its confirmation `pending` again.
     """
 
     class State(models.TextChoices):
@@ -31,7 +32,7 @@ class Deletion(models.Model):
         ABORTED = "aborted"
 
     class Held(models.TextChoices):
-        """The step that waits for evidence that the generation which it keeps can sign."""
+        """The step that a worker could not take, usually for lack of evidence that the key would survive it."""
 
         CONFIRMATION = "confirmation"  # it has had no effect yet, so operators can still reject it
         ERASURE = "erasure"
@@ -46,6 +47,8 @@ class Deletion(models.Model):
     key_id = models.UUIDField(null=True)
     state = models.CharField(max_length=9, choices=State.choices, default=State.PENDING)
     held = models.CharField(max_length=12, choices=Held.choices, default="", db_default="", blank=True)
+    # The deletion is confirmed, but no worker has taken that order to the journal, so operators can still withdraw it.
+    is_waiting = models.BooleanField(default=False, db_default=False)
     statement = models.JSONField()  # the facts shown to operators (`DeletionStatement`)
     requested_by = models.CharField(max_length=200)
     owner = models.CharField(max_length=150, null=True)  # operator who owns the API user that asked for the reshare

@@ -25,7 +25,7 @@ from audit.services.deletions import (
     deletion_open,
     deletion_ready,
     deletion_reject,
-    deletion_release,
+    deletion_withdraw,
 )
 from audit.services.events import head_sign, record, record_each, recorded_last
 from audit.services.refusals import record_counted_refusals, record_refusal
@@ -48,7 +48,7 @@ __all__ = [
     "deletion_open",
     "deletion_ready",
     "deletion_reject",
-    "deletion_release",
+    "deletion_withdraw",
     "head_sign",
     "last_decision",
     "open_proposal",

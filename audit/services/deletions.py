@@ -37,7 +37,7 @@ _MARKS: dict[str, frozenset[str]] = {
     _STATE.ABORTED: frozenset({_STATE.ERASED}),
     _STATE.ERASED: frozenset(),
 }
-_REJECTABLE = Q(state=_STATE.PENDING) | Q(state=_STATE.CONFIRMED, held=Deletion.Held.CONFIRMATION)
+_REJECTABLE = Q(state=_STATE.PENDING) | Q(state=_STATE.CONFIRMED, is_waiting=True)
 
 
 def deletion_open(
@@ -86,14 +86,20 @@ def deletion_mark(*, attempt: str, party: bytes, state: str) -> bool:
     return queries.set_deletion_state(attempt=attempt, party=party, state=state, at=timezone.now(), if_in=earlier)
 
 
-def deletion_hold(*, attempt: str, party: bytes, held: str) -> None:
-    """Record which step of a deletion waits for proofs from the new holders, or with "" that none does."""
-    Deletion.objects.filter(attempt=attempt, party=party).update(held=held)
+def deletion_hold(*, attempt: str, party: bytes, state: str, held: str = "", is_waiting: bool = False) -> bool:
+    """Record which step of a deletion is held, and whether its confirmation waits. By default, neither is the case.
+
+    Return False if the deletion no longer has this `state`, because operators have changed their decision. So a worker
+    calls this just before it takes their order to the journal.
+    """
+    return queries.set_deletion_hold(attempt=attempt, party=party, state=state, held=held, is_waiting=is_waiting)
 
 
-def deletion_release(*, attempt: str, party: bytes) -> bool:
-    """Take a held confirmation, just before it takes effect. Return False if operators have rejected it meanwhile."""
-    return bool(Deletion.objects.filter(_REJECTABLE, attempt=attempt, party=party).update(held=""))
+def deletion_withdraw(*, deletion: Deletion, actor: str) -> None:
+    """Make a waiting confirmation pending again. The caller must have locked the deletion."""
+    _record("deletion.withdrawn", deletion, actor)
+    undecided = dict.fromkeys(("confirmed_at", "decided_by", "decided_at")) | {"reason": "", "held": ""}
+    queries.update_deletion_later(deletion, undecided | {"state": _STATE.PENDING, "is_waiting": False})
 
 
 class DeleteShare(DecisionKind):
@@ -118,6 +124,7 @@ class DeleteShare(DecisionKind):
             reason=decision.reason,
             proposed_by=decision.proposed_by,
             proposed_reason=decision.proposed_reason,
+            replaces_rejection=True,
             exports_destroyed=bool(decision.statement["exports"]),  # each operator has confirmed the condition
         )
 
@@ -148,16 +155,20 @@ def deletion_confirm(
     proposed_reason: str = "",
     exports_destroyed: bool = False,
     bulk_id: UUID | None = None,
+    replaces_rejection: bool = False,
 ) -> Deletion:
     """Confirm the deletion of this vertex's old share, after operators or a policy have allowed it.
 
-    This is possible even after this vertex has voted to abort the reshare. If the share was exported, operators must
-    have stated `exports_destroyed`. `bulk_id` is the subject of their decision, if that covers many deletions.
+    This is possible even after this vertex has voted to abort the reshare, but only the operators' decision about this
+    one share `replaces_rejection`. If the share was exported, operators must have stated `exports_destroyed`. `bulk_id`
+    is the subject of their decision, if that covers many deletions.
 
     Raise ApiError: not_found, already_voted, deletion_not_ready.
     """
     deletion = _own_locked(deletion_id)
     _check_open(deletion)
+    if deletion.decision == "rejected" and not replaces_rejection:
+        raise ApiError("already_voted", "an operator has rejected this deletion")
     previous = deletion.state
     if deletion.statement["exports"]:
         if not exports_destroyed:
@@ -172,7 +183,7 @@ def deletion_confirm(
 
 @transaction.atomic
 def deletion_reject(*, deletion_id: UUID, actor: str, reason: str) -> Deletion:
-    """Vote to abort the reshare, and withdraw a held confirmation. One operator is enough.
+    """Vote to abort the reshare, and withdraw a waiting confirmation. One operator is enough.
 
     Raise ApiError: not_found, already_voted.
     """
@@ -209,7 +220,14 @@ def _check_open(deletion: Deletion) -> None:
 
 def _decide(deletion: Deletion, state: str, actor: str, reason: str) -> None:
     now = timezone.now()
-    fields = {"state": state, f"{state}_at": now, "decided_by": actor, "decided_at": now, "reason": reason, "held": ""}
+    fields: dict[str, Any] = {
+        "state": state,
+        f"{state}_at": now,
+        "decided_by": actor,
+        "decided_at": now,
+        "reason": reason,
+    }
+    fields |= {"held": "", "is_waiting": state == _STATE.CONFIRMED}
     vars(deletion).update(fields)
     queries.update_deletion_later(deletion, fields | {"exports_destroyed": deletion.exports_destroyed})
 

@@ -67,6 +67,10 @@ _HEADINGS = {
     OldShare.LOST: "is recorded as lost",
     OldShare.DISPUTED: "may still exist",
 }
+_HELD_HEADINGS: dict[str, str] = {
+    Deletion.Held.CONFIRMATION: "is kept while its confirmation is held",
+    Deletion.Held.ERASURE: "is kept until the new holders have proved their shares",
+}
 
 
 class DeletionPage(DecisionPage):
@@ -80,8 +84,8 @@ class DeletionPage(DecisionPage):
 
     def context(self) -> dict[str, Any]:
         context = super().context()
-        if Deletion.objects.filter(pk=self.subject, held=Deletion.Held.CONFIRMATION).exists():
-            context["closed"] = "the confirmation is held until the new holders have proved their shares"
+        if Deletion.objects.filter(pk=self.subject, state=Deletion.State.CONFIRMED, is_waiting=True).exists():
+            context["closed"] = "the deletion is confirmed, but that has had no effect yet"
         return context
 
 
@@ -143,7 +147,10 @@ class DeletionAdmin(ExportingAdmin):
             return format_html("{} {}", badge(row.shown.state), badge(*OLD_SHARES[OldShare.KEPT]))
         if row.remaining and row.state == Deletion.State.ERASED:
             return badge(*REMAINING[row.remaining])
-        state = badge(f"{row.held} held", "warn") if row.held else badge(row.state)
+        state = (
+            badge("waiting", "warn") if row.is_waiting and row.state == Deletion.State.CONFIRMED else badge(row.state)
+        )
+        state = badge(f"{row.held} held", "warn") if row.held else state
         return format_html("{} {}", state, badge(*REMAINING[row.remaining]) if row.remaining else "")
 
     @admin.action(description=f"Confirm deletions (at most {MAX_DELETIONS})", permissions=["propose"])
@@ -261,13 +268,12 @@ def _content(deletion: Deletion, page: DecisionPage | None) -> dict[str, Any]:
     is_abandoned = reshare is not None and reshare.state in (Reshare.State.ABORTED, Reshare.State.SUPERSEDED)
     if reshare is not None and is_abandoned:
         change = as_sentence(f"This change was {reshare.state}")
-    own, is_unproved = _own(deletion), deletion.held not in ("", Deletion.Held.REJECTION)
-    fate = "is kept until the new holders have proved their shares" if is_unproved else _HEADINGS[share]
+    own, fate = _own(deletion), _HELD_HEADINGS.get(deletion.held) or _HEADINGS[share]
     if texts and deletion.keygen_id in texts.old.missing:
         fate = "is reported as missing"
     stated = format_html("{} The old share of {} at {} {}{}.", change, key, holder, fate, cause)
     is_running = reshare is not None and reshare.state in Reshare.OPEN
-    is_held = deletion.held == Deletion.Held.CONFIRMATION
+    is_held = deletion.is_waiting and deletion.state == Deletion.State.CONFIRMED
     return {
         **(page.context() if page is not None and (proposal is not None or not is_abandoned) else {}),
         "asked_by": asked_by_text(reasons, names),

@@ -16,11 +16,13 @@ from console.toolkit.wording.labels import joined
 from console.toolkit.wording.new_holders import may_destroy_backups
 from console.toolkit.wording.parties import vertex_labels
 from keys.accounts.sessions import REFRESH
+from keys.receipts.receipts import find_by_gid
+from keys.receipts.signed import PROMISED
 from reshare.engine.held_keys import SAMPLE, held_reshares
 from reshare.evidence.counting import attempt_of
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import Override, Supersede, Waive
-from reshare.orders.moves import is_confirmation_paused
+from reshare.orders.waiting import brake_on
 from reshare.orders.waivers import request_proofs
 from reshare.possession.selectors import vote_deadline, with_shares
 from reshare.possession.status import holders_now
@@ -48,7 +50,8 @@ def hold_of(account: AccountTexts, deletion: Deletion | None) -> dict[str, Any] 
         return None
     is_committed = row.state == Reshare.State.COMMITTED
     hold: dict[str, Any] = {"step": held, "is_committed": is_committed, "is_blocked": is_blocked}
-    hold["is_paused"] = held == Deletion.Held.CONFIRMATION and is_confirmation_paused(row)
+    if held == Deletion.Held.CONFIRMATION:
+        hold |= {"brake": brake_on(row), "is_outbid": _is_outbid(row)}
     hold["is_short"] = old.quorum.is_short
     if is_blocked and not is_committed and not old.quorum.is_short:
         hold["rejections_needed"] = max(0, aborted_needed(attempt_of(row)) - len(texts.account.against))
@@ -69,11 +72,23 @@ def old_losses_of(account: AccountTexts, deletion: Deletion | None) -> dict[str,
         return None
     shown: dict[str, Any] = {"is_serious": old.is_serious, "heading": old.heading(), "claims": old.claims()}
     is_undecided = deletion is not None and deletion.ready_at and deletion.state != Deletion.State.CONFIRMED
-    if deletion is not None and is_undecided and old.may_vote and not account.new.has_too_few_shares:
+    if (
+        deletion is not None
+        and is_undecided
+        and old.may_vote
+        and not (account.new.has_too_few_shares or _is_outbid(row))
+    ):
         shown["confirm_url"] = _form_url(deletion)
     if Override().refusal(row) is None:
         shown["override_url"] = decision_url(Override.name, str(row.id))
     return shown | {"consequence": old.consequence()}
+
+
+def _is_outbid(row: Reshare) -> bool:
+    """Return whether this party has promised a higher ballot, so that it can never vote for this attempt."""
+    own = find_by_gid(bytes(row.gid or b""), [bytes(row.identity.public)])
+    promised = [(receipt.k, receipt.subject) for _, receipt in own if receipt.kind == PROMISED]
+    return row.state == Reshare.State.VOTING and any(ballot > attempt_of(row).ballot for ballot in promised)
 
 
 def _form_url(deletion: Deletion) -> str:

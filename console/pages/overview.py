@@ -78,6 +78,11 @@ ALARMS = {
     "holder_silent": "a new holder is not responding, so the old shares are not erased yet",
     "old_shares_lost": "the old shares may not be enough to sign, so keep the new ones",
 }
+_HELD_FOR: dict[str, str] = {
+    Deletion.Held.CONFIRMATION: "This vertex has not voted yet",
+    Deletion.Held.ERASURE: "Waiting for the new holders to prove their shares",
+    Deletion.Held.REJECTION: "This vertex has not voted, because old shares are lost",
+}
 SHOWN_FOR = timedelta(days=30)  # the other holders need not ever let this vertex join again
 
 
@@ -275,9 +280,7 @@ def _held(section: Section) -> Iterator[Item]:
     for deletion in deletions:
         title, key = f"An old share's {deletion.held} is held:", names.get(str(deletion.key_id), "")
         since = deletion.confirmed_at or deletion.created_at
-        is_rejection = deletion.held == Deletion.Held.REJECTION
-        cause = "Old shares are lost" if is_rejection else "Waiting for the new holders to prove their shares"
-        yield Item(title, key, cause, since, _deletion_url(deletion.pk))
+        yield Item(title, key, _HELD_FOR[deletion.held], since, _deletion_url(deletion.pk))
 
 
 def _late() -> Section:

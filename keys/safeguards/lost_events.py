@@ -29,7 +29,8 @@ STOPPING = _by_kind(
             decision.taken decision.rejected approval.approved approval.denied deletion.rejected""",
         "An approval can be used a second time.": "decision.used approval.used standing_approval.used",
         "Work goes on that was paused, cancelled, ended or taken over.": """
-            bulk_deletion.cancelled move.continued move.paused operation.cancelled plan.cancelled plan.ended""",
+            bulk_deletion.cancelled deletion.withdrawn move.continued move.paused operation.cancelled plan.cancelled
+            plan.ended""",
         "A stop is forgotten, or the checks that operators made before the start.": "vertex.started vertex.stopped",
         "A share or a whole key has a copy outside, and the log doesn't show who has it.": """
             share.exported share.restored key.exported export.done import.requested kit.released kit.downloaded""",

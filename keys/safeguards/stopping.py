@@ -1,7 +1,7 @@
 """The emergency stop: one operator stops the vertex, two start it again.
 
-A stopped vertex begins no signature, key generation, reshare, export or backup. But if a reshare has already made new
-shares, the vertex still votes, sends receipts and erases old shares. A delay of these steps could lose the key.
+A stopped vertex begins no signature, key generation, reshare, export or backup, and casts no confirmation that could
+commit a reshare. It still votes to abort, and finishes committed reshares, because a delay could lose the key.
 """
 
 from collections.abc import Iterator, Mapping

@@ -20,6 +20,7 @@ from peers.plans.quorums import check_may_be_absent
 from peers.plans.state import Heard, changing
 from peers.plans.waking import wake
 from reshare.models import Move
+from reshare.orders.waiting import cancel_move
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
@@ -71,8 +72,13 @@ def plan_continue(*, plan_id: UUID, absent: Collection[str] = (), actor: str) ->
 
 
 def plan_cancel(*, plan_id: UUID, actor: str, reason: str = "") -> None:
-    """Let no further attempt of a plan begin. Attempts that run go on, because a delay could cost a key."""
+    """Let no further attempt of a plan begin, and leave the deletions that this vertex hasn't voted for pending.
+
+    Committed attempts go on, because a delay could cost a key.
+    """
     with changing(plan_id) as state:
+        if state is not None and state.plan.kind == "move":
+            cancel_move(plan_id, actor=actor)
         if state is None or state.plan.ended_at is not None or state.plan.stop is not None:
             return
         state.halt(state.own_refusal("cancelled", f"it was cancelled by {describe_actor(actor)}"))

@@ -10,8 +10,6 @@ from datetime import datetime, timedelta
 
 from django.db import transaction
 
-from audit import services as audit
-from audit.models import Deletion
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
 from reshare.engine.old_losses import report_old_losses
@@ -52,23 +50,9 @@ def exchange_proofs(snapshot: Snapshot) -> None:
     """
     is_asked = False
     for rid, row in snapshot.rows.items():
-        _mark_held(row, snapshot)
         if rid in snapshot.holders:
             is_asked |= _exchange(row, snapshot)
     report_old_losses(snapshot, is_asked=is_asked)
-
-
-def _mark_held(row: Reshare, snapshot: Snapshot) -> None:
-    rid = bytes(row.rid or b"")
-    held = Deletion.Held.ERASURE if rid in snapshot.held else ""
-    is_paused = rid in snapshot.paused and row.state == Reshare.State.VOTING
-    if is_paused or any(move.transition.order for move in snapshot.held.get(rid, ())):
-        held = Deletion.Held.CONFIRMATION
-    is_undecided = rid not in snapshot.view.facts.committed | snapshot.view.facts.aborted
-    if is_undecided and any(move.transition.name == "abort" for move in snapshot.held_aborts.get(rid, ())):
-        held = Deletion.Held.REJECTION
-    if held != snapshot.stored_holds.get(rid, ""):
-        audit.deletion_hold(attempt=row.attempt, party=snapshot.view.me, held=held)
 
 
 def _exchange(row: Reshare, snapshot: Snapshot) -> bool:

@@ -20,6 +20,7 @@ from keys.receipts import audit_heads, vertex_signatures
 from keys.sessions.move_batches import one_commit, short_waits, step_aside, together
 from keystore.directory import one_flush
 from reshare.engine.challenges import exchange_proofs
+from reshare.engine.holds import mark_holds
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.missing_shares import record_missing
 from reshare.engine.snapshot import Snapshot, take_snapshots
@@ -82,6 +83,7 @@ def _advance(keys: list[_KeyProgress]) -> None:
         record_missing(share for key in keys for share in key.snapshot.shares_without_key())
         for key in keys:
             with bound_request_id(key.request):
+                mark_holds(key.snapshot)
                 exchange_proofs(key.snapshot)
         waiting = []
         with one_commit(keys):
@@ -110,6 +112,10 @@ def _move(keys: list[_KeyProgress]) -> list[_KeyProgress]:
         if (move := _next(key.snapshot, key.done, key.results)) is not None:
             key.done.add(_key(move))
             runners.append((key, StepRunner(key.snapshot, move, key.results, own_key)))
+    ordered = [runner for _, runner in runners if runner.is_revocable]
+    with one_commit(ordered) if ordered else nullcontext():
+        for runner in ordered:
+            runner.take_order()
     while left := [(key, runner) for key, runner in runners if runner.steps]:
         kind = type(max((runner.steps for _, runner in left), key=len)[0])
         _perform(kind, [(key, runner) for key, runner in left if type(runner.steps[0]) is kind])

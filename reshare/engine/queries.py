@@ -10,7 +10,7 @@ from django.db.models import Model
 from audit.models import Deletion
 from keys.models import ApiUser, KeyShare, PartyIdentity, ShareExport
 from reshare.models import Reshare
-from reshare.orders.queries import EXPORT_STANDS
+from reshare.orders.queries import BRAKE, EXPORT_STANDS
 from reshare.proofs.outcomes import DecisionRecord
 from vertex.postgres.rows import (
     attach,
@@ -35,12 +35,14 @@ class FoundAttempt(NamedTuple):
     held: str | None  # `Deletion.held` of this party's row
     has_proofs: bool  # whether it has a challenge, or a report about a new share
     has_old_reports: bool  # whether an old share was ever reported as missing
+    is_waiting: bool | None  # `Deletion.is_waiting` of this party's row
+    brake: str | None  # what suspends this party's confirmation
 
 
 def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAttempt]]:
     """Return the attempts that have begun, for each party and generation (`gid`). This takes one round trip."""
-    query = """
-        SELECT {attempt:-hellos}, {identity}, {old}, {new}, deletion.state, clock_timestamp(),
+    query = f"""
+        SELECT {{attempt:-hellos}}, {{identity}}, {{old}}, {{new}}, deletion.state, clock_timestamp(),
                EXISTS (SELECT FROM reshare_sharingorder AS given
                         WHERE given.identity_id = identity.id AND given.gid = attempt.gid),
                EXISTS (SELECT FROM audit_holding AS held WHERE origin IN (attempt.gid, attempt.new_gid)
@@ -49,14 +51,15 @@ def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAt
                EXISTS (SELECT FROM reshare_proofchallenge WHERE reshare_id = attempt.id)
                OR EXISTS (SELECT FROM reshare_sharereport AS report WHERE report.gid = attempt.new_gid),
                EXISTS (SELECT FROM reshare_sharereport AS report
-                        WHERE report.gid = attempt.gid AND missing_at IS NOT NULL)
+                        WHERE report.gid = attempt.gid AND missing_at IS NOT NULL),
+               deletion.is_waiting, {BRAKE}
           FROM reshare_reshare AS attempt
           JOIN keys_partyidentity AS identity ON identity.id = attempt.identity_id
           LEFT JOIN keys_keyshare AS old ON old.id = old_share_id
           LEFT JOIN keys_keyshare AS new ON new.id = new_share_id
           LEFT JOIN audit_deletion AS deletion ON deletion.attempt = encode(rid, 'hex') AND party = public
          WHERE public = %s AND attempt.gid = %s AND rid IS NOT NULL
-    """
+    """  # noqa: S608 - all parts are constants
     models: dict[str, type[Model]] = {"identity": PartyIdentity, "old": KeyShare, "new": KeyShare}
     return [[_found_attempt(*row) for row in rows] for rows in fetch_each(query, shares, attempt=Reshare, **models)]
 

@@ -3,11 +3,10 @@
 They are read from the database, the keystore with its journal, and the receipts.
 """
 
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from audit.models import Deletion
 from keys import clock
 from keys.models import KeyShare
 from keys.receipts import receipts
@@ -18,7 +17,7 @@ from reshare.engine import queries
 from reshare.evidence import acceptor_record, other_attempts
 from reshare.evidence.counting import attempt_of, converted, counted_receipts, held_rule_receipts, rule_receipts
 from reshare.models import Reshare
-from reshare.orders import moves, sharing_orders
+from reshare.orders import sharing_orders
 from reshare.possession.old_quorum import OldQuorum, old_quorum
 from reshare.possession.reports import check_own
 from reshare.possession.status import NewHolder, new_holders
@@ -59,8 +58,7 @@ class Snapshot:
     holders: dict[bytes, list[NewHolder]] = field(default_factory=dict)
     own_checks: dict[bytes, HolderStatus] = field(default_factory=dict)  # results of reading the new share back
     held: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # the moves that wait for proofs
-    paused: Set[bytes] = frozenset()  # the attempts whose held confirmation waits for its move to continue
-    stored_holds: Mapping[bytes, str] = field(default_factory=dict)  # `Deletion.held`
+    stored_holds: Mapping[bytes, tuple[str, bool]] = field(default_factory=dict)  # `Deletion.held` and `is_waiting`
     # The following are only set if an abort depends on the old shares now, or one of them may be lost.
     old_check: HolderStatus | None = None  # the result of reading the old share back
     old_quorums: dict[bytes, OldQuorum] = field(default_factory=dict)
@@ -122,11 +120,9 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
         guards.attest(view, attempt, record.accepted) for attempt in view.attempts
     )
     keys_left = attests and old_share is not None and session_keys_left(old_share)
-    held_votes = (each for each in found if each.held == Deletion.Held.CONFIRMATION)
-    paused = {each.rid for each in held_votes if moves.is_confirmation_paused(each.row)} - view.facts.committed
-    orders = _orders(view, rows, has_orders) - {Order(OrderKind.CONFIRM, rid) for rid in paused}
-    view = replace(view, orders=orders, session_keys_left=keys_left)
-    snapshot = Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found), paused=paused)
+    suspended = frozenset(each.rid for each in found if each.brake)
+    view = replace(view, orders=_orders(view, rows, has_orders), suspended=suspended, session_keys_left=keys_left)
+    snapshot = Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
     return _with_evidence(snapshot, found)
 
 
@@ -135,7 +131,7 @@ def _with_evidence(snapshot: Snapshot, found: list[queries.FoundAttempt]) -> Sna
     forward, back = enabled_by_proofs(snapshot.view), enabled_by_old_quorum(snapshot.view)
     snapshot = _with_old_quorums(_with_holders(snapshot, found, forward, back), found, is_wanted=bool(back))
     held, held_aborts = _held_among(forward, snapshot.view), _held_among(back, snapshot.view)
-    stored_holds = {each.rid: each.held or "" for each in found}
+    stored_holds = {each.rid: (each.held or "", bool(each.is_waiting)) for each in found}
     return replace(snapshot, held=held, held_aborts=held_aborts, stored_holds=stored_holds)
 
 
@@ -219,8 +215,14 @@ def _orders(view: View, rows: dict[bytes, Reshare], has_orders: bool) -> frozens
 
     An operator gives the order SUPERSEDE to a hung attempt, but the commit rule needs it for the attempt that replaces
     the hung one. So this function gives the order to an attempt if all other open attempts have it.
+
+    A confirmation after a rejection is stored as ERASE, because only the journal knows whether the party has voted. If
+    it hasn't, the confirmation replaces the rejection.
     """
     orders = {Order(OrderKind(kind), rid) for rid, row in rows.items() for kind in row.orders}
+    for rid in rows.keys() - view.facts.aborted:
+        if Order(OrderKind.ERASE, rid) in orders and view.acceptor.vote(rid) is None:
+            orders = (orders - {Order(OrderKind.ABORT, rid)}) | {Order(OrderKind.CONFIRM, rid)}
     hanging = {order.rid for order in orders if order.kind == OrderKind.SUPERSEDE}
     orders = {order for order in orders if order.kind != OrderKind.SUPERSEDE}
     for rid in rows:

@@ -12,7 +12,6 @@ from django.utils import timezone
 
 from audit import reshare_events
 from audit import services as audit
-from audit.models import Deletion
 from keys.models import KeyShare, PartyIdentity
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts, vertex_signatures
@@ -39,7 +38,7 @@ from reshare.possession.messages import ANNOUNCEMENT
 from reshare.proofs import outcomes
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Verify
 from reshare.rule.table import NEEDS_PROOFS, EnabledTransition
-from reshare.rule.types import Deadline, DeletionState, Kind, New, Old, Receipt
+from reshare.rule.types import Deadline, DeletionState, Kind, New, Old, OrderKind, Receipt
 from vertex.locks import check_locks_held
 
 log = structlog.get_logger()
@@ -77,6 +76,18 @@ class StepRunner:
         self._head: list[Any] = []
         self._body: dict[str, Any] = {}
         self._checks: dict[str, bool] = {}
+
+    @property
+    def is_revocable(self) -> bool:
+        """Whether the move carries out a decision about the deletion, which operators can change until it is taken."""
+        is_decision = self._move.transition.order in (OrderKind.CONFIRM, OrderKind.ABORT, OrderKind.ERASE)
+        return is_decision and self._rid in self._snapshot.view.deletions
+
+    def take_order(self) -> None:
+        """End the time in which operators can change their decision. Drop the move if they have just changed it."""
+        view = self._snapshot.view
+        if not audit.deletion_hold(attempt=self._rid.hex(), party=view.me, state=view.deletions[self._rid]):
+            self.steps.clear()
 
     def run_step(self, head: list[Any]) -> None:
         """Perform the next step. If it signs a receipt, `head` must be the published head of the audit log."""
@@ -127,10 +138,6 @@ class StepRunner:
     def _journal(self, step: Journal) -> None:
         view = self._snapshot.view
         check_locks_held()
-        was_held = self._snapshot.stored_holds.get(self._rid) == Deletion.Held.CONFIRMATION
-        is_released = was_held and self._move.transition.name in NEEDS_PROOFS and self._move.transition.order
-        if is_released and not audit.deletion_release(attempt=self._rid.hex(), party=view.me):
-            raise acceptor_record.Stale
         # Withdraw an operator's earlier agreement before the journal records the restore. Otherwise, after a crash, the
         # agreement could cover a restore that the operator did not know of.
         if self._move.transition.name == "adopt":

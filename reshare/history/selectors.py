@@ -9,11 +9,11 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
-from audit.models import Deletion, Holding
+from audit.models import Holding
 from keys.erasures.facts import Claim
 from keys.erasures.selectors import claims_about
 from keys.models import Receipt as StoredReceipt
-from keys.receipts.signed import CONFIRMED, DELETED, FAILED, STORED, Receipt, parse_unverified
+from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
 from mpc.identity import encode_keygen_id
 from reshare.engine.queries import decisions_about_each
@@ -49,7 +49,7 @@ class Participant:
     old_share: OldShare | None = None
     has_copies: bool = False  # whether the ledger lists a backup or another copy of its old share
     claim: Claim | None = None  # about memory and snapshots, once its old share is erased
-    is_held: bool = False  # its operators have confirmed, but its vote waits for proofs from the new holders
+    waiting: Vote | None = None  # what its operators or its policy have decided, while that has not become a vote
 
     @property
     def role(self) -> str:
@@ -188,16 +188,14 @@ def _participants(
             participants.append(Participant(*common))
             continue
         conduct = conduct_of(party, receipts, records=records if here else (), unsigned=unsigned)
-        is_held = False
-        if here and conduct.vote == Vote.CONFIRMED and not received[party].keys() & {CONFIRMED, DELETED}:
-            is_held = Deletion.objects.filter(attempt=row.attempt, party=party).exclude(held="").exists()
-            if is_held or row.state == State.SUPERSEDED:  # the confirmation has not become a vote
-                conduct = replace(conduct, vote=Vote.NONE)
+        waiting = None
+        if conduct.vote != Vote.NONE and not received[party].keys() & {CONFIRMED, ABORTED, DELETED}:
+            waiting, conduct = conduct.vote if row.state in Reshare.OPEN else None, replace(conduct, vote=Vote.NONE)
         held = [holding for holding in holdings if bytes(holding.party) == party]
         has_copies = any(holding.kind != Holding.Kind.SHARE and holding.ended_at is None for holding in held)
         old_share = _old_share(row, conduct, held)
         claim = claims.get(party.hex()) if old_share in ERASED else None
-        participants.append(Participant(*common, conduct, old_share, has_copies, claim, is_held))
+        participants.append(Participant(*common, conduct, old_share, has_copies, claim, waiting))
     return participants, receipts
 
 

@@ -43,7 +43,8 @@ def order_deletion(*, deletion: Deletion, actor: str, previous: str, **_: Any) -
     """Store the confirmation of a deletion as an order for the commit rule.
 
     A party that has voted to abort (`previous` is `aborted`) can't vote again. So it is ordered to erase its share once
-    the attempt is committed. Any other party is ordered to vote for the deletion.
+    the attempt is committed, which a snapshot turns into a confirmation if that vote was never cast. Any other party is
+    ordered to vote for the deletion.
     """
     row = _locked(deletion)
     if row.state in (State.FAILED, State.CLEAN, State.SUPERSEDED):
@@ -58,7 +59,7 @@ def order_deletion(*, deletion: Deletion, actor: str, previous: str, **_: Any) -
 def order_abort(*, deletion: Deletion, actor: str, previous: str, **_: Any) -> None:
     """Store an operator's decision to abort the attempt as an order. A move then no longer covers the key."""
     row = _locked(deletion)
-    if previous == Deletion.State.CONFIRMED:  # the confirmation was held
+    if previous == Deletion.State.CONFIRMED:  # the confirmation was waiting
         row.orders = {kind: row.orders[kind] for kind in row.orders.keys() - {OrderKind.CONFIRM, OrderKind.ERASE}}
         queries.store_orders_later(row)
     add_order(row, OrderKind.ABORT, actor=actor, reason=deletion.reason)

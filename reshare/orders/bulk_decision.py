@@ -4,11 +4,13 @@ from collections.abc import Mapping
 from typing import Any
 from uuid import UUID
 
+from django.db.models import F, Q, QuerySet
+
 from audit import services as audit
-from audit.models import Decision
+from audit.models import Decision, Deletion
 from audit.services import DecisionKind, OperatorAnswer, Question
 from reshare.models import BulkDeletion, BulkDeletionItem
-from reshare.orders import bulk_deletions
+from reshare.orders import bulk_deletions, waiting
 from vertex.errors import ApiError
 
 State = BulkDeletionItem.State
@@ -45,10 +47,19 @@ class DeleteShares(DecisionKind):
         bulk_deletions.locked(UUID(subject))
 
     def may_reject(self, subject: str) -> bool:
-        return BulkDeletionItem.objects.filter(bulk=UUID(subject), state=State.WAITING).exists()
+        is_queued = BulkDeletionItem.objects.filter(bulk=UUID(subject), state=State.WAITING).exists()
+        return is_queued or waiting.withdrawable(_confirmed_by(UUID(subject))).exists()
 
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
-        """Leave out the deletions that are not confirmed yet. This also works after the approval."""
-        number = BulkDeletionItem.objects.filter(bulk=UUID(subject), state=State.WAITING).update(state=State.CANCELLED)
+        """Leave out the deletions that are queued, or whose confirmation waits. This also works after the approval."""
+        withdrawn = waiting.withdraw(_confirmed_by(UUID(subject)), actor=answer.actor)
+        uncast = BulkDeletionItem.objects.filter(Q(state=State.WAITING) | Q(deletion__in=withdrawn), bulk=UUID(subject))
+        number = uncast.update(state=State.CANCELLED)
         data = {"deletions": number, "reason": answer.reason}
         audit.record(action="bulk_deletion.cancelled", actor=answer.actor, subject=subject, data=data)
+
+
+def _confirmed_by(bulk_id: UUID) -> QuerySet[Deletion]:
+    """Return the deletions whose last decision is that of this bulk deletion."""
+    items = bulk_deletions.confirmed_items().filter(bulk=bulk_id, deletion__reason=F("bulk__decision__reason"))
+    return Deletion.objects.filter(id__in=items.values("deletion"))

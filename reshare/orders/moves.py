@@ -22,11 +22,11 @@ from audit import services as audit
 from keys.models import ApiUser, KeyShare, Policy, Rule
 from keys.policies.content import policies_with_rules
 from keys.shares.kits import certificates_of
-from reshare.models import Move, MovedKey, Reshare
+from reshare.models import Move, MovedKey
 from reshare.orders import kept_backups, queries
 from reshare.orders.destruction import state_backups_destroyed
 from reshare.orders.kits import distinct, kit_facts
-from reshare.rule.types import OrderKind
+from reshare.orders.waiting import move_reason
 from vertex.errors import ApiError, get_or_refuse
 from vertex.postgres.rows import attach
 
@@ -195,7 +195,7 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
                 audit.deletion_confirm(
                     deletion_id=deletion,
                     actor=cast("str", move.approved_by),
-                    reason=_reason(move.id),
+                    reason=move_reason(move.id),
                     proposed_by=move.proposed_by,
                     exports_destroyed=True,  # or else the key would not be ready, or would have changed
                 )
@@ -207,24 +207,12 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
     return confirmed
 
 
-def _reason(move_id: UUID) -> str:
-    return f"move {move_id}"
-
-
-def is_confirmation_paused(row: Reshare) -> bool:
-    """Return whether a move has confirmed this attempt's deletion, and operators have stopped the move since."""
-    order = row.orders.get(OrderKind.CONFIRM)
-    if order is None or row.moved_id is None:
-        return False
-    move_id, state = Move.objects.values_list("id", "state").get(keys=row.moved_id)
-    return state != Move.State.APPROVED and order["reason"] == _reason(move_id)
-
-
 @transaction.atomic
 def pause(move: Move, *, actor: str) -> None:
     """Stop further deletions of a move. Raise ApiError `already_voted` if the move is not approved.
 
-    Held confirmations wait until the move continues. Committed reshares go on, because a delay could cost the key.
+    Confirmations that are not cast wait until the move continues. Committed reshares go on, because a delay could cost
+    the key.
     """
     if not Move.objects.filter(id=move.id, state=Move.State.APPROVED).update(state=Move.State.PAUSED):
         raise ApiError("already_voted", "only an approved quorum change can be paused")

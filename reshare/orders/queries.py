@@ -22,6 +22,11 @@ EXPORT_STANDS = f"""(found.kind = 'whole key' OR NOT EXISTS (
     SELECT FROM {_BACKUPS} WHERE copied.id = found.share_id AND held.ended_at IS NOT NULL))"""
 # The standing exports of the key `moved`, if its operators have not stated their destruction.
 _KEPT = f"keys_shareexport AS found WHERE moved.keeps_exports AND found.share_id = moved.share_id AND {EXPORT_STANDS}"
+# The `Brake` that suspends the confirmation of `attempt`, or NULL. A pause suspends only the move's own confirmations.
+BRAKE = """CASE WHEN EXISTS (SELECT FROM keys_stop) THEN 'stopped'
+     WHEN EXISTS (SELECT FROM reshare_movedkey AS key JOIN reshare_move AS move ON move.id = key.move_id
+                   WHERE key.id = attempt.moved_id AND move.state <> 'approved'
+                     AND attempt.orders -> 'confirm' ->> 'reason' = 'move ' || move.id) THEN 'paused' END"""
 # The condition that the attempt `begun` counts against the pace of deletions. The parameter is `unanswered`.
 _TAKES_PLACE = """begun.state IN ('voting', 'committed')
        AND (begun.state = 'committed'
@@ -93,6 +98,12 @@ def lock_attempt(rid: bytes, party: bytes) -> Reshare | None:
         row.identity, row.session = identity, session
         return row
     return None
+
+
+def brake_on(row_id: UUID) -> str | None:
+    """Return the `BRAKE` of an attempt."""
+    query = f"SELECT {BRAKE} FROM reshare_reshare AS attempt WHERE id = %s"  # noqa: S608 - all parts are constants
+    return next((brake for (brake,) in fetch(query, [row_id])), None)
 
 
 def store_orders_later(row: Reshare) -> None:

@@ -3,7 +3,7 @@
 from datetime import datetime, timedelta
 from typing import Any
 
-from django.db.models import Q, QuerySet
+from django.db.models import QuerySet
 
 from audit.models import Deletion
 from reshare.models import Reshare
@@ -31,8 +31,7 @@ def held_step(row: Reshare) -> str | None:
     if row.state not in Reshare.OPEN:
         return None
     deletions = Deletion.objects.filter(attempt=row.attempt, party=row.identity.public, erased_at=None)
-    rejected = Q(state=Deletion.State.ABORTED, held=Deletion.Held.CONFIRMATION)  # until a worker clears the hold
-    return deletions.exclude(rejected).values_list("held", flat=True).first() or None
+    return deletions.values_list("held", flat=True).first() or None
 
 
 def vote_deadline(row: Reshare) -> datetime | None:

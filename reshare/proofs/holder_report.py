@@ -53,9 +53,7 @@ def _writer(start: Start) -> str:
 
 
 def _held(start: Start, step: str) -> str:
-    if step == "rejection":
-        return f"{claimed(start.vertex)} is holding its rejection, because old shares are lost."
-    return f"{claimed(start.vertex)} is holding its {claimed(step)} until the new holders prove their shares."
+    return f"{claimed(start.vertex)} is holding its {claimed(step)}, which has had no effect yet."
 
 
 def _waivers(report: KeyReport, start: Start, claims: HolderClaims) -> Iterator[str]:

@@ -66,6 +66,7 @@ def may_confirm(view: View, attempt: Attempt, ballot: Ballot) -> bool:
         may_vote(view, attempt)
         and attempt.digest is not None
         and attempt.rid in view.facts.stored
+        and (attempt.rid not in view.suspended or v.committed(view, attempt.rid))
         and v.promised_nothing_higher(view, ballot)
     )
 

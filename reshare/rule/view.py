@@ -54,6 +54,7 @@ class View:
     orders: frozenset[Order] = frozenset()
     session_keys_left: bool = False  # whether a session key that could reveal the old share still exists
     holders: Mapping[bytes, Sequence[Holder]] = field(default_factory=dict)  # an attempt without them can't proceed
+    suspended: frozenset[bytes] = frozenset()  # the attempts whose confirmation a stop or a pause suspends
     old_reads_back: bool = False  # whether this party has just read its old share back from storage
     old_losses: frozenset[bytes] = frozenset()  # the old parties whose shares are known to be lost, erased or deleted
     silent: Mapping[bytes, frozenset[bytes]] = field(default_factory=dict)  # the new holders with no recent response

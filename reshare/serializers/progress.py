@@ -213,10 +213,12 @@ class ReshareAnswer(ReshareLineAnswer):
     held = serializers.CharField(
         allow_null=True,
         help_text=with_values(
-            "This vertex's step that waits for evidence that the key survives it, or null. It continues by itself.",
-            confirmation="The deletion is confirmed, but the vertex has not voted. Operators can still abort.",
+            "This vertex's step that has to wait, or null. It continues by itself once the cause is gone.",
+            confirmation="The deletion is confirmed, but the vertex has not voted, because it lacks proofs, is "
+            "stopped or paused, or has taken part in a later reshare. Operators can still abort.",
             erasure="The vertex keeps its old share until enough new shares are proved.",
-            rejection="The reshare is rejected, but the vertex has not voted because of `old_losses`.",
+            rejection="The reshare is rejected, but the vertex has not voted because of `old_losses`. Operators can "
+            "still confirm.",
         ),
     )
     vote_deadline = serializers.DateTimeField(

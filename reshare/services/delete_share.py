@@ -23,7 +23,8 @@ from keys.shares.permissions import ALREADY_ERASED, ERASURE_PENDING, VOTE, requi
 from reshare.engine.executor import advance
 from reshare.models import Reshare, SharingOrder
 from reshare.orders import attempt_orders, sharing_orders
-from reshare.rule.types import Kind, OrderKind
+from reshare.orders.waiting import is_uncast
+from reshare.rule.types import Kind
 from vertex.errors import ApiError
 from vertex.requests import bound_request_id
 
@@ -108,8 +109,8 @@ def delete_task(operation_id: str) -> None:
         snapshot = advance(identity, gid)
     share.refresh_from_db()
     hanging = [rid for rid, row in snapshot.rows.items() if row.state in Reshare.OPEN]
-    # A confirmation that is held for the new holders' proofs counts too, because its vote follows by itself.
-    confirmed = any(rid in snapshot.held and snapshot.view.ordered(OrderKind.CONFIRM, rid) for rid in hanging) or any(
+    # A confirmation that waits counts too, because its vote follows by itself.
+    confirmed = any(is_uncast(snapshot.view, rid) for rid in hanging) or any(
         vote is not None and vote.kind == Kind.CONFIRMED for vote in map(snapshot.view.acceptor.vote, hanging)
     )
     with transaction.atomic():

@@ -136,6 +136,7 @@ def test_outcome_is_not_shared_with_another_operator_or_answer() -> None:
     sent = sent_form(client, deletion)
     client.post(url(deletion), sent, follow=True)
     assert notes(client_of("operator").post(url(deletion), sent, follow=True))[0][0] == "error"
+    Deletion.objects.update(is_waiting=False)  # as when a worker has taken the confirmation
     assert notes(client.post(url(deletion), sent | {"decision": "reject"}, follow=True))[0][0] == "error"
 
 

@@ -247,7 +247,8 @@ def test_cancelling_casts_no_vote_and_stops_the_queue(pending, monkeypatch, is_a
     assert ("an operator cancelled this bulk deletion" in page, "Confirm only if" in page) == (not is_approved, False)
     monkeypatch.setattr(moves, "AT_ONCE", 10)
     bulk_deletions.confirm_next()
-    assert states(deletions) == ["confirmed" if is_approved else "pending", "pending"]
+    assert states(deletions) == ["pending", "pending"]
+    assert Event.objects.filter(action="deletion.withdrawn").count() == is_approved
     assert Event.objects.get(action="bulk_deletion.cancelled").data["reason"] == "Wrong keys"
     assert page_for(deletions[1:]) != url
     assert items(deletions[1:]) == ["waiting"]
@@ -296,7 +297,7 @@ def test_queue_waits_while_the_vertex_is_stopped(pending):
     assert items(deletions) == ["confirmed"]
 
 
-def test_page_says_that_a_held_confirmation_needs_a_rejection(pending):
+def test_page_counts_the_held_confirmations(pending):
     approve(url := page_for([pending()]))
     bulk_deletions.confirm_next()
     Deletion.objects.update(held="confirmation")

@@ -142,7 +142,7 @@ class AccountTexts:
 
         for party in sorted(self.account.participants, key=order):
             vote = badge(*VOTES[party.vote]) if party.vote else ""
-            vote = badge("held", "warn") if party.is_held else vote
+            vote = badge("waiting", "warn") if party.waiting else vote
             share = badge(*OLD_SHARES[party.old_share]) if party.old_share else ""
             share = badge("missing", "bad") if party.keygen_id in self.old.missing else share
             new = badge(party.new_share) if party.new_share else ""
@@ -241,8 +241,8 @@ def _vote_note(party: Participant) -> Text:
     """Return who decided on a holder's vote. Only this vertex's operators are known by name."""
     if party.conduct is None:
         return ""
-    if party.is_held:
-        return "no vote is cast until the new holders have proved their shares"
+    if party.waiting:
+        return f"{party.waiting} here, but no vote is cast yet"
     if (decision := party.conduct.decision) is None:
         return _VOTE_NOTES.get(party.conduct.vote, "")
     record = party.conduct.decisions[decision]

@@ -7,6 +7,13 @@ from peers.models import Plan
 from peers.plans import progress
 
 
+def test_cancellation_withdraws_the_moves_confirmations(scene, alice, monkeypatch):
+    plan, cancelled = scene.waiting("move", "initiator", user=alice.user), []
+    monkeypatch.setattr("peers.plans.orders.cancel_move", lambda move_id, actor: cancelled.append(move_id))
+    alice.call(f"POST /operations/{plan.operation_id}/cancel", {})
+    assert cancelled == [plan.move.id]
+
+
 def test_error_names_the_user_who_has_cancelled(scene, alice):
     plan = scene.waiting("move", "initiator", user=alice.user)
     alice.call(f"POST /operations/{plan.operation_id}/cancel", {})

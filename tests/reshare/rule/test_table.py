@@ -108,6 +108,11 @@ CASES: list[tuple[str, View, set[str]]] = [
         view(receipts=STORED, orders=orders(OrderKind.CONFIRM), acceptor=HIGHER),
         set(),
     ),
+    (
+        "does not confirm while it is stopped or paused",
+        view(receipts=STORED, orders=orders(OrderKind.CONFIRM), suspended=frozenset({RID})),
+        set(),
+    ),
     ("aborts if a party has failed", view(receipts=receipts_of(Kind.FAILED, D)), {"abort failed"}),
     ("aborts if storing takes too long", view(overdue=frozenset({(Deadline.STORE_BY, RID)})), {"abort late"}),
     (
