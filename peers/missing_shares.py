@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 from uuid import uuid4
 
 from celery import shared_task
-from django.db.models import Q
+from django.db.models import Q, QuerySet
 from django.db.models.functions import Now
 
 from keys import clock
@@ -24,13 +24,17 @@ from vertex.celery import enqueue
 from vertex.scheduling import age_backoff
 
 FIRST_PAUSE, LAST_PAUSE = timedelta(seconds=30), timedelta(hours=1)
-MISSING_FOR = timedelta(minutes=1)  # the shortest time after which a letter can withdraw a loss
 FOUND_FOR = timedelta(days=30)  # how long a share that was found again is still reported
+
+
+def _due_reports() -> QuerySet[ShareReport]:
+    """Return the reports that are due, or whose pause begins in the future because the clock was set back."""
+    return ShareReport.objects.filter(Q(due_at__lte=Now()) | Q(due_at__gt=Now() + LAST_PAUSE))
 
 
 def sweep() -> None:
     """Have a worker send the reports that are due."""
-    if ShareReport.objects.filter(due_at__lte=Now()).exists():
+    if _due_reports().exists():
         enqueue(missing_shares_task, expires=60)
 
 
@@ -38,7 +42,7 @@ def sweep() -> None:
 def missing_shares_task() -> None:
     """Send a batch of this vertex's reports to the peers that hold or held the same keys."""
     now = clock.now()
-    due = list(ShareReport.objects.filter(due_at__lte=now).order_by("due_at")[:MAX_LISTED])
+    due = list(_due_reports().order_by("due_at")[:MAX_LISTED])
     gids = {bytes(report.gid) for report in due}
     living = KeyShare.objects.filter(gid__in=gids, state__in=KeyShare.LIVING).values_list("gid", flat=True)
     in_use, holders = {bytes(gid or b"") for gid in living}, erasures.holders_of(gids, with_adjacent=True)
@@ -69,11 +73,5 @@ def receive(letter: WhichParties) -> None:
         awaits = Q(new_gid=report.gid, new_parties__contains=[report.party.hex()])
         awaits |= Q(gid=report.gid, old_parties__contains=[report.party.hex()], completed_at=None)
         is_known = KeyShare.objects.filter(holds).exists() or Reshare.objects.filter(awaits).exists()
-        if is_known and not _is_found_too_soon(report):
+        if is_known:
             reports.store(report, encoded)
-
-
-def _is_found_too_soon(report: messages.Report) -> bool:
-    """Return whether a report withdraws a very recent loss. Each change is an event, and the report is sent again."""
-    known = ShareReport.objects.filter(gid=report.gid, party=report.party, missing_at__gt=clock.now() - MISSING_FOR)
-    return report.state != messages.ShareState.MISSING and known.exists()

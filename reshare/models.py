@@ -127,13 +127,14 @@ class Reshare(models.Model):
     vote_by = models.PositiveIntegerField(null=True)
     began_at = models.DateTimeField(null=True)
     hello_at = models.DateTimeField(null=True)  # no later than this party's own hello, and so before every STORED
+    hello_expired = models.BooleanField(default=False, db_default=False)  # STORED receipts no longer count as proofs
     hellos = models.BinaryField(null=True)  # the signed hello messages, from which `rid` can be computed again
     run = models.CharField(max_length=8, choices=Run.choices, blank=True, default="")
     digest = models.BinaryField(max_length=32, null=True)
     new_gid = models.BinaryField(max_length=32, null=True)
     # Orders of operators and policies that are in force: {order: {"actor", "at", "reason"}}.
     orders = models.JSONField(default=dict)
-    # The new holders that operators have waived: {party in hex: {"status", "at"}}.
+    # The new holders that operators have waived: {party in hex: `reshare.possession.status.Waiver`}.
     waivers = models.JSONField(default=dict, db_default={})
     # The lost old shares despite which operators let this party give up the new ones (reshare.possession.old_quorum).
     accepted_losses = models.JSONField(null=True)
@@ -291,6 +292,8 @@ class ShareReport(models.Model):
     message = models.BinaryField(null=True)  # the signed report that last called the share missing, or found
     missing_at = models.DateTimeField(null=True)  # when it was last reported as missing
     proved_at = models.DateTimeField(null=True)  # the time of the last challenge that it answered since then
+    is_expired = models.BooleanField(default=False, db_default=False)  # a worker saw that its last proof had expired
+    next_state = models.CharField(max_length=20, default="", db_default="")  # of a withdrawal that came too soon
     asked_since = models.DateTimeField(null=True)  # the time of the oldest challenge that it hasn't answered
     due_at = models.DateTimeField(null=True, db_index=True)  # for an own share: when `message` next goes to the peers
 
@@ -305,6 +308,22 @@ class ShareReport(models.Model):
     @property
     def is_missing(self) -> bool:
         return self.state == "missing"
+
+
+class ResponseCount(models.Model):
+    """The number of signed reports that have arrived from one vertex, about any key.
+
+    It stays the same during an outage of that vertex, so it names the outage without a clock.
+    """
+
+    vertex = models.CharField(max_length=64, primary_key=True)  # its digits, or its party in hex if they are unknown
+    number = models.BigIntegerField(default=0)
+
+    class Meta:
+        default_permissions = ()
+
+    def __str__(self) -> str:
+        return self.vertex
 
 
 class SharingOrder(models.Model):

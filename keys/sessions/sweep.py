@@ -22,6 +22,7 @@ from keys.sessions.services import (
     session_fail,
     wake,
 )
+from keys.sessions.worker import MAX_PAUSE_SETTLED
 from vertex.errors import ApiError
 
 log = structlog.get_logger()
@@ -65,7 +66,9 @@ def sweep() -> int:
     lost = Q(lease_until__lt=Now()) | Q(lease_until=None, woken=True)
     # Only signing sessions have a worker while they join. Other joining sessions have neither a lease nor the flag
     # `woken`, so `lost` is never true for them.
-    stale = lost & (begun | Q(state=State.JOINING)) | begun & Q(lease_until=None, poll_at__lt=Now())
+    # A poll that is further away than the longest pause was planned before the clock was set back.
+    is_due = Q(poll_at__lt=Now()) | Q(poll_at__gt=Now() + timedelta(seconds=MAX_PAUSE_SETTLED))
+    stale = lost & (begun | Q(state=State.JOINING)) | begun & Q(lease_until=None) & is_due
     # While no worker takes tasks, each sweep would add the same ones again until Redis is full.
     may_send_tasks = backlog() < AT_ONCE
     # Take some at random. In a fixed order, the many waiting sessions of one user could keep all others out.

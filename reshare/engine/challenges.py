@@ -18,6 +18,7 @@ from reshare.evidence.counting import attempt_of, counted_receipts
 from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.orders.wake import wake_worker
 from reshare.possession import messages, reports
+from reshare.possession.expiry import expire_evidence, expire_hello
 from reshare.possession.messages import Challenge, Report
 from reshare.possession.status import Loss, NewHolder, new_holders
 from reshare.rule.guards import may_abort, silent_holders
@@ -50,6 +51,7 @@ def exchange_proofs(snapshot: Snapshot) -> None:
     """
     is_asked = False
     for rid, row in snapshot.rows.items():
+        expire_hello(row, snapshot.now)
         if rid in snapshot.holders:
             is_asked |= _exchange(row, snapshot)
     report_old_losses(snapshot, is_asked=is_asked)
@@ -58,6 +60,8 @@ def exchange_proofs(snapshot: Snapshot) -> None:
 def _exchange(row: Reshare, snapshot: Snapshot) -> bool:
     """Exchange the proofs of one attempt. Return whether another party or an operator has asked for them."""
     rid, me, now = bytes(row.rid or b""), snapshot.view.me, snapshot.now
+    reports.apply_withdrawals(bytes(row.new_gid or b""))
+    expire_evidence(row)
     challenges = {bytes(challenge.party): challenge for challenge in row.challenges.all()}
     own = challenges.pop(me, None)
     due = [each for each in challenges.values() if _may_answer(each, now)]
@@ -79,7 +83,13 @@ def _exchange(row: Reshare, snapshot: Snapshot) -> bool:
 
 def _may_answer(challenge: ProofChallenge, now: datetime) -> bool:
     is_open = challenge.message is not None and challenge.answer is None
-    return is_open and (challenge.paced_until or now) <= now + ANSWER_EVERY * (ANSWER_BURST - 1)
+    return is_open and _paced_until(challenge, now) <= now + ANSWER_EVERY * (ANSWER_BURST - 1)
+
+
+def _paced_until(challenge: ProofChallenge, now: datetime) -> datetime:
+    """Return the time until which earlier answers count. The limit restarts if the clock was set back."""
+    until = challenge.paced_until or now
+    return until if now <= until <= now + ANSWER_EVERY * ANSWER_BURST else now
 
 
 def _vouch(row: Reshare, snapshot: Snapshot, due: Sequence[ProofChallenge]) -> bool:
@@ -99,7 +109,7 @@ def _vouch(row: Reshare, snapshot: Snapshot, due: Sequence[ProofChallenge]) -> b
     has_news = reports.record_own(share, status)
     for challenge in due if status != HolderStatus.SILENT else ():
         challenge.answer = reports.answer(share, bytes(row.digest or b""), bytes(challenge.message or b""))
-        paced_until = max(challenge.paced_until or now, now) + ANSWER_EVERY
+        paced_until = _paced_until(challenge, now) + ANSWER_EVERY
         unchanged = ProofChallenge.objects.filter(id=challenge.id, serial=challenge.serial)
         unchanged.update(answer=challenge.answer, paced_until=paced_until)
         has_news |= challenge.answer is not None
@@ -117,7 +127,9 @@ def _is_challenge_due(
     others = [holder for holder in holders if holder.answers_challenges and not holder.here]
     if not others or not (held or missed or row.wants_proofs):
         return False
-    if last is None or last.asked_at is None or (row.wants_proofs and now > last.asked_at + REQUEST_PAUSE):
+    if last is None or last.asked_at is None or last.asked_at > now:
+        return True
+    if row.wants_proofs and now > last.asked_at + REQUEST_PAUSE:
         return True
     if not (held or missed):
         return False

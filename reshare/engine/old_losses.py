@@ -26,6 +26,7 @@ def report_old_losses(snapshot: Snapshot, *, is_asked: bool) -> None:
         status = check_old_share(view, share)
     if status != HolderStatus.LOST and not snapshot.old_quorums:
         return
+    reports.apply_withdrawals(view.gid)
     known = ShareReport.objects.filter(gid=view.gid)
     is_reported = known.filter(party=view.me, state="missing").exists()
     has_changed = status == (HolderStatus.PROVED if is_reported else HolderStatus.LOST)

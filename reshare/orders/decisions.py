@@ -28,6 +28,7 @@ from reshare.orders import moves, queries, sharing_orders, waivers
 from reshare.orders.attempt_orders import add_order
 from reshare.orders.wake import wake_worker
 from reshare.possession.old_quorum import OldQuorum, old_quorum_now
+from reshare.possession.outages import WAIVE
 from reshare.possession.status import holders_now, shares_left
 from reshare.rule.facts import count
 from reshare.rule.types import VOTES, OrderKind
@@ -212,13 +213,13 @@ def _may_vote(row: Reshare) -> bool:
 
 
 class Waive(AttemptDecisionKind):
-    name = "waive"
+    name = WAIVE
     title = "Go ahead without these proofs"
     meaning = (
         "This vertex will stop waiting for these new holders. A silent holder then counts as having its share, so if "
         "you are wrong, erasing the old shares can lose the key for good. A lost holder never counts. If the change "
         "has several keys, this applies to the same vertices in all of them. A silent holder's "
-        "waiver ends after a day, or when it responds."
+        "waiver ends after a day, or when its vertex responds about any key."
     )
     done = "Waived: this vertex no longer waits for these holders."
     condition = "confirm that you have checked with these holders whether they still have their new shares"
@@ -242,8 +243,7 @@ class Waive(AttemptDecisionKind):
         return replace(question, involved=question.involved | owners)
 
     def carry_out(self, decision: Decision) -> None:
-        statuses = {decode_keygen_id(each["keygen_id"]): each["status"] for each in decision.statement["holders"]}
-        waivers.store_waivers(_locked(decision.subject), statuses, clock.now())
+        waivers.store_waivers(_locked(decision.subject), decision.statement["holders"], clock.now())
 
     def is_ordered(self, row: Reshare) -> bool:
         return bool(row.waivers)
@@ -265,9 +265,7 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
     If the attempt changes, the hash changes too, so that an earlier answer is no longer valid.
     """
     if name == Waive.name:  # without the attempt's state and the proofs' times, so that neither voids an approval
-        holders = [
-            {"keygen_id": each.keygen_id, "status": str(each.status)} for each in waivers.waivable(holders_now(row))
-        ]
+        holders = waivers.describe_waivable(row)
         return {"decision": name, "reshare": str(row.id), "rid": row.attempt, "holders": holders}
     if name == Override.name:
         losses = [loss.to_data() for loss in old_quorum_now(row).losses]

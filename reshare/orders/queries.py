@@ -130,13 +130,16 @@ def attempt_with_policy(row_id: UUID) -> Reshare | None:
     return row
 
 
-def due_attempts(now: datetime) -> list[Reshare]:
-    """Return up to 100 attempts that have begun but not ended, are due at `now`, and have no running session."""
+def due_attempts(now: datetime, latest: datetime) -> list[Reshare]:
+    """Return up to 100 attempts that have begun but not ended, are due at `now`, and have no running session.
+
+    An attempt is also due if its pause ends after `latest`, because the clock was then set back.
+    """
     due = """
-        rid IS NOT NULL AND ended_at IS NULL AND (poll_at IS NULL OR poll_at < %s)
+        rid IS NOT NULL AND ended_at IS NULL AND (poll_at IS NULL OR poll_at < %s OR poll_at > %s)
         AND NOT EXISTS (SELECT FROM keys_protocolsession WHERE id = session_id AND finished_at IS NULL) LIMIT 100
     """
-    return select(Reshare, due, [now], without="hellos")
+    return select(Reshare, due, [now, latest], without="hellos")
 
 
 def sharing_orders_of(identity: bytes, gid: bytes) -> list[SharingOrder]:

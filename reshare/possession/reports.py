@@ -18,12 +18,14 @@ from keys.shares.storage import ShareUnusable
 from keystore import KeystoreUnavailable
 from mpc.identity import encode_keygen_id
 from reshare.evidence import preimages
-from reshare.models import Reshare, ShareReport
+from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.possession import messages
 from reshare.possession.messages import Challenge, Report, ShareState
+from reshare.possession.outages import record_response
 from reshare.rule.types import HolderStatus
 
 log = structlog.get_logger()
+MISSING_FOR = timedelta(minutes=1)  # the shortest time after which a holder can withdraw a loss, which is an event
 _EPOCH, _MICROSECOND = datetime.fromtimestamp(0, UTC), timedelta(microseconds=1)
 
 
@@ -37,19 +39,23 @@ def record_asked(gid: bytes, parties: Iterable[bytes], now: datetime) -> None:
     """Record that these holders were challenged, unless an earlier challenge is still unanswered."""
     for party in sorted(parties):
         known = _locked(gid, party)
-        known.asked_since = known.asked_since or now
+        known.asked_since = min(known.asked_since or now, now)
         known.save(update_fields=["asked_since"])
 
 
 def receive_answer(row: Reshare, report: Report, encoded: bytes) -> bool:
-    """Store a report from an attempt's room, with its proof if it answers this party. Return whether it was news."""
+    """Store a report from an attempt's room, and return whether it was news.
+
+    Only the first answer to this party's newest challenge is a proof, so that no replay can revive an expired one.
+    """
     statement, me = preimages.statement_of(row), bytes(row.identity.public)
     if report.gid == row.gid:
         return report.party != me and report.party.hex() in row.old_parties and store(report, encoded)
     if statement is None or report.gid != statement.gid_new or report.party not in {*statement.new_identities} - {me}:
         return False
     challenge = messages.parse(report.challenge)
-    if not isinstance(challenge, Challenge) or (challenge.party, challenge.digest) != (me, statement.digest):
+    newest = ProofChallenge.objects.filter(reshare=row, party=me, message=report.challenge)
+    if not isinstance(challenge, Challenge) or not newest.exists():
         return store(report, encoded)
     public_share = statement.public_shares[statement.new_identities.index(report.party)]
     if report.state != ShareState.MISSING and not messages.has_valid_proof(
@@ -60,7 +66,8 @@ def receive_answer(row: Reshare, report: Report, encoded: bytes) -> bool:
 
 
 @transaction.atomic
-def store(report: Report, encoded: bytes | None, *, asked_at: datetime | None = None) -> bool:
+@audit.recorded_last()
+def store(report: Report, encoded: bytes | None, *, asked_at: datetime | None = None, is_own: bool = False) -> bool:
     """Store a holder's report unless a later one is known. Return whether anything changed.
 
     The caller must have verified the signature, and that the party holds a share of the generation. `asked_at` is the
@@ -68,22 +75,48 @@ def store(report: Report, encoded: bytes | None, *, asked_at: datetime | None = 
     """
     known, now = _locked(report.gid, report.party), clock.now()
     before = model_to_dict(known)
+    if known.asked_since is None and not is_own:
+        asked_at = None  # the challenge has its answer already
     # An answer to a later challenge is newer whatever its serial, because the holder's clock may have been set back.
     is_later = asked_at is not None and known.reported_at is not None and asked_at > known.reported_at
     if report.serial > known.serial or is_later:
-        was_missing = known.is_missing
-        known.serial, known.reported_at, known.state = report.serial, now, report.state
-        if known.is_missing != was_missing:
+        was_reported_missing = known.is_missing and not known.next_state
+        if (report.state == ShareState.MISSING) != was_reported_missing:
             known.message = encoded
-            _record_change(known, now)
+        known.serial, known.reported_at, known.next_state = report.serial, now, report.state
+    _take_next_state(known, now, may_wait=not is_own)
     if asked_at is not None:
         if report.state != ShareState.MISSING and not known.is_missing:
-            known.proved_at = max(asked_at, min(known.proved_at or asked_at, now))
-        if known.asked_since is not None and known.asked_since <= asked_at:
-            known.asked_since = None
+            known.proved_at, known.is_expired = asked_at, False
+        known.asked_since = None
     if is_changed := model_to_dict(known) != before:
         known.save()
+    if not is_own and (known.serial != before["serial"] or asked_at is not None):
+        record_response(report.gid, report.party)
     return is_changed
+
+
+def apply_withdrawals(gid: bytes) -> None:
+    """Apply the withdrawals of losses that came too soon, if their time has come. A room doesn't repeat them."""
+    for party in ShareReport.objects.filter(gid=gid).exclude(next_state="").values_list("party", flat=True):
+        with transaction.atomic(), audit.recorded_last():
+            known = _locked(gid, bytes(party))
+            _take_next_state(known, clock.now(), may_wait=True)
+            known.save()
+
+
+def _take_next_state(known: ShareReport, now: datetime, *, may_wait: bool) -> None:
+    """Give a report its `next_state`, unless that withdraws a very recent loss and `may_wait`."""
+    if not known.next_state:
+        return
+    was_missing = known.is_missing
+    if may_wait and was_missing and known.next_state != ShareState.MISSING:
+        known.missing_at = min(known.missing_at or now, now)
+        if now < known.missing_at + MISSING_FOR:
+            return
+    known.state, known.next_state = known.next_state, ""
+    if known.is_missing != was_missing:
+        _record_change(known, now)
 
 
 def _record_change(known: ShareReport, now: datetime) -> None:
@@ -130,7 +163,7 @@ def record_own(share: KeyShare, status: HolderStatus) -> bool:
         with suppress(ShareUnusable):  # without its identity key, the party can only fall silent
             encoded = messages.sign(identity_open(share.identity), report)
     with transaction.atomic():
-        store(report, encoded, asked_at=now)
+        store(report, encoded, asked_at=now, is_own=True)
         if encoded is not None:
             ShareReport.objects.filter(gid=gid, party=me).update(due_at=now)
     return encoded is not None

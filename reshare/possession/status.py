@@ -5,17 +5,19 @@ The first matching row applies:
 | status | evidence |
 | --- | --- |
 | lost | this party's own unreadable share, a signed "missing" with no later proof, or a loss that operators recorded |
-| proved | a proof that is at most `FRESH` old |
+| proved | a proof that is at most `FRESH` old, unless it was seen expired or a later challenge has timed out |
 | not checked | its STORED doesn't announce proofs, or this party took no part in the attempt's room |
 | silent | anything else, including an unreachable keystore |
 
-A proof's age runs from this party's own hello or challenge, because a relay can delay any message.
+A proof's age runs from this party's own hello or challenge, because a relay can delay any message. Clocks can only
+shorten evidence: a proof or waiver that is dated in the future has expired, and `expiry` keeps it expired.
 """
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
+from typing import NotRequired, TypedDict
 
 from audit.holdings import standing
 from audit.losses import lost_among
@@ -27,6 +29,7 @@ from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import counted_receipts
 from reshare.models import Reshare, ShareReport
 from reshare.possession.messages import ANNOUNCEMENT, ShareState
+from reshare.possession.outages import current_outages
 from reshare.rule.types import Holder, HolderStatus, Mode
 
 FRESH = timedelta(minutes=2)
@@ -40,6 +43,15 @@ class Loss(StrEnum):
     MISSING = "missing"  # the holder says so
     UNPROVED = "unproved"  # it has withdrawn that, but has not proved its share since
     RECORDED = "recorded"  # by this vertex's operators
+
+
+class Waiver(TypedDict):
+    """The operators' decision not to wait for a holder in this `status`. A waiver of silence names one outage."""
+
+    status: str
+    at: str
+    vertex: NotRequired[str]
+    outage: NotRequired[int]  # removed when the waiver expires
 
 
 @dataclass(frozen=True)
@@ -104,8 +116,9 @@ def new_holders(
     me = bytes(row.identity.public)
     if own is not None:
         reports[me] = _as_checked(reports.get(me) or ShareReport(), own, now)
+    waived = _waived_statuses(row.waivers, now)
     return [
-        _holder(row, party, reports.get(party) or ShareReport(), receipts, recorded, now)
+        _holder(row, party, reports.get(party) or ShareReport(), receipts, recorded, waived.get(party.hex()), now)
         for party in map(bytes.fromhex, row.new_parties)
     ]
 
@@ -119,6 +132,37 @@ def holders_now(row: Reshare) -> list[NewHolder]:
 def shares_left(holders: Sequence[NewHolder]) -> int:
     """Return how many new shares would count after a waiver, if the holders that respond prove theirs."""
     return sum(1 for holder in holders if holder.status != HolderStatus.LOST)
+
+
+def is_fresh(proved_at: datetime, now: datetime) -> bool:
+    return proved_at <= now <= proved_at + FRESH
+
+
+def has_fresh_proof(row: Reshare, report: ShareReport, now: datetime) -> bool:
+    """Return whether a holder's last proof counts, provided that it has signed STORED."""
+    asked_since = report.asked_since
+    if report.is_expired or (asked_since is not None and not asked_since <= now <= asked_since + PATIENCE):
+        return False
+    if report.proved_at is not None:
+        return is_fresh(report.proved_at, now)
+    return row.hello_at is not None and not row.hello_expired and is_fresh(row.hello_at, now)
+
+
+def is_recent(waiver: Waiver, now: datetime) -> bool:
+    waived_at = datetime.fromisoformat(waiver["at"])
+    return waived_at <= now <= waived_at + WAIVER_LIFE
+
+
+def _waived_statuses(waivers: Mapping[str, Waiver], now: datetime) -> dict[str, str]:
+    """Return the status that is waived for each party (hex), without the waivers of silence that have ended."""
+    vertices = {waiver["vertex"] for waiver in waivers.values() if "outage" in waiver}
+    outages = current_outages(vertices) if vertices else {}
+    return {
+        party: waiver["status"]
+        for party, waiver in waivers.items()
+        if waiver["status"] != HolderStatus.SILENT
+        or ("outage" in waiver and waiver["outage"] == outages[waiver["vertex"]] and is_recent(waiver, now))
+    }
 
 
 def _as_checked(report: ShareReport, own: HolderStatus, now: datetime) -> ShareReport:
@@ -136,6 +180,7 @@ def _holder(
     report: ShareReport,
     receipts: Sequence[Receipt],
     recorded: Collection[bytes],
+    waived: str | None,
     now: datetime,
 ) -> NewHolder:
     here = party == bytes(row.identity.public)
@@ -154,7 +199,7 @@ def _holder(
         status = HolderStatus.LOST
     elif here and report.asked_since is not None:  # its own keystore has not answered
         status = HolderStatus.SILENT
-    elif proved_at is not None and proved_at <= now <= proved_at + FRESH:
+    elif proved_at is not None and has_fresh_proof(row, report, now):
         status = HolderStatus.PROVED
     elif not here and (is_older_release or not _took_part(row, receipts)):
         status = HolderStatus.NOT_CHECKED
@@ -164,10 +209,9 @@ def _holder(
     has_timed_out = report.asked_since is not None and now > report.asked_since + PATIENCE
     has_no_room = not here and row.session_id is None  # as after a restore of the database
     is_overdue = has_timed_out or (has_no_room and status == HolderStatus.SILENT)
-    waiver = row.waivers.get(party.hex(), {})
-    is_waived = waiver.get("status") == status  # it covers only what operators saw
+    is_waived = waived == status  # it covers only what operators saw
     if is_waived and status == HolderStatus.SILENT:
-        is_waived = is_overdue and not here and _covers_silence(datetime.fromisoformat(waiver["at"]), report, now)
+        is_waived = is_overdue and not here
     return NewHolder(
         party=party,
         here=here,
@@ -195,11 +239,3 @@ def _took_part(row: Reshare, receipts: Sequence[Receipt]) -> bool:
         receipt.kind in (STORED, FAILED) or (receipt.kind == PROMISED and receipt.body.get("mode") == Mode.DEALING)
         for receipt in own
     )
-
-
-def _covers_silence(waived_at: datetime, report: ShareReport, now: datetime) -> bool:
-    """Return whether a waiver is recent, and nothing has arrived from the holder since.
-
-    Arrival counts here, because a holder that returns answers a challenge from before the waiver.
-    """
-    return now <= waived_at + WAIVER_LIFE and (report.reported_at is None or report.reported_at <= waived_at)

@@ -10,7 +10,7 @@ ORDER = """
     keys_keyshare keys_apikey peers_peer peers_standingapproval keys_apiuser keys_policy keys_rule
     keys_countedrequest keys_rulecount keys_pairstate keys_receipt keys_peerhead audit_deletion
     keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey reshare_sharingorder audit_holding
-    reshare_proofchallenge reshare_sharereport
+    reshare_proofchallenge reshare_sharereport reshare_responsecount
     audit_kitdrill audit_kit requests_of_key peers_signingrequest keys_lostperiod keys_stop
     keys_namedaddress audit_decision peers_awaiteddecision
     keys_operator keys_passkey keys_operation peers_activity peers_refreshtry

@@ -1,5 +1,6 @@
 """Helpers for moves between the vertices of `Sites`, and for deciding when each vertex confirms their deletions."""
 
+from datetime import timedelta
 from unittest.mock import patch
 
 from keys.party_lists import sign_list
@@ -7,6 +8,7 @@ from reshare.models import Move
 from reshare.orders import moves
 from reshare.services.move_keys import move_request
 from tests.reshare.moves import approve, wanted
+from tests.reshare.possession.scene import age
 
 
 def approve_move(sites, names, keys, old, new, threshold=2):
@@ -35,3 +37,38 @@ def confirm_moves(sites, name):
     sites.become(name)
     for move in Move.objects.all():
         moves.go_on(move.id)
+
+
+def generate_keys(sites, names, count):
+    """Generate 2-of-2 keys, whose reshares complete after one confirmation. Return each one's parties by vertex."""
+    keys = []
+    for _ in range(count):
+        sites.generate(names)
+        keys.append({name: sites.at(name) for name in names})
+    return keys
+
+
+def deal_move(sites, keys):
+    """Approve a move of these keys at a, and deal new shares to the same vertices. Return each key's rows."""
+    names, dealt = "".join(keys[0]), []
+    approve_move(sites, "a", keys, names, names)
+    for parties in keys:
+        for name, party in parties.items():
+            sites.become(name)
+            sites.key_ids[name] = party.share.identity_id
+        sites.holders = names
+        dealt.append(sites.deal(names))
+    return dealt
+
+
+def hold_move(sites, count):
+    """Move keys of a and b, and let a confirm them until b counts as not responding. Return each key's rows."""
+    with places(0):
+        dealt = deal_move(sites, generate_keys(sites, "ab", count))
+    age(sites)
+    sites.down.add("b")
+    confirm_moves(sites, "a")
+    sites.run(count)
+    age(sites, timedelta(seconds=20))
+    sites.run(count)
+    return dealt

@@ -37,6 +37,14 @@ def challenge_of(row, identity=None, **changes):
     return messages.sign(identity, replace(fields, **changes))
 
 
+def ask(row, challenge):
+    """Make this the party's newest challenge, which no holder has answered."""
+    ProofChallenge.objects.update_or_create(reshare=row, party=row.identity.public, defaults={"message": challenge})
+    others = set(map(bytes.fromhex, row.new_parties)) - {row.identity.public}
+    reports.record_asked(row.new_gid, others, clock.now())
+    return challenge
+
+
 def report_of(row, challenge=b"", state=ShareState.READY, serial=1, proved=None, **changes):
     identity, share = read_back(row.new_share_id)
     proof = messages.prove(share, bytes(row.digest), *(proved or (challenge, state)))
@@ -60,13 +68,16 @@ def test_only_a_proof_for_an_own_recent_challenge_counts(rows):
         "the holder's own challenge": report_of(b, challenge_of(b)),
         "a forged challenge": report_of(b, challenge_of(a, Identity(bytes(32)), party=bytes(a.identity.public))),
         "a challenge of another attempt": report_of(b, challenge_of(a, digest=bytes(32))),
-        "an old challenge": report_of(b, challenge_of(a, asked_at=now - 121 * 10**6)),
+        "a challenge that a later one has replaced": report_of(b, challenge_of(a)),
         "a proof for another challenge": report_of(b, own, proved=(challenge_of(a), ShareState.READY)),
         "a proof for another state": report_of(b, own, proved=(own, ShareState.STOPPED)),
         "no proof": report_of(b, own, proof=b""),
         "another generation": report_of(b, own, gid=bytes(32)),
-        "a challenge from before the clock was set back": report_of(b, challenge_of(a, asked_at=now + 60 * 10**6)),
     }
+    for name, seconds in {"an old challenge": -121, "a challenge from before the clock was set back": 60}.items():
+        deliver(a, report_of(b, ask(a, challenge_of(a, asked_at=now + seconds * 10**6))))
+        assert status_of_other(a) == "silent", name
+    ask(a, own)
     for name, report in useless.items():
         deliver(a, report)
         assert status_of_other(a) == "silent", name
@@ -76,13 +87,14 @@ def test_only_a_proof_for_an_own_recent_challenge_counts(rows):
 
 def test_missing_share_stays_lost_until_a_later_proof(rows):
     a, b = rows
-    earlier = report_of(b, challenge_of(a), serial=5)
+    earlier = report_of(b, ask(a, challenge_of(a)), serial=5)
     missing = report_of(b, state=ShareState.MISSING, serial=6)
     deliver(a, earlier)
     for report in (missing, earlier, report_of(b, serial=7), missing):
         deliver(a, report)
         assert status_of_other(a) == "lost"
-    deliver(a, report_of(b, challenge_of(a), serial=2))  # the holder's clock was set back
+    age_here()
+    deliver(a, report_of(b, ask(a, challenge_of(a)), serial=2))  # the holder's clock was set back
     assert status_of_other(a) == "proved"
 
 

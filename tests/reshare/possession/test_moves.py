@@ -8,51 +8,17 @@ from django.db import transaction
 from audit.models import Decision, Deletion
 from keys import clock
 from keys.models import ApiUser, KeyShare, Operator
+from mpc.identity import encode_keygen_id
 from reshare.models import Move, ProofChallenge, Reshare
 from reshare.orders import kept_backups, moves
 from reshare.orders.decisions import Waive
 from reshare.orders.waivers import request_proofs, store_waivers
 from reshare.possession import messages
 from tests.decided import decide
-from tests.reshare.possession.moves import approve_move, confirm_moves, places
+from tests.reshare.possession.moves import approve_move, confirm_moves, deal_move, generate_keys, hold_move, places
 from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
 
 pytestmark = pytest.mark.check
-
-
-def generate(sites, names, count):
-    """Generate 2-of-2 keys, whose reshares complete after one confirmation. Return each one's parties by vertex."""
-    keys = []
-    for _ in range(count):
-        sites.generate(names)
-        keys.append({name: sites.at(name) for name in names})
-    return keys
-
-
-def move(sites, keys):
-    """Approve a move of these keys at a, and deal new shares to the same vertices. Return each key's rows."""
-    names, dealt = "".join(keys[0]), []
-    approve_move(sites, "a", keys, names, names)
-    for parties in keys:
-        for name, party in parties.items():
-            sites.become(name)
-            sites.key_ids[name] = party.share.identity_id
-        sites.holders = names
-        dealt.append(sites.deal(names))
-    return dealt
-
-
-def hold(sites, count):
-    """Move keys of a and b, and let a confirm them until b counts as not responding. Return each key's rows."""
-    with places(0):
-        dealt = move(sites, generate(sites, "ab", count))
-    age(sites)
-    sites.down.add("b")
-    confirm_moves(sites, "a")
-    sites.run(count)
-    age(sites, timedelta(seconds=20))
-    sites.run(count)
-    return dealt
 
 
 def states_at_a(sites, dealt):
@@ -60,7 +26,7 @@ def states_at_a(sites, dealt):
 
 
 def test_prompt_move_sends_no_challenge(sites):
-    dealt = move(sites, generate(sites, "ab", 2))
+    dealt = deal_move(sites, generate_keys(sites, "ab", 2))
     assert states_at_a(sites, dealt) == ["erased"] * 2
     bodies = [body for room in sites.vertex.relay.rooms.values() for body in room.slots.values()]
     assert not any(map(messages.parse, bodies))
@@ -68,7 +34,7 @@ def test_prompt_move_sends_no_challenge(sites):
 
 def test_one_waiver_covers_all_keys_of_a_move(sites):
     with places(2):
-        dealt = hold(sites, 3)
+        dealt = hold_move(sites, 3)
         assert states_at_a(sites, dealt) == ["retiring"] * 3
         held = Reshare.objects.filter(orders__has_key="confirm").first()
         assert decide("waive", held.id, "admin", acknowledged=True)
@@ -80,7 +46,7 @@ def test_one_waiver_covers_all_keys_of_a_move(sites):
 
 
 def test_owner_of_any_key_of_a_move_cannot_approve_its_waiver(sites):
-    first, second = hold(sites, 2)
+    first, second = hold_move(sites, 2)
     sites.console("a")
     owner = Operator.objects.get()
     KeyShare.objects.filter(id=row_at(sites, second, "a").old_share_id).update(
@@ -91,7 +57,7 @@ def test_owner_of_any_key_of_a_move_cannot_approve_its_waiver(sites):
 
 
 def test_pausing_a_move_stops_its_held_confirmations(sites):
-    dealt = hold(sites, 2)
+    dealt = hold_move(sites, 2)
     sites.become("a")
     moves.pause(Move.objects.get(), actor="admin")
     sites.down.clear()
@@ -104,20 +70,20 @@ def test_pausing_a_move_stops_its_held_confirmations(sites):
 
 
 def test_waived_loss_raises_an_alarm_if_too_few_shares_are_left(sites):
-    [rows] = hold(sites, 1)
+    [rows] = hold_move(sites, 1)
     sites.down.clear()
     lose_new_share(sites, rows, "b")
     party = row_at(sites, rows, "b").identity.public
     sites.become("a")
     with transaction.atomic():  # as a waiver for another key of the move does
-        store_waivers(Reshare.objects.get(), {bytes(party): "lost"}, clock.now())
+        store_waivers(Reshare.objects.get(), [{"keygen_id": encode_keygen_id(party), "status": "lost"}], clock.now())
     sites.run()
     assert (row_at(sites, rows, "a").alarms, old_states(sites, rows, "a")) == (["share_missing"], ["retiring"])
 
 
 def test_held_move_challenges_few_keys_and_blocks_no_other_move(sites):
     with places(2):
-        dealt = hold(sites, 3)
+        dealt = hold_move(sites, 3)
         sites.become("a")
         for row in Reshare.objects.filter(orders__has_key="confirm"):  # so old that only the hold takes the place
             row.orders["confirm"]["at"] = (row.created_at - timedelta(days=1)).isoformat()
@@ -126,7 +92,7 @@ def test_held_move_challenges_few_keys_and_blocks_no_other_move(sites):
         sites.run(3)
         sites.become("a")
         assert ProofChallenge.objects.count() == Deletion.objects.filter(held="confirmation").count() == 2
-        assert states_at_a(sites, move(sites, generate(sites, "ac", 1))) == ["erased"]
+        assert states_at_a(sites, deal_move(sites, generate_keys(sites, "ac", 1))) == ["erased"]
         assert states_at_a(sites, dealt) == ["retiring"] * 3
         sites.down.clear()
         sites.run(5)
@@ -143,9 +109,9 @@ def is_asked_to_destroy_backups(sites):
 @pytest.fixture
 def backed_up(sites):
     """The rows of a moved key whose new shares are stored, and whose old share at a has a backup."""
-    keys = generate(sites, "ab", 1)
+    keys = generate_keys(sites, "ab", 1)
     sites.back_up("a")
-    [rows] = move(sites, keys)
+    [rows] = deal_move(sites, keys)
     assert is_asked_to_destroy_backups(sites)
     return rows
 
@@ -158,7 +124,7 @@ def test_operators_are_not_asked_to_destroy_backups_while_a_holder_has_lost_its_
 
 
 def test_operators_are_not_asked_to_destroy_backups_while_an_erasure_is_held(sites, monkeypatch):
-    keys = generate(sites, "abc", 1)
+    keys = generate_keys(sites, "abc", 1)
     sites.back_up("a")
     approve_move(sites, "a", keys, "abc", "abc", threshold=3)
     rows = sites.deal("abc", 3)

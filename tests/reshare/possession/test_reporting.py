@@ -21,8 +21,8 @@ from reshare.possession.messages import Report, ShareState
 from reshare.services.reconcile import reconcile
 from tests.api import admin, error_of  # noqa: F401
 from tests.decided import abort
+from tests.reshare.possession.moves import hold_move
 from tests.reshare.possession.scene import age, audit_report, lose_new_share, old_states, row_at
-from tests.reshare.possession.test_moves import hold
 
 pytestmark = pytest.mark.check
 
@@ -95,7 +95,7 @@ def test_waiver_needs_its_statement_and_stays_in_the_report(sites, held, admin):
 
 
 def test_move_names_the_vertex_that_its_keys_wait_for(sites, admin):  # noqa: F811
-    hold(sites, 2)
+    hold_move(sites, 2)
     sites.become("a")
     move = read(answers.Move)(json.loads(admin.call(f"GET /moves/{Move.objects.get().id}").content))
     assert (move.held_keys, move.held_for) == (2, ("b",))
