@@ -287,6 +287,8 @@ class ShareReport(models.Model):
     gid = models.BinaryField(max_length=32)
     party = models.BinaryField(max_length=32)
     state = models.CharField(max_length=20, default="ready")  # a `reshare.possession.messages.ShareState`
+    # The state is `UNPAIRED`. That is not stored in `state`, which release 0.6.0 must be able to read.
+    is_unpaired = models.BooleanField(default=False, db_default=False)
     serial = models.BigIntegerField(default=-1)  # of the report that gave the state
     reported_at = models.DateTimeField(null=True)
     message = models.BinaryField(null=True)  # the signed report that last called the share missing, or found

@@ -27,6 +27,7 @@ from reshare.orders.waivers import request_proofs
 from reshare.possession.selectors import vote_deadline, with_shares
 from reshare.possession.status import holders_now
 from reshare.rule.facts import aborted_needed
+from reshare.rule.types import HolderStatus
 
 _REFRESHED = 200  # with more keys, the page about backups is too costly to update by itself
 
@@ -105,16 +106,17 @@ def move_hold(move: Move) -> dict[str, Any] | None:
         (holder.keygen_id for holder in blocking), Reshare.objects.filter(id__in=[row.id for row in rows])
     )
 
-    def vertices(*, lost: bool) -> str:
-        found = (names.get(holder.keygen_id) for holder in blocking if (holder.loss is not None) == lost)
+    def vertices(concern: HolderStatus) -> str:
+        found = (names.get(holder.keygen_id) for holder in blocking if holder.concern == concern)
         distinct = {(type(name), name) for name in found}  # a claimed name can equal a peer's
         return joined(vertex_labels(name for _, name in distinct))
 
     waivable = next((row for row in rows if Waive().refusal(row) is None), None)
     return {
         "number": held.count(),
-        "lost": vertices(lost=True),
-        "silent": vertices(lost=False),
+        "lost": vertices(HolderStatus.LOST),
+        "silent": vertices(HolderStatus.SILENT),
+        "unpaired": vertices(HolderStatus.UNPAIRED),
         "url": reverse("admin:reshare_reshare_change", args=[rows[0].pk]),
         "waive_url": decision_url(Waive.name, str(waivable.id)) if waivable else "",
     }

@@ -76,6 +76,7 @@ ALARMS = {
     "unsigned_receipt": "a receipt was not signed by its holder's vertex",
     "share_missing": "a new holder has lost its share, so keep the old shares and their backups",
     "holder_silent": "a new holder is not responding, so the old shares are not erased yet",
+    "pair_state_missing": "a new holder lacks a pair state, so confirmations wait until operators waive that",
     "old_shares_lost": "the old shares may not be enough to sign, so keep the new ones",
 }
 _HELD_FOR: dict[str, str] = {

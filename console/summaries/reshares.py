@@ -48,6 +48,11 @@ ORDERS = {
         "A destroyed share can't be recovered.",
     ),
 }
+_WAIVED = {
+    HolderStatus.LOST: "lost its share",
+    HolderStatus.SILENT: "not responding",
+    HolderStatus.UNPAIRED: "lacks a pair state",
+}
 _UNDECIDED = (Reshare.State.RUNNING, Reshare.State.VOTING)
 
 
@@ -216,11 +221,10 @@ def waiver_summary(case: Case) -> Summary:
     loaded, holders = case.loaded, case.statement["holders"]
     old, new, names = loaded["old"], loaded["new"], with_signed(case.names, loaded["signed"])
     who = parties_text((holder["keygen_id"] for holder in holders), names)
-    states = {HolderStatus.LOST: "lost its share", HolderStatus.SILENT: "not responding"}
     return Summary(
         format_html("go ahead with the change of {} without a proof from {}", key_text(case, loaded["key_id"]), who),
         "The old shares can then be erased, which can't be undone.",
-        facts=[(states[holder["status"]], party_label(holder["keygen_id"], names)) for holder in holders],
+        facts=[(_WAIVED[holder["status"]], party_label(holder["keygen_id"], names)) for holder in holders],
         ids=party_ids([*old, *new], names),
         replaces=["holders"],
         advice=_waiver_advice(case) if case.is_open else (),
@@ -232,7 +236,7 @@ def _waiver_advice(case: Case) -> Iterator[Risk]:
     """Yield how many holders would pass without the operators' word, and how many keys the waiver covers."""
     row = Reshare.objects.select_related("identity", "moved").get(id=case.subject)
     holders, needed = holders_now(row), row.new_threshold
-    passing = sum(1 for holder in holders if not (holder.is_blocking or holder.is_waived))
+    passing = sum(1 for holder in holders if not (holder.loss or holder.is_unresponsive))
     text = f"Only {passing} of the {len(holders)} new holders would pass without a waiver"
     advice = "Ask each waived holder's operators to check that its new share is there."
     if passing < needed:

@@ -326,6 +326,13 @@ groups:
           summary: "A reshare at {{ $labels.vertex }} is held, because a new holder has not proved its share."
           description: The reshare's page names the holder. Ask it to start its vertex, and the reshare continues by itself. You can also reject the change, or waive the proof.
           manual: docs/use/quorum-changes.md#a-held-confirmation
+      - alert: VertexNewPairStateMissing
+        expr: max by (vertex) (vertex_alarms{alarm="pair_state_missing"}) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A reshare at {{ $labels.vertex }} is held, because a new holder lacks a pair state."
+          description: The new share is intact, and can be repaired once it is active. Waive the proof on the reshare's page, or reject the change.
+          manual: docs/use/quorum-changes.md#a-held-confirmation
       - alert: VertexOldSharesLost
         expr: max by (vertex) (vertex_alarms{alarm="old_shares_lost"}) > 0
         labels: { severity: critical }

@@ -19,7 +19,11 @@ class ReadBack(NamedTuple):
     share: Share
 
 
-def read_back(share_id: UUID) -> ReadBack:
+class PairStateMissing(ShareUnusable):
+    """The error for an intact share that lacks a pair state. Operators can repair that once the share is active."""
+
+
+def read_back(share_id: UUID, *, with_pairs: bool = True) -> ReadBack:
     """Decrypt a share, its identity key and its pair states from storage, bypassing all caches. Only for workers.
 
     Raises ShareUnusable if one of them is certainly unreadable, and KeystoreUnavailable if the keystore can't tell.
@@ -31,7 +35,7 @@ def read_back(share_id: UUID) -> ReadBack:
         raise ShareUnusable(f"the share of key {share_id} would not survive a restart: {error}") from error
     found = ReadBack(identity_open(row.identity, keys), share_open(row, keys))
     # Once a share is in use, a missing pair state is a ban, which operators can lift.
-    if row.scheme == Scheme.ECDSA and row.state in (KeyShare.State.QUARANTINED, KeyShare.State.PARKED):
+    if with_pairs and row.scheme == Scheme.ECDSA and row.state in (KeyShare.State.QUARANTINED, KeyShare.State.PARKED):
         _check_pairs(found.share, share_id, keys)
     return found
 
@@ -40,4 +44,4 @@ def _check_pairs(share: Share, share_id: UUID, keys: Keys) -> None:
     opened = {bytes(row.peer) for row in queries.pairs_of(share_id) if pair_open(row, gid=share.gid, keys=keys)}
     if missing := set(share.identities) - opened - {share.identity}:
         peers = ", ".join(map(encode_keygen_id, sorted(missing)))
-        raise ShareUnusable(f"the share of key {share_id} lacks the pairwise secrets for signing with {peers}")
+        raise PairStateMissing(f"the share of key {share_id} lacks the pairwise secrets for signing with {peers}")

@@ -58,6 +58,7 @@ ALARMS = {
     "suspended": ("shares are suspended and won't sign until operators decide", 0),
     "share_missing": ("a new holder has lost its share, so a quorum change is held", 0),
     "holder_silent": ("a new holder has not proved its share, so a quorum change is held", 5),
+    "pair_state_missing": ("a new holder lacks a pair state, so a quorum change is held", 0),
     "old_shares_lost": ("old shares are lost, so a key may depend on the new shares of a quorum change", 0),
     "own_missing": ("shares are missing from this vertex's keystore and can't sign", 0),
     "current_missing": ("a holder reports that its current share is missing", 0),
@@ -71,6 +72,7 @@ _ADVICE = {
     "deletions_overdue": " Ask the holders to start their vertices, or record the shares as lost.",
     "share_missing": " Keep the old shares' backups. Ask the holder to repair its keystore, or reject the change.",
     "holder_silent": " Ask the holder to start its vertex. The change then continues by itself.",
+    "pair_state_missing": " Waive that, and have the holder repair it once the change is complete, or reject it.",
     "old_shares_lost": " Keep the new shares. The change's page says who reports each loss, and what you can do.",
     "own_missing": " Repair the keystore, or ask the other holders to reshare these keys.",
 }

@@ -14,6 +14,7 @@ from peers.plans.content import parse
 from peers.plans.members import Members
 from peers.plans.progress import is_uncertain, refusal_of, report_of
 from peers.plans.state import read
+from reshare.engine.alarms import HOLDING_ALARMS
 from reshare.history.selectors import account_of
 from reshare.models import MovedKey, Reshare
 from reshare.possession.selectors import open_holders, open_old_quorum
@@ -53,8 +54,10 @@ def holders_concerned(reshare: Reshare, trouble: str) -> str:
         "hung": unstored or [party["keygen_id"] for party in unerased if not party["vote"]],
         "two_faces": [party for party, *_ in reshare.conflicts],
         "unsigned_receipt": reshare.unsigned,
-        "share_missing": [holder.keygen_id for holder in blocking if holder.loss],
-        "holder_silent": [holder.keygen_id for holder in blocking if not holder.loss],
+        **{
+            str(alarm): [holder.keygen_id for holder in blocking if holder.concern == concern]
+            for concern, alarm in HOLDING_ALARMS.items()
+        },
     }
     if trouble == "old_shares_lost":
         old = open_old_quorum(reshare)

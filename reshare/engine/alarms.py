@@ -17,7 +17,7 @@ from reshare.engine.snapshot import Snapshot
 from reshare.models import Reshare
 from reshare.possession.status import shares_left
 from reshare.rule.facts import conflicts
-from reshare.rule.types import Attempt, Deadline, New
+from reshare.rule.types import Attempt, Deadline, HolderStatus, New
 from reshare.rule.view import restored
 
 State = Reshare.State
@@ -33,7 +33,16 @@ class Alarm(StrEnum):
     UNSIGNED_RECEIPT = "unsigned_receipt"  # a receipt lacks the signature of its party's vertex
     SHARE_MISSING = "share_missing"  # a new holder has lost its share, so the old shares must stay
     HOLDER_SILENT = "holder_silent"  # a new holder has not answered a challenge to prove its share
+    PAIR_STATE_MISSING = "pair_state_missing"  # a new share needs a repair once it is active, so votes wait
     OLD_SHARES_LOST = "old_shares_lost"  # the old shares may not be enough to sign, so the new ones must stay
+
+
+# The alarm for each status in which a new holder holds a reshare.
+HOLDING_ALARMS = {
+    HolderStatus.LOST: Alarm.SHARE_MISSING,
+    HolderStatus.SILENT: Alarm.HOLDER_SILENT,
+    HolderStatus.UNPAIRED: Alarm.PAIR_STATE_MISSING,
+}
 
 
 def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, snapshot: Snapshot, *, is_lost: bool) -> list[str]:
@@ -50,7 +59,7 @@ def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, snapshot: Sn
         found.add(Alarm.DELETIONS_OVERDUE)
     for holder in holders if state in Reshare.OPEN else ():
         if holder.is_blocking or (holder.loss and shares_left(holders) < row.new_threshold):  # even if it is waived
-            found.add(Alarm.SHARE_MISSING if holder.loss else Alarm.HOLDER_SILENT)
+            found.add(HOLDING_ALARMS[holder.concern])
     if _lacks_old_shares(attempt.rid, state, snapshot):
         found.add(Alarm.OLD_SHARES_LOST)
     pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()

@@ -102,7 +102,9 @@ def _vouch(row: Reshare, snapshot: Snapshot, due: Sequence[ProofChallenge]) -> b
     # The row's state lags behind the steps, which may just have discarded the share of an aborted attempt.
     if share is None or not has_stored or row.state not in Reshare.OPEN or rid in snapshot.view.facts.aborted:
         return False
-    is_in_doubt = any(holder.here and (holder.loss or holder.asked_since) for holder in snapshot.holders[rid])
+    is_in_doubt = any(
+        each.here and (each.loss or each.asked_since or each.needs_repair) for each in snapshot.holders[rid]
+    )
     if rid not in snapshot.own_checks and not (due or row.wants_proofs or is_in_doubt):
         return False
     status = snapshot.own_checks[rid] = snapshot.own_checks.get(rid) or reports.check_own(share)
@@ -136,9 +138,7 @@ def _is_challenge_due(
     if any(holder.party in missed and holder.asked_since is None for holder in others):
         return True
     # Ask at once if fresh proofs from the holders that have answered would suffice.
-    hoped = [
-        Holder(HolderStatus.PROVED) if each in others and _would_prove(each) else each.evidence for each in holders
-    ]
+    hoped = [_after_proof(each) if each in others and _would_prove(each) else each.evidence for each in holders]
     guard = permits_vote if all(move.transition.name == "confirm" for move in held) else survives
     if held and guard(hoped, attempt) and not guard([holder.evidence for holder in holders], attempt):
         return True
@@ -154,6 +154,10 @@ def _missed_by_deadline(attempt: Attempt, snapshot: Snapshot) -> frozenset[bytes
     if any(move.transition.name == "abort late" for move in held) and may_abort(view, attempt, attempt.ballot):
         return silent_holders(view, attempt).intersection(attempt.old)
     return frozenset()
+
+
+def _after_proof(holder: NewHolder) -> Holder:
+    return Holder(HolderStatus.UNPAIRED if holder.needs_repair else HolderStatus.PROVED)
 
 
 def _would_prove(holder: NewHolder) -> bool:

@@ -5,7 +5,7 @@ from uuid import UUID
 
 from django.db.models import QuerySet
 
-from reshare.engine.alarms import Alarm
+from reshare.engine.alarms import HOLDING_ALARMS
 from reshare.models import Reshare
 from reshare.possession.selectors import with_shares
 from reshare.possession.status import holders_now
@@ -22,7 +22,7 @@ class HeldKeys(NamedTuple):
 
 def held_reshares(move_id: UUID) -> QuerySet[Reshare]:
     """Return the reshares of a move that wait for a lost or unresponsive new holder, the oldest first."""
-    alarms = [Alarm.SHARE_MISSING, Alarm.HOLDER_SILENT]
+    alarms = list(HOLDING_ALARMS.values())
     held = Reshare.objects.filter(moved__move=move_id, state__in=Reshare.OPEN, alarms__has_any_keys=alarms)
     return with_shares(held).order_by("created_at")
 

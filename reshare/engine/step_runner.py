@@ -269,7 +269,8 @@ class StepRunner:
         row = self._row(rid)
         if row.new_share is None or row.digest is None:
             raise RuntimeError("the new share is not stored yet, so its possession can't be proved")
-        return {"proof": prove_possession(read_back(row.new_share.id).share, bytes(row.digest)), ANNOUNCEMENT: True}
+        share = read_back(row.new_share.id, with_pairs=self._move.transition.name != "reissue").share
+        return {"proof": prove_possession(share, bytes(row.digest)), ANNOUNCEMENT: True}
 
     def _erase(self, step: Erase) -> None:
         if self._snapshot.old_share is not None:

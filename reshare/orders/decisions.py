@@ -229,7 +229,7 @@ class Waive(AttemptDecisionKind):
             return "bad_request_params", "only an old holder can waive a proof, and only until the reshare has ended"
         holders = holders_now(row)
         if not waivers.waivable(holders):
-            return "deletion_not_ready", "no new holder is lost, or has failed to respond"
+            return "deletion_not_ready", "no new holder is lost, lacks a pair state, or has failed to respond"
         if shares_left(holders) < row.new_threshold:
             return "bad_request_params", "too few new shares are left to sign: reject or supersede this change"
         return None

@@ -30,7 +30,8 @@ BRAKE = """CASE WHEN EXISTS (SELECT FROM keys_stop) THEN 'stopped'
 # The condition that the attempt `begun` counts against the pace of deletions. The parameter is `unanswered`.
 _TAKES_PLACE = """begun.state IN ('voting', 'committed')
        AND (begun.state = 'committed'
-            OR (begun.orders ? 'confirm' AND NOT begun.alarms ? 'share_missing' AND EXISTS (
+            OR (begun.orders ? 'confirm' AND NOT begun.alarms ?| ARRAY['share_missing', 'pair_state_missing']
+                AND EXISTS (
                 SELECT FROM audit_deletion WHERE attempt = encode(begun.rid, 'hex') AND held = 'confirmation'))
             OR (begun.orders -> 'confirm' ->> 'at')::timestamptz > statement_timestamp() - %s * interval '1 second')
 """
@@ -232,7 +233,8 @@ def keys_with_kept_exports(move_id: UUID) -> list[KeptKey]:
                    CASE attempt.state WHEN 'voting' THEN began_at + vote_by * interval '1 second' END AS vote_ends
               FROM reshare_reshare AS attempt JOIN audit_deletion AS deletion
                 ON deletion.attempt = encode(attempt.rid, 'hex') AND deletion.key_id = moved.share_id
-             WHERE attempt.moved_id = moved.id AND NOT attempt.alarms ?| ARRAY['share_missing', 'holder_silent']
+             WHERE attempt.moved_id = moved.id
+               AND NOT attempt.alarms ?| ARRAY['share_missing', 'holder_silent', 'pair_state_missing']
                AND (attempt.state IN ('committed', 'complete', 'clean')
                     OR (attempt.state = 'voting' AND deletion.state = 'pending' AND ready_at IS NOT NULL
                         AND move.state = 'approved' AND refused = ''

@@ -31,7 +31,7 @@ def request_proofs(attempts: QuerySet[Reshare]) -> None:
 
 def waivable(holders: Sequence[NewHolder]) -> list[NewHolder]:
     """Return the holders that a waiver would cover. Operators can't vouch for their own unreachable keystore."""
-    return [holder for holder in holders if holder.is_blocking and (holder.loss is not None or not holder.here)]
+    return [holder for holder in holders if holder.is_blocking and not (holder.here and holder.is_unresponsive)]
 
 
 def describe_waivable(row: Reshare) -> list[dict[str, Any]]:
@@ -41,8 +41,8 @@ def describe_waivable(row: Reshare) -> list[dict[str, Any]]:
     outages = current_outages(vertices.values()) if holders else {}
     described = []
     for holder in holders:
-        facts: dict[str, Any] = {"keygen_id": holder.keygen_id, "status": str(holder.status)}
-        if holder.status == HolderStatus.SILENT and (vertex := vertices.get((bytes(row.rid or b""), holder.party))):
+        facts: dict[str, Any] = {"keygen_id": holder.keygen_id, "status": str(holder.concern)}
+        if holder.concern == HolderStatus.SILENT and (vertex := vertices.get((bytes(row.rid or b""), holder.party))):
             facts |= {"vertex": vertex, "outage": outages[vertex]}
         described.append(facts)
     return described

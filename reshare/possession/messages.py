@@ -25,12 +25,16 @@ _Number = Annotated[int, msgspec.Meta(ge=0, lt=1 << 57)]
 
 
 class ShareState(StrEnum):
-    """A holder's word about its share. Only `MISSING` blocks a reshare, and the other problems are warnings."""
+    """A holder's word about its share. `MISSING` and `UNPAIRED` hold a reshare, and the others are warnings.
+
+    Release 0.6.0 can't parse `UNPAIRED`, so it takes such a holder for silent.
+    """
 
     READY = "ready"
     STOPPED = "stopped"
     SUSPENDED = "suspended"
     RULES_NOT_ATTACHED = "rules_not_attached"
+    UNPAIRED = "pair_state_missing"
     MISSING = "missing"
 
 

@@ -13,7 +13,7 @@ from keys import clock
 from keys.models import KeyShare
 from keys.queries import is_stopped
 from keys.shares.identities import identity_open
-from keys.shares.read_back import read_back
+from keys.shares.read_back import PairStateMissing, read_back
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreUnavailable
 from mpc.identity import encode_keygen_id
@@ -114,7 +114,8 @@ def _take_next_state(known: ShareReport, now: datetime, *, may_wait: bool) -> No
         known.missing_at = min(known.missing_at or now, now)
         if now < known.missing_at + MISSING_FOR:
             return
-    known.state, known.next_state = known.next_state, ""
+    known.is_unpaired = known.next_state == ShareState.UNPAIRED
+    known.state, known.next_state = ShareState.READY if known.is_unpaired else known.next_state, ""
     if known.is_missing != was_missing:
         _record_change(known, now)
 
@@ -137,11 +138,13 @@ def _locked(gid: bytes, party: bytes) -> ShareReport:
 
 
 def check_own(share: KeyShare | None) -> HolderStatus:
-    """Read a share back from storage. Return PROVED, LOST, or SILENT if the keystore can't tell."""
+    """Read a share back from storage. Return PROVED, UNPAIRED, LOST, or SILENT if the keystore can't tell."""
     if share is None or share.is_missing:
         return HolderStatus.LOST
     try:
         read_back(share.id)
+    except PairStateMissing:
+        return HolderStatus.UNPAIRED
     except ShareUnusable:
         return HolderStatus.LOST
     except KeystoreUnavailable:
@@ -157,7 +160,7 @@ def record_own(share: KeyShare, status: HolderStatus) -> bool:
         record_asked(gid, [me], now)
         return False
     known = ShareReport.objects.filter(gid=gid, party=me).first() or ShareReport()
-    state = ShareState.MISSING if status == HolderStatus.LOST else _state_of(share)
+    state = _state_of(share, status)
     report, encoded = Report(me, gid, max(microseconds(now), known.serial + 1), state), None
     if known.is_missing != (state == ShareState.MISSING):
         with suppress(ShareUnusable):  # without its identity key, the party can only fall silent
@@ -172,18 +175,23 @@ def record_own(share: KeyShare, status: HolderStatus) -> bool:
 def answer(share: KeyShare, digest: bytes, challenge: bytes) -> bytes | None:
     """Return the signed answer to a challenge, or None if this party can't give one now. Call `record_own` first."""
     known = ShareReport.objects.get(gid=share.gid, party=share.identity.public)
-    about = bytes(share.identity.public), bytes(share.gid or b""), known.serial, ShareState(known.state), challenge
+    state = ShareState.UNPAIRED if known.is_unpaired else ShareState(known.state)
+    about = bytes(share.identity.public), bytes(share.gid or b""), known.serial, state, challenge
     try:
         if known.is_missing:
             return messages.sign(identity_open(share.identity), Report(*about))
-        secrets = read_back(share.id)
+        secrets = read_back(share.id, with_pairs=False)
     except (ShareUnusable, KeystoreUnavailable):
         return None
-    proof = messages.prove(secrets.share, digest, challenge, ShareState(known.state))
+    proof = messages.prove(secrets.share, digest, challenge, state)
     return messages.sign(secrets.identity, Report(*about, proof))
 
 
-def _state_of(share: KeyShare) -> ShareState:
+def _state_of(share: KeyShare, status: HolderStatus) -> ShareState:
+    if status == HolderStatus.LOST:
+        return ShareState.MISSING
+    if status == HolderStatus.UNPAIRED:
+        return ShareState.UNPAIRED
     if share.suspended:
         return ShareState.SUSPENDED
     if share.received_policies:

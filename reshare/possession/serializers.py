@@ -30,6 +30,8 @@ class NewHolderAnswer(serializers.Serializer[Any]):
         help_text=with_values(
             "What this vertex knows about the holder's new share.",
             proved="The holder proved its share within about two minutes.",
+            pair_state_missing="The holder proved its share, which counts but needs a repair once it is active. "
+            "Confirmations wait until operators waive that.",
             silent="There is no recent proof. This is normal unless the holder is `unresponsive`, because the vertex "
             "asks only when it needs a proof.",
             lost="The share doesn't count. `loss` gives the reason.",

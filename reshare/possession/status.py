@@ -6,6 +6,7 @@ The first matching row applies:
 | --- | --- |
 | lost | this party's own unreadable share, a signed "missing" with no later proof, or a loss that operators recorded |
 | proved | a proof that is at most `FRESH` old, unless it was seen expired or a later challenge has timed out |
+| pair state missing | the same, from a holder that lacks a pair state |
 | not checked | its STORED doesn't announce proofs, or this party took no part in the attempt's room |
 | silent | anything else, including an unreachable keystore |
 
@@ -66,6 +67,7 @@ class NewHolder:
     proved_at: datetime | None
     asked_since: datetime | None  # the time of the oldest challenge that it hasn't answered
     is_overdue: bool  # it has not answered a challenge in time, or it is silent and can't be asked
+    needs_repair: bool  # it lacks a pair state, and a vote waits until operators waive that
     answers_challenges: bool
     warning: ShareState | None  # why it couldn't sign at its last report, although it had its share
 
@@ -84,6 +86,12 @@ class NewHolder:
         return self.status == HolderStatus.SILENT and self.is_overdue
 
     @property
+    def concern(self) -> HolderStatus:
+        """The status that a waiver would cover. A missing pair state outlasts the proof that reported it."""
+        is_unpaired = self.needs_repair and self.loss is None and not self.is_unresponsive
+        return HolderStatus.UNPAIRED if is_unpaired else self.status
+
+    @property
     def is_silent(self) -> bool:
         """Whether its vertex may be gone, even if a waiver or a reported loss explains its new share."""
         return self.status == HolderStatus.SILENT or self.is_overdue
@@ -91,7 +99,7 @@ class NewHolder:
     @property
     def is_blocking(self) -> bool:
         """Whether a vote would wait for this holder even after a new challenge."""
-        return not self.is_waived and (self.status == HolderStatus.LOST or self.is_unresponsive)
+        return not self.is_waived and (self.status == HolderStatus.LOST or self.is_unresponsive or self.needs_repair)
 
 
 def new_holders(
@@ -166,8 +174,9 @@ def _waived_statuses(waivers: Mapping[str, Waiver], now: datetime) -> dict[str, 
 
 
 def _as_checked(report: ShareReport, own: HolderStatus, now: datetime) -> ShareReport:
-    if own == HolderStatus.PROVED:
-        return ShareReport(proved_at=now, state=ShareState.READY if report.is_missing else report.state)
+    if own in (HolderStatus.PROVED, HolderStatus.UNPAIRED):
+        state = ShareState.READY if report.is_missing else report.state
+        return ShareReport(proved_at=now, state=state, is_unpaired=own == HolderStatus.UNPAIRED)
     if own == HolderStatus.LOST:
         return ShareReport(missing_at=now, state=ShareState.MISSING)
     report.asked_since = report.asked_since or now
@@ -200,7 +209,7 @@ def _holder(
     elif here and report.asked_since is not None:  # its own keystore has not answered
         status = HolderStatus.SILENT
     elif proved_at is not None and has_fresh_proof(row, report, now):
-        status = HolderStatus.PROVED
+        status = HolderStatus.UNPAIRED if report.is_unpaired else HolderStatus.PROVED
     elif not here and (is_older_release or not _took_part(row, receipts)):
         status = HolderStatus.NOT_CHECKED
     else:
@@ -221,6 +230,7 @@ def _holder(
         proved_at=proved_at,
         asked_since=report.asked_since,
         is_overdue=is_overdue,
+        needs_repair=report.is_unpaired and waived != HolderStatus.UNPAIRED and row.state in Reshare.OPEN,
         answers_challenges=not is_older_release,
         warning=None if report.state in (ShareState.READY, ShareState.MISSING) else ShareState(report.state),
     )

@@ -167,6 +167,7 @@ class HolderStatus(StrEnum):
 
     LOST = "lost"
     PROVED = "proved"
+    UNPAIRED = "pair_state_missing"  # it has proved its share, which signs once it is active and repaired
     NOT_CHECKED = "not_checked"
     SILENT = "silent"
 
@@ -183,6 +184,11 @@ class Holder(NamedTuple):
         if self.status == HolderStatus.SILENT:
             return self.is_waived
         return self.status != HolderStatus.LOST
+
+    @property
+    def holds_vote(self) -> bool:
+        """Whether a confirmation waits for it."""
+        return not self.is_waived and (not self.passes or self.status == HolderStatus.UNPAIRED)
 
 
 class Deadline(StrEnum):

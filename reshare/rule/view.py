@@ -104,11 +104,11 @@ def survives(holders: Sequence[Holder], attempt: Attempt) -> bool:
 
 
 def permits_vote(holders: Sequence[Holder], attempt: Attempt) -> bool:
-    """Return whether each new holder passes or is waived, and the key survives.
+    """Return whether no new holder holds the vote, and the key survives.
 
     The second condition matters because a party of an older release erases its share on the votes alone.
     """
-    return all(holder.passes or holder.is_waived for holder in holders) and survives(holders, attempt)
+    return not any(holder.holds_vote for holder in holders) and survives(holders, attempt)
 
 
 def is_short(attempt: Attempt, lost: Set[bytes]) -> bool:

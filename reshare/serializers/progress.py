@@ -129,6 +129,7 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
             unsigned_receipt="A receipt lacks the signature of its party's vertex.",
             share_missing="A new holder has lost its share, so the deletions are held.",
             holder_silent="A new holder has not answered a request to prove its share.",
+            pair_state_missing="A new holder lacks a pair state, so confirmations wait until operators waive that.",
             old_shares_lost="The old shares may not be enough to sign, so the vertex doesn't give up the new ones.",
         ),
     )

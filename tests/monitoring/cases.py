@@ -143,6 +143,7 @@ CASES = [
     *gauge("VertexSignerDowngraded", "vertex_downgraded_signers", good=0, bad=1),
     *gauge("VertexNewShareMissing", 'vertex_alarms{alarm="share_missing"}', good=0, bad=1),
     *gauge("VertexNewHolderSilent", 'vertex_alarms{alarm="holder_silent"}', good=0, bad=1),
+    *gauge("VertexNewPairStateMissing", 'vertex_alarms{alarm="pair_state_missing"}', good=0, bad=1),
     *gauge("VertexOldSharesLost", 'vertex_alarms{alarm="old_shares_lost"}', good=0, bad=1),
     *gauge("VertexShareMissing", 'vertex_keys_with_missing_shares{survives="0"}', good=0, bad=1, survives="0"),
     *gauge("VertexOwnShareMissing", "vertex_own_missing_shares", good=0, bad=1),

@@ -89,13 +89,16 @@ class NewHolderTexts:
 
     def problem(self) -> Text:
         """Return sentences about the holders that a vote would wait for, or empty text."""
-        waiting = [holder for holder in self.holders if not (holder.evidence.passes or holder.is_waived)]
+        waiting = [holder for holder in self.holders if holder.evidence.holds_vote]
         lost = [
             holder for holder in self.holders if holder.loss and (holder in waiting or self.has_too_few_shares)
         ]  # a waived loss matters again once too few shares are left
         groups = {
             "The new share is lost at {}. ": lost,
             "There is no response from {}. ": [holder for holder in waiting if holder.is_unresponsive],
+            "The new share at {} is intact, but lacks a pair state. ": [
+                holder for holder in waiting if holder.concern == HolderStatus.UNPAIRED
+            ],
             "There is no fresh proof from {} yet. ": [holder for holder in waiting if not holder.is_blocking],
         }
         text: Text = ""
@@ -129,6 +132,8 @@ class NewHolderTexts:
             return "not stored yet", "warn", ""
         age = _ago(holder.proved_at, now) if holder.proved_at else ""
         last = f"last proved {age}" if age else ""
+        if holder.concern == HolderStatus.UNPAIRED:
+            return "pair state missing", "warn", "its share counts, and its operators can repair it once it is active"
         if holder.status == HolderStatus.PROVED:
             return f"proved its share {age}", "good", ""
         if holder.status == HolderStatus.NOT_CHECKED:

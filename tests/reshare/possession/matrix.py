@@ -364,7 +364,8 @@ class Trial:
     def follow_advice(self, stored):
         """Waive holders where that is safe, and otherwise reject the reshare.
 
-        Operators waive a silent holder only if it confirms that it has its share, and a lost one if enough remain.
+        Operators waive a silent holder only if it confirms that it has its share, and a lost one or one without a pair
+        state if enough remain.
         """
         intact = self.intact_holders(stored)
         self._pass_receipts()
@@ -375,8 +376,9 @@ class Trial:
                 continue
             holders = holders_now(row)
             waived = waivable(holders)
-            is_checked = all(each.loss or self.sites.owners[each.party] in intact for each in waived)
-            if waived and is_checked and shares_left(holders) >= row.new_threshold:
+            silent = {self.sites.owners[each.party] for each in waived if each.is_unresponsive}
+            unpaired = [each for each in waived if each.needs_repair]
+            if waived and silent <= intact and shares_left(holders) - len(unpaired) >= row.new_threshold:
                 assert decide("waive", row.id, "admin", acknowledged=True)
             elif deletion.held == "confirmation" or deletion.state == "pending":
                 abort(row)

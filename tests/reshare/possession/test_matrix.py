@@ -87,7 +87,7 @@ def check_recorded_facts(trial, stored):
             assert holder.status != "proved" or owner in usable, f"{owner} as seen by {name}"
         if row.state in Reshare.OPEN:
             blocking = [holder for holder in holders.values() if holder.is_blocking]
-            alarms = {"share_missing" if holder.loss else "holder_silent" for holder in blocking}
+            alarms = {"share_missing" if each.loss else "holder_silent" for each in blocking if not each.needs_repair}
             if row.session_id is None and not row.orders:  # without a room it asks nobody, and nothing waits yet
                 alarms &= {"share_missing", *row.alarms}
             assert alarms == {"share_missing", "holder_silent"} & set(row.alarms), name
@@ -107,7 +107,7 @@ def check_page_and_report(trial, stored, signing):
         assert has_lost_share
     if row.state in Reshare.OPEN and any(holder.is_blocking for holder in holders_now(row)):
         assert element(page, 'id="held"', "div")
-        assert "share missing" in report or "not responding" in report
+        assert any(problem in report for problem in ("share missing", "not responding", "pair state missing"))
 
 
 def must_complete(case):

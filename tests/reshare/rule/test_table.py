@@ -28,6 +28,7 @@ from tests.reshare.rule.test_facts import ATTEMPT, DIGEST, OTHER, RID, A, B, C, 
 
 PROVED, UNCHECKED = Holder(HolderStatus.PROVED), Holder(HolderStatus.NOT_CHECKED)
 SILENT, LOST = Holder(HolderStatus.SILENT), Holder(HolderStatus.LOST)
+UNPAIRED = Holder(HolderStatus.UNPAIRED)
 WAIVED_SILENT, WAIVED_LOST = SILENT._replace(is_waived=True), LOST._replace(is_waived=True)
 STORED = receipts_of(Kind.STORED, A, B, D)
 COMMITTED = STORED | receipts_of(Kind.CONFIRMED, A, B)
@@ -111,6 +112,11 @@ CASES: list[tuple[str, View, set[str]]] = [
     (
         "does not confirm while it is stopped or paused",
         view(receipts=STORED, orders=orders(OrderKind.CONFIRM), suspended=frozenset({RID})),
+        set(),
+    ),
+    (
+        "does not confirm while a holder lacks a pair state",
+        view(receipts=STORED, orders=orders(OrderKind.CONFIRM), holders={RID: [PROVED, PROVED, UNPAIRED]}),
         set(),
     ),
     ("aborts if a party has failed", view(receipts=receipts_of(Kind.FAILED, D)), {"abort failed"}),

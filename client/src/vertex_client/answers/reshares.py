@@ -66,8 +66,8 @@ class NewHolder:
 
     @property
     def is_blocking(self) -> bool:
-        """True if the holder is lost or doesn't respond, and the vertex's operators have not waived it."""
-        return not self.waived and (self.status == "lost" or self.unresponsive)
+        """True if the holder is lost, lacks a pair state or doesn't respond, and operators have not waived it."""
+        return not self.waived and (self.status in ("lost", "pair_state_missing") or self.unresponsive)
 
 
 @dataclass(frozen=True)

@@ -116,8 +116,8 @@ def holder_text(holder: NewHolder) -> str:
         words.append(_LOSSES.get(holder.loss or "", "share lost"))
     elif holder.unresponsive:
         words.append(f"not responding since {utc(holder.asked_since)} UTC" if holder.asked_since else "can't be asked")
-    elif holder.status == "not_checked":
-        words.append("not checked")
+    elif holder.status in ("not_checked", "pair_state_missing"):
+        words.append(holder.status.replace("_", " "))
     words.append(f"last proved its share at {utc(holder.proved_at)} UTC" if holder.proved_at else "no proof")
     words += ["waived"] if holder.waived else []
     words += [f"can't sign yet ({holder.warning.replace('_', ' ')})"] if holder.warning else []
