@@ -204,6 +204,11 @@ def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
         yield risk._replace(text=format_html("{}{}{}", missing, lost, risk.text))
     elif missing:
         yield danger(missing, "Ask that vertex's operators to repair its keystore.")
+    if share.state in KeyShare.SIGNING and (unpaired := page["bans"]["parties"]):
+        peers = parties_text([party["keygen_id"] for party in unpaired], names)
+        is_lifted = all(party["lifted_by"] for party in unpaired)
+        advice = "Refresh the shares." if is_lifted else "Lift the ban, then refresh the shares, or change the quorum."
+        yield caution(format_html("This vertex can't sign together with {}.", peers), advice)
     if page["absent"]:
         text = "A quorum change marked {} as absent, but this page still counts that share."
         advice = link("#losses", "If that vertex is gone for good, record it as lost")

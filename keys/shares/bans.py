@@ -18,8 +18,9 @@ from audit.models import Decision
 from audit.peer_names import with_peers
 from audit.services import DecisionKind, Question
 from keys import clock
-from keys.models import KeyShare, PairState
+from keys.models import KeyShare, PairState, Scheme
 from keys.shares import queries
+from keys.shares.storage import pair_open
 from keystore import KeystoreUnavailable, keystore
 from mpc.identity import encode_keygen_id
 from vertex.errors import ApiError, get_or_refuse
@@ -72,10 +73,24 @@ def record_missing_pairs(suspects: Collection[PairState]) -> None:
     existing = set(keystore().uncached_keys().list()) if suspects else set()
     for row in suspects:
         if row.data_key not in existing:
-            row.banned_at = timezone.now()
-            with transaction.atomic():
-                if PairState.objects.filter(id=row.id, banned_at=None).update(banned_at=row.banned_at):
-                    _record_ban(row, "the keystore lacks the pairwise secrets with this holder")
+            _record_unusable(row, "the keystore lacks the pairwise secrets with this holder")
+
+
+def record_unreadable_pairs(share: KeyShare) -> None:
+    """Record a ban for each pair state that is missing or damaged, so that the key's page shows how to repair it."""
+    if share.scheme != Scheme.ECDSA:
+        return
+    keys = keystore().uncached_keys()
+    for row in queries.pairs_of(share.id):
+        if row.sealed is not None and pair_open(row, gid=bytes(share.gid or b""), keys=keys) is None:
+            _record_unusable(row, "the pairwise secrets with this holder are missing or damaged")
+
+
+@transaction.atomic
+def _record_unusable(row: PairState, reason: str) -> None:
+    row.banned_at = timezone.now()
+    if PairState.objects.filter(id=row.id, banned_at=None).update(banned_at=row.banned_at):
+        _record_ban(row, reason)
 
 
 def _record_ban(row: PairState, reason: str) -> None:

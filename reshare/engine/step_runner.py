@@ -2,6 +2,7 @@
 
 from collections import deque
 from collections.abc import Callable, Mapping
+from functools import partial
 from typing import Any
 
 import structlog
@@ -16,6 +17,7 @@ from keys.models import KeyShare, PartyIdentity
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts, vertex_signatures
 from keys.receipts.storage_proofs import prove_possession
+from keys.shares.bans import record_unreadable_pairs
 from keys.shares.copies import declare_erased
 from keys.shares.erasure import share_erase
 from keys.shares.identities import identity_open
@@ -206,6 +208,7 @@ class StepRunner:
             view = self._snapshot.view
             certificates.write(CertificateKind.COMPLETION, identity=view.me, gid=view.gid, rid=rid)
             fields["activated_at"] = timezone.now()
+            transaction.on_commit(partial(record_unreadable_pairs, row.new_share), robust=True)
         elif state == New.DISCARDED:
             fields |= {"sealed_share": None, "data_key": None, "erased_at": timezone.now()}
         return queries.update_share(row.new_share.id, fields, if_state_in=NEW_FROM[state])

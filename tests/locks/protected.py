@@ -113,7 +113,7 @@ FACTS = {
         "Decision",
         {
             "keys.shares.bans:ban": "it only bans",
-            "keys.shares.bans:record_missing_pairs": "the same",
+            "keys.shares.bans:_record_unusable": "the same",
             "keys.shares.storage:share_row_from_journal": "it stores the new secrets of a new share",
         },
     ),
