@@ -76,7 +76,8 @@ class KeyShare(models.Model):
         DISCARDED = "discarded"
 
     SIGNING = (State.ACTIVE, State.RETIRING)
-    LIVING = (*SIGNING, State.QUARANTINED, State.PARKED)  # such a share signs now, or may later
+    WAITING = (State.QUARANTINED, State.PARKED)  # such a share is stored, but has never signed
+    LIVING = (*SIGNING, *WAITING)  # such a share signs now, or may later
     ENDED = (State.SUPERSEDED, State.ERASED, State.DISCARDED)  # such a share never signs again
 
     id = models.UUIDField(primary_key=True, default=uuid.uuid4, editable=False)

@@ -104,6 +104,11 @@ def store_undeclared(generation: Generation, *, party: bytes, count: int, since:
         queries.upsert_declared(generation, row, is_own=False)
 
 
+def forget_lost_shares(key_id: UUID, gid: bytes) -> None:
+    """Delete a joiner's records of lost holders of a generation that stays in use. No later reshare would end them."""
+    standing().filter(key_id=key_id, gid=gid, kind=Holding.Kind.SHARE, is_old=False).delete()
+
+
 def to_declare() -> QuerySet[Holding]:
     """Return the holdings whose stated destruction, or whose dispute, a worker must still sign."""
     return standing().filter(Q(stated_at__isnull=False) | Q(dispute=Holding.Dispute.DUE))

@@ -20,7 +20,14 @@ from keys.receipts import receipts, vertex_signatures
 from keys.receipts.signers import first_signers
 from keys.shares.copies import declare_destroyed, declare_original_gone, declare_unerased
 from keys.shares.erasure import session_keys_left
-from keys.shares.holdings import Generation, Source, store_declaration, store_shares, store_undeclared
+from keys.shares.holdings import (
+    Generation,
+    Source,
+    forget_lost_shares,
+    store_declaration,
+    store_shares,
+    store_undeclared,
+)
 from keys.shares.storage import ShareUnusable
 from reshare.engine.alarms import Alarm
 from reshare.engine.snapshot import Snapshot
@@ -163,6 +170,8 @@ def _declare_discarded(row: Reshare, snapshot: Snapshot) -> None:
         return
     if share is not None and share.state in KeyShare.LIVING:
         return  # it is only missing
+    if snapshot.has_losses and row.old_share is None:
+        forget_lost_shares(row.identity_id, view.gid)
     if share is None and snapshot.old_share is not None and snapshot.old_share.backed_up_at is not None:
         return  # the party's earlier vertex has stored it, in another keystore
     holding = standing().filter(key_id=row.identity_id, gid=row.new_gid, party=view.me, kind="parked").first()

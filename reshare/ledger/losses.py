@@ -5,6 +5,7 @@ its vertex, so its id stands for all shares of its party. The original of a rest
 because its party has another vertex now.
 """
 
+from collections.abc import Iterator
 from contextlib import suppress
 from functools import partial
 from uuid import UUID, uuid5
@@ -16,7 +17,7 @@ from django.db.models.functions import Now
 from audit.declarations import WHOLE_KEY
 from audit.holdings import originals, standing
 from audit.losses import SHARES
-from audit.models import Holding
+from audit.models import Deletion, Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity
 from keys.names import verified_names
@@ -62,7 +63,7 @@ class VertexLost(HoldingDecision):
             parties, rows = {bytes(share.party): share.holder}, self.candidates().filter(kind__in=SHARES)
         else:
             parties, rows = _parties_of(subject.removeprefix(HOLDER)), self.of_holders()
-        present = _present_shares(parties, lock=lock)
+        present = [*_present_shares(parties, lock=lock), *_replaced_shares(parties)][:AT_ONCE]
         return [*present, *first_holdings(rows.filter(party__in=list(parties)), AT_ONCE - len(present), lock=lock)]
 
     def apply(self, rows: list[Holding]) -> None:
@@ -121,9 +122,10 @@ def _parties_of(holder: str) -> dict[bytes, str]:
         party = decode_keygen_id(holder)
         return {party: verified_names([party.hex()]).get(party.hex(), "")}
     quorums = KeyShare.objects.filter(state__in=KeyShare.SIGNING).values_list("parties", flat=True)
+    old_quorums = _without_old_share().values_list("old_parties", flat=True)
     stored = {bytes(party).hex(): name for party, name in standing().exclude(holder="").values_list("party", "holder")}
     unnamed = {bytes(party).hex() for party in standing().filter(holder="").values_list("party", flat=True)}
-    names = stored | verified_names(unnamed.union(*quorums))
+    names = stored | verified_names(unnamed.union(*quorums, *old_quorums))
     if holder not in names.values():
         raise ApiError("bad_request_params", _UNKNOWN)
     return {bytes.fromhex(party): name for party, name in names.items() if name == holder}
@@ -170,6 +172,41 @@ def _unsaved(share: KeyShare, party: bytes, holder: str) -> Holding:
         serial=-1,
         since=share.created_at,
     )
+
+
+def _without_old_share() -> QuerySet[Reshare]:
+    """Return the incomplete attempts of which this vertex has a new share, but no old share in use."""
+    waiting = Reshare.objects.filter(new_share__state__in=KeyShare.WAITING, completed_at=None)
+    return waiting.exclude(old_share__state__in=KeyShare.SIGNING)
+
+
+def _replaced_shares(parties: dict[bytes, str]) -> Iterator[Holding]:
+    """Yield an unsaved holding for each unerased share of these parties that such an attempt is to replace.
+
+    This needs no lock, because a completion makes the holding old, whichever of the two is stored first.
+    """
+    own = PartyIdentity.objects.filter(public__in=list(parties)).values_list("public", flat=True)
+    others = {party.hex() for party in parties.keys() - set(map(bytes, own))}
+    attempts = _without_old_share().filter(old_parties__has_any_keys=sorted(others)).defer("hellos")
+    listed = Holding.objects.filter(gid__in=attempts.values("gid"), party__in=list(parties), kind=Holding.Kind.SHARE)
+    known = {(key_id, bytes(gid), bytes(party)) for key_id, gid, party in listed.values_list("key_id", "gid", "party")}
+    deletions = Deletion.objects.filter(party__in=list(parties), state=Deletion.State.ERASED)
+    erased = deletions.filter(attempt__in=[row.attempt for row in attempts]).values_list("attempt", "party")
+    gone = {(attempt, bytes(party)) for attempt, party in erased}
+    for row in sorted(attempts, key=lambda row: row.created_at):
+        gid = bytes(row.gid or b"")
+        for party in map(bytes.fromhex, sorted(others.intersection(row.old_parties))):
+            if (row.identity_id, gid, party) not in known and (row.attempt, party) not in gone:
+                known.add((row.identity_id, gid, party))
+                # This vertex may have no row of the old generation, so an unsaved one describes it.
+                old = KeyShare(
+                    id=uuid5(row.identity_id, gid.hex()),
+                    identity_id=row.identity_id,
+                    gid=gid,
+                    threshold=row.old_threshold,
+                    created_at=row.created_at,
+                )
+                yield _unsaved(old, party, parties[party])
 
 
 def wake_attempts(rows: list[Holding]) -> None:
