@@ -119,7 +119,7 @@ def update_deletion_later(deletion: Deletion, fields: dict[str, Any]) -> None:
 def mark_replaced_later(key_id: UUID, *, gid: bytes, new_gid: bytes) -> None:
     """Record that `new_gid` has replaced `gid`, so that its shares are not parked. Make the key's holdings due.
 
-    A new share that is recorded as lost keeps its row, as a present share.
+    A new share that is recorded as lost keeps its row, as a present share. Backups of parked shares become present too.
     """
     query = """
         WITH kept AS (
@@ -128,12 +128,16 @@ def mark_replaced_later(key_id: UUID, *, gid: bytes, new_gid: bytes) -> None:
                    AND NOT EXISTS (SELECT FROM audit_holding AS later WHERE later.kind = 'share'
                                       AND (later.key_id, later.gid, later.party) = (new.key_id, new.gid, new.party))
                 RETURNING id),
+             rescued AS (UPDATE audit_holding AS copy SET is_old = false
+                          WHERE key_id = %s AND gid = %s AND kind = 'backup' AND is_old
+                            AND EXISTS (SELECT FROM audit_holding AS new
+                                         WHERE (new.key_id, new.gid, new.kind) = (copy.key_id, copy.gid, 'parked'))),
              unparked AS (DELETE FROM audit_holding
                            WHERE key_id = %s AND gid = %s AND kind = 'parked' AND id NOT IN (SELECT id FROM kept))
         UPDATE audit_holding SET is_old = is_old OR gid = %s, changed_at = now(), due_at = now()
          WHERE key_id = %s AND ended_at IS NULL AND gid <> %s
     """
-    execute_later(query, [key_id, new_gid, key_id, new_gid, gid, key_id, new_gid])
+    execute_later(query, [key_id, new_gid, key_id, new_gid, key_id, new_gid, gid, key_id, new_gid])
 
 
 def declarations_about(key_id: UUID, origin: bytes) -> list[bytes]:

@@ -6,7 +6,7 @@ from django.contrib.auth.models import Group
 from audit import names
 from audit.services import DeleteShare
 from console.pages.addresses import NamedAddressAdmin
-from console.pages.backups import BackupPage
+from console.pages.backups import BackupPage, RescuePage
 from console.pages.bulk_deletions import BulkDeletionPage
 from console.pages.custodians import CustodianAdmin
 from console.pages.decisions import PAGES, DecisionAdmin
@@ -34,6 +34,7 @@ from peers.kits.decision import MakeKit
 from peers.plans.decisions import NewKey, PlannedMove
 from reshare.orders.backups_decision import BackupsDestroyed
 from reshare.orders.bulk_decision import DeleteShares
+from reshare.orders.rescue import Rescue
 
 __all__ = [
     "ApiKeyAdmin",
@@ -66,6 +67,7 @@ PAGES.update({NewKey.name: TermsPage, PlannedMove.name: TermsPage, MakeKit.name:
 PAGES.update(
     {DeleteShare.name: DeletionPage, DeleteShares.name: BulkDeletionPage, BackupsDestroyed.name: OldBackupsPage}
 )
+PAGES[Rescue.name] = RescuePage
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

@@ -12,7 +12,7 @@ from typing import Any
 
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
-from keys.kits.backup_container import BACKUP, FORMAT, TO_VERTEX, Container
+from keys.kits.backup_container import BACKUP, FORMAT, NOT_IMPORTABLE, TO_VERTEX, Container
 from keys.kits.files import SECRET_KEY
 from keys.kits.writing import write_new
 from mpc.errors import Malformed
@@ -68,6 +68,8 @@ def _reseal(backup: Path, key: Path, vertex: str | None) -> str:
     box = _key_in(vertex, "--vertex")
     private = read_backup_key(key)
     container = Container.parse(backup_in(read_input(backup), name_of(backup)))
+    if container.kind == "rescue":
+        raise Failed(NOT_IMPORTABLE)
     if container.kind != "encrypted":
         raise Failed("this backup is not encrypted to a backup key: send it to the vertex as it is")
     body = box + seal(box, unseal(private, container.body, BACKUP), TO_VERTEX)

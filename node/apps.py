@@ -151,9 +151,10 @@ def _bind_decisions() -> None:
     from reshare.orders.backups_decision import BackupsDestroyed
     from reshare.orders.bulk_decision import DeleteShares
     from reshare.orders.decisions import CHOICES
+    from reshare.orders.rescue import Rescue
     from wallets.ethereum.payments import orders
 
-    shares = DeleteShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup()
+    shares = DeleteShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup(), Rescue()
     access = StartDecision(), NewApiKey(), OperatorGroups(), RemovePasskeys()
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
     reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed(), DESTROYED, LOST, FOUND

@@ -14,6 +14,7 @@ from reshare.services.clean_up import clean_up_task
 from reshare.services.delete_share import delete_task
 from reshare.services.reconcile import reconcile, reconcile_lock
 from reshare.services.recover_shares import recover_missing
+from reshare.services.rescue_share import rescue_task
 from reshare.services.restore_backup import agreed_task, restore_task
 from vertex.liveness import reconciled
 

@@ -17,12 +17,14 @@ from unfold.decorators import display
 from unfold.widgets import UnfoldAdminTextareaWidget
 
 from audit import searching
+from audit.holdings import standing
+from audit.losses import lost_among
 from audit.models import Deletion
 from audit.names import names_of
 from audit.services.people import PROPOSE
-from console.pages.decisions import links
+from console.pages.decisions import decision_url, links
 from console.pages.holds import hold_of, old_losses_of
-from console.pages.ledger import remain_of
+from console.pages.ledger import Action, remain_of
 from console.pages.report import report_page
 from console.summaries.reshares import signed_names, with_signed
 from console.toolkit.drawings import Ring, ring
@@ -32,11 +34,16 @@ from console.toolkit.wording.accounts import OLD_SHARES, AccountTexts, asked_by_
 from console.toolkit.wording.labels import Fact, Text, badge, facts, plain_name, quoted
 from console.toolkit.wording.parties import change_of, keygen_ids, party_ids, quorum_text
 from console.toolkit.wording.plans import LOST, phase_badge
+from keys.models import KeyShare
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
+from mpc.identity import encode_keygen_id
 from reshare import selectors
 from reshare.history.selectors import account_of
+from reshare.ledger import losses
+from reshare.ledger.decisions import HOLDER
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES, suspended
+from reshare.orders.rescue import Rescue, refusal_of
 from reshare.services.receive_receipts import bundle_of, receive
 from vertex.errors import ApiError
 from vertex_input.values import items
@@ -202,7 +209,7 @@ class ReshareAdmin(GrowingAdmin):
             return TemplateResponse(request, "console/parts/live.html", self._live(row))
         form = form or ReceiptsForm()
         choices = links(dict.fromkeys(CHOICES, str(row.id))) if row.rid is not None else []
-        live = self._live(row)
+        live, is_stranded = self._live(row), refusal_of(row) is None
         context = {
             **self.admin_site.each_context(request),
             **live,
@@ -211,13 +218,27 @@ class ReshareAdmin(GrowingAdmin):
             "opts": self.opts,
             "media": self.media + form.media,
             "choices": choices,
-            "unusual": row.alarms or form.errors or any(choice["proposed_by"] for choice in choices),
+            "unusual": row.alarms or form.errors or is_stranded or any(choice["proposed_by"] for choice in choices),
+            "rescue": Action(Rescue.title, decision_url(Rescue.name, str(row.id))) if is_stranded else None,
+            "old_holders": _loss_actions(row) if request.user.has_perm(PROPOSE) else {},
             "receipts": selectors.receipt_lines(row),
             "bundle": as_text(bundle_of(bytes(row.rid))) if row.rid is not None else "",
             "form": form,
             "may_carry": request.user.has_perm(PROPOSE) and row.rid is not None,
         }
         return TemplateResponse(request, "console/reshare.html", context)
+
+
+def _loss_actions(row: Reshare) -> dict[str, Action]:
+    """Return the link that records each other old holder as lost or found, while this vertex's new share waits."""
+    if row.new_share is None or row.new_share.state not in KeyShare.WAITING:
+        return {}
+    lost, actions = lost_among(list(standing().filter(gid=row.gid))), {}
+    for party in map(bytes.fromhex, row.old_parties):
+        kind, keygen_id = losses.FOUND if party in lost else losses.LOST, encode_keygen_id(party)
+        if party != bytes(row.identity.public) and kind.holdings(HOLDER + keygen_id, lock=False):
+            actions[keygen_id] = Action(kind.title, decision_url(kind.name, HOLDER + keygen_id))
+    return actions
 
 
 def _state_badge(row: Reshare) -> SafeString:

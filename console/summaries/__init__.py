@@ -45,6 +45,7 @@ def register_summarisers() -> None:
     register("speed_up_payment", payment_orders.speed_up_summary, load=payment_orders.load_orders)
     register("cancel_payment", payment_orders.cancel_summary, load=payment_orders.load_orders)
     register("share_backup", shares.backup_summary)
+    register("rescue", shares.rescue_summary)
     register("let_act", shares.let_act_summary)
     register("lift_bans", shares.lift_bans_summary)
     register("api_key", access.api_key_summary)

@@ -17,6 +17,16 @@ def backup_summary(case: Case) -> Summary:
     return Summary(wish, final, facts=_backup_facts(case), replaces=["backup_key", "policies"])
 
 
+def rescue_summary(case: Case) -> Summary:
+    """Return the summary of the decision that operators get a rescue backup of a new share."""
+    wish = format_html("make a rescue backup of this vertex's new share of {}", key_text(case))
+    final = "The download can't be undone: erasing the share does not erase the file."
+    lost = case.statement["old_shares_gone"]
+    facts: list[Fact] = [("old shares lost or erased", parties_text(lost, case.names)), *_backup_facts(case)]
+    replaced = ["backup_key", "policies", "old_shares_gone"]
+    return Summary(wish, final, facts=facts, ids=party_ids(lost, case.names), replaces=replaced)
+
+
 def _backup_facts(case: Case) -> Iterator[Fact]:
     yield "backup key", whole(case.statement["backup_key"])
     yield "policies", policies_text(case.statement["policies"])

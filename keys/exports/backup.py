@@ -140,9 +140,13 @@ def _container(share: KeyShare, mode: str) -> Container:
     )
     if mode == "plaintext":
         return Container(format=FORMAT, kind="plaintext", body=content)
+    return Container(format=FORMAT, kind="encrypted", body=seal_to_backup_key(content, BACKUP))
+
+
+def seal_to_backup_key(content: bytes, purpose: str) -> bytes:
+    """Encrypt to `VERTEX_BACKUP_PUBLIC_KEY`. Raise ApiError if that is not a valid key."""
     try:
-        body = seal(bytes.fromhex(settings.VERTEX_BACKUP_PUBLIC_KEY), content, BACKUP)
+        return seal(bytes.fromhex(settings.VERTEX_BACKUP_PUBLIC_KEY), content, purpose)
     except (ValueError, SealError) as error:
         text = "VERTEX_BACKUP_PUBLIC_KEY is not a valid key, so this vertex can't create backups"
         raise ApiError("server_share_backup_setting_disabled", text) from error
-    return Container(format=FORMAT, kind="encrypted", body=body)

@@ -83,6 +83,11 @@ def may_download(share: KeyShare, actor: str) -> bool:
 def _statement(share: KeyShare) -> dict[str, Any]:
     """Return the facts that operators approve. Raise ApiError if share, stop or settings allow no such backup."""
     require(share, "backup")
+    return backup_facts(share)
+
+
+def backup_facts(share: KeyShare) -> dict[str, Any]:
+    """Return the facts of any backup that operators download. Raise ApiError if a stop or the settings forbid it."""
     check_running()
     if settings.VERTEX_BACKUP != "encrypted" or not settings.VERTEX_BACKUP_PUBLIC_KEY:
         text = "operators can only download encrypted backups: start all processes with VERTEX_BACKUP=encrypted"

@@ -12,13 +12,18 @@ from mpc.wire import Count, Hash, Identities, Message, SecretMessage, decode, en
 from vertex_input.values import unquoted
 
 FORMAT: Final = "vertex-backup/1"
-# Values of `purpose` for `seal`: a backup encrypted to the backup key, and one encrypted to a vertex.
-BACKUP, TO_VERTEX = "backup", "backup to a vertex"
-Kind = Literal["plaintext", "encrypted", "vertex"]
+# Values of `purpose` for `seal`: a backup and a rescue backup encrypted to the backup key, and a backup to a vertex.
+BACKUP, RESCUE, TO_VERTEX = "backup", "rescue backup", "backup to a vertex"
+Kind = Literal["plaintext", "encrypted", "vertex", "rescue"]
+NOT_IMPORTABLE: Final = "a rescue backup can't be imported: recover the key with `vertex kit recover-backups`"
 
 
 class Container(Message):
-    """A backup as sent, in base64. ``body``: a `Content`, plain or sealed to the backup key or to one vertex."""
+    """A backup as sent, in base64.
+
+    ``body``: a `Content`, plain or sealed to the backup key or to one vertex. For the kind `rescue`, a `RescueContent`
+    sealed to the backup key.
+    """
 
     format: Literal["vertex-backup/1"]
     kind: Kind
@@ -49,6 +54,18 @@ class Content(SecretMessage):
     generation: Count
     made_at: Seconds
     banned: Identities
+    share: UncheckedShare
+
+    @property
+    def time(self) -> datetime:
+        return datetime.fromtimestamp(self.made_at, UTC)
+
+
+class RescueContent(SecretMessage):
+    """The content of a rescue backup. It has no identity key, so that no vertex can act as the share's party."""
+
+    generation: Count
+    made_at: Seconds
     share: UncheckedShare
 
     @property

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from keys.backup_open import backup_in, read_backup_key
-from keys.kits.backup_container import BACKUP, Container, Content, parse_content
+from keys.kits.backup_container import BACKUP, RESCUE, Container, Content, RescueContent, parse_content
 from keys.kits.custodians import fingerprint
 from keys.kits.files import SHARE, block, blocks_or_faults_in
 from keys.kits.key_files import confirmed_machine, read_key, unsealed
@@ -154,11 +154,15 @@ def _backups_at(
             yield Backup(name, sent.generation, sent.share.check())
 
 
-def _opened(text: str, name: str, keys: Sequence[Path]) -> tuple[Content, Backup]:
+def _opened(text: str, name: str, keys: Sequence[Path]) -> tuple[Content | RescueContent, Backup]:
     with faults_of(name):
         container = Container.parse(backup_in(text, name))
     with faults_of(f"{name} is damaged"):
-        content, share = parse_content(_decrypted(container, name, keys))
+        body = _decrypted(container, name, keys)
+        if container.kind == "rescue":
+            rescued = decode(RescueContent, body)
+            return rescued, Backup(name, rescued.generation, rescued.share.check())
+        content, share = parse_content(body)
     if Identity(content.identity).public != share.identity:
         raise InputError(f"{name} is damaged: its identity key does not belong to its share")
     return content, Backup(name, content.generation, share)
@@ -173,7 +177,7 @@ def _decrypted(container: Container, name: str, keys: Sequence[Path]) -> bytes:
         )
     for path in keys:
         with suppress(SealError):
-            return unseal(read_backup_key(path), container.body, BACKUP)
+            return unseal(read_backup_key(path), container.body, RESCUE if container.kind == "rescue" else BACKUP)
     cause = "is damaged, or is encrypted to another backup key" if keys else "is encrypted"
     raise InputError(
         f"{name} {cause}: pass its key with --backup-key, or ask the company that owns it to run `vertex kit "

@@ -20,12 +20,14 @@ from audit.holdings import standing
 from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity, ShareExport
-from keys.shares.holdings import Generation, Source, store_declaration
+from keys.shares.holdings import Generation, Source, store_declaration, store_unsigned
 from keys.shares.identities import identity_open
+from keys.shares.storage import ShareUnusable
 from keystore import keystore
 
 log = structlog.get_logger()
 JOURNAL = "declared/"  # then the signer, `gid`, the kind, and the start of the party that has the copy
+UNSIGNED = "unsigned-backups/"  # then the party and `gid`
 
 
 class DeclarationRecord(msgspec.Struct, frozen=True, array_like=True):
@@ -33,6 +35,16 @@ class DeclarationRecord(msgspec.Struct, frozen=True, array_like=True):
 
     declaration: bytes
     threshold: int
+
+
+class UnsignedBackups(msgspec.Struct, frozen=True, array_like=True):
+    """The journal's count of a share's backups, if its party could not declare the last one. `since` is Unix time."""
+
+    party: bytes
+    gid: bytes
+    threshold: int
+    count: int
+    since: int
 
 
 def generation_of(share: KeyShare) -> Generation:
@@ -58,6 +70,27 @@ def declare_copy(
                 party=me, gid=generation.gid, kind=kind, count=count, since=since, serial=_serial_after(last)
             )
         _declare(share.identity, generation, declared)
+
+
+def record_rescue(share: KeyShare) -> None:
+    """Declare one more backup. If the party's identity key is lost, only this vertex's ledger lists it."""
+    me, generation = bytes(share.identity.public), generation_of(share)
+    name, journal = f"{UNSIGNED}{me.hex()}/{generation.gid.hex()}", keystore().journal
+    last, earlier = _last_locked(share.identity, generation.gid, "backup"), read_unsigned(name)
+    count = 1 + max(last.count if last else 0, earlier.count if earlier else 0)
+    try:
+        declare_copy(share, "backup", at_least=count)
+    except ShareUnusable:
+        since = min([int(clock.now().timestamp()), *(known.since for known in (last, earlier) if known)])
+        record = UnsignedBackups(me, generation.gid, generation.threshold, count, since)
+        journal.replace(name, msgspec.msgpack.encode(record))
+        store_unsigned(generation, party=me, count=count, since=since)
+
+
+def read_unsigned(name: str) -> UnsignedBackups | None:
+    """Return the journal's count of backups with this name, or None."""
+    data = keystore().journal.read(name)
+    return None if data is None else msgspec.msgpack.decode(data, type=UnsignedBackups)
 
 
 def declare_destroyed(identity: PartyIdentity, holding: Holding, *, at: datetime) -> None:

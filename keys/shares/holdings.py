@@ -104,6 +104,13 @@ def store_undeclared(generation: Generation, *, party: bytes, count: int, since:
         queries.upsert_declared(generation, row, is_own=False)
 
 
+def store_unsigned(generation: Generation, *, party: bytes, count: int, since: int) -> None:
+    """Record the journal's backups that an own party could not declare, unless the ledger already counts as many."""
+    made, kind = datetime.fromtimestamp(since, UTC), Holding.Kind.BACKUP.value
+    row = Holding(party=party, holder=settings.VERTEX_NAME, kind=kind, count=count, serial=-1, since=made, dispute="")
+    queries.upsert_declared(generation, row, is_own=True)
+
+
 def forget_lost_shares(key_id: UUID, gid: bytes) -> None:
     """Delete a joiner's records of lost holders of a generation that stays in use. No later reshare would end them."""
     standing().filter(key_id=key_id, gid=gid, kind=Holding.Kind.SHARE, is_old=False).delete()

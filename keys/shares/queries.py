@@ -142,12 +142,15 @@ def upsert_held_shares_later(
 
     `generation` has the first five columns of `_HOLDING`. The rows with the `gid` that it `replaces` are deleted.
     A holding counts again if this vertex has its share, or if a receipt had ended it and its party is in `stored`.
-    One that is not old, or ends within `pause` seconds, is never due.
+    One that is not old, or ends within `pause` seconds, is never due. Backups of new shares are old when these are.
     """
     query = f"""
         WITH new (key_id, gid, origin, threshold, is_old) AS (
                  VALUES (%s::uuid, %s::bytea, %s::bytea, %s::int, %s::bool)),
-             replaced AS (DELETE FROM audit_holding WHERE key_id = (SELECT key_id FROM new) AND gid = %s)
+             replaced AS (DELETE FROM audit_holding WHERE key_id = (SELECT key_id FROM new) AND gid = %s),
+             rescued AS (UPDATE audit_holding AS copy SET is_old = new.is_old FROM new
+                          WHERE (copy.key_id, copy.gid, copy.kind) = (new.key_id, new.gid, 'backup')
+                            AND new.gid <> new.origin AND copy.is_old <> new.is_old)
         INSERT INTO audit_holding AS known ({_HOLDING})
         SELECT new.*, party, %s, %s, ended_at, gen_random_uuid(), now(),
                CASE WHEN ended_at IS NULL AND is_old THEN now() + %s * interval '1 second' END
@@ -173,10 +176,13 @@ def upsert_declared(generation: Sequence[Any], row: Holding, *, is_own: bool) ->
 
     Of two rows of which one has no declaration, the one that counts more copies holds. A declaration that `is_own`
     also replaces a destruction, and one from the future, because the journal alone knows this vertex's copies.
+    The backup of a new share is old if its generation is parked.
     """
     query = f"""
         INSERT INTO audit_holding AS known ({_HOLDING}, count, declaration, serial, holder, dispute)
-        VALUES (%s, %s, %s, %s, %s, %s, %s, %s, %s, gen_random_uuid(), now(), now(), %s, %s, %s, %s, %s)
+        VALUES (%s, %s, %s, %s, %s OR (%s = 'backup' AND EXISTS (
+                    SELECT FROM audit_holding WHERE (key_id, gid, kind) = (%s, %s, 'parked') AND is_old)),
+                %s, %s, %s, %s, gen_random_uuid(), now(), now(), %s, %s, %s, %s, %s)
         ON CONFLICT (key_id, gid, party, kind) DO UPDATE
            SET since = excluded.since, ended_at = excluded.ended_at, count = excluded.count, stated_at = NULL,
                declaration = excluded.declaration, lost_at = NULL,
@@ -191,6 +197,7 @@ def upsert_declared(generation: Sequence[Any], row: Holding, *, is_own: bool) ->
                ELSE known.serial < excluded.serial
                     AND (known.declaration IS NOT NULL OR known.count <= excluded.count) END
     """  # noqa: S608 - all parts are constants
+    key_id, gid, *_ = generation
     held = row.party, row.kind, row.since, row.ended_at
     declared = row.count, row.declaration, row.serial, row.holder, row.dispute
-    return bool(execute(query, [*generation, *held, *declared, is_own]))
+    return bool(execute(query, [*generation, row.kind, key_id, gid, *held, *declared, is_own]))

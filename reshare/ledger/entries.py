@@ -155,9 +155,10 @@ class GenerationEvidence:
 
     def audience(self) -> set[bytes]:
         """Return the parties that may learn this evidence: those of this generation, its attempts, and later ones."""
-        shares = KeyShare.objects.filter(identity=self.key_id).exclude(activated_at=None)
-        if (own := shares.filter(gid=self.gid).values_list("created_at", flat=True).first()) is not None:
-            shares = shares.filter(created_at__gte=own)
+        shares = KeyShare.objects.filter(identity=self.key_id).filter(Q(activated_at__isnull=False) | Q(gid=self.gid))
+        if (own := shares.filter(gid=self.gid).only("created_at", "activated_at").first()) is not None:
+            # No later generation stems from a share that was never active.
+            shares = shares.filter(created_at__gte=own.created_at) if own.activated_at else shares.filter(id=own.id)
         quorums = [*shares.values_list("parties", flat=True).distinct()]
         quorums += [row.old_parties + row.new_parties for row in self.attempts]
         return {bytes.fromhex(party) for parties in quorums for party in parties}

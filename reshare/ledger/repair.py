@@ -13,7 +13,7 @@ from audit.holdings import originals, standing
 from audit.models import Deletion, Event, Holding
 from keys.models import KeyShare, PartyIdentity, ProtocolSession, ShareExport, Stop
 from keys.shares import copies
-from keys.shares.holdings import Generation, Source, store_declaration
+from keys.shares.holdings import Generation, Source, store_declaration, store_unsigned
 from keys.shares.storage import ShareUnusable
 from keystore import keystore
 from reshare.engine.executor import advance
@@ -32,6 +32,9 @@ def restore_copies() -> None:
     for name in sorted(set(keystore().journal.list(copies.JOURNAL)) - _unchanging()):
         if (record := copies.read_record(name)) is not None:
             _restore(record)
+    for name in keystore().journal.list(copies.UNSIGNED):
+        if (unsigned := copies.read_unsigned(name)) is not None:
+            _restore_unsigned(unsigned)
     restored = KeyShare.objects.filter(backed_up_at__isnull=False, exports=None).values_list("id", flat=True)
     for share_id in restored:
         ShareExport.objects.create(share_id=share_id, caller="system", kind=ShareExport.RESTORED)
@@ -69,12 +72,26 @@ def _restore(record: copies.DeclarationRecord) -> None:
         return
     share_id = key.shares.filter(gid=declared.gid).values_list("id", flat=True).first()
     if share_id is not None and declared.kind == "backup":
-        missing = declared.count - ShareExport.objects.filter(share=share_id).count()
-        lost = (ShareExport(share_id=share_id, caller="system", kind="backup") for _ in range(min(missing, 1_000)))
-        ShareExport.objects.bulk_create(lost)
+        _restore_exports(share_id, declared.count)
     # A share that the keystore still has would have a row by now.
     generation = Generation(key.id, declared.gid, declared.gid, record.threshold, is_old=share_id is None)
     store_declaration(generation, record.declaration, declared, source=Source.JOURNAL)
+
+
+@transaction.atomic
+def _restore_unsigned(record: copies.UnsignedBackups) -> None:
+    if (key := PartyIdentity.objects.filter(public=record.party).first()) is None:
+        return
+    if (share_id := key.shares.filter(gid=record.gid).values_list("id", flat=True).first()) is not None:
+        _restore_exports(share_id, record.count)
+    generation = Generation(key.id, record.gid, record.gid, record.threshold, is_old=share_id is None)
+    store_unsigned(generation, party=record.party, count=record.count, since=record.since)
+
+
+def _restore_exports(share_id: UUID, count: int) -> None:
+    missing = count - ShareExport.objects.filter(share=share_id).count()
+    lost = (ShareExport(share_id=share_id, caller="system", kind="backup") for _ in range(min(missing, 1_000)))
+    ShareExport.objects.bulk_create(lost)
 
 
 def _shares() -> QuerySet[KeyShare]:

@@ -19,7 +19,7 @@ from keys.calls import abandoned, operations, worker_calls
 from keys.calls.sealed_secrets import box_public, open_in_worker, seal_to_workers
 from keys.exports import reactivation
 from keys.exports.backup import backup_mode, parse_content
-from keys.kits.backup_container import TO_VERTEX, Container, Content
+from keys.kits.backup_container import NOT_IMPORTABLE, TO_VERTEX, Container, Content
 from keys.models import ApiUser, KeyShare, Operation, PartyIdentity, ShareExport
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares.copies import declare_copy
@@ -53,6 +53,8 @@ def restore_request(*, operation: Operation, scheme: str, key_share: str, export
         container = Container.parse(key_share)
     except Malformed as error:
         raise ApiError("bad_request_params", f"key_share: {error}") from error
+    if container.kind == "rescue":
+        raise ApiError("bad_request_params", f"key_share: {NOT_IMPORTABLE}")
     kind = "plaintext" if container.kind == "plaintext" else "encrypted"
     if export_type not in (None, kind):
         raise ApiError("bad_request_params", f"export_type: this backup is {kind}")

@@ -195,6 +195,13 @@ def _waive(key: KeyShare) -> Decision:
     return asked("waive", reshare(key, new_gid=b"\x33" * 32).id)
 
 
+@override_settings(**BACKUPS)
+def _rescue(key: KeyShare) -> Decision:
+    for name in "bg":
+        ShareReport.objects.create(gid=key.gid, party=PARTIES[name], state="missing")
+    return asked("rescue", reshare(key, new_share=new_key(gid=b"\x33" * 32, state="quarantined")).id)
+
+
 def _remove_passkeys(key: KeyShare) -> Decision:
     viewer = Operator.objects.get(username="viewer")
     Passkey.objects.create(operator=viewer, name="laptop", credential=b"c")
@@ -246,6 +253,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "remove_rule": _remove_rule,
     "refresh_schedule": _schedule,
     "share_backup": override_settings(**BACKUPS)(lambda key: asked("share_backup", key.id)),
+    "rescue": _rescue,
     "let_act": lambda key: asked("let_act", changed(key, suspended=KeyShare.RESTORED, policy=policy("Limits")).id),
     "speed_up_payment": lambda key: asked("speed_up_payment", payment(key).id),
     "cancel_payment": lambda key: asked("cancel_payment", payment(key).id),

@@ -98,6 +98,11 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "can't be undone",
         ["5c" * 32],
     ),
+    "rescue": (
+        f"{OPERATOR} make a rescue backup of this vertex's new share of {KEY}.",
+        "can't be undone",
+        ["5c" * 32, "lost or erased beta and gamma"],
+    ),
     "let_act": (f"{OPERATOR} let this vertex's restored share of {KEY} sign again.", "can't be taken back", [LIMIT]),
     "copies_destroyed": (
         f"{OPERATOR} declare the destruction of all backups of one share of {KEY}.",

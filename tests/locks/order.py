@@ -52,6 +52,7 @@ HARMLESS = {
     ("require_pending", "keys_operation"): "a call's work has not begun, so no transaction of that work exists",
     ("lock_pending_call_and_user", "keys_operation"): "the same",
     ("backup_export", "keys_operation"): "only this task ends its call",
+    ("rescue_task", "keys_operation"): "the same",
     ("restore_task", "keys_operation"): "the same",
     ("check_signed", "keys_operator"): "a person gives one answer at a time",
     ("use_decision", "audit_decision"): "`withdraw` skips an approval that is being used",

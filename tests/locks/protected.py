@@ -97,6 +97,7 @@ FACTS = {
         {
             f"{_HOLDINGS}store_shares": "its statement ends no holding while this vertex has the share",
             f"{_HOLDINGS}store_undeclared": "it only adds copies",
+            f"{_HOLDINGS}store_unsigned": "the same",
             f"{_HOLDINGS}forget_lost_shares": "these rows only record the loss of another vertex's present share",
             "audit.queries:mark_replaced_later": "the parked shares that it deletes have become the present ones",
             _ABOUT_HOLDINGS: "it adds or deletes the row of another vertex's present share, to record its loss",

@@ -70,6 +70,7 @@ DECIDED_AT_THE_CONSOLE = {
 # Kinds of decisions that no route of the API proposes. A peer's letter asks for `new_key` too.
 AT_THE_CONSOLE = {
     "peers",
+    "rescue",
     "backups_destroyed",
     "bulk_deletion",
     "token_decimals",
