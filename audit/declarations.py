@@ -20,6 +20,9 @@ from mpc.identity import Identity, verify
 
 TAG = "declaration"
 FIELD = "declarations"  # the field of a DELETED receipt with its signer's declarations about the erased share
+# The entry of a receipt's `checks` that is false if the share's data key was missing, and is otherwise omitted. Older
+# releases ignore `checks`, but keep them when they sign a receipt again.
+KEY_FOUND = "key_found"
 MAX_BYTES = 1_024
 MAX_CARRIED = 40
 MAX_COUNT = (1 << 31) - 1

@@ -40,10 +40,10 @@ def disputed() -> QuerySet[Holding]:
 
 
 def originals() -> QuerySet[Holding]:
-    """Return the old shares that still count although the copy that was restored from their backup is erased."""
+    """Return the shares that still count after an erasure, because it found only a restored copy, or no data key."""
     same = Holding.objects.filter(key_id=OuterRef("key_id"), gid=OuterRef("gid"), party=OuterRef("party"))
     erased = same.filter(kind=Holding.Kind.RESTORED).exclude(ended_at=None)
-    return standing().filter(Exists(erased), kind=Holding.Kind.SHARE, is_old=True)
+    return standing().filter(Q(Exists(erased), kind=Holding.Kind.SHARE, is_old=True) | Q(key_absent=True))
 
 
 def exposures(
@@ -111,7 +111,7 @@ def totals() -> QuerySet[Holding, dict[str, Any]]:
     An import counts once, and has no name while several parties may have it.
     """
     state = Case(
-        When(is_old=False, kind=Holding.Kind.SHARE, then=Value("present_lost")),
+        When(is_old=False, kind=Holding.Kind.SHARE, key_absent=False, then=Value("present_lost")),
         When(lost_at__isnull=False, then=Value("lost")),
         When(dispute__gt="", then=Value("disputed")),
         When(is_old=False, kind=Holding.Kind.PARKED, then=Value("waiting")),

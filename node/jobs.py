@@ -25,7 +25,7 @@ from keys.policies.external import delete_old_questions
 from keys.receipts.audit_heads import compare_heads
 from keys.sessions.sweep import sweep as sweep_sessions
 from keys.shares.address_index import store_addresses
-from keys.shares.holdings import request_declarations
+from keys.shares.holdings import has_absent_shares, request_declarations
 from keys.webhooks import sending as webhooks
 from node.queries import has_unattended_work
 from peers import erasures, ledger, missing_shares, revived
@@ -82,7 +82,7 @@ def _request_reconciliation() -> None:
 
 
 def _request_recovery() -> None:
-    if recover_shares.recoverable_shares().exists():
+    if recover_shares.recoverable_shares().exists() or has_absent_shares():
         enqueue(recover_task)
 
 

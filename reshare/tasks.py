@@ -5,6 +5,7 @@ from uuid import UUID
 from celery import shared_task
 
 from keys.sessions.turns import run_protocol
+from keys.shares.absences import destroy_returned_keys
 from reshare.engine.executor import advance
 from reshare.engine.missing_shares import check_share
 from reshare.ledger.decisions import declare_stated
@@ -46,7 +47,11 @@ def declare_task() -> None:
 
 @shared_task(name="reshare.recover")
 def recover_task() -> None:
-    """Bring back the missing shares that the keystore has again. `listen` queues this while there are any."""
+    """Bring back the missing shares that the keystore has again, unless they had to be erased.
+
+    `listen` queues this while there are any.
+    """
+    destroy_returned_keys()
     recover_missing()
 
 

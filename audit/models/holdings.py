@@ -50,6 +50,7 @@ class Holding(models.Model):
     lost_at = models.DateTimeField(null=True)
     stated_at = models.DateTimeField(null=True)  # operators have stated a destruction, which a worker must still sign
     dispute = models.CharField(max_length=8, choices=Dispute.choices, db_default="", blank=True)
+    key_absent = models.BooleanField(default=False, db_default=False)  # its data key was missing at the erasure
     changed_at = models.DateTimeField(null=True)  # the pause between two comparisons with peers grows from this time
     due_at = models.DateTimeField(null=True)  # the next comparison with peers
     compared = models.BooleanField(db_default=False)
@@ -63,6 +64,7 @@ class Holding(models.Model):
             models.Index(fields=["due_at"], name="holding_due", condition=Q(due_at__isnull=False)),
             models.Index(fields=["stated_at"], name="holding_stated", condition=Q(stated_at__isnull=False)),
             models.Index(fields=["dispute"], name="holding_disputed", condition=Q(dispute__gt="")),
+            models.Index(fields=["key_id"], name="holding_key_absent", condition=Q(key_absent=True)),
         ]
 
     def __str__(self) -> str:
@@ -79,8 +81,8 @@ class Holding(models.Model):
 
     @property
     def is_present_share(self) -> bool:
-        """True for a share that no reshare has replaced. It has a row only while it is recorded as lost."""
-        return self.kind == self.Kind.SHARE and not self.is_old
+        """True for a share that is not replaced or deleted. It has a row only while it is recorded as lost."""
+        return self.kind == self.Kind.SHARE and not self.is_old and not self.key_absent
 
     @property
     def label(self) -> str:

@@ -63,6 +63,7 @@ _HEADINGS = {
     OldShare.DUE: "will be erased",
     OldShare.ERASED: "is erased",
     OldShare.COPY_ERASED: "may still exist in its original keystore",
+    OldShare.ABSENT: "may still exist, because its data key was missing",
     OldShare.KEPT: "was not erased by this change",
     OldShare.LOST: "is recorded as lost",
     OldShare.DISPUTED: "may still exist",

@@ -73,7 +73,7 @@ def _what(case: Case) -> Text:
 
 
 def _is_present_share(holding: Mapping[str, Any]) -> bool:
-    return holding["kind"] == "share" and not holding["is_old"]
+    return holding["kind"] == "share" and not holding["is_old"] and not holding.get("key_absent")
 
 
 def _facts(case: Case) -> Iterator[Fact]:
@@ -82,7 +82,7 @@ def _facts(case: Case) -> Iterator[Fact]:
         holder = party_label(holding["party"], _names(case))
         made = f" ({holding['count']} were made)" if holding["count"] > 1 else ""
         text = format_html("{} at {}, since {}{}", quoted(holding["key"]), holder, holding["since"], made)
-        yield Holding(kind=holding["kind"], is_old=holding["is_old"]).label, text
+        yield Holding(kind=holding["kind"], is_old=holding["is_old"], key_absent="key_absent" in holding).label, text
     if more := case.statement["number"] - len(listed):
         yield "further", f"{more} more, listed on the “Old shares” page"
 

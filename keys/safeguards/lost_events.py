@@ -61,6 +61,7 @@ HARMLESS = _by_kind(
         "The keystore holds this change, and a restored database doesn't undo it.": """
             identity.destroyed keystore.rotated keystore.tpm_disabled keystore.tpm_enabled node.created
             share.quarantined""",
+        "The key is destroyed, and the keystore's journal still names it.": "share.key_returned",
         "The share waits again, and doesn't sign before it has the other parties' receipts.": "share.active",
         "The vertex finds the cause again in its keystore, its settings or the time.": """
             audit.cut database.restored key.expired settings.changed siem.removed share.key_missing

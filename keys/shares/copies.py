@@ -10,6 +10,7 @@ from datetime import datetime
 
 import msgspec
 import structlog
+from django.conf import settings
 from django.db import transaction
 from django.db.models import QuerySet
 from msgspec.structs import replace
@@ -20,7 +21,7 @@ from audit.holdings import standing
 from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, PartyIdentity, ShareExport
-from keys.shares.holdings import Generation, Source, store_declaration, store_unsigned
+from keys.shares.holdings import Generation, Source, mark_absent, store_declaration, store_shares, store_unsigned
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
 from keystore import keystore
@@ -119,9 +120,25 @@ def declare_unerased(share: KeyShare) -> None:
 
 def declare_erased(share: KeyShare) -> None:
     """Declare the erasure of a share that is restored or disputed, because its party's DELETED doesn't end it."""
-    for holding in _restored(share):
-        if holding.dispute or share.backed_up_at is not None:
-            declare_destroyed(share.identity, holding, at=clock.now())
+    for holding in _restored_here(share):
+        declare_destroyed(share.identity, holding, at=clock.now())
+
+
+@transaction.atomic
+def list_absent(share: KeyShare) -> None:
+    """List a share whose data key was absent at its erasure, so that operators can state its destruction.
+
+    It needs no declaration: other holders count it as a present share until its DELETED receipt reports the absence.
+    """
+    me, generation = bytes(share.identity.public), generation_of(share)
+    if _restored_here(share):
+        mark_absent(share.identity_id, generation.gid, Holding.Kind.RESTORED, [me])
+    last = _last_locked(share.identity, generation.gid, "restored")
+    if share.backed_up_at is None and not (last and last.original):
+        if not _own(share, Holding.Kind.SHARE).exists():
+            store_shares(generation, rid=generation.gid, since=clock.now(), ends={me: None})
+            _own(share, Holding.Kind.SHARE).update(holder=settings.VERTEX_NAME)
+        mark_absent(share.identity_id, generation.gid, Holding.Kind.SHARE, [me])
 
 
 @transaction.atomic
@@ -135,10 +152,22 @@ def declare_original_gone(share: KeyShare, *, at: datetime, countersign: Callabl
             party=me, gid=generation.gid, kind="restored", since=since, destroyed_at=ended, serial=serial
         )
         _declare(share.identity, generation, countersign(gone))
+        # Receipts and this declaration end a replaced share. One that no reshare has replaced has no receipts.
+        if _own(share, Holding.Kind.SHARE).filter(is_old=False, key_absent=True).exists():
+            store_shares(generation_of(share), rid=generation.gid, since=at, ends={me: at})
+
+
+def _restored_here(share: KeyShare) -> list[Holding]:
+    """Return the `restored` holding if it stands for this share, and not for a copy at another vertex."""
+    return [holding for holding in _restored(share) if holding.dispute or share.backed_up_at is not None]
 
 
 def _restored(share: KeyShare) -> QuerySet[Holding]:
-    return standing().filter(key_id=share.identity_id, gid=share.gid, party=share.identity.public, kind="restored")
+    return _own(share, Holding.Kind.RESTORED)
+
+
+def _own(share: KeyShare, kind: Holding.Kind) -> QuerySet[Holding]:
+    return standing().filter(key_id=share.identity_id, gid=share.gid, party=share.identity.public, kind=kind)
 
 
 def read_record(name: str) -> DeclarationRecord | None:

@@ -4,13 +4,17 @@ Destroying the data keys in the keystore erases the share, because no copy of th
 workers can call these functions.
 """
 
-from django.conf import settings
+from collections.abc import Mapping
+from typing import Any
+
 from django.db import transaction
 
+from audit.declarations import KEY_FOUND
 from keys.erasures.coverage import has_snapshot_protection
 from keys.erasures.queries import record_erasure
 from keys.models import Erasure, KeyShare
 from keys.shares import queries
+from keys.shares.absences import record_finding
 from keys.shares.session_keys import session_key_exists
 from keys.shares.storage import journal_entry, journal_name, share_aad
 from keystore import KeyGone, Tampered, keystore
@@ -21,8 +25,11 @@ def material_refs(share: KeyShare) -> set[str]:
 
     Read the database and the keystore's journal, because a restored database may lack some references.
     """
+    return _refs(share, journal_entry(share))
+
+
+def _refs(share: KeyShare, entry: Mapping[str, Any] | None) -> set[str]:
     refs = {share.data_key, *queries.data_keys_of_pairs(share.id)}
-    entry = journal_entry(share)
     if entry is not None:
         refs |= {entry["data_key"], *(pair["data_key"] for pair in entry["pairs"])}
     return {ref for ref in refs if ref}
@@ -51,12 +58,13 @@ def material_destroy(share: KeyShare) -> None:
 def share_erase(share: KeyShare) -> dict[str, bool]:
     """Erase a share: destroy its keys and delete its ciphertexts. Then check that nobody can decrypt it any more.
 
-    Return the result of each check by its name. Idempotent. The caller must then set the new state, `sealed_share=None`
-    and `data_key=None` in the share's row. A database constraint requires a single UPDATE for this.
+    Return the result of each check by its name, with `KEY_FOUND` only if the data key was absent. Idempotent. The
+    caller must then set the new state, `sealed_share=None` and `data_key=None` in the share's row. A database
+    constraint requires a single UPDATE for this.
     """
-    store = keystore()
-    refs, ref, sealed = material_refs(share), share.data_key, share.sealed_share
-    entry = journal_entry(share) if settings.VERTEX_TPM_UNCOPIED else None
+    store, entry = keystore(), journal_entry(share)
+    refs, ref, sealed = _refs(share, entry), share.data_key, share.sealed_share
+    is_absent = record_finding(share, entry["data_key"] if entry else ref, refs)
     material_destroy(share)
     opens = False
     if sealed is not None and ref is not None and share.gid is not None:
@@ -72,11 +80,12 @@ def share_erase(share: KeyShare) -> dict[str, bool]:
     }
     with transaction.atomic():
         if all(checks.values()):
-            is_protected = has_snapshot_protection(share, entry)
+            is_protected = not is_absent and has_snapshot_protection(share, entry)
             record_erasure(Erasure.Cause.SHARE, share.id, data_key=ref, has_snapshot_protection=is_protected)
         queries.clear_superseded_share(share.id)
         queries.clear_pairs(share.id)
-    return checks | {"no_session_key_left": not session_keys_left(share)}
+    checks["no_session_key_left"] = not session_keys_left(share)
+    return checks | {KEY_FOUND: False} if is_absent else checks
 
 
 def session_keys_left(share: KeyShare) -> bool:

@@ -12,7 +12,7 @@ from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Q, QuerySet
+from django.db.models import Exists, OuterRef, Q, QuerySet
 
 from audit import services as audit
 from audit.declarations import Declaration
@@ -113,7 +113,20 @@ def store_unsigned(generation: Generation, *, party: bytes, count: int, since: i
 
 def forget_lost_shares(key_id: UUID, gid: bytes) -> None:
     """Delete a joiner's records of lost holders of a generation that stays in use. No later reshare would end them."""
-    standing().filter(key_id=key_id, gid=gid, kind=Holding.Kind.SHARE, is_old=False).delete()
+    standing().filter(key_id=key_id, gid=gid, kind=Holding.Kind.SHARE, is_old=False, key_absent=False).delete()
+
+
+def mark_absent(key_id: UUID, gid: bytes, kind: Holding.Kind, parties: Collection[bytes]) -> None:
+    """Record that these parties' shares still count because their data keys were absent at the erasure."""
+    if parties:
+        rows = standing().filter(key_id=key_id, gid=gid, kind=kind, party__in=parties)
+        rows.filter(key_absent=False).update(key_absent=True)
+
+
+def has_absent_shares() -> bool:
+    """Return whether a data key of this vertex was absent at an erasure, and so may return."""
+    own = PartyIdentity.objects.filter(id=OuterRef("key_id"), public=OuterRef("party"))
+    return Holding.objects.filter(Exists(own), key_absent=True).exists()
 
 
 def to_declare() -> QuerySet[Holding]:
@@ -157,6 +170,8 @@ def _own_rows(party: bytes, gid: bytes, kind: str) -> QuerySet[Holding]:
 def _is_here(own: Holding) -> bool:
     """Return whether a holding of an own party is at this vertex. Its share can also be restored at another one."""
     shares = KeyShare.objects.filter(identity=own.key_id, gid=own.gid, erased_at=None)
+    if own.kind == Holding.Kind.RESTORED and own.key_absent:
+        return True
     if own.kind == Holding.Kind.RESTORED and not own.dispute:
         shares = shares.exclude(backed_up_at=None)
     return own.kind in Holding.COPIES or shares.exists()

@@ -18,12 +18,14 @@ from audit.queries import mark_replaced_later
 from keys.models import KeyShare
 from keys.receipts import receipts, vertex_signatures
 from keys.receipts.signers import first_signers
+from keys.shares.absences import was_absent
 from keys.shares.copies import declare_destroyed, declare_original_gone, declare_unerased
 from keys.shares.erasure import session_keys_left
 from keys.shares.holdings import (
     Generation,
     Source,
     forget_lost_shares,
+    mark_absent,
     store_declaration,
     store_shares,
     store_undeclared,
@@ -34,8 +36,8 @@ from reshare.engine.snapshot import Snapshot
 from reshare.engine.unsigned_receipts import holds_now
 from reshare.evidence.counting import counted_receipts
 from reshare.models import Reshare
-from reshare.proofs.erasures import erases_original, original_ended_by, vertices_in, with_original
-from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new_shares
+from reshare.proofs.erasures import erases_original, is_about_absent, original_ended_by, vertices_in, with_original
+from reshare.proofs.shares_left import deletions_of, erased_at, parties_that_stored, parties_with_new_shares
 from reshare.rule.types import Kind
 
 State = Reshare.State
@@ -92,7 +94,8 @@ def store_old_shares(
     generation = Generation(key_id, gid, gid, row.old_threshold or 0, is_old=True)
     deleted = deletions_of(gid, parties, signed)
     proving = [receipt for receipt in deleted if erases_original(receipt, expected.get(receipt.party))]
-    ends = {receipt.party: min(erased_at(receipt) or now, now) for receipt in proving}
+    absent = {receipt.party for receipt in proving if is_about_absent(receipt, deleted)}
+    ends = {receipt.party: min(erased_at(receipt) or now, now) for receipt in proving if receipt.party not in absent}
     since = row.completed_at or (now if row.run else max(ends.values(), default=now))
     doubted = {receipt.party for receipt in deleted} - ends.keys()
     for declared in _lock_restored(generation, doubted):
@@ -105,6 +108,7 @@ def store_old_shares(
         if party in ends or vertex in vertices_in(own):  # an accepted statement outlasts the removal of its card
             doubted.remove(party)
     store_shares(generation, rid=bytes(row.rid or b""), since=since, ends=dict.fromkeys(parties) | ends, stored=doubted)
+    mark_absent(key_id, gid, Holding.Kind.SHARE, absent)
     for receipt in deleted:
         for encoded, declared in declarations.carried_by(receipt.body).items():
             if declared.gid == gid and declared.kind != "parked" and {declared.party, declared.signer} <= {*parties}:
@@ -134,12 +138,14 @@ def _is_vertex_of(party: bytes, vertex: str, own: Collection[receipts.Receipt], 
 def state_original_gone(key_id: UUID, gid: bytes, *, stated_at: datetime | None = None) -> None:
     """Sign that the original of this party's erased share is gone. Only workers can call this.
 
-    A vertex knows that only if it had the original itself. For a restored share, operators must have stated it.
+    A vertex knows that only if it has destroyed the original itself. For a restored share, or one whose data key was
+    absent, operators must have stated it.
     """
     share = KeyShare.objects.filter(identity=key_id, gid=gid).exclude(erased_at=None).select_related("identity").first()
     if share is None or session_keys_left(share):
         return
-    at = share.erased_at if share.backed_up_at is None else stated_at
+    is_known = share.backed_up_at is None and not was_absent(bytes(share.identity.public), gid)
+    at = share.erased_at if is_known else stated_at
     if at is not None and (vertex := vertex_signatures.own_key()) is not None:
         with suppress(ShareUnusable):  # the party's identity key is destroyed
             declare_original_gone(share, at=at, countersign=partial(with_original, vertex=vertex))
@@ -158,14 +164,19 @@ def store_new_shares(
     rid, parties = bytes(row.rid or b""), list(map(bytes.fromhex, row.new_parties))
     holders = parties_with_new_shares(rid, parties, signed)
     ends = {party: None if party in holders else now for party in parties}
-    stored = {receipt.party for receipt in signed if (receipt.kind, receipt.subject) == (receipts.STORED, rid)}
     generation = new_generation(key_id, row, is_waiting=is_waiting)
-    store_shares(generation, rid=rid, since=row.began_at or now, ends=ends, stored=stored)
+    store_shares(generation, rid=rid, since=row.began_at or now, ends=ends, stored=parties_that_stored(rid, signed))
 
 
 def _declare_discarded(row: Reshare, snapshot: Snapshot) -> None:
-    """Declare that this party's new share is destroyed, once the keystore shows that."""
+    """Declare that this party's new share is destroyed, once the keystore shows that.
+
+    If its data key was absent, only operators can state that.
+    """
     view, rid, share = snapshot.view, bytes(row.rid or b""), row.new_share
+    if was_absent(view.me, new_gid := bytes(row.new_gid or b"")):
+        mark_absent(row.identity_id, new_gid, Holding.Kind.PARKED, [view.me])
+        return
     if rid in view.new_keys or not view.acceptor.has_issued(Kind.STORED, rid):
         return
     if share is not None and share.state in KeyShare.LIVING:

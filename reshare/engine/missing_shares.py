@@ -12,8 +12,11 @@ from django.db import transaction
 from django.utils import timezone
 
 from audit import services as audit
+from audit.declarations import KEY_FOUND
 from keys.models import KeyShare
-from keys.shares.erasure import share_key_exists
+from keys.shares.absences import record_finding
+from keys.shares.copies import list_absent
+from keys.shares.erasure import material_refs, share_key_exists
 from keys.shares.storage import journal_entry
 from keystore import keystore
 from reshare.evidence import acceptor_record
@@ -44,10 +47,13 @@ def check_share(share_id: UUID) -> None:
 
 
 def record_erased(suspects: Iterable[KeyShare]) -> None:
-    """Mark those of these shares as erased that were deliberately erased before the database was restored."""
+    """Mark those of these shares as erased that the journal has given up, and whose data key is gone.
+
+    Either they were erased before the database was restored, or their key went missing before it could be destroyed.
+    """
     for share in suspects:
         if is_given_up(share) and not share_key_exists(share):
-            _record_erased(share)
+            _record_erased(share, is_absent=record_finding(share, share.data_key, material_refs(share)))
 
 
 def is_given_up(share: KeyShare) -> bool:
@@ -66,7 +72,10 @@ def _record_missing(share: KeyShare) -> None:
 
 
 @transaction.atomic
-def _record_erased(share: KeyShare) -> None:
+def _record_erased(share: KeyShare, *, is_absent: bool) -> None:
     state = State.ERASED if share.state in KeyShare.SIGNING else State.DISCARDED
     KeyShare.objects.filter(id=share.id).update(state=state, sealed_share=None, data_key=None, erased_at=timezone.now())
+    if is_absent:
+        KeyShare.objects.filter(id=share.id).update(erasure={KEY_FOUND: False})
+        list_absent(share)
     audit.record(action="share.key_missing", actor="system", subject=str(share.id), data={"was": share.state})

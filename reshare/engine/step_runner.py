@@ -13,12 +13,14 @@ from django.utils import timezone
 
 from audit import reshare_events
 from audit import services as audit
+from audit.declarations import KEY_FOUND
 from keys.models import KeyShare, PartyIdentity
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts, vertex_signatures
 from keys.receipts.storage_proofs import prove_possession
+from keys.shares.absences import was_absent
 from keys.shares.bans import record_unreadable_pairs
-from keys.shares.copies import declare_erased
+from keys.shares.copies import declare_erased, list_absent
 from keys.shares.erasure import share_erase
 from keys.shares.identities import identity_open
 from keys.shares.read_back import read_back
@@ -160,6 +162,8 @@ class StepRunner:
                 changed["new_share"] = step.new[1]
             if step.deletion is not None and self._set_deletion(*step.deletion):
                 changed["ledger"] = step.deletion[1]
+            if changed and KEY_FOUND in self._checks:
+                changed["key_absent"] = True
             if changed:
                 record_causes(self._snapshot)
             if changed.get("old_share") == Old.SUPERSEDED or changed.get("new_share") == New.ACTIVE:
@@ -280,14 +284,18 @@ class StepRunner:
             self._checks = share_erase(self._snapshot.old_share)
 
     def _verify(self, step: Verify) -> None:
-        failed = sorted(name for name, holds in self._checks.items() if not holds)
+        failed = sorted(name for name, holds in self._checks.items() if not holds and name != KEY_FOUND)
         # A session key that still exists does not mean that the erase has failed. But this party signs DELETED only
         # once that key is destroyed.
         if [name for name in failed if name != "no_session_key_left"]:
             raise ErasureFailed(
                 f"share {step.gid.hex()} was not fully erased. Investigate these failed checks: {', '.join(failed)}"
             )
-        if self._snapshot.old_share is not None:
+        if self._snapshot.old_share is None:
+            return
+        if KEY_FOUND in self._checks:
+            list_absent(self._snapshot.old_share)
+        else:
             declare_erased(self._snapshot.old_share)
 
     def _drop(self, step: Drop) -> None:
@@ -295,7 +303,7 @@ class StepRunner:
         share = row.new_share or _new_share(row)  # a share that was sealed just before a crash has no row
         share.gid = share.gid or row.new_gid
         if share.gid is not None:
-            checks = share_erase(share)
+            checks = self._checks = share_erase(share)
             if not (checks["keys_destroyed"] and checks["ciphertext_does_not_open"] and checks["journal_copy_gone"]):
                 raise ErasureFailed(
                     f"new share {share.id} was not fully erased. Investigate these failed checks: {checks}"
@@ -344,6 +352,8 @@ class StepRunner:
                 return {AUTOMATIC: False}
             case Kind.ABORTED if row is not None and row.digest is None and row.hellos is not None:
                 return {"hellos": bytes(row.hellos)} if len(row.hellos) <= MAX_HELLOS else {}
+            case Kind.FAILED if row is not None and row.new_gid and was_absent(receipt.party, bytes(row.new_gid)):
+                return {"checks": {KEY_FOUND: False}}
             case Kind.DELETED if row is not None:
                 share = self._snapshot.old_share
                 checks, store = share.erasure if share else {}, keystore()

@@ -126,6 +126,9 @@ def _steps(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> I
         if conduct.erasure in (OldShare.ERASED, OldShare.COPY_ERASED):
             details = {"cause": str(conduct.erasure_cause), "restored_copy": conduct.erasure == OldShare.COPY_ERASED}
             yield HolderEvent(Step.ERASED, position, details)
+        elif conduct.erasure == OldShare.ABSENT:
+            details = {"cause": str(conduct.erasure_cause), "restored_copy": False, "key_absent": True}
+            yield HolderEvent(Step.ERASED, position, details)
         elif conduct.erasure == OldShare.DISPUTED and conduct.vote != Vote.DISPUTED:
             yield HolderEvent(Step.DISPUTED, position, {})
 

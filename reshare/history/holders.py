@@ -12,6 +12,7 @@ from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, Receipt
 from reshare.proofs import outcomes
 from reshare.proofs.erasures import is_about_copy
 from reshare.proofs.outcomes import DecisionRecord, PublicDecision
+from reshare.proofs.shares_left import reports_absence
 
 # A field in the body of CONFIRMED. A vertex whose share is already gone signs CONFIRMED without asking anybody, so the
 # receipt alone doesn't mean consent. Releases up to 0.4.0 omit the field, and their signed decisions are used instead.
@@ -36,6 +37,7 @@ class OldShare(StrEnum):
     DUE = "due"  # enough holders have confirmed, so it must be erased
     ERASED = "erased"
     COPY_ERASED = "copy_erased"  # it was restored from a backup, and the original may still exist
+    ABSENT = "absent"  # its data key was missing when it had to be erased, so it may still exist
     KEPT = "kept"  # the reshare was aborted or superseded, and didn't erase it
     LOST = "lost"
     DISPUTED = "disputed"  # a receipt says that it is erased, but may be forged
@@ -121,6 +123,8 @@ def conduct_of(
 
 def _erasure(signed: Sequence[Receipt], genuine: Sequence[Receipt]) -> OldShare | None:
     if deletions := [receipt for receipt in genuine if receipt.kind == DELETED]:
+        if any(map(reports_absence, deletions)):
+            return OldShare.ABSENT
         return OldShare.COPY_ERASED if all(map(is_about_copy, deletions)) else OldShare.ERASED
     return OldShare.DISPUTED if any(receipt.kind == DELETED for receipt in signed) else None
 

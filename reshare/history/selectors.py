@@ -24,6 +24,7 @@ from reshare.history.reasons import Reasons, reasons_for
 from reshare.models import Reshare
 from reshare.proofs.erasures import erases_original, is_about_copy
 from reshare.proofs.outcomes import DecisionRecord
+from reshare.proofs.shares_left import reports_absence
 
 State = Reshare.State
 ERASED = (OldShare.ERASED, OldShare.COPY_ERASED)
@@ -207,7 +208,8 @@ def _claims(found: Sequence[Claim], deletions: Sequence[Receipt]) -> dict[str, C
 
 def doubtful_among(receipts: Sequence[Receipt], expected: Mapping[bytes, str]) -> list[Receipt]:
     """Return the receipts that may be forged. Like the ledger, accept a new vertex's erasure only for its copy."""
-    erasures = (receipt for receipt in receipts if receipt.kind == DELETED and not is_about_copy(receipt))
+    deletions = (receipt for receipt in receipts if receipt.kind == DELETED)
+    erasures = (receipt for receipt in deletions if not is_about_copy(receipt) and not reports_absence(receipt))
     unproven = [receipt for receipt in erasures if not erases_original(receipt, expected.get(receipt.party))]
     return [*unsigned_among(receipts, expected), *unproven]
 

@@ -118,6 +118,7 @@ def _statement(stored: list[Holding]) -> dict[str, Any]:
                 "is_old": row.is_old,
                 "since": f"{row.since.astimezone(UTC):%Y-%m-%d %H:%M} UTC",
             }
+            | ({"key_absent": True} if row.key_absent else {})
             for row in rows[:_LISTED]
         ],
         "all_facts": audit.statement_hash({"holdings": [f"{row.id} {row.serial}" for row in stored]}).hex(),
@@ -143,13 +144,20 @@ class CopiesDestroyed(HoldingDecision):
         restored = shares.filter(gid=OuterRef("origin")).exclude(backed_up_at=None)
         is_original = Q(Exists(restored.exclude(erased_at=None)), id__in=originals().values("id"))
         is_unused = Q(Exists(restored), ~Exists(shares.filter(gid=OuterRef("gid"))), kind="parked", is_old=True)
-        return standing().filter(Exists(signs), Q(kind__in=Holding.COPIES) | is_original | is_unused, stated_at=None)
+        is_absent = Q(~Exists(shares.filter(gid=OuterRef("gid"), erased_at=None)), key_absent=True)
+        kinds = Q(kind__in=Holding.COPIES) | is_original | is_unused | is_absent
+        # The statement about an old share also ends its party's `restored` holding, so that one must end first.
+        copy = standing().filter(key_id=OuterRef("key_id"), gid=OuterRef("gid"), party=OuterRef("party"))
+        must_wait = Q(Exists(copy.filter(kind=Holding.Kind.RESTORED)), kind=Holding.Kind.SHARE)
+        return standing().filter(Exists(signs), kinds, ~must_wait, stated_at=None)
 
     def of_holders(self) -> QuerySet[Holding]:
         """Leave out the shares in an earlier keystore, because a statement about backups doesn't cover them."""
         return super().of_holders().exclude(kind__in=SHARES)
 
     def condition_for(self, rows: list[Holding]) -> str:
+        if rows[0].key_absent:
+            return "confirm that the missing data key of this share is destroyed, and that no copy of it remains"
         if rows[0].kind in SHARES:
             return (
                 "confirm that every keystore that held this share before the restore is destroyed and was never copied"

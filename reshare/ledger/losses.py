@@ -100,7 +100,7 @@ class VertexFound(HoldingDecision):
 
     def apply(self, rows: list[Holding]) -> None:
         found = Holding.objects.filter(id__in=[row.id for row in rows])
-        found.filter(kind=Holding.Kind.SHARE, is_old=False).delete()
+        found.filter(kind=Holding.Kind.SHARE, is_old=False, key_absent=False).delete()
         found.update(lost_at=None)
         wake_attempts(rows)
 

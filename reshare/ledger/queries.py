@@ -22,6 +22,7 @@ def unaccounted_generations() -> list[tuple[UUID, bytes]]:
 
     An earlier release has ended these attempts. A clean one has left nothing if each DELETED has `exports` = 0.
     Releases up to 0.4.0 have also ended shares by the DELETED of a restored copy, or by one that no vertex had signed.
+    Releases up to 0.6.0 have ended them by a receipt that reports an absent data key.
     """
     query = """
         SELECT DISTINCT identity_id, gid FROM reshare_reshare AS attempt
@@ -37,5 +38,7 @@ def unaccounted_generations() -> list[tuple[UUID, bytes]]:
          UNION SELECT key_id, gid FROM audit_holding WHERE kind = 'restored'
          UNION SELECT identity_id, gid FROM reshare_reshare WHERE completed_at IS NOT NULL AND unsigned <> '[]'
          UNION SELECT identity_id, gid FROM reshare_sharingorder WHERE about -> 'unsigned' <> '[]'
+         UNION SELECT key_id, origin FROM audit_holding WHERE origin IN (
+                   SELECT gid FROM keys_receipt WHERE kind IN ('DELETED', 'FAILED') AND position(%s IN encoded) > 0)
     """
-    return fetch(query, [b"\xa7exports\x00"])
+    return fetch(query, [b"\xa7exports\x00", b"\xa9key_found\xc2"])

@@ -177,7 +177,7 @@ def restore_outcomes() -> None:
     for party, origin in set(standing().filter(Exists(own), kind="parked").values_list("party", "origin")):
         with suppress(ShareUnusable):
             advance(bytes(party), bytes(origin))  # this declares a parked share that is destroyed
-    for holding in originals().filter(Exists(own)):
+    for holding in originals().filter(Exists(own), kind=Holding.Kind.SHARE):
         end_original(holding)
     replaced = Reshare.objects.filter(identity=OuterRef("key_id"), gid=OuterRef("gid")).exclude(completed_at=None)
     standing().filter(Exists(replaced), is_old=False).update(is_old=True)

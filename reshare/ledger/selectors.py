@@ -232,7 +232,7 @@ def _holding(row: Holding, ledger: KeyLedger) -> dict[str, Any]:
         "reported_by": reported and reported.reporter,
         "here": bytes(row.party) in {bytes(ledger.share.identity.public), *ledger.earlier_parties},
         "disputed": bool(row.dispute),
-        **fields_of(row, "keygen_id", "kind", "count", "since", "lost_at"),
+        **fields_of(row, "keygen_id", "kind", "count", "since", "lost_at", "key_absent"),
     }
 
 

@@ -43,6 +43,10 @@ class HoldingAnswer(serializers.Serializer[Any]):
     )
     count = serializers.IntegerField(help_text="The number of copies that were made.")
     disputed = serializers.BooleanField(help_text="Whether a statement about it was signed, but not by its vertex.")
+    key_absent = serializers.BooleanField(
+        help_text="Whether the share's data key was missing when its vertex had to erase it. Such a share counts "
+        "until that vertex's operators state its destruction."
+    )
     since = serializers.DateTimeField(help_text="When the entry began to count.")
     lost_at = serializers.DateTimeField(allow_null=True, help_text="When operators recorded its vertex as lost.")
 

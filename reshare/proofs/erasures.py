@@ -2,7 +2,8 @@
 
 The commit rule counts every DELETED receipt. The ledger and the verifier are stricter, because a backup lets others
 sign one: a vertex that has restored a copy of the share, and anybody who has read the backup. The original then counts
-until one of the party's vertices signs a statement about it, which travels in `Declaration.original`.
+until one of the party's vertices signs a statement about it, which travels in `Declaration.original`. So does a
+share whose data key was absent when its vertex had to erase it.
 """
 
 from collections.abc import Iterable
@@ -16,6 +17,7 @@ from audit.declarations import Declaration
 from keys.receipts.signed import Receipt
 from keys.receipts.signers import FIELD, signature_of, signer_of
 from reshare.proofs import outcomes
+from reshare.proofs.shares_left import reports_absence
 
 
 def is_about_copy(deletion: Receipt) -> bool:
@@ -27,8 +29,20 @@ def is_about_copy(deletion: Receipt) -> bool:
     )
 
 
+def is_about_absent(deletion: Receipt, deletions: Iterable[Receipt]) -> bool:
+    """Return whether a DELETED receipt, or another of its vertex about the same share, reports an absent data key.
+
+    A vertex signs one for each ballot, and an older release may not know of the absence.
+    """
+    same = (other for other in deletions if (other.party, other.gid) == (deletion.party, deletion.gid))
+    return any(reports_absence(other) and signer_of(other) == signer_of(deletion) for other in same)
+
+
 def erases_original(deletion: Receipt, vertex: str | None) -> bool:
-    """Return whether a DELETED receipt ends the original. `vertex` has the digits of its expected signer, if known."""
+    """Return whether a DELETED receipt is about the original, and signed by `vertex` (its digits) if that is known.
+
+    It ends the original unless it `is_about_absent`.
+    """
     return (vertex is None or signer_of(deletion) == vertex) and not is_about_copy(deletion)
 
 

@@ -12,13 +12,13 @@ from audit import declarations
 from audit.declarations import SHARE_COPIES, Declaration
 from audit.exposure import Exposure
 from keys.receipts import signed as receipts
-from reshare.proofs.erasures import erases_original, is_about_copy, original_ended_by
+from reshare.proofs.erasures import erases_original, is_about_absent, is_about_copy, original_ended_by
 from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
 from reshare.proofs.forgeries import Signers
 from reshare.proofs.lines import Kind
 from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new_shares
 
-Doubt = Literal["restored", "unsigned"]  # why a DELETED receipt has not ended a share
+Doubt = Literal["absent", "restored", "unsigned"]  # why a DELETED receipt has not ended a share
 Place = tuple[bytes, bytes, str]  # party, gid and kind
 _NO_THRESHOLD = 1 << 16  # of a generation that only the ledger of an earlier release names
 
@@ -118,13 +118,16 @@ def _deleted_shares(key: KeyEvidence) -> Iterator[Remnant]:
     """Yield what each DELETED receipt proves about the original share, together with a later statement about it."""
     signers, replaced = Signers(key), {attempt.statement.old.gid for attempt in key.completed}
     last = {(declared.party, declared.gid, declared.kind): declared for declared in sorted(key.declarations, key=_rank)}
+    deletions = _deletions(key)
     for attempt in key.attempts.values():
         old = attempt.statement.old
         for deletion in deletions_of(old.gid, old.identities, _receipts(attempt)):
             party, is_unsigned = deletion.party, signers.is_unsigned(attempt, deletion)
             expected, stated = signers.expected(attempt, party), last.get((party, old.gid, "restored"))
             doubt: Doubt = "restored" if is_about_copy(deletion) and not is_unsigned else "unsigned"
-            if erases_original(deletion, expected) and not is_unsigned:
+            if is_about_absent(deletion, deletions) and not is_unsigned:
+                doubt = "absent"
+            if erases_original(deletion, expected) and not is_unsigned and doubt != "absent":
                 yield Remnant(party, old.gid, "share", exists=False, ended_at=erased_at(deletion))
             elif stated and original_ended_by(stated) in {expected, *signers.vertices_of(attempt, party)} - {None}:
                 yield Remnant(party, old.gid, "share", exists=False, ended_at=_declared(stated).ended_at, doubt=doubt)

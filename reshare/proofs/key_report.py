@@ -24,8 +24,13 @@ _KINDS = {
     "import": "imported whole key",
 }
 _DOUBTS = {
+    "absent": "its data key was missing when it had to be erased",
     "restored": "a copy restored from a backup was erased, but the original was not",
     "unsigned": "the vertex that stored it has not signed the erasure",
+}
+_ENDS = {
+    "absent": "missing at its erasure, stated as destroyed",
+    "restored": "restored copy erased, original stated as destroyed",
 }
 _VOTES = {
     Vote.REJECTED: "voted against",
@@ -159,7 +164,9 @@ class KeyReport:
         blocks = [
             self._attempt(attempt) for attempt in sorted(self.key.attempts.values(), key=lambda attempt: attempt.time)
         ]
-        ended = [remnant for remnant in self._in_order if not remnant.exists and remnant.kind != "share"]
+        # The statement about an absent share has the kind `restored`. The table of its reshare shows it.
+        absent = {(share.party, share.gid, "restored") for share in self._in_order if share.doubt == "absent"}
+        ended = [each for each in self._in_order if not (each.exists or each.kind == "share" or each.place in absent)]
         if rows := [
             (self.names.of(remnant.party), _what(remnant), short(remnant.gid), when(remnant.ended_at))
             for remnant in ended
@@ -203,7 +210,7 @@ class KeyReport:
         if share.exists:
             return "MAY STILL EXIST" + (f" {claimed('recorded as lost')}" if share.lost_at else "")
         copied = any((remnant.party, remnant.gid) == (party, old.gid) for remnant in self.standing)
-        ended = "restored copy erased, original stated as destroyed" if share.doubt == "restored" else "erased"
+        ended = _ENDS.get(share.doubt or "", "erased")
         return f"{ended} {when(share.ended_at)}" + (", but A COPY MAY EXIST" if copied else "")
 
 

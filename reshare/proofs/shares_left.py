@@ -3,6 +3,7 @@
 from collections.abc import Collection, Iterable
 from datetime import UTC, datetime
 
+from audit.declarations import KEY_FOUND
 from keys.receipts.signed import DELETED, FAILED, STORED, Receipt
 
 
@@ -11,10 +12,22 @@ def deletions_of(gid: bytes, parties: Collection[bytes], signed: Iterable[Receip
     return [receipt for receipt in signed if (receipt.kind, receipt.gid) == (DELETED, gid) and receipt.party in parties]
 
 
-def parties_with_new_shares(rid: bytes, parties: Iterable[bytes], signed: Iterable[Receipt]) -> set[bytes]:
+def reports_absence(receipt: Receipt) -> bool:
+    """Return whether a DELETED or FAILED receipt says that the share's data key was missing, and so not destroyed."""
+    checks = receipt.body.get("checks")
+    return isinstance(checks, dict) and checks.get(KEY_FOUND) is False
+
+
+def parties_that_stored(rid: bytes, signed: Iterable[Receipt]) -> set[bytes]:
+    """Return the parties that have a new share of an attempt by their own receipts, unless they declare otherwise."""
+    about = (receipt for receipt in signed if receipt.subject == rid)
+    return {each.party for each in about if each.kind == STORED or (each.kind == FAILED and reports_absence(each))}
+
+
+def parties_with_new_shares(rid: bytes, parties: Iterable[bytes], signed: Collection[Receipt]) -> set[bytes]:
     """Return the new parties that may have stored a share in an attempt. A missing STORED may only be withheld."""
-    kinds = {(receipt.party, receipt.kind) for receipt in signed if receipt.subject == rid}
-    return {party for party in parties if (party, STORED) in kinds or (party, FAILED) not in kinds}
+    failed = {receipt.party for receipt in signed if (receipt.kind, receipt.subject) == (FAILED, rid)}
+    return set(parties) - (failed - parties_that_stored(rid, signed))
 
 
 def erased_at(receipt: Receipt) -> datetime | None:

@@ -25,6 +25,7 @@ from keys.receipts import audit_heads
 from keys.safeguards import host_changes
 from keys.selectors import public_key_hex
 from keys.sessions.sweep import queue_woken_sessions
+from keys.shares.absences import destroy_returned_keys
 from keys.shares.bans import destroy_banned_pairs, record_missing_pairs
 from keys.shares.kits import reconcile_kits
 from keys.shares.session_keys import destroy_orphaned_keys
@@ -108,6 +109,7 @@ def reconcile() -> None:
     # The commit rule has now ended the shares that a restored database wrongly listed as living.
     record_missing(_shares_without_key(existing))
     record_missing_pairs(_pairs_without_key(existing))
+    destroy_returned_keys(existing)
     repair.restore_outcomes()
     set_reconciled(True)
     queue_woken_sessions()

@@ -615,6 +615,7 @@ TESTED_ELSEWHERE = {
     "reshare.found",
     "share.suspension_lifted",  # tested in test_equivocation.py
     "audit.cut",  # tested in test_audit_heads.py
+    "share.key_returned",  # tested in tests/reshare/ledger/test_absent_keys.py
     # The tests here require that no table changes, but Django stores the time of a login before the event is written.
     # So tests/keys/accounts/test_logins.py tests these events.
     "operator.logged_in",

@@ -22,7 +22,7 @@ REMAINING = {
     "due": ("not erased yet", "busy"),
     "in_use": ("still in use", "gone"),
     "lost": ("lost with its vertex", "warn"),
-    "unproven": ("may still exist", "bad"),  # its receipt is about a restored copy, or may be forged
+    "unproven": ("may still exist", "bad"),  # its receipt is about a restored copy or an absent key, or may be forged
 }
 
 
@@ -35,7 +35,7 @@ def remaining(reason: str) -> Q:
     undecided = _of(Q(state__in=(State.WAITING, State.RUNNING, State.VOTING)))
     found = {"overdue": late & ~lost, "due": replaced & ~late & ~lost, "in_use": undecided, "lost": replaced & lost}
     erased = Q(state=Deletion.State.ERASED)
-    unproven = erased & Q(Exists(shares.filter(ended_at=None, is_old=True)))
+    unproven = erased & Q(Exists(shares.filter(Q(is_old=True) | Q(key_absent=True), ended_at=None)))
     if reason == "unproven":
         return unproven & ~lost
     return (~erased & found[reason]) | (unproven & lost if reason == "lost" else Q())

@@ -38,6 +38,7 @@ OLD_SHARES = {
     OldShare.DUE: ("to be erased", "busy"),
     OldShare.ERASED: ("erased", "gone"),
     OldShare.COPY_ERASED: ("may still exist", "bad"),
+    OldShare.ABSENT: ("may still exist", "bad"),
     OldShare.KEPT: ("kept", "good"),
     OldShare.LOST: ("lost", "bad"),
     OldShare.DISPUTED: ("disputed", "bad"),
@@ -50,6 +51,7 @@ _VOTE_NOTES = {
 _SHARE_NOTES = {
     OldShare.KEPT: "this change did not erase it",
     OldShare.COPY_ERASED: "only a copy that was restored from a backup is erased",
+    OldShare.ABSENT: "its data key was missing when it had to be erased",
     OldShare.LOST: "it may still exist",
     OldShare.DISPUTED: "its erasure receipt may be forged",
 }
@@ -220,6 +222,8 @@ class AccountTexts:
             text, note = _STEPS[step], self._step_note(step, party) if party else ""
             if step == Step.ERASED and party and party.conduct and party.conduct.erasure == OldShare.COPY_ERASED:
                 text, note = "{holder} erased a restored copy of its old share", ""
+            if step == Step.ERASED and party and party.conduct and party.conduct.erasure == OldShare.ABSENT:
+                text, note = "{holder} had to erase its old share, but the data key was missing", ""
             holder = vertex_label(self.names.get(party.keygen_id)) if party else ""
             needed = counted(self.required, "confirmation")
             yield TimelineRow(time, format_html(text, holder=holder, change=change, confirmations=needed), note)

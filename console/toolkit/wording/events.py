@@ -149,6 +149,7 @@ SENTENCES: dict[str, str] = {
     "holder.share_found": "{holder} reported that it has its share of {subject} again",
     "share.found": "The keystore has the share of {subject} again, which stays suspended until operators decide",
     "share.key_missing": "The keystore no longer has the share of {subject}",
+    "share.key_returned": "A data key of the deleted share of {subject} is back in the keystore, and is destroyed now",
     "share.not_restored": "The keystore has a share that could not be restored to the database: {subject}",
     "share.quarantined": "The share of {subject} is stored and waiting for the other holders",
     "share.restored": "{actor} restored the share of {subject} from a backup",
@@ -171,6 +172,8 @@ SENTENCES: dict[str, str] = {
     "webhook.retried": "{actor} retried a webhook message",
 }
 _DENIED_BY_NO_RULE = "This vertex refused a call ({action}) by {actor} with {subject}: {reason}"
+_ABSENT_AT_HOLDER = "{holder} reported that its old share was missing in {subject}, so it may still exist"
+_ABSENT_HERE = "This vertex had to destroy a share, but its data key was missing, so it may still exist: {subject}"
 _KITS_ENDED = "This vertex ended {subject}: {done} with a kit, {left_out} left out"
 _ERASURE_CAUSES = {
     "outvoted": ". It had voted against, and was outvoted",
@@ -223,6 +226,8 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
         text = _WAITS if event.data.get("rule") is not None else _WAITS_BY_NO_RULE
     if event.action == "plan.ended" and event.data.get("kits"):
         text = _KITS_ENDED
+    if event.data.get("key_absent"):
+        text = _ABSENT_AT_HOLDER if event.action == "holder.erased" else _ABSENT_HERE
     if event.action == "erasure.memory_cleared":
         text += ". This is only reported, not checked" if event.data.get("only_reported") else ""
         text += ". After importing or exporting a private key, restart web to clear its memory too"
@@ -240,7 +245,7 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
     shown = {field: _shown(field, values.get(field), names) for field in fields}
     others = ", ".join(sorted({name for party, name in peers.items() if party not in in_sentence}))
     shown["whole_subject"] = whole(event.subject)
-    if event.action == "holder.erased":
+    if event.action == "holder.erased" and not event.data.get("key_absent"):
         text += ". That was a restored copy, not the original" if event.data["restored_copy"] else ""
         text += _ERASURE_CAUSES.get(event.data["cause"], "")
     if "old_quorum" in event.data and event.action.startswith("reshare."):

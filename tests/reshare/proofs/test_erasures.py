@@ -17,6 +17,8 @@ RELEASED = [
     ("moves-828711d7-restored", "cards-828711d7-restored", 1, "may still exist to sign"),
     ("moves-2-recovered", "cards-2-recovered", 1, "at b: a copy restored"),
     ("moves-2-erasure-claims", "cards-2-erasure-claims", 0, "the holder's claim, signed by its vertex"),
+    ("moves-2-absent", "cards-2-absent", 1, "at b: its data key was missing"),
+    ("moves-2-absent-destroyed", "cards-2-absent", 0, "missing at its erasure, stated as destroyed"),
     ("moves-2-held", "cards-2-held", 1, "[not responding since 2027-01-04 15:05:29]"),
     ("moves-2-waived-missing", "cards-2-held", 0, "waived the proof of d"),
     ("moves-2-waived-missing", "cards-2-held", 0, "MISSING, and not erased, at d"),

@@ -11,6 +11,7 @@ class Holding:
     `holder` is None if the party's vertex is not verified. `reported_holder` is then only the claim of the peer
     `reported_by`. `here` is True if it is the vertex that answers.
     `disputed` is True if a statement about it was signed, but not by its vertex.
+    `key_absent` is True if its data key was missing when it had to be erased, so that a copy may still exist.
     `possible_holders` has the name for each keygen id that may have an imported key, if its importer is unknown."""
 
     holding_id: str
@@ -25,6 +26,7 @@ class Holding:
     reported_holder: str | None = None
     reported_by: str | None = None
     possible_holders: dict[str, str | None] | None = field(default=None, kw_only=True)
+    key_absent: bool = field(default=False, kw_only=True)
 
 
 @dataclass(frozen=True)
