@@ -194,11 +194,10 @@ class _Over:
 def _restore_rows() -> None:
     """Restore the rows of stored shares. Read no journal entry whose row is complete, because that takes minutes."""
     complete = _generations(KeyShare.objects.exclude(state__in=("created", "quarantined")))
-    for name in keystore().journal.list(SHARES):
-        entry = None if name.removeprefix(SHARES) in complete else keystore().journal.read(name)
-        if entry is None:
-            continue
-        record = json.loads(entry)
+    names = (name for name in keystore().journal.list(SHARES) if name.removeprefix(SHARES) not in complete)
+    stored = [(json.loads(entry), name, entry) for name in names if (entry := keystore().journal.read(name))]
+    # A share's row refers to that of its predecessor, which must therefore exist first.
+    for record, name, entry in sorted(stored, key=lambda each: each[0]["generation"]):
         # A worker that is storing this share holds the lock until it has inserted the row, or removed the entry again.
         with exclusively(bytes.fromhex(record["identity"]), _locked_generation(record)):
             if keystore().journal.read(name) == entry:
