@@ -32,6 +32,7 @@ WITHOUT_NAME = {
     "decision.proposed",
     "deletion.confirmed",
     "deletion.rejected",
+    "deletion.withdrawn",
     "holder.share_found",
     "holder.share_missing",
     "operation.cancelled",

@@ -72,6 +72,11 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "can't be undone",
         [*QUORUMS, "Lost its share delta"],
     ),
+    "override": (
+        f"{OPERATOR} give up the new shares of {KEY} although old shares may be lost.",
+        "lost for good",
+        QUORUMS,
+    ),
     "policy_of_key": (f"{OPERATOR} give {KEY} the policy “Limits” instead of “Old”.", "valid", [LIMIT]),
     "policy_of_user": (
         f"{OPERATOR} give the API user treasury (1 key) the default policy “Limits”.",

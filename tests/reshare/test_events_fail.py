@@ -15,6 +15,7 @@ import pytest
 from django.conf import settings as configured
 from django.core.management import call_command
 from django.db import OperationalError, connection, transaction
+from django.db.models import F
 from django.test import Client, override_settings
 from django.urls import reverse
 from django.utils import timezone
@@ -23,7 +24,7 @@ from pytest_django import Settings
 from audit import services as audit
 from audit import signals
 from audit.heads import PublicKey
-from audit.models import Decision, Holding, SiemCursor
+from audit.models import Decision, Deletion, Holding, SiemCursor
 from audit.services import adopt_siem
 from audit.services import events as appending
 from keys import users, vertex_identity
@@ -63,7 +64,7 @@ from mpc.sign import Signature
 from mpc.wire import decode
 from reshare.engine import missing_shares
 from reshare.ledger.kits import add_drills
-from reshare.models import BulkDeletion, Move, Reshare
+from reshare.models import BulkDeletion, Move, Reshare, ShareReport
 from reshare.orders import moves
 from reshare.orders.bulk_decision import DeleteShares
 from reshare.possession import reports
@@ -426,6 +427,7 @@ def reported(*states: ShareState) -> Act:
     *earlier, last = (Report(public("a"), bytes(32), serial, state) for serial, state in enumerate(states))
     for report in earlier:
         reports.store(report, None)
+    ShareReport.objects.update(missing_at=F("missing_at") - reports.MISSING_FOR)
     return lambda: reports.store(last, None)
 
 
@@ -488,6 +490,11 @@ def share_disputed() -> Act:
     return lambda: declare_unerased(share)
 
 
+def deletion_withdrawn() -> Act:
+    deletion_confirmed()()
+    return transaction.atomic(lambda: audit.deletion_withdraw(deletion=Deletion.objects.get(), actor="admin"))
+
+
 def move_paused() -> Act:
     move = Move.objects.create(user=new_user(), state=Move.State.APPROVED)
     return lambda: moves.pause(move, actor="admin")
@@ -533,6 +540,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "decision.proposed": decision_proposed,
     "deletion.confirmed": deletion_confirmed,
     "deletion.rejected": deletion_rejected,
+    "deletion.withdrawn": deletion_withdrawn,
     "vertex.stopped": vertex_stopped,
     "vertex.started": vertex_started,
     "settings.changed": lambda: host_changes.check_settings,

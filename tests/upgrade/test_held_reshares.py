@@ -87,7 +87,7 @@ def test_held_reshares_survive_the_upgrade_and_mixed_ones_complete_or_abort(tmp_
             companies.migrate(vertex.name)
             for process in PROCESSES:
                 vertex.restart(process)
-            until(vertex.ready, True)
+            until(lambda vertex=vertex: vertex.ready, True)
         vote(a, withdrawn[0][0], "abort")
         for process in PROCESSES:
             d.restart(process)
