@@ -21,6 +21,7 @@ from keys.receipts.signed import PROMISED
 from reshare.engine.held_keys import SAMPLE, held_reshares
 from reshare.evidence.counting import attempt_of
 from reshare.models import Move, Reshare
+from reshare.orders import rescue
 from reshare.orders.decisions import Override, Supersede, Waive
 from reshare.orders.waiting import brake_on
 from reshare.orders.waivers import request_proofs
@@ -80,6 +81,8 @@ def old_losses_of(account: AccountTexts, deletion: Deletion | None) -> dict[str,
         and not (account.new.has_too_few_shares or _is_outbid(row))
     ):
         shown["confirm_url"] = _form_url(deletion)
+    if rescue.refusal_of(row) is None:
+        shown["rescue_url"] = decision_url(rescue.Rescue.name, str(row.id))
     if Override().refusal(row) is None:
         shown["override_url"] = decision_url(Override.name, str(row.id))
     return shown | {"consequence": old.consequence()}
