@@ -94,16 +94,18 @@ def test_held_reshares_survive_the_upgrade_and_mixed_ones_complete_or_abort(tmp_
         companies.wait_ready()
         assert confirm_late(everybody, *pending, voters=(0, 2)) == [["proved"] * 3] * 2
         assert confirm_late(everybody, *held, voters=(2,)) == [["proved"] * 3]
-        reject(everybody, withdrawn[0], voters=(1, 2))
+        reject(everybody, withdrawn[0], voters=(1,))
 
         for vertices in ([a, b, c, d], [a, b, d, c], [d, a, b, c]):  # the older vertex joins, leaves and stays
             assert all(each == ["proved"] * 3 for each in confirm_late(vertices, *begin(vertices), voters=(0, 2)))
-            reject(vertices, begin(vertices)[0], voters=(0, 1, 2))
+            reject(vertices, begin(vertices)[0], voters=(0, 2))
 
 
 def reject(vertices, parties, voters):
-    """Let the last old holders reject a reshare, so that its new shares are destroyed. Sign with the old ones."""
+    """Let the last old holders reject a reshare, and the joiner destroy its new share. Sign with the old ones."""
     for index in voters:
         vote(vertices[index], parties[index], "abort")
+    until(lambda: {reshare_at(party)["state"] for party in parties}, {"aborted"})
+    vote(vertices[3], parties[3], "discard")
     until(lambda: parties[3].user.ok(f"GET /keys/{parties[3].key_id}")["state"], "discarded")
     sign(parties[:2])
