@@ -43,6 +43,7 @@ class ExchangeResult:
     unfinished: bool = False
     notices: list[FailureNotice] = field(default_factory=list)
     entries: list[bytes] = field(default_factory=list)  # messages for the ledger, not verified yet
+    has_reports: bool = False  # whether new reports about shares were stored
 
     def __add__(self, other: "ExchangeResult") -> "ExchangeResult":
         """Join the results of two relays."""
@@ -52,6 +53,7 @@ class ExchangeResult:
             self.unfinished or other.unfinished,
             self.notices + other.notices,
             list(dict.fromkeys(self.entries + other.entries)),
+            self.has_reports or other.has_reports,
         )
 
 
@@ -115,7 +117,21 @@ def _take_answer(
     answer: Exchanged,
     posted: set[str],
 ) -> ExchangeResult:
-    """Store a relay's answer. If a further relay has new receipts, the session moves there."""
+    """Store a relay's answer. If a further relay has new receipts, the session moves there.
+
+    Reports come first. Otherwise a crash could lose the report of a missing share, and keep the votes that destroy the
+    other generation.
+    """
+    entries = {
+        message.body: None
+        for message in answer.messages
+        if message.session.startswith(LEDGER) and stored.get(message.session) != message.body
+    }
+    reports = set()
+    for entry in entries:
+        lease.renew()
+        if replayed_handler_of(session).receive_report(session, entry):
+            reports.add(entry)
     store = partial(_store_answer, session, lease, answer, signers, stored, posted, is_own=url == session.relay)
     new, changes = together(commit_all, store)
     vars(session).update(changes)
@@ -124,13 +140,10 @@ def _take_answer(
         failover.move(session, lease, url)
     statements = [message for message in answer.messages if message.session.startswith(STATEMENT)]
     unknown = [statement.body for statement in statements if stored.get(statement.session) != statement.body]
-    entries = {
-        message.body: None
-        for message in answer.messages
-        if message.session.startswith(LEDGER) and stored.get(message.session) != message.body
-    }
     notices = read_notices(session, answer.messages)
-    return ExchangeResult(new, unknown, unfinished, notices, list(entries))
+    return ExchangeResult(
+        new, unknown, unfinished, notices, [entry for entry in entries if entry not in reports], bool(reports)
+    )
 
 
 @transaction.atomic(savepoint=False)

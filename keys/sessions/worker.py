@@ -1,6 +1,7 @@
 """The functions by which a worker claims a session and runs it until the session ends or has to wait."""
 
 from collections import defaultdict
+from contextlib import suppress
 from datetime import timedelta
 from threading import get_ident
 from typing import Any
@@ -49,6 +50,7 @@ CHECK_SHARE_TASK = TaskReference[str]()
 # the other parties to finish.
 MAX_PAUSE, MAX_PAUSE_SETTLED = 60.0, 600.0
 SETTLE_WAIT = 2.0  # the most seconds that a worker waits for a key's next receipts before it parks the session
+MAX_PAGES = 100  # the most responses in which a room must be read, so that no relay can keep a worker for ever
 KEYSTORE_PATIENCE = timedelta(seconds=10)  # how long a session that has sent nothing waits for its keystore
 _busy_threads: defaultdict[str, set[int]] = defaultdict(set)  # by queue
 
@@ -254,8 +256,25 @@ def _settle(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) ->
         if handler.advance(session):
             if finish_settling(session, handler, lease):
                 return
+        elif session.awaits_room:
+            _catch_up(session, handler, lease)
         elif not _exchange(session, handler, lease):
             raise Parked
+
+
+def _catch_up(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) -> None:
+    """Read the room to its end. If the relay fails, update the key with that result, and raise Parked."""
+    session.parks_at_once = True
+    with suppress(Parked):
+        for _ in range(MAX_PAGES):
+            cursor = session.cursor
+            _exchange(session, handler, lease)
+            if session.cursor == cursor:
+                session.has_read_room = True
+                return
+    session.has_read_room = False
+    handler.advance(session)
+    raise Parked
 
 
 def finish_settling(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) -> bool:
@@ -295,7 +314,7 @@ def _exchange(session: ProtocolSession, handler: ReplayedHandler, lease: Lease, 
     for notice in exchanged.notices:
         if notice.signed and handler.call_needs_receipt_of(session, notice.party):
             _fail_call(session, notice)
-    return bool(exchanged.receipts or exchanged.unfinished or any(new))
+    return bool(exchanged.receipts or exchanged.unfinished or exchanged.has_reports or any(new))
 
 
 @transaction.atomic

@@ -23,7 +23,7 @@ from reshare.engine.challenges import exchange_proofs
 from reshare.engine.holds import mark_holds
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.missing_shares import record_missing
-from reshare.engine.snapshot import Snapshot, take_snapshots
+from reshare.engine.snapshot import RoomReads, Snapshot, take_snapshots
 from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
 from reshare.engine.unsigned_receipts import new_holders_vertices
@@ -41,18 +41,19 @@ class _KeyProgress:
 
     share: tuple[bytes, bytes]
     results: Results
+    reads: RoomReads
     request: str = field(default_factory=request_id)
     done: set[Any] = field(init=False)
     snapshot: Snapshot = field(init=False)
     signers: dict[bytes, str] = field(default_factory=dict)  # the last result of `new_holders_vertices`
 
 
-def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> Snapshot:
+def advance(identity: bytes, gid: bytes, *, results: Results | None = None, reads: RoomReads | None = None) -> Snapshot:
     """Perform every step that the commit rule permits now, for one party and one generation of shares (`gid`).
 
     Return the snapshot after the last step. `results` has the results of protocols that have just ended, by `rid`.
     """
-    key = _KeyProgress((identity, gid), results or {})
+    key = _KeyProgress((identity, gid), results or {}, reads or {})
     if not together(_advance_free, key):
         step_aside()
         with exclusively(identity, gid):
@@ -96,7 +97,8 @@ def _advance(keys: list[_KeyProgress]) -> None:
 
 
 def _read(keys: list[_KeyProgress]) -> None:
-    for key, snapshot in zip(keys, take_snapshots([key.share for key in keys]), strict=True):
+    reads = {row_id: read for key in keys for row_id, read in key.reads.items()}
+    for key, snapshot in zip(keys, take_snapshots([key.share for key in keys], reads), strict=True):
         key.snapshot = snapshot
         # Name a joiner before its STORED lets anybody confirm, so that no page warns about a peer.
         if (signers := new_holders_vertices(snapshot)) != key.signers:

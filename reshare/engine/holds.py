@@ -24,6 +24,7 @@ def _held_step(snapshot: Snapshot, rid: bytes, *, is_confirmed: bool) -> str:
     if any(move.transition.name != "confirm" for move in held):
         return Deletion.Held.ERASURE.value
     is_undecided = rid not in view.facts.committed | view.facts.aborted
-    if is_undecided and any(move.transition.name == "abort" for move in snapshot.held_aborts.get(rid, ())):
+    is_held = any(move.transition.name == "abort" for move in snapshot.held_aborts.get(rid, ()))
+    if is_undecided and is_held and not snapshot.awaits_room(rid):
         return Deletion.Held.REJECTION.value
     return ""

@@ -6,9 +6,10 @@ They are read from the database, the keystore with its journal, and the receipts
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
+from uuid import UUID
 
 from keys import clock
-from keys.models import KeyShare
+from keys.models import KeyShare, ProtocolSession
 from keys.receipts import receipts
 from keys.shares.erasure import session_keys_left, share_key_exists
 from keys.shares.storage import journal_name
@@ -33,12 +34,14 @@ from reshare.rule.types import (
     Order,
     OrderKind,
     Receipt,
+    RoomRead,
     Run,
 )
 from reshare.rule.view import View, completed, given_up, unfinished
 
 OLD_STATES = [str(state) for state in Old]
 NEW_STATES = frozenset(str(state) for state in New)
+RoomReads = Mapping[UUID, RoomRead]  # the rooms that sessions have just tried to read, by the id of the attempt's row
 
 
 @dataclass(frozen=True)
@@ -65,20 +68,28 @@ class Snapshot:
     held_aborts: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # votes and discards
     messages: dict[bytes, list[bytes]] = field(default_factory=dict)  # for the room, once `advance` has ended
 
+    def awaits_room(self, rid: bytes) -> bool:
+        """Return whether an abort or a discard waits only until the attempt's session has read its room."""
+        view = replace(self.view, rooms={})
+        return any(move.transition.when(view, move.attempt, move.ballot) for move in self.held_aborts.get(rid, ()))
+
     def shares_without_key(self) -> list[KeyShare]:
         """Return the party's old and new shares, in any state, whose data key the keystore has not found."""
         shares = [row.new_share for rid, row in self.rows.items() if rid not in self.view.new_keys]
         return [share for share in (*shares, None if self.view.old_key else self.old_share) if share is not None]
 
 
-def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
+def take_snapshots(shares: Sequence[tuple[bytes, bytes]], reads: RoomReads | None = None) -> list[Snapshot]:
     """Read everything that the commit rule must know about each party and generation of shares (`gid`).
 
     Their queries share the round trips to the database.
     """
     attempts = queries.attempts_of_each(shares)
     signed = receipts.find_by_gids(gid for _, gid in shares)
-    return [_snapshot(*share, found, held) for share, found, held in zip(shares, attempts, signed, strict=True)]
+    return [
+        _with_evidence(_snapshot(*share, found, held), found, reads or {})
+        for share, found, held in zip(shares, attempts, signed, strict=True)
+    ]
 
 
 def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], held: list[receipts.Receipt]) -> Snapshot:
@@ -122,17 +133,25 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     keys_left = attests and old_share is not None and session_keys_left(old_share)
     suspended = frozenset(each.rid for each in found if each.brake)
     view = replace(view, orders=_orders(view, rows, has_orders), suspended=suspended, session_keys_left=keys_left)
-    snapshot = Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
-    return _with_evidence(snapshot, found)
+    return Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
 
 
-def _with_evidence(snapshot: Snapshot, found: list[queries.FoundAttempt]) -> Snapshot:
+def _with_evidence(snapshot: Snapshot, found: list[queries.FoundAttempt], reads: RoomReads) -> Snapshot:
     """Add what is known about the shares of both generations, and the moves that wait for more."""
     forward, back = enabled_by_proofs(snapshot.view), enabled_by_old_quorum(snapshot.view)
     snapshot = _with_old_quorums(_with_holders(snapshot, found, forward, back), found, is_wanted=bool(back))
+    if back:
+        snapshot = replace(snapshot, view=replace(snapshot.view, rooms=_unread_rooms(snapshot.rows, reads)))
     held, held_aborts = _held_among(forward, snapshot.view), _held_among(back, snapshot.view)
     stored_holds = {each.rid: (each.held or "", bool(each.is_waiting)) for each in found}
     return replace(snapshot, held=held, held_aborts=held_aborts, stored_holds=stored_holds)
+
+
+def _unread_rooms(rows: Mapping[bytes, Reshare], reads: RoomReads) -> dict[bytes, RoomRead]:
+    sessions = ProtocolSession.objects.filter(id__in=[row.session_id for row in rows.values()], finished_at=None)
+    settling = set(sessions.filter(state=ProtocolSession.State.SETTLING).values_list("id", flat=True))
+    rooms = {rid: reads.get(row.id, RoomRead.DUE) for rid, row in rows.items() if row.session_id in settling}
+    return {rid: read for rid, read in rooms.items() if read != RoomRead.DONE}
 
 
 def _held_among(moves: Iterable[EnabledTransition], view: View) -> dict[bytes, list[EnabledTransition]]:

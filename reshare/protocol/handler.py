@@ -51,13 +51,14 @@ from reshare.possession import messages
 from reshare.possession.status import FRESH
 from reshare.protocol import kits, mismatches, queries
 from reshare.protocol.hello import KNOWS_SIGNED_BY, check_joiners, completion_receipts, highest_k, old_quorum_of
-from reshare.rule.types import Kind
+from reshare.rule.types import Kind, RoomRead
 from reshare.signals import batch_finished
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, now_plus
 from vertex.retry_advice import add_sentence
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
+_READS = {None: RoomRead.DUE, False: RoomRead.FAILED, True: RoomRead.DONE}
 _NEW_KEY_IDS = "The joining parties must call create to get new key ids"
 
 
@@ -308,6 +309,10 @@ class ReshareHandler(ReplayedHandler):
         row = _known_row(session)
         return [*messages_for(row), *inheritance_of(row), *session.outgoing]
 
+    def receive_report(self, session: ProtocolSession, message: bytes) -> bool:
+        parsed = messages.parse(message)
+        return isinstance(parsed, messages.Report) and challenges.receive(_read_row(session), message, parsed)
+
     def receive_ledger_message(self, session: ProtocolSession, message: bytes) -> bool:
         if (parsed := messages.parse(message)) is not None:
             return challenges.receive(_read_row(session), message, parsed)
@@ -316,7 +321,9 @@ class ReshareHandler(ReplayedHandler):
 
     def advance(self, session: ProtocolSession) -> bool:
         row = _known_row(session)
-        snapshot = advance(bytes(session.share.identity.public), bytes(row.gid or b""))
+        read, session.has_read_room = _READS[session.has_read_room], None
+        snapshot = advance(bytes(session.share.identity.public), bytes(row.gid or b""), reads={row.id: read})
+        session.awaits_room = read == RoomRead.DUE and snapshot.awaits_room(bytes(row.rid or b""))
         known = snapshot.rows.get(bytes(row.rid or b""))
         if known is not None:
             session.awaited = missing_receipts(attempt_of(known), snapshot.view)

@@ -6,7 +6,7 @@ which a restore may have set back.
 
 from mpc.wire import MAX_K
 from reshare.rule import view as v
-from reshare.rule.types import Attempt, Ballot, Deadline, DeletionState, Kind, New, Old, OrderKind, Run
+from reshare.rule.types import Attempt, Ballot, Deadline, DeletionState, Kind, New, Old, OrderKind, RoomRead, Run
 from reshare.rule.view import View
 
 _WAITING = frozenset({New.QUARANTINED, New.PARKED})
@@ -103,6 +103,20 @@ def may_abort(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     )
 
 
+def has_read_room(view: View, attempt: Attempt) -> bool:
+    """Return whether this party knows all losses that are reported in the room. It may just have returned."""
+    return attempt.rid not in view.rooms
+
+
+def has_tried_room(view: View, attempt: Attempt) -> bool:
+    """Return the same, or whether the relay has just failed. That must not block an order of operators for good."""
+    return view.rooms.get(attempt.rid) != RoomRead.DUE
+
+
+def abort(view: View, attempt: Attempt, ballot: Ballot) -> bool:
+    return may_abort(view, attempt, ballot) and has_tried_room(view, attempt)
+
+
 def abort_failed(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     failed = view.runs.get(attempt.rid) == Run.FAILED or attempt.rid in view.facts.failed
     return failed and may_abort(view, attempt, ballot) and not v.restored(view)
@@ -112,7 +126,13 @@ def abort_late(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     unstored = (Deadline.STORE_BY, attempt.rid) in view.overdue and attempt.rid not in view.facts.stored
     late = unstored or (Deadline.VOTE_BY, attempt.rid) in view.overdue
     keeps_key = not v.is_short(attempt, view.old_losses | silent_holders(view, attempt)) or is_overridden(view, attempt)
-    return late and keeps_key and may_abort(view, attempt, ballot) and not v.restored(view)
+    return (
+        late
+        and keeps_key
+        and may_abort(view, attempt, ballot)
+        and has_read_room(view, attempt)
+        and not v.restored(view)
+    )
 
 
 def silent_holders(view: View, attempt: Attempt) -> frozenset[bytes]:
@@ -234,13 +254,15 @@ def discard_unanimous(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     """Return whether to destroy the new share of an aborted attempt, because all old parties have voted to abort."""
     parked = waiting(view, attempt) and view.new.get(attempt.rid) == New.PARKED
     over = attempt.rid in view.facts.unanimous and attempt.rid not in view.facts.completed
-    return parked and over and old_quorum_remains(view, attempt) and not v.on_hold(view)
+    return (
+        parked and over and old_quorum_remains(view, attempt) and has_read_room(view, attempt) and not v.on_hold(view)
+    )
 
 
 def discard_parked(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     parked = waiting(view, attempt) and view.new.get(attempt.rid) == New.PARKED
     over = attempt.rid in view.facts.aborted and attempt.rid not in view.facts.completed
-    return parked and over and old_quorum_remains(view, attempt)
+    return parked and over and old_quorum_remains(view, attempt) and has_tried_room(view, attempt)
 
 
 def discard_failed(view: View, attempt: Attempt, ballot: Ballot) -> bool:

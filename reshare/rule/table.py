@@ -210,7 +210,7 @@ TABLE: tuple[Transition, ...] = (
     # Transitions that cast this party's vote.
     Transition("confirm", 3, "attempt", g.confirm, confirm, OrderKind.CONFIRM),
     Transition("confirm gone", 3, "attempt", g.confirm_gone, confirm),
-    Transition("abort", 3, "attempt", g.may_abort, abort, OrderKind.ABORT),
+    Transition("abort", 3, "attempt", g.abort, abort, OrderKind.ABORT),
     Transition("abort failed", 3, "attempt", g.abort_failed, abort),
     Transition("abort late", 3, "attempt", g.abort_late, abort),
     # Transitions that continue a committed attempt under a higher ballot.

@@ -191,6 +191,14 @@ class Holder(NamedTuple):
         return not self.is_waived and (not self.passes or self.status == HolderStatus.UNPAIRED)
 
 
+class RoomRead(StrEnum):
+    """Whether this party has just read an attempt's room to its end, where a report of a loss may be waiting."""
+
+    DONE = "done"  # or there is no room to read
+    FAILED = "failed"
+    DUE = "due"
+
+
 class Deadline(StrEnum):
     """Time limits from the configuration. They start when this party has finished the hello round."""
 

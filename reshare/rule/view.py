@@ -19,6 +19,7 @@ from reshare.rule.types import (
     Order,
     OrderKind,
     Receipt,
+    RoomRead,
     Run,
 )
 
@@ -58,6 +59,7 @@ class View:
     old_reads_back: bool = False  # whether this party has just read its old share back from storage
     old_losses: frozenset[bytes] = frozenset()  # the old parties whose shares are known to be lost, erased or deleted
     silent: Mapping[bytes, frozenset[bytes]] = field(default_factory=dict)  # the new holders with no recent response
+    rooms: Mapping[bytes, RoomRead] = field(default_factory=dict)  # only those that are not DONE
     facts: Facts = _UNREAD
 
     def __post_init__(self) -> None:

@@ -1,20 +1,26 @@
 """An abort keeps the old quorum, so rejections, deadlines and discards wait while that quorum may be gone."""
 
+from contextlib import suppress
 from datetime import timedelta
 from pathlib import Path
 
 import pytest
+from django.conf import settings
 
-from keys.models import Receipt
+from keys.models import ProtocolSession, Receipt
 from mpc.identity import encode_keygen_id
 from peers import missing_shares
 from peers.letters.kinds import WhichParties
+from relay.client import RelayUnavailable
 from reshare.ledger.losses import LOST
 from reshare.models import ShareReport
 from reshare.orders.decisions import CHOICES
 from reshare.possession.old_quorum import old_quorum_now
+from reshare.protocol.handler import ReshareHandler
 from reshare.selectors import reshare_detail
+from reshare.services.reconcile import reconcile
 from tests.decided import abort, decide
+from tests.life import Killed
 from tests.reshare.history.pages import deletion_url, element, reshare_url
 from tests.reshare.possession.matrix import signs, stored_shares
 from tests.reshare.possession.scene import age, deletion_at, pass_deadline, row_at
@@ -186,3 +192,56 @@ def test_new_loss_voids_an_override(sites):
     sites.run()
     sites.vote(rows, "a", abort)
     assert (aborters(sites, "a"), "override" in offered(sites, rows, "a")) == (set(), True)
+
+
+@pytest.mark.parametrize("absence", ["offline", "restarted", "restored"])
+@pytest.mark.parametrize("cause", ["deadline", "rejection"])
+def test_returning_party_reads_the_room_before_it_aborts(sites, absence, cause):
+    sites.generate("ab")
+    rows = sites.deal("ad")
+    sites.vote(rows, "b", abort)
+    copy = sites.copy_database("a")
+    sites.down |= set() if absence == "restored" else {"a"}
+    remove(old_key_file(sites, rows, "b"))
+    sites.run()
+    sites.load_database("a", copy)
+    sites.down.add("a")
+    pass_deadline(sites) if cause == "deadline" else abort(row_at(sites, rows, "a"))
+    sites.down.clear()
+    sites.become("a")
+    if absence != "offline":
+        reconcile()
+    sites.run()
+    assert (aborters(sites, "a"), new_states(sites, rows, "ad")) == ({"b"}, ["quarantined"] * 2)
+
+
+def test_failing_relay_holds_the_deadline_but_no_rejection(sites):
+    sites.generate("abc")
+    rows = sites.deal("ad")
+    sites.vertex.relay.down = RelayUnavailable("down")
+    pass_deadline(sites)
+    assert aborters(sites, "b") == set()
+    sites.vote(rows, "b", abort)
+    assert aborters(sites, "b") == {"b"}
+
+
+@pytest.mark.parametrize("step", ["receive_report", "receive_ledger_message"])
+def test_crash_keeps_no_votes_without_the_report_that_came_with_them(sites, monkeypatch, step):
+    def die(*arguments):
+        raise Killed
+
+    sites.generate("ab")
+    rows = sites.deal("cd")
+    sites.down |= {"c", "d"}
+    sites.vote(rows, "ab", abort)
+    remove(old_key_file(sites, rows, "b"))
+    sites.run()
+    sites.down.remove("d")
+    with monkeypatch.context() as patch, suppress(Killed):
+        patch.setattr(ReshareHandler, step, lambda *_: settings.VERTEX_NAME == "d" and die())
+        sites.run()
+    sites.become("d")
+    ProtocolSession.objects.update(lease_until=None)
+    sites.down.clear()
+    sites.run()
+    assert new_states(sites, rows, "cd") == ["parked"] * 2
