@@ -73,6 +73,13 @@ def possible_errors(action: Action) -> tuple[str, ...]:
     return tuple(sorted(errors))
 
 
+def require_policies_attached(share: KeyShare) -> None:
+    """Raise ApiError while operators have not decided about the policies that came with a share."""
+    if share.received_policies:
+        text = "this share came with policies from its old quorum; an operator must first attach them or another policy"
+        raise ApiError(_CONFLICT, text)
+
+
 def require(share: KeyShare, action: Action, *, or_soon: bool = False) -> str:
     """Check that a share allows an action now. Return the action's entry in the table.
 
@@ -84,9 +91,8 @@ def require(share: KeyShare, action: Action, *, or_soon: bool = False) -> str:
         raise ApiError(_ERASED, text)
     if share.suspended not in ("", share.MISSING) and action in _SUSPENDED:
         raise ApiError(_CONFLICT, f"this share is suspended until an operator decides: {share.suspended}")
-    if share.received_policies and action in _SUSPENDED:
-        text = "this share came with policies from its old quorum; an operator must first attach them or another policy"
-        raise ApiError(_CONFLICT, text)
+    if action in _SUSPENDED:
+        require_policies_attached(share)
     entry = TABLE[State.ACTIVE if or_soon and share.is_incoming else table_row(share)][action]
     if entry == OK and share.exported_at and action in _ENDED_BY_EXPORT:
         raise ApiError(_SUPERSEDED, "this key's private key was exported, so its shares can no longer be used")

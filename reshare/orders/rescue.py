@@ -20,6 +20,7 @@ from keys.models import KeyShare
 from keys.policies.approval_life import is_in_force
 from keys.policies.check import refusal_now
 from keys.shares.bans import lock_share
+from keys.shares.permissions import require_policies_attached
 from reshare.models import Reshare
 from reshare.possession.old_quorum import old_quorum_now
 from vertex.errors import ApiError
@@ -41,6 +42,7 @@ class Rescue(DecisionKind):
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         row, share = lock_stranded(subject)
         statement = _statement(row, share)
+        require_policies_attached(share)
         if refusal := refusal_now(share, "backup", {"key_id": share.id}, asker="operators"):
             raise ApiError("policy_validation_failed", refusal)
         return Question(statement, user_id=share.user_id, involved=audit.owner_actors(share.user.owner_name))

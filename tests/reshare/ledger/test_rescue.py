@@ -12,6 +12,7 @@ from keys.backup_open import perform, read_backup_key
 from keys.calls import worker_calls
 from keys.kits.backup_container import FORMAT, RESCUE, Container, parse_content
 from keys.models import KeyShare, Operation, ShareExport
+from keys.policies.received_rules import received_rules_attach
 from keys.safeguards import stopping
 from keys.shares.identities import identity_open
 from keystore import keystore
@@ -244,3 +245,17 @@ def test_joiner_records_a_leaver_as_lost_and_found_from_the_page(sites):
     sites.become("d")
     assert decide("vertex_lost", HOLDER + "a", "admin", acknowledged=True)
     assert sites.holding("d", "a", "share").lost_at is not None
+
+
+def test_joiner_must_attach_the_keys_rules_first_and_they_apply(sites):
+    sites.generate("ab")
+    for name in "ab":
+        bind(sites.at(name).share, rule("allowed_actions", actions=["sign", "reshare"]))
+    rows = sites.deal("cd")
+    record(sites, "vertex_lost", "b", at="d")
+    with pytest.raises(ApiError, match="must first attach"):
+        rescue(sites, "d", rows["d"])
+    received_rules_attach(key_id=row_at(sites, rows, "d").new_share_id, actor="admin")
+    with pytest.raises(ApiError) as refused:
+        rescue(sites, "d", rows["d"])
+    assert refused.value.err_type == "policy_validation_failed"
