@@ -85,9 +85,10 @@ def move_reason(move_id: UUID) -> str:
 def cancel_move(move_id: UUID, *, actor: str) -> None:
     """Keep a move from confirming any further deletion, and withdraw its confirmations that wait."""
     queries.lock_move_later(move_id)
-    undecided = Reshare.objects.filter(moved__move=move_id, state__in=_UNDECIDED, old_share__isnull=False)
-    own = Deletion.objects.filter(attempt__in=[row.attempt for row in undecided.only("rid")], own=True)
+    begun = Reshare.objects.filter(moved__move=move_id, state__in=(Reshare.State.WAITING, *_UNDECIDED))
+    undecided = list(begun.exclude(old_share=None).only("rid"))
+    own = Deletion.objects.filter(attempt__in=[row.attempt for row in undecided], own=True)
     withdraw(own.filter(reason=move_reason(move_id)), actor=actor)
-    pending = own.filter(state=Deletion.State.PENDING).values("key_id")
-    keys = MovedKey.objects.filter(move=move_id, share__in=pending, refused="")
+    decided = own.exclude(state=Deletion.State.PENDING).values("key_id")
+    keys = MovedKey.objects.filter(attempts__in=undecided, refused="").exclude(share__in=decided)
     keys.update(refused="the quorum change was cancelled before this vertex had voted")

@@ -11,7 +11,7 @@ from audit.services import OperatorAnswer
 from keys.models import Receipt
 from keys.safeguards.stopping import SUBJECT, stop
 from reshare.engine import step_runner
-from reshare.models import Move
+from reshare.models import Move, Reshare
 from reshare.orders import bulk_deletions, moves, waiting, wake
 from reshare.selectors import reshare_detail
 from reshare.services.receive_receipts import bundle_of, receive
@@ -49,6 +49,12 @@ def hold(sites, give_order):
     sites.run()
     sites.become("a")
     assert Deletion.objects.get(own=True).held == "confirmation"
+
+
+def cancel_move(sites):
+    sites.become("a")
+    with transaction.atomic(), audit.recorded_last():
+        waiting.cancel_move(Move.objects.get().id, actor="admin")
 
 
 def let_joiner_return(sites):
@@ -127,9 +133,7 @@ def test_pause_does_not_suspend_the_operators_own_confirmation(sites, moved):
 def test_cancelled_move_leaves_its_deletion_pending(sites, moved, is_confirmed):
     if is_confirmed:
         hold(sites, lambda: confirm_moves(sites, "a"))
-    sites.become("a")
-    with transaction.atomic(), audit.recorded_last():
-        waiting.cancel_move(Move.objects.get().id, actor="admin")
+    cancel_move(sites)
     let_joiner_return(sites)
     confirm_moves(sites, "a")
     sites.run()
@@ -137,6 +141,26 @@ def test_cancelled_move_leaves_its_deletion_pending(sites, moved, is_confirmed):
     assert Event.objects.filter(action="deletion.withdrawn").count() == is_confirmed
     sites.vote(moved, "a")
     assert old_states(sites, moved, "ab") == ["erased"] * 2
+
+
+def test_cancelled_move_confirms_no_key_whose_protocol_had_not_begun(sites, monkeypatch):
+    sites.generate("ab")
+    with monkeypatch.context() as patch:
+        patch.setattr(sites, "run", lambda: None)
+        rows = sites.deal("ad", before=lambda parties: approve_move(sites, "a", [parties], "ab", "ad"))
+    cancel_move(sites)
+    sites.run()
+    assert ("CONFIRMED" in votes_at_a(sites).values(), "erased" in old_states(sites, rows, "ab")) == (False, False)
+
+
+def test_cancellation_withdraws_nothing_from_a_committed_attempt(sites, rows):
+    sites.become("a")
+    bulk = bulk_deletions.select(Deletion.objects.all())
+    assert decide("bulk_deletion", bulk.id, "admin")
+    hold(sites, bulk_deletions.confirm_next)
+    Reshare.objects.update(state="committed")
+    audit.reject(kind="bulk_deletion", subject=str(bulk.id), answer=OperatorAnswer("admin"))
+    assert deletion_at(sites, rows, "a").state == "confirmed"
 
 
 def test_cancelled_bulk_deletion_leaves_its_deletion_pending(sites, rows):
