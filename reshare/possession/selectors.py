@@ -5,6 +5,7 @@ from typing import Any
 
 from django.db.models import QuerySet
 
+from audit.holdings import standing
 from audit.models import Deletion
 from reshare.models import Reshare
 from reshare.possession.old_quorum import OldQuorum, old_quorum_now
@@ -17,13 +18,14 @@ def open_holders(row: Reshare) -> list[NewHolder]:
 
 
 def open_old_quorum(row: Reshare) -> OldQuorum:
-    """Return the old quorum of a reshare. Its losses no longer matter once a reshare has replaced it."""
-    is_needed = row.state in Reshare.OPEN or (row.state == Reshare.State.ABORTED and not _is_replaced(row))
+    """Return the old quorum of a reshare. Its losses matter only while the key may depend on the new shares."""
+    is_needed = row.state in Reshare.OPEN or (row.state == Reshare.State.ABORTED and _has_parked_shares(row))
     return old_quorum_now(row) if is_needed else OldQuorum(row, [])
 
 
-def _is_replaced(row: Reshare) -> bool:
-    return Reshare.objects.filter(gid=row.gid, completed_at__isnull=False).exists()
+def _has_parked_shares(row: Reshare) -> bool:
+    is_replaced = Reshare.objects.filter(gid=row.gid, completed_at__isnull=False).exists()
+    return not is_replaced and standing().filter(origin=row.gid, gid=row.new_gid, kind="parked").exists()
 
 
 def held_step(row: Reshare) -> str | None:

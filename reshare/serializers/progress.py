@@ -206,7 +206,8 @@ class ReshareAnswer(ReshareLineAnswer):
         "reshare has completed or been given up. The key's ledger reports later losses in `survives`.",
     )
     old_losses = OldLossAnswer(
-        many=True, help_text="The old shares that are known to be gone. Empty once a reshare has replaced them."
+        many=True,
+        help_text="The old shares that are known to be gone. Empty once the new shares are active or destroyed.",
     )
     old_quorum_short = serializers.BooleanField(
         help_text="Whether too few old shares remain to sign after `old_losses`. Rejections and deadlines then wait."
