@@ -296,6 +296,7 @@ class ShareReport(models.Model):
     proved_at = models.DateTimeField(null=True)  # the time of the last challenge that it answered since then
     is_expired = models.BooleanField(default=False, db_default=False)  # a worker saw that its last proof had expired
     next_state = models.CharField(max_length=20, default="", db_default="")  # of a withdrawal that came too soon
+    next_message = models.BinaryField(null=True)
     asked_since = models.DateTimeField(null=True)  # the time of the oldest challenge that it hasn't answered
     due_at = models.DateTimeField(null=True, db_index=True)  # for an own share: when `message` next goes to the peers
 

@@ -23,7 +23,7 @@ from reshare.possession.messages import Challenge, Report
 from reshare.possession.status import Loss, NewHolder, new_holders
 from reshare.rule.guards import may_abort, silent_holders
 from reshare.rule.types import Attempt, Holder, HolderStatus, Kind
-from reshare.rule.view import permits_vote, survives
+from reshare.rule.view import is_short, permits_vote, survives
 
 REQUEST_PAUSE = timedelta(seconds=20)  # between the challenges that operators request by opening a page
 # An unanswered challenge is repeated after pauses that double, because a crash can lose it or its answer.
@@ -135,8 +135,9 @@ def _is_challenge_due(
         return True
     if not (held or missed):
         return False
-    if any(holder.party in missed and holder.asked_since is None for holder in others):
-        return True
+    asked = {holder.party for holder in others if holder.asked_since is not None}
+    if missed - asked and not is_short(attempt, snapshot.view.old_losses | (missed & asked)):
+        return True  # responses from the holders that have not been asked would suffice
     # Ask at once if fresh proofs from the holders that have answered would suffice.
     hoped = [_after_proof(each) if each in others and _would_prove(each) else each.evidence for each in holders]
     guard = permits_vote if all(move.transition.name == "confirm" for move in held) else survives

@@ -148,7 +148,7 @@ def _with_evidence(snapshot: Snapshot, found: list[queries.FoundAttempt], reads:
 
 
 def _unread_rooms(rows: Mapping[bytes, Reshare], reads: RoomReads) -> dict[bytes, RoomRead]:
-    sessions = ProtocolSession.objects.filter(id__in=[row.session_id for row in rows.values()], finished_at=None)
+    sessions = ProtocolSession.objects.filter(reshare__in=list(rows.values()), finished_at=None)
     settling = set(sessions.filter(state=ProtocolSession.State.SETTLING).values_list("id", flat=True))
     rooms = {rid: reads.get(row.id, RoomRead.DUE) for rid, row in rows.items() if row.session_id in settling}
     return {rid: read for rid, read in rooms.items() if read != RoomRead.DONE}

@@ -50,7 +50,8 @@ def receive_answer(row: Reshare, report: Report, encoded: bytes) -> bool:
     """
     statement, me = preimages.statement_of(row), bytes(row.identity.public)
     if report.gid == row.gid:
-        return report.party != me and report.party.hex() in row.old_parties and store(report, encoded)
+        # This party's own report counts too. If it has restored its share at this vertex since, it then withdraws it.
+        return report.party.hex() in row.old_parties and store(report, encoded)
     if statement is None or report.gid != statement.gid_new or report.party not in {*statement.new_identities} - {me}:
         return False
     challenge = messages.parse(report.challenge)
@@ -80,10 +81,8 @@ def store(report: Report, encoded: bytes | None, *, asked_at: datetime | None = 
     # An answer to a later challenge is newer whatever its serial, because the holder's clock may have been set back.
     is_later = asked_at is not None and known.reported_at is not None and asked_at > known.reported_at
     if report.serial > known.serial or is_later:
-        was_reported_missing = known.is_missing and not known.next_state
-        if (report.state == ShareState.MISSING) != was_reported_missing:
-            known.message = encoded
-        known.serial, known.reported_at, known.next_state = report.serial, now, report.state
+        known.serial, known.reported_at = report.serial, now
+        known.next_state, known.next_message = report.state, encoded
     _take_next_state(known, now, may_wait=not is_own)
     if asked_at is not None:
         if report.state != ShareState.MISSING and not known.is_missing:
@@ -115,9 +114,11 @@ def _take_next_state(known: ShareReport, now: datetime, *, may_wait: bool) -> No
         if now < known.missing_at + MISSING_FOR:
             return
     known.is_unpaired = known.next_state == ShareState.UNPAIRED
-    known.state, known.next_state = ShareState.READY if known.is_unpaired else known.next_state, ""
+    known.state = ShareState.READY if known.is_unpaired else known.next_state
     if known.is_missing != was_missing:
+        known.message = known.next_message
         _record_change(known, now)
+    known.next_state, known.next_message = "", None
 
 
 def _record_change(known: ShareReport, now: datetime) -> None:

@@ -46,6 +46,9 @@ class Loss(StrEnum):
     RECORDED = "recorded"  # by this vertex's operators
 
 
+_REPORTED = (Loss.MISSING, Loss.UNPROVED)
+
+
 class Waiver(TypedDict):
     """The operators' decision not to wait for a holder in this `status`. A waiver of silence names one outage."""
 
@@ -66,6 +69,7 @@ class NewHolder:
     loss: Loss | None
     proved_at: datetime | None
     asked_since: datetime | None  # the time of the oldest challenge that it hasn't answered
+    is_silent: bool  # its vertex may be gone, even if a waiver or a reported loss explains its new share
     is_overdue: bool  # it has not answered a challenge in time, or it is silent and can't be asked
     needs_repair: bool  # it lacks a pair state, and a vote waits until operators waive that
     answers_challenges: bool
@@ -90,11 +94,6 @@ class NewHolder:
         """The status that a waiver would cover. A missing pair state outlasts the proof that reported it."""
         is_unpaired = self.needs_repair and self.loss is None and not self.is_unresponsive
         return HolderStatus.UNPAIRED if is_unpaired else self.status
-
-    @property
-    def is_silent(self) -> bool:
-        """Whether its vertex may be gone, even if a waiver or a reported loss explains its new share."""
-        return self.status == HolderStatus.SILENT or self.is_overdue
 
     @property
     def is_blocking(self) -> bool:
@@ -217,7 +216,9 @@ def _holder(
 
     has_timed_out = report.asked_since is not None and now > report.asked_since + PATIENCE
     has_no_room = not here and row.session_id is None  # as after a restore of the database
-    is_overdue = has_timed_out or (has_no_room and status == HolderStatus.SILENT)
+    has_reported = report.reported_at is not None and is_fresh(report.reported_at, now)
+    is_silent = has_timed_out or status == HolderStatus.SILENT or (loss in _REPORTED and not has_reported)
+    is_overdue = has_timed_out or (has_no_room and is_silent)
     is_waived = waived == status  # it covers only what operators saw
     if is_waived and status == HolderStatus.SILENT:
         is_waived = is_overdue and not here
@@ -229,6 +230,7 @@ def _holder(
         loss=loss,
         proved_at=proved_at,
         asked_since=report.asked_since,
+        is_silent=is_silent,
         is_overdue=is_overdue,
         needs_repair=report.is_unpaired and waived != HolderStatus.UNPAIRED and row.state in Reshare.OPEN,
         answers_challenges=not is_older_release,

@@ -91,6 +91,14 @@ def test_challenge_timeout_restarts_if_the_clock_is_set_back(sites, rows):
     assert (joiner(sites, rows).is_unresponsive, row_at(sites, rows, "a").alarms) == (True, ["holder_silent"])
 
 
+def test_timeout_restarts_although_no_step_waits(sites, rows):
+    sites.down.add("d")
+    ask(sites, "a")
+    step_clock(sites, "a", -HOUR)
+    step_clock(sites, "a", TIMEOUT)
+    assert joiner(sites, rows).is_unresponsive
+
+
 def test_asker_and_holder_go_on_after_their_clocks_are_set_back(sites, rows):
     ask(sites, "a")
     step_clock(sites, "d", -HOUR)
@@ -163,9 +171,10 @@ def test_first_approval_of_a_waiver_does_not_outlive_the_outage(sites, rows, set
     first = Decision.objects.get(kind="waive")
     sites.down.clear()
     sites.run()
-    assert not decide("waive", (subject := begin_outage()), "operator:approver", acknowledged=True)
+    sites.become("a")
     first.refresh_from_db()
     assert first.state == "void"
+    assert not decide("waive", (subject := begin_outage()), "operator:approver", acknowledged=True)
     assert Decision.objects.get(subject=str(subject), state="proposed").statement_hash != first.statement_hash
 
 

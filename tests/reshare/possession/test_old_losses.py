@@ -8,22 +8,28 @@ import pytest
 from django.conf import settings
 
 from keys.models import ProtocolSession, Receipt
+from keys.shares.identities import identity_open
+from keystore import keystore
 from mpc.identity import encode_keygen_id
 from peers import missing_shares
 from peers.letters.kinds import WhichParties
 from relay.client import RelayUnavailable
+from reshare.engine.missing_shares import check_share
 from reshare.ledger.losses import LOST
-from reshare.models import ShareReport
+from reshare.models import Reshare, ShareReport
 from reshare.orders.decisions import CHOICES
+from reshare.possession import messages
+from reshare.possession.messages import ShareState
 from reshare.possession.old_quorum import old_quorum_now
 from reshare.protocol.handler import ReshareHandler
 from reshare.selectors import reshare_detail
+from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.reconcile import reconcile
 from tests.decided import abort, decide
 from tests.life import Killed
 from tests.reshare.history.pages import deletion_url, element, reshare_url
 from tests.reshare.possession.matrix import signs, stored_shares
-from tests.reshare.possession.scene import age, deletion_at, pass_deadline, row_at
+from tests.reshare.possession.scene import age, deletion_at, lose_new_share, pass_deadline, row_at
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
@@ -245,3 +251,87 @@ def test_crash_keeps_no_votes_without_the_report_that_came_with_them(sites, monk
     sites.down.clear()
     sites.run()
     assert new_states(sites, rows, "cd") == ["parked"] * 2
+
+
+def test_deadline_waits_for_a_holder_that_has_reported_its_new_share_missing_and_died(sites, rows):
+    lose_new_share(sites, rows, "b")
+    sites.run()
+    sites.down.add("b")
+    pass_deadline(sites)
+    assert aborters(sites, "a") == set()
+    sites.down.clear()
+    sites.run()
+    assert aborters(sites, "a") == {"a", "b"}
+
+
+def test_deadline_that_one_silent_holder_blocks_does_not_keep_challenging_the_others(sites):
+    sites.generate("abc", 3)
+    sites.deal("abc")
+    sites.down.add("c")
+    pass_deadline(sites)
+    room = list(sites.vertex.relay.rooms.values())[-1]
+    posted = len(room.slots)
+    for name in "ab":  # only the proofs age, so that no retry is due
+        sites.become(name)
+        ShareReport.objects.update(is_expired=True)
+    sites.run()
+    assert len(room.slots) == posted
+
+
+def test_holder_that_is_restored_at_a_new_vertex_withdraws_its_earlier_report(sites):
+    sites.generate("ab")
+    backup, share = sites.back_up("b"), sites.at("b").share
+    keystore().keys.destroy(share.data_key)
+    check_share(share.id)
+    letter = WhichParties(None, {}, share_reports=list(ShareReport.objects.values_list("message", flat=True)))
+    sites.become("a")
+    missing_shares.receive(letter)
+    sites.restore_share("b", backup)
+    rows = sites.deal("abd")
+    age(sites)
+    sites.run()
+    assert [old_quorum_now(row_at(sites, rows, name)).losses for name in "abd"] == [[]] * 3
+
+
+def test_reports_that_take_no_effect_are_not_passed_on(sites):
+    sites.generate("abc")
+    leaver = sites.at("c").share
+    identity = identity_open(leaver.identity)
+    sites.down.add("c")
+    sites.deal("abd")
+    room, posted = list(sites.vertex.relay.rooms.values())[-1], set()
+    for serial, state in enumerate([ShareState.MISSING, ShareState.READY] * 3):
+        report = messages.sign(identity, messages.Report(identity.public, leaver.gid, serial, state))
+        sites.become("a")
+        missing_shares.receive(WhichParties(None, {}, share_reports=[report]))
+        sites.run()
+        posted.add(len(room.slots))
+    assert len(posted) == 1
+
+
+def test_deleted_and_erased_shares_count_as_gone(sites):
+    sites.generate("abc")
+    sites.delete_share("c")
+    sites.holders = "ab"
+    rows = sites.deal("abd")
+    for source, target in ("ac", "ca"):
+        sites.become(source)
+        bundle = bundle_of(rid := Reshare.objects.get().rid)
+        sites.become(target)
+        receive(rid=rid, bundle=bundle, actor="admin")
+        sites.run_tasks()
+    sites.run()
+    sites.down.add("b")
+    assert [(sites.owners[loss.party], loss.cause) for loss in old_quorum_now(row_at(sites, rows, "d")).losses] == [
+        ("c", "erased")
+    ]
+    sites.vote(rows, "a")
+    assert {sites.owners[party] for party in old_quorum_now(row_at(sites, rows, "d")).lost} == {"a", "c"}
+
+
+def test_page_warns_of_no_loss_once_the_new_shares_are_destroyed(sites, rows):
+    sites.vote(rows, "ab", abort)
+    remove(old_key_file(sites, rows, "b"))
+    sites.run()
+    page = sites.console("a").get(reshare_url(row_at(sites, rows, "a")))
+    assert element(page, 'id="old-losses"', "div") == ""

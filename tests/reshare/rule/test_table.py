@@ -21,6 +21,7 @@ from reshare.rule.types import (
     Order,
     OrderKind,
     Receipt,
+    RoomRead,
     Run,
 )
 from reshare.rule.view import View
@@ -85,6 +86,8 @@ ABORTS: dict[str, dict[str, Any]] = {
     "abort late": {"receipts": STORED, "overdue": frozenset({(Deadline.VOTE_BY, RID)})},
 }
 OVERRIDE, OVERRIDDEN = orders(OrderKind.OVERRIDE), {"old_reads_back": False, "old_losses": frozenset({A, B})}
+ORDERED_DISCARD = {"me": D, "receipts": ABORTED, "orders": orders(OrderKind.DROP), **PARKED}
+UNANIMOUS = {"me": D, "receipts": ABORTED | receipts_of(Kind.ABORTED, C), **PARKED}
 CASES: list[tuple[str, View, set[str]]] = [
     ("deals in its first attempt", view(runs={RID: Run.HELLO}), {"deal"}),
     ("does not deal below a promise", view(runs={RID: Run.HELLO}, acceptor=HIGHER), set()),
@@ -118,6 +121,11 @@ CASES: list[tuple[str, View, set[str]]] = [
         "does not confirm while a holder lacks a pair state",
         view(receipts=STORED, orders=orders(OrderKind.CONFIRM), holders={RID: [PROVED, PROVED, UNPAIRED]}),
         set(),
+    ),
+    (
+        "confirms a committed attempt although it is stopped",
+        view(C, COMMITTED, orders=orders(OrderKind.CONFIRM), suspended=frozenset({RID})),
+        {"confirm"},
     ),
     ("aborts if a party has failed", view(receipts=receipts_of(Kind.FAILED, D)), {"abort failed"}),
     ("aborts if storing takes too long", view(overdue=frozenset({(Deadline.STORE_BY, RID)})), {"abort late"}),
@@ -195,6 +203,11 @@ CASES: list[tuple[str, View, set[str]]] = [
         (f"{name} by override", view(**given | OVERRIDDEN | {"orders": OVERRIDE | given.get("orders", set())}), {name})
         for name, given in ABORTS.items()
     ),
+    (
+        "does not abort after it has given up its share",
+        view(**ABORTS["abort"], acceptor=Acceptor(deleted=True), old=Old.SUPERSEDED),
+        {"erase"},
+    ),
     ("aborts late with one holder silent", view(**ABORTS["abort late"], silent={RID: frozenset({B})}), {"abort late"}),
     (
         "does not abort late if a silent holder's share is needed",
@@ -231,6 +244,17 @@ CASES: list[tuple[str, View, set[str]]] = [
         "drops a parked share by override",
         view(D, receipts=ABORTED, **OVERRIDDEN, orders=OVERRIDE | orders(OrderKind.DROP), **PARKED),
         {"discard parked"},
+    ),
+    *(
+        (f"{name} with the room's reading {read}", view(**given, rooms={RID: read}), {name} if goes_ahead else set())
+        for name, given, read, goes_ahead in (
+            ("abort", ABORTS["abort"], RoomRead.DUE, False),
+            ("abort", ABORTS["abort"], RoomRead.FAILED, True),
+            ("abort late", ABORTS["abort late"], RoomRead.FAILED, False),
+            ("discard parked", ORDERED_DISCARD, RoomRead.DUE, False),
+            ("discard parked", ORDERED_DISCARD, RoomRead.FAILED, True),
+            ("discard unanimous", UNANIMOUS, RoomRead.FAILED, False),
+        )
     ),
     ("keeps a parked share", view(D, receipts=ABORTED, **PARKED), set()),
     (
