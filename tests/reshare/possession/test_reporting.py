@@ -12,6 +12,7 @@ from vertex_client.decoding import read
 from vertex_client.quorum import Progress
 
 from keys import clock
+from keystore import keystore
 from node import doctor
 from node.gauges.ledger import missing_shares
 from node.notices.alarms import Alarms
@@ -59,6 +60,29 @@ def test_api_and_client_name_the_holder_that_a_confirmation_waits_for(sites, hel
     Console(file=(printed := io.StringIO()), width=200).print(progress_table(progress))
     for text in ("new holder d: not responding since", "a: confirmation held", f"vertex-client waive {view.rid} a"):
         assert text in printed.getvalue()
+
+
+def test_client_and_notifications_name_a_lost_old_share_before_and_after_its_erasure(sites, admin):  # noqa: F811
+    def status():
+        sites.become("a")
+        view = read(answers.Reshare)(json.loads(admin.call(f"GET /reshares/{rows['a']}").content))
+        progress = Progress.from_views(view.rid, {"a": view}, {})
+        Console(file=(printed := io.StringIO()), width=200).print(progress_table(progress))
+        return printed.getvalue()
+
+    sites.generate("ab")
+    rows = sites.deal("ad")
+    share = row_at(sites, rows, "b").old_share
+    keystore().keys.destroy(share.data_key)
+    sites.run()
+    sites.vote(rows, "a", abort)
+    sites.become("a")
+    sites._learn_parties()
+    for text in ("old holder b: share missing", "too few old shares are left", "a: rejection held"):
+        assert text in status()
+    assert "Keep the new shares" in alarm_texts()["old_shares_lost"]
+    sites.vote(rows, "a")
+    assert ("old holder b: share was missing at its erasure" in status(), "too few" in status()) == (True, False)
 
 
 def test_client_says_who_must_still_reject_a_reshare_with_a_lost_share(sites, held, admin):  # noqa: F811

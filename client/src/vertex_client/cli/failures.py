@@ -55,7 +55,7 @@ NEXT_STEPS = {
     "reshare_not_complete": "the new shares can't sign yet: vertex-client status shows whose confirmation is missing",
     "room_creation_problem": "the vertex can't use its relay: check VERTEX_RELAY_URL there, "
     "and that the relay is running",
-    "share_erased": "the key has newer shares: vertex-client keys",
+    "share_erased": "the key has newer shares (vertex-client keys), or a reshare is waiting (vertex-client status)",
     "share_superseded": "the key has newer shares: vertex-client keys",
     "too_many_requests": "wait a little, then rerun the command, with the same --idempotency-key if you gave one",
     "you_have_to_be_admin": "set the admin token with admin_token_env, admin_token_file or VERTEX_CLIENT_ADMIN_TOKEN",

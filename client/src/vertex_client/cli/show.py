@@ -85,13 +85,38 @@ def progress_table(progress: Progress, *, refresh: bool = False) -> Group:
     table = Table("", "", "stored", "voted", "erased", "knows", box=None, header_style="dim")
     for party in progress.parties:
         voted = _voted(party, progress.position_of(party))
-        if party.vote is None and progress.held.get(party.vertex or "") == "confirmation":
+        if party.vote is None and progress.held.get(party.vertex or "") in ("confirmation", "rejection"):
             voted = Text("held", style="yellow")
         is_lost = (holder := progress.holder_of(party)) is not None and holder.status == "lost"
         stored = Text("lost", style="red") if is_lost else _mark(party.stored)
-        cells = [stored, voted, _mark(party.deleted), _mark(party.knows)]
+        erased = Text("missing", style="red") if _was_absent(progress, party) else _mark(party.deleted)
+        cells = [stored, voted, erased, _mark(party.knows)]
         table.add_row(Text(party.name, style="bold"), Text(party.role, style="dim"), *cells)
-    return Group(_headline(progress), table, *_holders(progress), *_more(progress, refresh), *_holds(progress))
+    notes = *_holders(progress), *_old_losses(progress), *_more(progress, refresh), *_holds(progress)
+    return Group(_headline(progress), table, *notes)
+
+
+def _was_absent(progress: Progress, party: PartyProgress) -> bool:
+    holders = (holder for view in progress.views.values() for holder in view.old_holders)
+    return any((holder.keygen_id, holder.old_share) == (party.keygen_id, "absent") for holder in holders)
+
+
+def _old_losses(progress: Progress) -> Iterator[Text]:
+    """Yield whose old shares are lost, and whether the key depends on the new ones."""
+    causes = {loss.keygen_id: loss.cause for view in progress.views.values() for loss in view.old_losses}
+    for party in progress.parties:
+        if _was_absent(progress, party):
+            yield Text(f"old holder {party.name}: share was missing at its erasure, so it may still exist", style="red")
+        elif (cause := causes.get(party.keygen_id)) in _LOSSES and not progress.complete:
+            yield Text(f"old holder {party.name}: {_LOSSES[cause]}", style="red")
+    if _depends_on_new_shares(progress):
+        yield Text("too few old shares are left to sign: complete this reshare, or rescue its new shares", style="red")
+        yield Text("  the reshare's page in the console shows which of these is possible")
+
+
+def _depends_on_new_shares(progress: Progress) -> bool:
+    is_short = any(view.old_quorum_short and view.state == progress.state for view in progress.views.values())
+    return is_short and progress.state in ("running", "voting", "aborted")
 
 
 def _headline(progress: Progress) -> Text:
@@ -132,15 +157,16 @@ def _holders(progress: Progress) -> Iterator[Text]:
 
 def _holds(progress: Progress) -> Iterator[Text]:
     """Yield what is held, and what operators can do if a holder is the cause."""
-    if any(view.old_quorum_short and view.state in ("running", "voting") for view in progress.views.values()):
-        yield Text("too few old shares are left to sign: only completing this reshare keeps the key", style="red")
     for name, step in progress.held.items():
         if step == "rejection":
             yield Text(printable(f"{name}: rejection held because of lost old shares, so it has not voted"), "yellow")
             continue
+        if step == "confirmation" and _are_all_proved(progress.views[name]):
+            yield Text(printable(f"{name}: confirmation held, for example because it is stopped or paused"), "yellow")
+            continue
         effect = "it has not voted yet" if step == "confirmation" else "it keeps its old share"
         yield Text(printable(f"{name}: {step} held until the new shares are proved, so {effect}"), style="yellow")
-    if not progress.blocking:
+    if not progress.blocking or _depends_on_new_shares(progress):
         return
     deadline = f". Otherwise it is aborted at {utc(time)} UTC" if (time := progress.vote_deadline) else ""
     yield Text(f"  the reshare continues only if the shares are proved{deadline}")
@@ -152,6 +178,11 @@ def _holds(progress: Progress) -> Iterator[Text]:
             yield Text(f"  to {action}: vertex-client {command} {progress.rid} {' '.join(names)}")
     if not rejecting:
         yield Text("  to replace this reshare: supersede it in the console")
+
+
+def _are_all_proved(view: Reshare) -> bool:
+    """Return whether a vertex waits for no new holder."""
+    return all(not holder.is_blocking and holder.asked_since is None for holder in view.new_holders)
 
 
 def open_waiver(view: Reshare) -> DecisionOption | None:

@@ -175,7 +175,8 @@ class Progress:
         if missing and self.state == "voting":
             return f"{missing} more of {', '.join(undecided)} to confirm the deletion of the old share"
         if set(self.held.values()) - {"rejection"}:
-            return "the new holders to prove their shares"
+            is_asking = any(holder.asked_since for name in self.held for holder in self.views[name].new_holders)
+            return "the new holders to prove their shares" if is_asking or not held else f"{', '.join(held)} to vote"
         if left := [party.name for party in self.parties if party.deleted is False]:
             return f"{', '.join(left)} to erase the old share"
         return "every new party to learn that it is complete"
