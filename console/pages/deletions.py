@@ -333,6 +333,8 @@ def _reject_warning(statement: DeletionStatement, texts: AccountTexts | None, *,
     provided = ", provided that enough new holders prove their shares"
     if texts is not None and texts.account.reshare.state == Reshare.State.COMMITTED:
         return f"{withdraws}Enough holders have already confirmed, so the old share is still erased{provided}."
+    if texts is not None and any(party.here and party.vote in AGAINST for party in texts.account.old_holders):
+        return "This vertex has already voted to abort. Rejecting only withdraws the order to erase its old share."
     if texts is not None and texts.old.quorum.holds_abort:
         return f"{withdraws}Old shares are lost, so a rejection waits: no vote is cast, and the change stays open."
     if required >= len(statement.old.parties):

@@ -61,9 +61,12 @@ def hold_of(account: AccountTexts, deletion: Deletion | None) -> dict[str, Any] 
         hold["aborts_at"] = vote_deadline(row)
     if deletion is not None and not old.quorum.holds_abort and DeleteShare().may_reject(str(deletion.pk)):
         hold["reject_url"] = _form_url(deletion)
-    for kind in (Waive(), Supersede()):
-        if kind.refusal(row) is None:
-            hold[f"{kind.name}_url"] = decision_url(kind.name, str(row.id))
+    if old.can_complete and Waive().refusal(row) is None:
+        hold["waive_url"] = decision_url(Waive.name, str(row.id))
+    if Supersede().refusal(row) is None:
+        hold["supersede_url"] = decision_url(Supersede.name, str(row.id))
+    if any(holder.is_unresponsive and holder.party.hex() in row.old_parties for holder in texts.holders):
+        hold["record_url"] = reverse("admin:reshare_reshare_change", args=[row.pk]) + "#old-holders"
     return hold | {"may_be_superseded": Supersede().is_ordered(row)}
 
 
@@ -73,19 +76,14 @@ def old_losses_of(account: AccountTexts, deletion: Deletion | None) -> dict[str,
     if not old.is_shown:
         return None
     shown: dict[str, Any] = {"is_serious": old.is_serious, "heading": old.heading(), "claims": old.claims()}
-    is_undecided = deletion is not None and deletion.ready_at and deletion.state != Deletion.State.CONFIRMED
-    if (
-        deletion is not None
-        and is_undecided
-        and old.may_vote
-        and not (account.new.has_too_few_shares or _is_outbid(row))
-    ):
+    would_help = old.may_vote and old.can_complete and not (account.new.has_too_few_shares or _is_outbid(row))
+    if would_help and deletion is not None and deletion.ready_at and deletion.state != Deletion.State.CONFIRMED:
         shown["confirm_url"] = _form_url(deletion)
     if rescue.refusal_of(row) is None:
         shown["rescue_url"] = decision_url(rescue.Rescue.name, str(row.id))
     if Override().refusal(row) is None:
         shown["override_url"] = decision_url(Override.name, str(row.id))
-    return shown | {"consequence": old.consequence()}
+    return shown | {"consequence": old.consequence(), "outlook": old.outlook(), "can_complete": old.can_complete}
 
 
 def _is_outbid(row: Reshare) -> bool:

@@ -212,7 +212,6 @@ def override_summary(case: Case) -> Summary:
         [danger(doubt, "Approve only if the old shares have just signed, or the key is no longer needed.")],
         ids=party_ids([*old, *new], names),
         replaces=["losses"],
-        changes=[quorum_change(old, new, loaded["thresholds"], names)],
     )
 
 

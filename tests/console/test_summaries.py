@@ -75,7 +75,7 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "override": (
         f"{OPERATOR} give up the new shares of {KEY} although old shares may be lost.",
         "lost for good",
-        QUORUMS,
+        [],
     ),
     "policy_of_key": (f"{OPERATOR} give {KEY} the policy “Limits” instead of “Old”.", "valid", [LIMIT]),
     "policy_of_user": (

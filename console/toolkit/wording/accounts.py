@@ -9,6 +9,7 @@ from typing import NamedTuple
 from django.utils import timezone
 from django.utils.html import format_html
 
+from audit.models import Holding
 from console.toolkit.wording.labels import Text, badge, bold, counted, joined
 from console.toolkit.wording.new_holders import NewHolderTexts
 from console.toolkit.wording.old_quorum import OldQuorumTexts
@@ -125,10 +126,19 @@ class AccountTexts:
         """The texts about lost old shares."""
         return OldQuorumTexts(self.account, self.new.holders, self.names)
 
+    @cached_property
+    def destroyed(self) -> set[str]:
+        """The holders that have destroyed the new shares of an aborted or superseded reshare."""
+        row = self.account.reshare
+        if row.state not in (Reshare.State.ABORTED, Reshare.State.SUPERSEDED):
+            return set()
+        parked = Holding.objects.filter(key_id=row.identity_id, gid=row.new_gid, kind=Holding.Kind.PARKED)
+        return {holding.keygen_id for holding in parked.exclude(ended_at=None)}.intersection(self.account.stored)
+
     @property
     def stored(self) -> list[str]:
-        """The holders that have stored their new shares, and are not known to have lost them since."""
-        return [party for party in self.account.stored if party not in self.new.losses]
+        """The holders that have stored their new shares, and are not known to have lost or destroyed them since."""
+        return [party for party in self.account.stored if party not in {*self.new.losses, *self.destroyed}]
 
     def summary(self) -> str:
         """Return the counts in one line."""
@@ -149,6 +159,7 @@ class AccountTexts:
             share = badge("missing", "bad") if party.keygen_id in self.old.missing else share
             new = badge(party.new_share) if party.new_share else ""
             new = badge(loss, "bad") if (loss := self.new.losses.get(party.keygen_id)) else new
+            new = badge("destroyed", "gone") if party.keygen_id in self.destroyed else new
             yield HolderRow(party, _ROLES[party.role], vote, _vote_note(party), share, self.share_note(party), new)
 
     def share_note(self, party: Participant) -> Text:

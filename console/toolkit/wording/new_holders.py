@@ -119,7 +119,8 @@ class NewHolderTexts:
         warning = ""
         if holder.warning is not None:
             marks.append(badge(holder.warning.replace("_", " "), "warn"))
-            warning = f"{_WARNINGS[holder.warning]} This doesn't delay the change."
+            is_own_stop = holder.here and holder.warning == ShareState.STOPPED  # it suspends this vertex's vote
+            warning = _WARNINGS[holder.warning] + ("" if is_own_stop else " This doesn't delay the change.")
         name = vertex_label(self.names.get(holder.keygen_id))
         return ProofRow(holder, name, badge(status, tone), note, marks, warning)
 

@@ -10,6 +10,7 @@ from console.toolkit.wording.labels import Text, counted
 from console.toolkit.wording.parties import parties_text
 from keys import clock
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED
+from reshare.history.holders import Vote
 from reshare.history.selectors import Account
 from reshare.models import Reshare
 from reshare.possession.old_quorum import LossCause, OldQuorum
@@ -61,6 +62,35 @@ class OldQuorumTexts:
         if not self.may_vote or deadline is None or clock.now() <= deadline or self.quorum.is_overridden:
             return []
         return self.quorum.missed_among(self.new_holders)
+
+    @cached_property
+    def can_complete(self) -> bool:
+        """Whether the holders that are not recorded as lost could still activate the new shares."""
+        row = self.account.reshare
+        gone = {loss.keygen_id for loss in self.quorum.losses if loss.cause == LossCause.RECORDED}
+        awaited = DELETED if row.state == State.COMMITTED else CONFIRMED
+        able = [
+            party
+            for party in self.account.old_holders
+            if awaited in party.received
+            or (party.keygen_id not in gone and (awaited == DELETED or ABORTED not in party.received))
+        ]
+        return row.state in Reshare.OPEN and len(able) >= (row.deletions_required or 0)
+
+    def outlook(self) -> Text:
+        """Return whose votes the reshare needs to complete, or that it can't complete. It may be empty."""
+        row = self.account.reshare
+        if row.state not in Reshare.OPEN:
+            return "This change is aborted, so its new shares can't become active."
+        if not self.can_complete:
+            gone = [loss.keygen_id for loss in self.quorum.losses if loss.cause == LossCause.RECORDED]
+            return format_html("This change can't complete without {}.", parties_text(gone, self.names)) if gone else ""
+        others = [each.keygen_id for each in self.account.old_holders if not each.here and each.vote == Vote.NONE]
+        if row.state != State.VOTING or not others:
+            return ""
+        return format_html(
+            "Ask {} to confirm, so that the new shares can sign.", parties_text(others, self.names, "or")
+        )
 
     @property
     def is_shown(self) -> bool:

@@ -27,7 +27,7 @@ from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.reconcile import reconcile
 from tests.decided import abort, decide
 from tests.life import Killed
-from tests.reshare.history.pages import deletion_url, element, reshare_url
+from tests.reshare.history.pages import deletion_url, element, plain, reshare_url
 from tests.reshare.possession.matrix import signs, stored_shares
 from tests.reshare.possession.scene import age, deletion_at, lose_new_share, pass_deadline, row_at
 from vertex.errors import ApiError
@@ -335,3 +335,22 @@ def test_page_warns_of_no_loss_once_the_new_shares_are_destroyed(sites, rows):
     sites.run()
     page = sites.console("a").get(reshare_url(row_at(sites, rows, "a")))
     assert element(page, 'id="old-losses"', "div") == ""
+
+
+def test_page_offers_only_the_rescue_if_the_change_needs_a_dead_holder(sites, rows):
+    sites.vote(rows, "a", abort)
+    sites.down.add("b")
+    browser = sites.console("a")
+    sites._learn_parties()
+    assert decide(LOST.name, "holder:b", "admin", acknowledged=True)
+    sites.run()
+    page = browser.get(deletion_url(deletion_at(sites, rows, "a")))
+    warning = element(page, 'id="old-losses"', "div")
+    assert ("can't complete without b" in warning, "Rescue" in warning, "Confirm" in warning) == (True, True, False)
+    assert "Waive" not in element(page, 'id="held"', "div")
+
+
+def test_page_shows_which_new_shares_are_destroyed(sites, rows):
+    sites.vote(rows, "ab", abort)
+    page = sites.console("a").get(reshare_url(row_at(sites, rows, "a")))
+    assert (page.text.count(">destroyed<"), "New shares stored0 of 3" in plain(page.text)) == (3, True)
