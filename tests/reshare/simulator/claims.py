@@ -11,6 +11,7 @@ from reshare.models import Reshare
 from reshare.selectors import reshare_detail
 from tests.reshare.history.pages import counts, deletion_url, reshare_url
 from tests.reshare.possession.scene import audit_report
+from tests.reshare.simulator.destruction import may_show_proof
 
 _VOTES = {"confirmed": "CONFIRMED", "aborted": "ABORTED"}
 
@@ -48,9 +49,11 @@ def check_api(truth, row):
             truth.violate("the API calls a share erased that may still exist", f"the share of {share.vertex}")
     new = {share.party: share for share in truth.new_shares(attempt.rid)}
     for holder in detail["new_holders"]:
-        share = new.get(decode_keygen_id(holder["keygen_id"]))
-        is_waived = share is not None and holder["waived"] and holder["status"] == "silent"
-        if is_waived and not truth.is_waived(settings.VERTEX_NAME, share):
+        if (share := new.get(decode_keygen_id(holder["keygen_id"]))) is None or holder["here"]:
+            continue
+        if holder["status"] == "proved" and not may_show_proof(truth, share, attempt, bytes(row.identity.public)):
+            truth.violate("an expired proof counts again", f"the proof of {share.vertex}")
+        if holder["status"] == "silent" and holder["waived"] and not truth.is_waived(settings.VERTEX_NAME, share):
             truth.violate("a waiver outlived its outage", f"the waiver of {share.vertex}")
 
 

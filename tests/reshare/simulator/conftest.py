@@ -1,5 +1,7 @@
 """Fixtures of the simulator."""
 
+import gc
+
 import pytest
 
 from tests.reshare.ledger.sites import databases, sites
@@ -13,4 +15,7 @@ __all__ = ["databases", "sites"]
 def simulator(sites, monkeypatch):
     monkeypatch.setattr("os.fsync", lambda descriptor: None)  # no history has a power failure
     monkeypatch.setattr("os.posix_fadvise", lambda *arguments: None, raising=False)
-    return Simulator(World(sites, monkeypatch))
+    thresholds = gc.get_threshold()
+    gc.set_threshold(50_000)
+    yield Simulator(World(sites, monkeypatch))
+    gc.set_threshold(*thresholds)

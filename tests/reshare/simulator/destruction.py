@@ -76,6 +76,11 @@ def _has_fresh_proof(truth, share, party):
     return truth.time < min(share.proved_at, share.lost_at or truth.time) + FRESH
 
 
+def may_show_proof(truth, share, attempt, party):
+    """Return whether a party may still call another holder's share proved."""
+    return truth.time < share.proved_at + FRESH or _has_prolonged_proof(truth, share, attempt, party)
+
+
 def _has_prolonged_proof(truth, share, attempt, party):
     """Return whether the party's clock was set back before the party had asked again for an expired proof."""
     asked = (time for time in truth.challenged[party, attempt.digest] if time > share.proved_at + FRESH)

@@ -11,23 +11,15 @@ from tests.reshare.ledger.sites import NAMES
 from tests.reshare.simulator import faults, operators, requests  # noqa: F401 - they register the steps
 from tests.reshare.simulator.steps import step
 
-SEEDS_PER_OPENING = 6  # consecutive seeds share their first steps, which are the slowest
-OLD_QUORUMS = [("ab", 2)] * 4 + [("abc", 2)] * 5 + [("abc", 3), ("aab", 2), ("abcd", 2), ("abcd", 3)]
+SEEDS_PER_OPENING = 8  # consecutive seeds share their first steps, which are the slowest
+OLD_QUORUMS = [("ab", 2)] * 6 + [("abc", 2)] * 5 + [("abc", 3), ("aab", 2), ("abcd", 2), ("abcd", 3)]
 NEW_QUORUMS = [("ad", 2)] * 4 + [("ab", 2), ("cd", 2), ("abd", 2), ("abd", 2), ("abd", 3), ("bcd", 2), ("add", 2)]
 WAITS = [3, 20, 20, 20, 70, 130, 130, 130, 1_800, 7_200, 2 * 86_400, 8 * 86_400, 40 * 86_400]
-# The probability that a seed enables each kind of fault.
-FAULTS = {
-    "files": 0.65,
-    "disks": 0.2,
-    "databases": 0.2,
-    "crashes": 0.25,
-    "outages": 0.6,
-    "messages": 0.2,
-    "clocks": 0.3,
-}
+# The weight with which a seed chooses each kind of fault.
+FAULTS = {"files": 4, "outages": 5, "clocks": 3, "disks": 1, "databases": 1.5, "crashes": 1.5, "messages": 1.5}
 # Most seeds enable these actions, because a history seldom reaches a state that offers them.
 RARE_OFFERS = ("waive", "override", "rescue", "discard", "carry", "agree", "let_act", "cancel_bulk_deletion")
-QUIET_STEPS = 5  # a history ends after so many steps without an open reshare
+QUIET_STEPS = 4  # a history ends after so many steps without an open reshare
 REQUESTS = ("reshare", "reshare", "reshare", "move", "move", "move_through")
 
 
@@ -35,14 +27,52 @@ def opening(seed):
     """Return a history's first steps, which create the keys and start their reshare."""
     draw = random.Random(f"opening {seed // SEEDS_PER_OPENING}")
     (holders, threshold), way = draw.choice(OLD_QUORUMS), draw.choice(REQUESTS)
-    scheme = "ecdsa" if draw.random() < 0.2 else "ed25519"
+    scheme = "ecdsa" if draw.random() < 0.22 else "ed25519"
+    if scheme == "ecdsa" and draw.random() < 0.5:
+        return _half_erased(draw)
     keys = draw.choice([1, 1, 1, 2] if way == "reshare" else [1, 2, 2, 3]) if scheme == "ed25519" else 1
     steps = [step("create_keys", holders=holders, threshold=threshold, scheme=scheme, keys=keys)]
-    if draw.random() < 0.15:
+    if draw.random() < 0.1:
         return steps  # so that faults can also hit the first reshare's protocol
     if way != "reshare":
         steps.append(step("set_places", at=NAMES, places=0))  # or the move would be complete at once
-    return [*steps, _request(draw, way, holders, threshold, keys, NAMES)]
+    request = _request(draw, way, holders, threshold, keys, NAMES)
+    return [*steps, request, *_head_start(draw, holders, threshold, **dict(request.arguments))]
+
+
+def _half_erased(draw):
+    """Return an opening in which only the new shares can save an ECDSA key, because pair states matter most then."""
+    to, threshold = draw.choice([quorum for quorum in NEW_QUORUMS if "c" not in quorum[0]])
+    first, second = draw.sample("ab", 2)
+    return [
+        step("create_keys", holders="abc", scheme="ecdsa"),
+        step("lose_disk", at="c"),
+        step("reshare", to=to, threshold=threshold),
+        step("approve", at=first, what="deletion"),
+        step("go_offline", at=first),
+        step("approve", at=second, what="deletion"),
+    ]
+
+
+def _head_start(draw, holders, old_threshold, *, to, absent="", **_):
+    """Return steps that bring some openings to a held or half-erased reshare. Random steps take long to get there."""
+    steps = [step("lose_disk", at=absent)] if absent and draw.random() < 0.6 else []
+    present = sorted(set(holders) - set(absent))
+    if len(holders) > old_threshold and draw.random() < 0.4:
+        first, second = draw.sample(present, 2) if len(present) > 1 else present * 2
+        votes = [step("approve", at=name, what="deletion") for name in (first, second)]
+        return [*steps, votes[0], step("go_offline", at=first), votes[1]]
+    if draw.random() < 0.5:
+        silent = draw.choice(to)
+        asker = draw.choice([name for name in present if name != silent] or present)
+        return [*steps, *_outage(silent, asker)]
+    return steps
+
+
+def _outage(silent, asker, key=1):
+    """Return the steps by which a vertex goes offline for long enough that another one's operators notice it."""
+    look = step("look", at=asker, key=key)
+    return [step("go_offline", at=silent), step("wait", seconds=130), look, step("wait", seconds=20)]
 
 
 def _request(draw, way, holders, old_threshold, keys, online):
@@ -52,7 +82,7 @@ def _request(draw, way, holders, old_threshold, keys, online):
     to, threshold = draw.choice(possible)
     absent = "".join(sorted(set(holders) - set(online)))
     leavers = sorted(set(holders) - set(to))
-    if leavers and not absent and len(holders) > old_threshold and draw.random() < 0.4:
+    if leavers and not absent and len(holders) > old_threshold and draw.random() < 0.6:
         absent = draw.choice(leavers)
     quorum = {"to": to, "threshold": threshold, "absent": absent}
     if way == "supersede":
@@ -73,35 +103,49 @@ class Generator:
 
     def __init__(self, world, seed):
         draw = random.Random(f"steps {seed}")
-        self.world, self.draw, self.length = world, draw, draw.randint(14, 40)
-        enabled = [kind for kind, probability in FAULTS.items() if draw.random() < probability] or ["files"]
-        self.weights = {kind: draw.uniform(1, 3) for kind in draw.sample(enabled, min(len(enabled), 4))}
+        self.world, self.draw, self.length = world, draw, draw.randint(10, 32)
+        kinds = draw.choices(list(FAULTS), list(FAULTS.values()), k=draw.choice([1, 2, 2, 3]))
+        has_pairs = any(share.pair_files for share in world.truth.shares.values())
+        self.weights = {kind: draw.uniform(1.5, 3) for kind in [*kinds, *self._perhaps(has_pairs, "files")]}
         self.weights |= {
-            "time": draw.uniform(0.5, 2),
+            "time": draw.uniform(0.2, 1.5),
             "operators": draw.uniform(3, 6),
             "requests": draw.uniform(0, 0.4),
         }
-        self.actions = {kind: draw.uniform(0.5, 2) for kind in operators.OFFERS if draw.random() < 0.35}
-        self.actions |= {kind: 5 for kind in RARE_OFFERS if draw.random() < 0.75}
-        self.actions |= {"deletion": draw.choice([0.05, 0.5, 2, 3]), "start": 1, "move": 1}
-        self.halves = draw.choice([0, 0.2, 0.7])  # the probability that only one operator approves
+        self.actions = {kind: draw.uniform(0.5, 2) for kind in operators.OFFERS if draw.random() < 0.3}
+        self.actions |= {kind: 8 for kind in RARE_OFFERS if draw.random() < 0.85}
+        self.actions |= {"deletion": draw.choice([0.02, 0.02, 0.5, 2, 3]), "start": 1, "move": 1}
+        self.actions |= {kind: 0.4 for kind in ("look", "pass_receipts", "vertex_lost") if kind in self.actions}
+        self.halves = draw.choice([0, 0.2, 0.9])  # the probability that only one operator approves
         self.waits = WAITS if draw.random() < 0.4 else [seconds for seconds in WAITS if seconds < 86_400]
-        self.victims, self.busiest = draw.choice([NAMES, NAMES, "d", "d", "bd", "b"]), draw.choice([NAMES, "a", "ab"])
-        self.moments = [world.truth.time]
+        # Most seeds have one vertex with most faults, and another one whose operators do most.
+        holders = self._holders()
+        self.victims = draw.choice([NAMES, "d", draw.choice(holders), holders[-1]])
+        self.busiest = draw.choice([NAMES, *[draw.choice([x for x in "ab" if x != self.victims])] * 3])
+        begun = {each.name: dict(each.arguments).get("at") for each in opening(seed)}
+        if "look" in begun and draw.random() < 0.8:
+            self.victims, self.busiest = begun["go_offline"], begun["look"]
+        self.generations = draw.choice([["old"], ["new"], ["old", "new"]])  # whose files get lost
+        if has_pairs:
+            self.generations = [*self.generations, "new"]
+        self.repairs = draw.choice([0, 0.1, 0.4])  # the probability that a file comes back, instead of another loss
+        self.moments = [max(share.proved_at for share in world.truth.shares.values()), world.truth.time]
 
     def __iter__(self):
         truth, quiet = self.world.truth, 0
         for _ in range(10 * self.length):
             [kind] = self.draw.choices(list(self.weights), list(self.weights.values()))
             is_open = any(map(_is_open, truth.attempts.values()))
-            if not is_open and self.draw.random() < (0.1 if truth.attempts else 0.4):
+            if not is_open and self.draw.random() < (0.1 if truth.attempts else 0.6):
                 kind = "requests"
             for chosen in getattr(self, f"_{kind}")():
                 yield chosen
                 self.moments.append(truth.time)
-                quiet = 0 if is_open else quiet + 1
+                quiet = 0 if is_open or not truth.attempts else quiet + 1
             if len(self.moments) > self.length or quiet > QUIET_STEPS:
-                return
+                break
+        if any(map(_is_open, truth.attempts.values())):
+            yield from self._perhaps(0.4, step("wait", seconds=8 * 86_400))  # past every deadline
 
     def _holders(self):
         return sorted({share.vertex for share in self.world.truth.shares.values()})
@@ -110,7 +154,7 @@ class Generator:
         return self.draw.choice([name for name in names if name in preferred or self.draw.random() < 0.1] or names)
 
     def _key(self):
-        return self.draw.randint(1, len(self.world.truth.keys))
+        return self.draw.choice([1, self.draw.randint(1, len(self.world.truth.keys))])
 
     def _perhaps(self, probability, *steps):
         return steps if self.draw.random() < probability else ()
@@ -156,21 +200,33 @@ class Generator:
         yield step(chosen.name, **arguments)
 
     def _files(self):
-        truth, draw, at = self.world.truth, self.draw, self._one_of(self._holders(), self.victims)
-        if at in truth.damaged and draw.random() < 0.6:
-            yield from self._perhaps(0.5, step("bring_back", at=at))
+        truth, draw = self.world.truth, self.draw
+        if truth.damaged and draw.random() < self.repairs:
+            at = draw.choice(sorted(truth.damaged))
+            yield step("bring_back", at=at)
             yield from self._perhaps(0.3, step("restart", at=at))
             return
-        shares = [share for share in truth.shares.values() if share.vertex == at]
-        kinds = ["data_key"] * 6 + ["identity_key"] + ["pair_state"] * (8 if shares[0].pair_files else 0)
-        replaced = {attempt.gid for attempt in truth.attempts.values()}
-        share = "old" if draw.choice(shares).gid in replaced else "new"
-        what = draw.choice(kinds) if share == "new" or draw.random() < 0.3 else "data_key"
-        where = {"at": at, "share": share, "what": what, "key": self._key(), "row": draw.choice([0] * 9 + [1])}
-        yield step(draw.choice(["lose", "lose", "damage"]), **where)
+        key, which = self._key(), draw.choice(self.generations)
+        attempts = [each for each in truth.attempts.values() if self._key_of(each) == key]
+        if not attempts:
+            return
+        row = draw.choice([0] * 9 + [min(1, len(attempts) - 1)])
+        attempt = attempts[-1 - row]
+        shares = truth.generation(attempt.gid) if which == "old" else truth.new_shares(attempt.rid)
+        intact = list(filter(truth.is_intact, shares))
+        if not intact or len(intact) < shares[0].threshold:
+            return  # further losses would teach nothing
+        at = self._one_of([share.vertex for share in intact], self.victims)
+        kinds = ["data_key"] * 8 + ["identity_key"] + ["pair_state"] * (12 if shares[0].pair_files else 0)
+        what = draw.choice(kinds) if which == "new" or draw.random() < 0.3 else "data_key"
+        yield step(draw.choice(["lose", "lose", "damage"]), at=at, share=which, what=what, key=key, row=row)
         yield from self._perhaps(0.3, step("restart", at=at))
         if "outages" in self.weights and at in self.world.online:
             yield from self._perhaps(0.4, step("go_offline", at=at), step("wait", seconds=130))
+
+    def _key_of(self, attempt):
+        truth = self.world.truth
+        return truth.keys.index(truth.generation(attempt.gid)[0].public_key) + 1
 
     def _disks(self):
         if lost := sorted(self.world.truth.lost_disks):
@@ -188,17 +244,18 @@ class Generator:
         return self._perhaps(1 if len(offline) > 1 else probability, step("come_back", at=self.draw.choice(offline)))
 
     def _crashes(self):
-        crash = step("crash", at=self.draw.choice(self._holders()), after=self.draw.randint(1, 12))
-        yield from self._returning(0.7) or [crash]
+        at = self.draw.choice(self._holders())
+        if returning := self._returning(0.7):
+            yield from returning
+        elif at not in self.world.machines.crash_in:
+            yield step("crash", at=at, after=self.draw.randint(1, self.draw.choice([4, 12])))
 
     def _outages(self):
-        if returning := self._returning(0.6):
-            yield from returning
-        elif (at := self._one_of(self._holders(), self.victims)) in self.world.online:
-            yield step("go_offline", at=at)
-            yield from self._perhaps(0.8, step("wait", seconds=130))
-            look = step("look", at=self._one_of(self._holders(), self.busiest), key=self._key())
-            yield from self._perhaps(0.7 if "waive" in self.actions else 0, look, step("wait", seconds=20))
+        yield from self._returning(0.8)
+        if (at := self._one_of(self._holders(), self.victims)) in self.world.online and self.draw.random() < 0.7:
+            steps = _outage(at, self._one_of(self._holders(), self.busiest), self._key())
+            yield from steps[: self.draw.choice([1, 2, 4, 4, 4])]
+            yield from self._operators()
 
     def _messages(self):
         traffic, draw = self.world.network.traffic, self.draw

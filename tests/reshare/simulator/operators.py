@@ -14,6 +14,7 @@ from audit.services import OperatorAnswer
 from audit.services.decisions import DECISION_KINDS
 from keys.models import Stop
 from keys.safeguards import stopping
+from keys.shares.bans import open_bans
 from peers.models import Plan
 from peers.plans.orders import plan_cancel
 from reshare.models import BulkDeletion, Reshare
@@ -39,6 +40,10 @@ def _suspended_share(row):
     return next((share.id for share in (row.new_share, row.old_share) if share and share.suspended), None)
 
 
+def _share_with_ban(row):
+    return next((share.id for share in (row.new_share, row.old_share) if share and open_bans(share)), None)
+
+
 def _last_bulk():
     return BulkDeletion.objects.order_by("created_at").values_list("id", flat=True).last()
 
@@ -48,7 +53,7 @@ SUBJECTS = dict.fromkeys(CHOICES, lambda row: row.id) | {
     "deletion": _deletion,
     "move": lambda row: row.moved and row.moved.move_id,
     "let_act": _suspended_share,
-    "lift_bans": lambda row: row.new_share_id if row.scheme == "ecdsa" else None,
+    "lift_bans": _share_with_ban,
 }
 OTHER_ACTIONS = ("reject", "stop", "start", "pause", "cancel_move", "bulk_deletion", "cancel_bulk_deletion")
 OFFERS = (*SUBJECTS, *OTHER_ACTIONS, "vertex_lost", "vertex_found", "look", "pass_receipts")

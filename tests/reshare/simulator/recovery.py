@@ -34,15 +34,19 @@ def end_faults(world):
 
 def check_recovery(world):
     for number, public_key in enumerate(world.truth.keys, 1):
-        if _should_survive(world, public_key) and not _recover(world, number, public_key):
+        if not _should_survive(world, public_key) or _recover(world, number, public_key):
+            continue
+        if _should_survive(world, public_key):  # or else the product has destroyed it meanwhile, which was judged
             shares = [(name, row.generation, row.state, row.suspended) for name, row in _rows(world, public_key)]
-            cause = "with" if any(file in world.truth.originals for file in _pair_files(world.truth)) else "without"
-            signature = f"intact shares are out of reach, {cause} a lost pair state"
+            signature = f"intact shares are out of reach{_circumstances(world.truth)}"
             world.truth.violate(signature, f"key {number}: {shares}")
 
 
-def _pair_files(truth):
-    return [file for share in truth.shares.values() for file in share.pair_files]
+def _circumstances(truth):
+    """Return words that keep different causes apart in a run's summary."""
+    lacks_pair = any(file in truth.originals for share in truth.shares.values() for file in share.pair_files)
+    is_half_erased = any(0 < len(attempt.accepts) < attempt.needed for attempt in truth.attempts.values())
+    return (" after a first erasure" if is_half_erased else "") + (", with a lost pair state" if lacks_pair else "")
 
 
 def _rows(world, public_key):

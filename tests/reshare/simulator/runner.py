@@ -3,6 +3,7 @@
 import time
 from collections import Counter
 from dataclasses import dataclass, field
+from itertools import pairwise
 
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
@@ -13,7 +14,6 @@ from tests.reshare.simulator.steps import ACTIONS, step
 from tests.reshare.simulator.world import Checkpoint
 
 MAX_CHECKPOINTS = 60
-_OPENING = ("create_keys", "set_places", "reshare", "move", "move_through")
 
 
 @dataclass
@@ -33,11 +33,16 @@ class Simulator:
         self.world, self._checkpoints = world, {(): Checkpoint(world)}
 
     def run_seed(self, seed):
-        return self.play(opening(seed), lambda: Generator(self.world, seed))
+        steps = opening(seed)
+        return self.play(steps, lambda: Generator(self.world, seed), shared=len(steps))
 
-    def play(self, steps, more=tuple, *, until=None):
-        """Play these steps and those of `more()`, and end the faults. Stop early at the violation `until`."""
-        world, played, found_at = self.world, self._open(steps), {}
+    def play(self, steps, more=tuple, *, shared=1, until=None):
+        """Play these steps and those of `more()`, and end the faults. Stop early at the violation `until`.
+
+        Other histories are likely to have the same first `shared` steps.
+        """
+        world, played = self.world, self._open(steps[:shared])
+        found_at = dict.fromkeys(world.truth.violations, len(played))
         for source in (lambda: steps[len(played) :], more):
             for each in self._keeping_time(source()):
                 self._play_step(each, played)
@@ -58,21 +63,18 @@ class Simulator:
         self.world.truth.time = before
 
     def _open(self, steps):
-        """Play a history's opening from checkpoints, which are made as needed. Return its steps."""
-        played = []
-        for each in steps[:3]:
-            if each.name not in _OPENING:
-                break
-            if (*played, each) in self._checkpoints:
-                played.append(each)
-                continue
-            self._checkpoints[tuple(played)].load(self.world)
-            self._play_step(each, played)
-            self._checkpoints[tuple(played)] = Checkpoint(self.world)
-        self._checkpoints[tuple(played)].load(self.world)
+        """Bring the world to the end of these steps, through checkpoints after the first and the last. Return them."""
         if len(self._checkpoints) > MAX_CHECKPOINTS:
             self._checkpoints = {key: value for key, value in self._checkpoints.items() if len(key) < 2}
-        return played
+        for start, end in pairwise([(), tuple(steps[:1]), tuple(steps)]):
+            if end not in self._checkpoints:
+                self._checkpoints[start].load(self.world)
+                played = list(start)
+                for each in end[len(start) :]:
+                    self._play_step(each, played)
+                self._checkpoints[end] = Checkpoint(self.world)
+        self._checkpoints[tuple(steps)].load(self.world)
+        return list(steps)
 
     def _play_step(self, each, played):
         world = self.world
@@ -83,8 +85,9 @@ class Simulator:
         each.run(world)
         world.truth.date_losses()
         world.settle()
-        waiving = {waiver.at for waiver in world.truth.waivers}
-        self._check(sorted(world.touched if self._progress() != before else world.touched & waiving))
+        # Old evidence can come back to life at any moment where there is a waiver, or a clock was set back.
+        doubtful = {x.at for x in world.truth.waivers} | {name for name, times in world.truth.set_back.items() if times}
+        self._check(sorted(world.touched if self._progress() != before else world.touched & doubtful))
 
     def _progress(self):
         """Return a value that changes with each vote and erasure. Checking the API after every step would be slow."""
@@ -115,7 +118,9 @@ class Simulator:
         deadline = time.monotonic() + seconds
 
         def fails(candidate):
-            return time.monotonic() < deadline and signature in self.play(candidate, until=signature).violations
+            if time.monotonic() > deadline:
+                return False
+            return signature in self.play(candidate, shared=2, until=signature).violations
 
         for size in (8, 4, 2, 1, 1):
             end = len(steps)

@@ -62,6 +62,7 @@ _JOBS = [job for job in jobs.JOBS if not any(word in job.name for word in _UNREL
 class Machines:
     """The state of the vertices' machines. Each collection is by vertex."""
 
+    used: set = field(default_factory=set)  # the others have nothing to sweep
     offline: set = field(default_factory=set)
     crashed: set = field(default_factory=set)  # these must restart when they return
     crash_in: dict = field(default_factory=dict)  # the steps of transitions until the crash
@@ -149,6 +150,7 @@ class World:
         """Run the `with` block as a process of this vertex, which may crash or raise an error."""
         self.enter(name)
         self.touched.add(name)
+        self.machines.used.add(name)
         try:
             yield
         except Killed:
@@ -205,7 +207,7 @@ class World:
     def wait(self, seconds):
         """Let time pass, and then let each vertex that is online sweep once."""
         self.truth.time += seconds
-        for name in self.online:
+        for name in (name for name in self.online if name in self.machines.used):
             self.sweep(name, housekeeping=seconds >= 30)
         self.settle()
 
