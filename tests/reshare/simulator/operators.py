@@ -15,6 +15,8 @@ from audit.services.decisions import DECISION_KINDS
 from keys.models import Stop
 from keys.safeguards import stopping
 from keys.shares.bans import open_bans
+from keys.shares.identities import identity_open
+from keys.shares.storage import ShareUnusable
 from peers.models import Plan
 from peers.plans.orders import plan_cancel
 from reshare.models import BulkDeletion, Reshare
@@ -57,6 +59,10 @@ SUBJECTS = dict.fromkeys(CHOICES, lambda row: row.id) | {
 }
 OTHER_ACTIONS = ("reject", "stop", "start", "pause", "cancel_move", "bulk_deletion", "cancel_bulk_deletion")
 OFFERS = (*SUBJECTS, *OTHER_ACTIONS, "vertex_lost", "vertex_found", "look", "pass_receipts")
+if "rescue" in DECISION_KINDS:  # the simulator also runs on 0.6.0, to show that it finds that release's faults
+    from tests.reshare import rescue as rescuing
+
+    OFFERS += ("rescue",)
 
 
 def _statement_hash(kind, subject):
@@ -165,6 +171,36 @@ def pass_receipts(world, *, at, to, key=1, row=0):
 
 
 @action
+def rescue(world, *, at, key=1, row=0):
+    """Approve and download the rescue backup of a stranded share."""
+
+    def download(reshare):
+        place = bytes(reshare.new_gid or b""), bytes(reshare.identity.public)
+        if place not in world.machines.rescued and _is_rescue_offered(world, reshare):
+            world.machines.rescued[place] = rescuing.rescue(world.sites, settings.VERTEX_NAME, reshare.id)
+            world.reached["rescue"] += 1
+
+    _with_row(world, at, key, row, download)
+
+
+def _is_rescue_offered(world, row):
+    """Return whether operators can rescue a share that opens."""
+    if "rescue" not in OFFERS or row.new_share is None or row.new_share.state not in ("quarantined", "parked"):
+        return False
+    with rescuing.with_backups(world.sites, settings.VERTEX_NAME):
+        if _statement_hash("rescue", row.id) is None:
+            return False
+    share = world.truth.shares.get((bytes(row.identity.public), bytes(row.new_gid)))
+    return share is not None and world.truth.is_intact(share) and has_identity(row.identity)
+
+
+def has_identity(identity):
+    with suppress(ShareUnusable):
+        return identity_open(identity) is not None
+    return False
+
+
+@action
 def stop(world, *, at):
     _at_each(world, at, lambda: stopping.stop(actor=ANN, reason="an incident") and world.reached.update(["stop"]))
 
@@ -222,12 +258,12 @@ def record(world, *, at, holder, what, operators=2):
     _at_each(world, at, lambda: approve_subject(world, what, f"holder:{holder}", operators))
 
 
-def offers(world, at, wanted=OFFERS):
+def offers(world, at, wanted=OFFERS, rows=3):
     """Return the steps that a vertex offers its operators now, by kind. Only kinds in `wanted` are looked for."""
     world.enter(at)
     found = {kind: [] for kind in OFFERS}
     for key in range(1, len(world.truth.keys) + 1):
-        for number, row in enumerate(reshares_of(world, key)[:3]):
+        for number, row in enumerate(reshares_of(world, key)[:rows]):
             for kind, offered in _offers_about(world, row, wanted, at=at, key=key, row=number):
                 found[kind].append(offered)
     found["start" if Stop.objects.exists() else "stop"].append(
@@ -256,6 +292,8 @@ def _offers_about(world, reshare, wanted, **where):
             yield kind, step("approve", what=kind, **where)
     if (deletion := _deletion(reshare)) and DECISION_KINDS["deletion"].may_reject(str(deletion)):
         yield "reject", step("reject", **where)
+    if "rescue" in wanted and _is_rescue_offered(world, reshare):
+        yield "rescue", step("rescue", **where)
     if reshare.ended_at is None:
         yield "look", step("look", **where)
         yield "pass_receipts", step("pass_receipts", to=NAMES.replace(where["at"], ""), **where)

@@ -6,14 +6,16 @@ Lost files and disks stay lost. The key must be usable if enough shares of a gen
 from collections import defaultdict
 from contextlib import suppress
 
-from keys.models import KeyShare
+from keys.models import KeyShare, PartyIdentity
 from keys.shares.identities import identity_open
 from keys.shares.storage import pairs_open, share_open
+from mpc.identity import encode_keygen_id
+from mpc.schemes import group_of
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.matrix import UNREADABLE, Stored, _may_sign, signs
 from tests.reshare.simulator import faults, operators, requests
 
-ROUNDS = 5
+ROUNDS = 4
 # What operators do to get a key back, in this order.
 _REMEDIES = ("start", "agree", "let_act", "pass_receipts", "move", "deletion", "waive", "carry", "lift_bans")
 
@@ -66,30 +68,63 @@ def _open_shares(world, public_key):
     return found
 
 
-def _should_survive(world, public_key):
-    def has_identity(share):
-        world.enter(share.vertex)
-        row = KeyShare.objects.filter(identity__public=share.party).first()
-        with suppress(*UNREADABLE):
-            return row is not None and identity_open(row.identity) is not None
+def _is_usable(world, share):
+    """Return whether a share and its identity key are intact."""
+    if not world.truth.is_intact(share):
         return False
+    world.enter(share.vertex)
+    identity = PartyIdentity.objects.filter(public=share.party).first()
+    return identity is not None and operators.has_identity(identity)
 
+
+def _should_survive(world, public_key):
     quorums = world.truth.quorums(public_key)
-    return any(len(list(filter(has_identity, shares))) >= shares[0].threshold for shares in quorums)
+    return any(sum(1 for share in shares if _is_usable(world, share)) >= shares[0].threshold for shares in quorums)
 
 
 def _recover(world, key, public_key):
     for _ in range(ROUNDS):
         if _signs(world, public_key):
             return True
+        _report_failed_signatures(world, public_key)
         for remedy in _REMEDIES:
-            for name in world.online:
-                for offered in operators.offers(world, name, [remedy]).get(remedy, ()):
-                    offered.run(world)
+            _use(world, remedy, key)
         _repair_pairs(world, key, public_key)
         world.wait(61)
-        world.wait(20)
-    return _signs(world, public_key)
+    return _signs(world, public_key) or _rescue(world, key, public_key)
+
+
+def _use(world, remedy, key):
+    for name in world.online:
+        for offered in operators.offers(world, name, [remedy], rows=20).get(remedy, ()):
+            if dict(offered.arguments).get("key", 1) == key or remedy == "start":
+                offered.run(world)
+
+
+def _report_failed_signatures(world, public_key):
+    """Let each vertex check the shares that don't open, as it does after a signature has failed for that reason."""
+    for name, row in list(_rows(world, public_key)):
+        if row.activated_at and not _is_usable(world, world.truth.shares[bytes(row.identity.public), bytes(row.gid)]):
+            world.machines.tasks[name].append((0, "reshare.check_share", [str(row.id)]))
+    world.settle()
+
+
+def _rescue(world, key, public_key):
+    """Record the holders that are gone as lost, and return whether rescue backups give the private key."""
+    if "rescue" not in operators.OFFERS:
+        return False
+    truth = world.truth
+    shares = [share for share in truth.shares.values() if share.public_key == public_key]
+    for gone in [share for share in shares if not share.is_destroyed and not _is_usable(world, share)]:
+        operators.record(world, at=NAMES, holder=encode_keygen_id(gone.party), what="vertex_lost")
+    _use(world, "rescue", key)
+    for gid, threshold in {share.gid: share.threshold for share in shares}.items():
+        files = [file for (of, _), file in world.machines.rescued.items() if of == gid]
+        if len(files) >= threshold:
+            secret = operators.rescuing.recover_key(world.sites, files[:threshold])["private_key"]
+            group = group_of("ecdsa" if shares[0].pair_files else "ed25519")
+            return group.base_mul(group.decode_scalar(bytes.fromhex(secret))).to_bytes() == public_key
+    return False
 
 
 def _signs(world, public_key):

@@ -69,6 +69,7 @@ class Machines:
     offsets: dict = field(default_factory=lambda: dict.fromkeys(NAMES, 0.0))  # of the clocks, in seconds
     places: dict = field(default_factory=dict)  # how many keys a move or bulk deletion confirms at once
     tasks: dict = field(default_factory=lambda: defaultdict(list))  # each is (due time, name, arguments)
+    rescued: dict = field(default_factory=dict)  # the files of rescue backups, by gid and party
     backups: dict = field(default_factory=dict)  # of the databases
 
 
