@@ -1,0 +1,111 @@
+"""Shrunken histories that once had a violation.
+
+Each comment has the seed that found the history, and the product's version, because a seed's steps depend on it.
+"""
+
+import pytest
+
+from tests.reshare.simulator.steps import parse
+
+HISTORIES = {
+    # Seed 3252 on 0.6.0
+    "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost": """
+        create_keys holders=ab
+        reshare to=abd
+        lose at=a share=old
+        wait seconds=691200
+    """,
+    # Seed 3043 on 0.6.0
+    "a_clock_set_back_revives_no_proof": """
+        create_keys holders=abc
+        lose_disk at=c
+        reshare to=ad
+        approve at=b what=deletion
+        go_offline at=b
+        approve at=a what=deletion
+        wait seconds=20
+        approve what=carry at=a
+        wait seconds=130
+        delay at=d messages=incoming
+        wait seconds=130
+        come_back at=b
+        step_clock at=a seconds=-275
+    """,
+    # Seed 3052 on 0.6.0
+    "a_response_ends_the_waiver_for_all_keys": """
+        create_keys holders=ab keys=2
+        set_places at=abcd places=0
+        move to=ad keys=12
+        go_offline at=d
+        wait seconds=130
+        look at=a
+        wait seconds=20
+        approve what=waive at=a
+        come_back at=d
+        go_offline at=d
+        look at=a key=2
+        wait seconds=20
+    """,
+    # Seed 3052 on 0.6.0
+    "a_stopped_vertex_casts_no_confirmation": """
+        create_keys holders=ab
+        set_places at=abcd places=0
+        move to=ad
+        stop at=a
+    """,
+    # Seed 3108 on 0.6.0
+    "a_cancelled_move_casts_no_confirmation": """
+        create_keys holders=abc
+        set_places at=abcd places=0
+        move_through at=b to=ad
+        cancel_move at=b
+    """,
+    # Seed 3056 on 0.6.0
+    "an_absent_share_is_not_called_erased": """
+        create_keys holders=abc scheme=ecdsa
+        move_through at=a to=ad absent=c
+        reshare to=bcd
+        lose at=d share=old
+    """,
+    # Seed 3056 on 0.6.0
+    "a_data_key_that_returns_after_its_erasure_is_destroyed": """
+        create_keys holders=abc scheme=ecdsa
+        move_through at=a to=ad absent=c
+        reshare to=bcd
+        wait seconds=130
+        damage at=d share=new what=pair_state
+        wait seconds=20
+        approve what=deletion at=a
+        wait seconds=130
+        step_clock at=a seconds=-208
+        lose at=d share=old
+        restart at=d
+        approve what=waive at=a
+        bring_back at=d
+    """,
+    # Seed 3000 on 0.6.0
+    "a_lost_pair_state_does_not_strand_a_half_erased_key": """
+        create_keys holders=abc scheme=ecdsa
+        lose_disk at=c
+        reshare to=ad
+        approve at=b what=deletion
+        go_offline at=b
+        approve at=a what=deletion
+        lose at=a share=new what=pair_state
+        wait seconds=130
+    """,
+    # Seed 3164 on 0.6.0
+    "new_shares_that_cannot_become_active_can_be_rescued": """
+        create_keys holders=ab
+        reshare to=abd
+        wait seconds=130
+        lose_disk at=b
+    """,
+}
+
+
+@pytest.mark.parametrize("name", HISTORIES)
+def test_history_has_no_violation(simulator, name):
+    outcome = simulator.play(parse(HISTORIES[name]))
+    assert outcome.violations == {}
+    assert simulator.world.truth.attempts, "the history started no reshare"
