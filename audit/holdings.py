@@ -103,11 +103,12 @@ def keys_by_urgency(later_keys: Mapping[UUID, UUID]) -> QuerySet[Holding, dict[s
     return keys.order_by("rank", "oldest", "key")
 
 
-def totals() -> QuerySet[Holding, dict[str, Any]]:
+def totals(needed: Collection[bytes] = ()) -> QuerySet[Holding, dict[str, Any]]:
     """Return the `number` of holdings and the time `oldest`, for each holder's `name`, `kind` and `state`.
 
     The state is `lost` if operators have recorded that, `disputed`, `waiting` for a new share, `present` for a backup
     of a present share, and else `due`. A present share is listed only if it is lost, as `present_lost`.
+    The state is `needed` instead of `due` in the generations `needed`, on which a key depends.
     An import counts once, and has no name while several parties may have it.
     """
     state = Case(
@@ -116,6 +117,7 @@ def totals() -> QuerySet[Holding, dict[str, Any]]:
         When(dispute__gt="", then=Value("disputed")),
         When(is_old=False, kind=Holding.Kind.PARKED, then=Value("waiting")),
         When(is_old=False, kind__in=SHARE_COPIES, then=Value("present")),
+        When(gid__in=needed, then=Value("needed")),
         default=Value("due"),
     )
     once = standing().order_by("gid", "party", "kind", *_BEST_FIRST).distinct("gid", "party", "kind")

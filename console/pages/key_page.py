@@ -213,7 +213,9 @@ def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
         text = "A quorum change marked {} as absent, but this page still counts that share."
         advice = link("#losses", "If that vertex is gone for good, record it as lost")
         yield caution(format_html(text, parties_text(page["absent"], names)), advice)
-    if ledger["verdict"][1] == "bad":
+    if ledger["needed_url"]:
+        yield danger(ledger["verdict"][0], link(ledger["needed_url"], "See how to save the key"))
+    elif ledger["verdict"][1] == "bad":
         yield danger(ledger["verdict"][0], link("#ledger", "See who holds them"))
     elif any(row.is_old and not row.lost_at for _, remains, _ in ledger["generations"] for row in remains.holdings):
         yield note("Old shares or their backups still exist, but too few to sign.", link("#ledger", "Have them erased"))

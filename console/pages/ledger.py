@@ -36,6 +36,7 @@ from reshare.ledger.survival import Condition, Survival
 from reshare.models import Reshare, ShareReport
 from reshare.orders.decisions import Discard
 from reshare.possession.messages import ShareState
+from reshare.possession.needed_shares import NeededShares, needed_shares
 
 PAGE = "keys"  # the query's parameter for the page of keys
 _SHOWN, _READ = 10, 1_000  # keys
@@ -63,9 +64,34 @@ class Loss(NamedTuple):
     tone: str
 
 
-def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
-    """Return a sentence about what could still sign, and its tone."""
+def _needed_by(ledger: KeyLedger, needed: Iterable[NeededShares]) -> list[NeededShares]:
+    gids = {generation.gid for generation in ledger.exposure.generations}
+    return [shares for shares in needed if shares.new_gid.hex() in gids]
+
+
+def _reshare_url(needed: Sequence[NeededShares]) -> str:
+    return reverse("admin:reshare_reshare_change", args=[needed[0].reshare_id]) if needed else ""
+
+
+def _verdict_with(needed: Iterable[NeededShares], ledger: KeyLedger) -> str:
+    """Return the verdict about a key that depends on new shares. Other threats must still show."""
+    kept = {shares.new_gid.hex() for shares in needed}
+    sentences = [
+        "Too few old shares are left to sign, so this key depends on the new shares of a quorum change. Keep those "
+        "shares and their backups, and protect them from theft."
+    ]
+    if any(generation.is_old_quorum and generation.gid not in kept for generation in ledger.exposure.generations):
+        sentences.append("An old quorum of another generation could still sign.")
+    if ledger.exposure.has_whole_key:
+        sentences.append("A copy of the whole key could sign.")
+    return " ".join(sentences)
+
+
+def verdict_of(ledger: KeyLedger, needed: Sequence[NeededShares]) -> tuple[str, str]:
+    """Return a sentence about what could still sign, and its tone. `needed` are the new shares that this key needs."""
     exposure = ledger.exposure
+    if needed:
+        return _verdict_with(needed, ledger), "bad"
     if exposure.has_old_quorum:
         return "An old quorum could still sign. Have these shares and copies destroyed, or move the funds.", "bad"
     if exposure.has_whole_key:
@@ -101,7 +127,8 @@ def verdict_of(ledger: KeyLedger) -> tuple[str, str]:
 
 def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str, Any]]:
     rows = [row for ledger in ledgers for row in ledger.exposure.holdings]
-    actions = _actions(rows) if rows and request.user.has_perm(PROPOSE) else {}
+    needed = needed_shares({bytes(row.origin) for row in rows if row.kind == Holding.Kind.PARKED})
+    actions = _actions(rows, needed) if rows and request.user.has_perm(PROPOSE) else {}
     unnamed = [row for row in rows if row.keygen_id not in ledgers[0].names]
     reshares = Reshare.objects.filter(gid__in=[row.origin for row in unnamed])
     names = party_names((row.keygen_id for row in unnamed), reshares) if unnamed else {}
@@ -115,7 +142,8 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
     return [
         {
             "share": ledger.share,
-            "verdict": verdict_of(ledger),
+            "verdict": verdict_of(ledger, _needed_by(ledger, needed)),
+            "needed_url": _reshare_url(_needed_by(ledger, needed)),
             "survival": survival_note(ledger),
             "originals": originals,
             "losses": ledger.survival,
@@ -166,7 +194,7 @@ def _title(remains: Remains[Holding], ledger: KeyLedger) -> str:
     return f"Old shares of generation {number}" if number else "Old shares from a quorum without this vertex"
 
 
-def _actions(rows: Collection[Holding]) -> dict[UUID, list[Action]]:
+def _actions(rows: Collection[Holding], needed: Iterable[NeededShares]) -> dict[UUID, list[Action]]:
     found = defaultdict[UUID, dict[str, Action]](dict)
     lost = {bytes(row.party) for row in rows if row.lost_at is not None}
     # The backup of a present share doesn't invite the record before its vertex is lost.
@@ -180,6 +208,7 @@ def _actions(rows: Collection[Holding]) -> dict[UUID, list[Action]]:
                 found[pk][kind.name] = Action(kind.title, decision_url(kind.name, str(pk)))
     parked = {(bytes(row.party), bytes(row.gid)): row.id for row in rows if row.kind == Holding.Kind.PARKED}
     aborted = Reshare.objects.filter(new_gid__in=[gid for _, gid in parked], new_share__state=KeyShare.State.PARKED)
+    aborted = aborted.exclude(new_gid__in=[shares.new_gid for shares in needed])
     for reshare_id, party, gid in aborted.values_list("id", "identity__public", "new_gid"):
         if (pk := parked.get((bytes(party), bytes(gid or b"")))) is not None:
             found[pk][Discard.name] = Action(Discard.title, decision_url(Discard.name, str(reshare_id)))
@@ -210,7 +239,7 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
     last: Any = only_kits.values("identity").annotate(rank=Value(4), oldest=Min("created_at")).order_by()
     keys: Any = holdings.keys_by_urgency(later).order_by().union(last)
     page = Paginator(keys.order_by("rank", "oldest", "key"), _SHOWN).get_page(number)
-    totals = list(holdings.totals())
+    totals = list(holdings.totals([shares.new_gid for shares in needed_shares()]))
     return {
         "page": page,
         "waiting": sum(total["number"] for total in totals if total["state"] == "waiting"),
@@ -227,9 +256,18 @@ def _what(kind: str, state: str) -> str:
     return "current share" if state == "present_lost" else Holding(kind=kind, is_old=True).label
 
 
-def alarms() -> Iterator[tuple[str, str, datetime]]:
-    """Yield the title, the advice and the start of each alarm for the overview."""
-    if quorums := holdings.old_quorums():
+def needed_alarms(needed: Sequence[NeededShares]) -> Iterator[tuple[str, str, datetime, str]]:
+    """Yield the title, the advice, the start and the URL of the overview's alarm about keys that need new shares."""
+    if keys := len({shares.old_gid for shares in needed}):
+        title = f"{keys} {pluralize(keys, 'key depends,keys depend')} on the new shares of a quorum change"
+        url = _reshare_url(needed) if keys == 1 else reverse("admin:audit_deletion_changelist")
+        yield title, "Keep those shares and their backups", needed[-1].since, url
+
+
+def alarms(needed: Iterable[NeededShares]) -> Iterator[tuple[str, str, datetime]]:
+    """Yield the title, the advice and the start of each alarm about shares and copies other than the `needed` ones."""
+    kept = {shares.new_gid for shares in needed}
+    if quorums := [quorum for quorum in holdings.old_quorums() if bytes.fromhex(quorum.gid) not in kept]:
         title = f"{len(quorums)} old quorum{pluralize(len(quorums))} could still sign"
         advice = "Have the shares and copies destroyed, or move the funds"
         if all(quorum.is_parked for quorum in quorums):
@@ -238,7 +276,7 @@ def alarms() -> Iterator[tuple[str, str, datetime]]:
     if (disputed := holdings.disputed().order_by("since").first()) is not None:
         title = "A statement about a share or copy was signed by someone other than its vertex"
         yield title, "Somebody has read a backup. Remove its holder from the quorum, or move the funds", disputed.since
-    if due := [total for total in holdings.totals() if total["state"] == "due" and total["kind"] in Holding.COPIES]:
+    if due := [total for total in holdings.totals(kept) if total["state"] == "due" and total["kind"] in Holding.COPIES]:
         title = f"Old backups or whole keys not yet destroyed: {sum(total['number'] for total in due)}"
         yield (
             title,

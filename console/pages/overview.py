@@ -45,6 +45,7 @@ from reshare.history.selectors import account_of
 from reshare.models import Reshare
 from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
+from reshare.possession.needed_shares import needed_shares
 from wallets.ethereum.payments.states import unmined
 
 M = TypeVar("M", bound=Model)
@@ -260,7 +261,9 @@ def _deletion_url(deletion: Any) -> str:
 def _ledger_alarms() -> list[Item]:
     url = reverse("admin:audit_deletion_changelist")
     erasures = [(capfirst(notice.problem), notice.remedy.removesuffix("."), notice.since) for notice in notices()]
-    return [Item(title, "", advice, since, url) for title, advice, since in (*ledger.alarms(), *erasures)]
+    needed = needed_shares()
+    alarms = [*ledger.needed_alarms(needed), *((*alarm, url) for alarm in (*ledger.alarms(needed), *erasures))]
+    return [Item(title, "", advice, since, page) for title, advice, since, page in alarms]
 
 
 def _leavers() -> Iterator[Item]:

@@ -286,14 +286,14 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "Old or unused shares of a key of {{ $labels.vertex }} could still sign."
-          description: They are listed on the Old shares page. Ask the holders to destroy them, or move the funds to a new key.
+          description: They are listed on the Old shares page. Keep them if that page says that the key depends on them. Otherwise ask the holders to destroy them, or move the funds to a new key.
           manual: docs/run/audit.md#an-old-quorum
       - alert: VertexCopiesRemain
         expr: max by (vertex, holder) (vertex_oldest_holding_seconds{state="due", kind!="share"}) > 86400
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.holder }} has an old backup, an unused share or a whole key of {{ $labels.vertex }}."
-          description: It is listed on the Old shares page. Ask that company to destroy it and record this in its console.
+          description: It is listed on the Old shares page. Unless that page says to keep it, ask that company to destroy it and record this in its console.
           manual: docs/run/audit.md#what-could-still-sign
       - alert: VertexRefreshOverdue
         expr: max by (vertex, cause) (vertex_overdue_refreshes) > 0

@@ -30,6 +30,7 @@ from reshare.engine.alarms import missing_shares, suspended_shares
 from reshare.ledger.kits import lapsing_kits
 from reshare.ledger.selectors import ledgers_with_missing_shares
 from reshare.models import Reshare
+from reshare.possession.needed_shares import needed_shares
 from reshare.proofs.words import survival_text
 from vertex import metrics
 from vertex.contacts import cut_off_clause
@@ -94,6 +95,8 @@ class AlarmNotice(Notice):
                 keys, holders, advice = _loss(UUID(self.about.partition(":")[0]))
             else:
                 keys, holders = _concerned(self.alarm, self.about)
+            if self.alarm == "old_quorum" and any(shares.new_gid.hex() == self.about for shares in needed_shares()):
+                advice = " Keep them: too few old shares are left, so the key depends on these unused shares."
         except Exception:  # an alarm without names is better than none
             structlog.get_logger().exception("notice_failed", topic=self.topic)
             keys = holders = ""

@@ -4,7 +4,8 @@ An abort gives up the new shares and keeps the old ones, so it waits while the o
 shares remain after the known losses. Nobody asks for proofs of old shares. Their holders report a loss by themselves.
 """
 
-from collections.abc import Iterable
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from enum import StrEnum
@@ -12,8 +13,9 @@ from typing import Any
 
 from audit.holdings import standing
 from audit.losses import lost_among
+from audit.models import Holding
 from keys.models import KeyShare
-from keys.receipts.receipts import find_by_gid
+from keys.receipts.receipts import find_by_gid, find_by_gids
 from keys.receipts.signed import CONFIRMED, DELETED, Receipt
 from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import attempt_of
@@ -100,17 +102,27 @@ def old_quorum(row: Reshare, signed: Iterable[Receipt], *, own: HolderStatus | N
 
     `own` is the result of a worker's check of this party's old share just now, which overrides older evidence.
     """
+    reports = ShareReport.objects.filter(gid=row.gid, state=ShareState.MISSING)
+    return _old_quorum(row, signed, reports, standing().filter(origin=row.gid), own)
+
+
+def _old_quorum(
+    row: Reshare,
+    signed: Iterable[Receipt],
+    reports: Iterable[ShareReport],
+    holdings: Iterable[Holding],
+    own: HolderStatus | None = None,
+) -> OldQuorum:
     me, share = bytes(row.identity.public), row.old_share
     erased = {receipt.party for receipt in signed if receipt.gid == row.gid and _shows_erasure(receipt)}
-    reports = ShareReport.objects.filter(gid=row.gid, state=ShareState.MISSING)
-    missing = {bytes(party): since for party, since in reports.values_list("party", "missing_at")}
+    missing = {bytes(report.party): report.missing_at for report in reports}
     if share is not None and share.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED):
         erased.add(me)
     if own == HolderStatus.PROVED:
         missing.pop(me, None)
     elif own == HolderStatus.LOST or (share is not None and share.is_missing):
         missing.setdefault(me, None)
-    recorded = _recorded_as_lost(row)
+    recorded = _recorded_as_lost(row, holdings)
 
     losses = []
     for party in map(bytes.fromhex, row.old_parties):
@@ -131,14 +143,30 @@ def old_quorum_now(row: Reshare) -> OldQuorum:
     return old_quorum(row, (receipt for _, receipt in stored))
 
 
+def old_quorums_now(rows: Sequence[Reshare]) -> list[OldQuorum]:
+    """Return `old_quorum_now` of each attempt in three queries. Load the rows with `identity` and `old_share`."""
+    if not rows:
+        return []
+    gids = [bytes(row.gid or b"") for row in rows]
+    reports, holdings = defaultdict(list), defaultdict(list)
+    for report in ShareReport.objects.filter(gid__in=gids, state=ShareState.MISSING):
+        reports[bytes(report.gid)].append(report)
+    for holding in standing().filter(origin__in=gids):
+        holdings[bytes(holding.origin)].append(holding)
+    return [
+        _old_quorum(row, signed, reports[gid], holdings[gid])
+        for row, gid, signed in zip(rows, gids, find_by_gids(gids), strict=True)
+    ]
+
+
 def _shows_erasure(receipt: Receipt) -> bool:
     """Return whether a receipt shows that its signer has no old share. Only such a party confirms automatically."""
     return receipt.kind == DELETED or (receipt.kind == CONFIRMED and receipt.body.get(AUTOMATIC) is True)
 
 
-def _recorded_as_lost(row: Reshare) -> set[bytes]:
+def _recorded_as_lost(row: Reshare, of_origin: Iterable[Holding]) -> set[bytes]:
     """Return the parties that are recorded as lost. A vertex that is lost with its new share has no old one either."""
-    holdings = list(standing().filter(origin=row.gid, gid__in=[row.gid, row.new_gid]))
+    holdings = [holding for holding in of_origin if holding.gid in (row.gid, row.new_gid)]
     old = [holding for holding in holdings if holding.gid == row.gid]
     restored = {bytes(holding.party) for holding in old if holding.kind == "restored" and holding.lost_at is None}
     return lost_among(old) | (lost_among([holding for holding in holdings if holding not in old]) - restored)

@@ -63,7 +63,7 @@ def check_ledger_page(visit):
     if visit.quorums:
         assert "enough to sign" in text
     if visit.quorums - {visit.history.open and visit.history.open.gid}:
-        assert "An old quorum could still sign" in text
+        assert "An old quorum could still sign" in text or "depends on the new shares" in text
 
 
 def check_report_page(visit):

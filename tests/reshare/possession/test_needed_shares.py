@@ -1,0 +1,79 @@
+"""The pages about a key never call it lost, or advise destroying new shares, while it depends on those shares."""
+
+from pathlib import Path
+
+import pytest
+from django.db import connection
+from django.test.utils import CaptureQueriesContext
+from django.urls import reverse
+from django.utils import timezone
+
+from node.notices.alarms import Alarms
+from reshare.possession.needed_shares import needed_shares
+from tests.console.pages import visible
+from tests.decided import abort
+from tests.reshare.history.pages import reshare_url
+from tests.reshare.ledger.test_lost_old_holders import record
+from tests.reshare.ledger.test_rescue import park
+from tests.reshare.possession.scene import row_at
+from tests.reshare.rescue import rescue
+
+pytestmark = pytest.mark.check
+
+OVERVIEW, OLD_SHARES = "/console/", "/console/audit/deletion/"
+DEPENDS, LOST = "depends on the new shares", "and is lost"
+DESTROY = ("An old quorum could", "old quorum could still", "Destroy the unused", "must destroy", "Have them erased")
+
+
+def lose_old_share(sites, rows, name):
+    (Path(sites.keystores[name]) / "keys" / row_at(sites, rows, name).old_share.data_key).unlink()
+    sites.run()
+
+
+def missing_while_voting(sites):
+    sites.generate("ab")
+    rows = sites.deal("abd")
+    lose_old_share(sites, rows, "b")
+    return rows
+
+
+def key_page(sites, rows, name):
+    row = row_at(sites, rows, name)
+    return sites.console(name).get(reverse("admin:keys_keyshare_change", args=[row.old_share_id or row.new_share_id]))
+
+
+def pages(sites, rows, name):
+    return [key_page(sites, rows, name), *map(sites.console(name).get, (OVERVIEW, OLD_SHARES))]
+
+
+@pytest.mark.parametrize("name", "ad")
+def test_pages_say_to_keep_parked_shares_and_their_rescue_backups(sites, name):
+    rows = park(sites)
+    rescue(sites, name, rows[name])
+    for page in pages(sites, rows, name):
+        assert [advice for advice in DESTROY if advice in visible(page)] == []
+        assert DEPENDS in visible(page)
+        assert reshare_url(row_at(sites, rows, name)) in page.text
+    notices = [notice.text() for notice in Alarms().notices(timezone.now()) if notice.alarm == "old_quorum"]
+    assert ["Keep them" in text for text in notices] == [True]
+
+
+def test_parked_shares_are_not_needed_while_enough_old_shares_remain(sites):
+    sites.generate("abc")
+    rows = sites.deal("ad")
+    sites.down.add("c")
+    sites.vote(rows, "ab", abort)
+    record(sites, "vertex_lost", "c", at="a")
+    text = visible(sites.console("a").get(OLD_SHARES))
+    assert ("Destroy the unused share" in text, DEPENDS in text) == (True, False)
+
+
+def test_needed_shares_take_a_fixed_number_of_queries(sites):
+    counts = []
+    for number in (1, 2):
+        missing_while_voting(sites)
+        sites.become("a")
+        with CaptureQueriesContext(connection) as queries:
+            assert len(needed_shares()) == number
+        counts.append(len(queries))
+    assert counts[0] == counts[1]
