@@ -200,7 +200,7 @@ def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
     missing = format_html("Share missing: {}. ", parties_text(page["missing"], names)) if page["missing"] else ""
     if (found := ledger["losses"]) and (missing or found.recorded_lost or found.condition != Condition.WORKS):
         lost = format_html("Recorded as lost: {}. ", parties_text(ledger["lost"], names)) if ledger["lost"] else ""
-        risk = loss_warning(found)
+        risk = loss_warning(found, has_new_shares=ledger["has_new_shares"])
         yield risk._replace(text=format_html("{}{}{}", missing, lost, risk.text))
     elif missing:
         yield danger(missing, "Ask that vertex's operators to repair its keystore.")

@@ -22,7 +22,7 @@ from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.reshares import party_names
 from console.toolkit.wording.parties import vertex_label
-from console.toolkit.wording.survival import further_losses, state_of, survival_note, tone_of
+from console.toolkit.wording.survival import loss_words, survival_note, tone_of
 from keys.kits.custodians import fingerprint
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
@@ -62,11 +62,16 @@ class Loss(NamedTuple):
     state: str
     further_losses: str
     tone: str
+    needed_url: str  # of the reshare whose new shares can save the first key, if there is one
 
 
 def _needed_by(ledger: KeyLedger, needed: Iterable[NeededShares]) -> list[NeededShares]:
     gids = {generation.gid for generation in ledger.exposure.generations}
     return [shares for shares in needed if shares.new_gid.hex() in gids]
+
+
+def _saving(ledger: KeyLedger, needed: Iterable[NeededShares]) -> list[NeededShares]:
+    return [shares for shares in _needed_by(ledger, needed) if shares.are_enough]
 
 
 def _reshare_url(needed: Sequence[NeededShares]) -> str:
@@ -143,8 +148,9 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
         {
             "share": ledger.share,
             "verdict": verdict_of(ledger, _needed_by(ledger, needed)),
-            "needed_url": _reshare_url(_needed_by(ledger, needed)),
-            "survival": survival_note(ledger),
+            "needed_url": _reshare_url(_saving(ledger, needed) or _needed_by(ledger, needed)),
+            "survival": survival_note(ledger, has_new_shares=bool(_saving(ledger, needed))),
+            "has_new_shares": bool(_saving(ledger, needed)),
             "originals": originals,
             "losses": ledger.survival,
             "lost": set(map(encode_keygen_id, lost_among(ledger.present))),
@@ -301,23 +307,21 @@ def losses() -> list[Loss]:
     present = KeyShare.objects.filter(state__in=KeyShare.SIGNING)
     reported = ShareReport.objects.filter(state=ShareState.MISSING, gid__in=present.values("gid")).values("gid")
     shares = present.filter(gid__in=worst.values("gid")[:_READ].union(reported[:_READ]))
-    groups = defaultdict[Survival, dict[bytes, KeyShare]](dict)
-    for ledger in ledgers_of(list(shares.defer("sealed_share").order_by("created_at"))):
-        if (found := ledger.survival) is not None and (found.recorded_lost or found.missing):
-            groups[found].setdefault(bytes(ledger.share.gid or b""), ledger.share)
-    worst_first = sorted(
-        groups, key=lambda survival: (-list(Condition).index(survival.condition), survival.lost_vertices)
-    )
-    return [
-        Loss(
-            [*groups[survival].values()],
-            survival.recorded_lost + survival.missing,
-            state_of(survival),
-            further_losses(survival),
-            tone_of(survival),
-        )
-        for survival in worst_first
-    ]
+    ledgers = ledgers_of(list(shares.defer("sealed_share").order_by("created_at")))
+    needed = needed_shares([bytes(ledger.share.gid or b"") for ledger in ledgers])
+    groups: dict[tuple[Survival, bool], Loss] = {}
+    listed = set()
+    for ledger in ledgers:
+        found, gid = ledger.survival, bytes(ledger.share.gid or b"")
+        if found is None or not (found.recorded_lost or found.missing) or (found, gid) in listed:
+            continue
+        listed.add((found, gid))
+        saving = _saving(ledger, needed)
+        state, advice = loss_words(found, has_new_shares=bool(saving))
+        first = Loss([], found.recorded_lost + found.missing, state, advice, tone_of(found), _reshare_url(saving))
+        groups.setdefault((found, bool(saving)), first).shares.append(ledger.share)
+    worst_first = sorted(groups, key=lambda group: (-list(Condition).index(group[0].condition), group[0].lost_vertices))
+    return [groups[group] for group in worst_first]
 
 
 def remain_of(key_ids: Any) -> bool:

@@ -1,5 +1,6 @@
 """The new shares on which a key depends, because their reshare has not completed and its old quorum is short."""
 
+from collections import defaultdict
 from collections.abc import Collection
 from datetime import datetime
 from typing import NamedTuple
@@ -22,6 +23,7 @@ class NeededShares(NamedTuple):
     old_gid: bytes
     new_gid: bytes
     since: datetime
+    are_enough: bool  # whether those that are not known to be lost reach the new threshold
 
 
 def needed_shares(old_gids: Collection[bytes] | None = None) -> list[NeededShares]:
@@ -41,4 +43,21 @@ def needed_shares(old_gids: Collection[bytes] | None = None) -> list[NeededShare
     rows = found.select_related("identity", "old_share").defer("hellos", "old_share__sealed_share")
     quorums = old_quorums_now(list(rows.order_by("-created_at")))
     short = [quorum.row for quorum in quorums if quorum.is_short and quorum.has_accidents]
-    return [NeededShares(row.id, bytes(row.gid or b""), bytes(row.new_gid or b""), row.created_at) for row in short]
+    holders = _holders([bytes(row.new_gid or b"") for row in short])
+    needed = []
+    for row in short:
+        old, new = bytes(row.gid or b""), bytes(row.new_gid or b"")
+        needed.append(NeededShares(row.id, old, new, row.created_at, len(holders[new]) >= row.new_threshold))
+    return needed
+
+
+def _holders(gids: Collection[bytes]) -> defaultdict[bytes, set[bytes]]:
+    """Return the parties that still have their new share or a rescue backup of it, by generation."""
+    reports = ShareReport.objects.filter(gid__in=gids, state=ShareState.MISSING)
+    missing = {(bytes(gid), bytes(party)) for gid, party in reports.values_list("gid", "party")}
+    found = defaultdict[bytes, set[bytes]](set)
+    for holding in standing().filter(gid__in=gids, lost_at=None, stated_at=None):
+        gid, party = bytes(holding.gid), bytes(holding.party)
+        if holding.kind == Holding.Kind.BACKUP or (holding.kind == Holding.Kind.PARKED and (gid, party) not in missing):
+            found[gid].add(party)
+    return found

@@ -87,7 +87,10 @@ def decision_text(decided: PublicDecision, record: DecisionRecord | None) -> str
 def survival_text(condition: str, *, by_shares: int, in_all: int) -> str:
     """Return how many further losses of vertices a key survives, given the fields of its `Survival`."""
     if condition == "lost":
-        return "Too few shares and backups remain, so the key is lost unless a share is found."
+        return (
+            "Too few current shares and backups remain, so the key is lost unless a share is found, or an incomplete "
+            "reshare has left enough new shares."
+        )
     if condition == "needs_recovery":
         return "The key can't sign until a share is found, or is recovered from backups or a kit."
     text = f"The key survives {in_all or 'no'} further loss{'es' if in_all > 1 else ''}"

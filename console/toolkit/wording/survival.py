@@ -34,16 +34,22 @@ _WORDS = {
         "the funds could be lost forever",
     ),
 }
+# The state and the advice that replace those of `Condition.LOST`, which counts only the current shares.
+_WITH_NEW_SHARES = ("can't sign now, and depends on the new shares of a quorum change", "Keep those shares.")
 
 
-def survival_note(ledger: KeyLedger) -> tuple[str, str] | None:
-    """Return sentences about the lost vertices that a key survives, and their tone."""
+def survival_note(ledger: KeyLedger, *, has_new_shares: bool) -> tuple[str, str] | None:
+    """Return sentences about the lost vertices that a key survives, and their tone.
+
+    `has_new_shares` is true if an incomplete reshare has left enough new shares to save the key.
+    """
     if (found := ledger.survival) is None:
         return None
     counts = {"is recorded as lost,are recorded as lost": found.recorded_lost}
     counts["has a missing share,have missing shares"] = found.missing
     if losses := [f"{n} of its {found.parties} vertices {pluralize(n, words)}." for words, n in counts.items() if n]:
-        return f"{' '.join(losses)} This key {state_of(found)}. {further_losses(found)}", tone_of(found)
+        state, advice = loss_words(found, has_new_shares=has_new_shares)
+        return f"{' '.join(losses)} This key {state}. {advice}", tone_of(found)
     text, tone = _without_losses(found, has_kits=bool(ledger.kits))
     if found.condition != Condition.WORKS:
         return f"This key {state_of(found)}. {text}", "bad"
@@ -52,11 +58,19 @@ def survival_note(ledger: KeyLedger) -> tuple[str, str] | None:
     return text, tone
 
 
-def loss_warning(found: Survival) -> Risk:
+def loss_words(found: Survival, *, has_new_shares: bool) -> tuple[str, str]:
+    """Return the words after "This key" for a key that has lost a vertex, and the sentences that follow them."""
+    if found.condition == Condition.LOST and has_new_shares:
+        return _WITH_NEW_SHARES
+    return state_of(found), further_losses(found)
+
+
+def loss_warning(found: Survival, *, has_new_shares: bool) -> Risk:
     """Return the warning about a key that has lost a vertex, or can't sign."""
-    text = f"This key {state_of(found)}."
-    if found.condition != Condition.LOST:
-        text += f" {_next_loss(found)}"
+    if found.condition == Condition.LOST:
+        state, advice = loss_words(found, has_new_shares=has_new_shares)
+        return danger(f"This key {state}.", advice)
+    text = f"This key {state_of(found)}. {_next_loss(found)}"
     return (danger if tone_of(found) == "bad" else caution)(text, _WORDS[found.condition][1])
 
 

@@ -13,9 +13,9 @@ from reshare.possession.needed_shares import needed_shares
 from tests.console.pages import visible
 from tests.decided import abort
 from tests.reshare.history.pages import reshare_url
-from tests.reshare.ledger.test_lost_old_holders import record
+from tests.reshare.ledger.test_lost_old_holders import record, strand
 from tests.reshare.ledger.test_rescue import park
-from tests.reshare.possession.scene import row_at
+from tests.reshare.possession.scene import lose_new_share, row_at
 from tests.reshare.rescue import rescue
 
 pytestmark = pytest.mark.check
@@ -77,3 +77,23 @@ def test_needed_shares_take_a_fixed_number_of_queries(sites):
             assert len(needed_shares()) == number
         counts.append(len(queries))
     assert counts[0] == counts[1]
+
+
+@pytest.mark.parametrize("scene", [missing_while_voting, strand, park])
+def test_key_is_not_called_lost_while_enough_new_shares_exist(sites, scene):
+    rows = scene(sites)
+    for page in pages(sites, rows, "a")[:2]:
+        assert (LOST in visible(page), DEPENDS in visible(page)) == (False, True)
+        assert reshare_url(row_at(sites, rows, "a")) in page.text
+
+
+def test_key_is_called_lost_if_too_few_new_shares_exist_too(sites):
+    rows = strand(sites)
+    lose_new_share(sites, rows, "d")
+    sites.run()
+    assert [LOST in visible(page) for page in pages(sites, rows, "a")[:2]] == [True, True]
+
+
+def test_holder_of_the_missing_share_is_not_told_to_ask_for_a_reshare(sites):
+    text = visible(key_page(sites, missing_while_voting(sites), "b"))
+    assert ("Missing share" in text, "ask the other holders to reshare" in text) == (True, False)
