@@ -33,6 +33,7 @@ from console.summaries.words import key_text
 from console.toolkit.lists.admins import names_on
 from console.toolkit.lists.csv_export import ExportingAdmin, plain
 from console.toolkit.lists.deletion_filters import (
+    LOSSES,
     REMAINING,
     CompanyFilter,
     RemainingFilter,
@@ -144,14 +145,19 @@ class DeletionAdmin(ExportingAdmin):
 
     @display(description="state")
     def state_badge(self, row: Any) -> SafeString:
+        loss = badge(*LOSSES[row.shown.loss]) if row.shown.loss in LOSSES else None
         if row.shown.old_share == OldShare.KEPT:
-            return format_html("{} {}", badge(row.shown.state), badge(*OLD_SHARES[OldShare.KEPT]))
+            return format_html("{} {}", badge(row.shown.state), loss or badge(*OLD_SHARES[OldShare.KEPT]))
         if row.remaining and row.state == Deletion.State.ERASED:
             return badge(*REMAINING[row.remaining])
         state = (
             badge("waiting", "warn") if row.is_waiting and row.state == Deletion.State.CONFIRMED else badge(row.state)
         )
+        if row.state == Deletion.State.ABORTED and row.shown.is_open:
+            state = badge("rejection waiting", "warn") if row.shown.party.waiting else badge("voted against", "bad")
         state = badge(f"{row.held} held", "warn") if row.held else state
+        if loss and row.remaining == "in_use":
+            return format_html("{} {}", state, loss)
         return format_html("{} {}", state, badge(*REMAINING[row.remaining]) if row.remaining else "")
 
     @admin.action(description=f"Confirm deletions (at most {MAX_DELETIONS})", permissions=["propose"])

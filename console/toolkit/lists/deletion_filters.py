@@ -14,6 +14,7 @@ from console.toolkit.lists.admins import BadList
 from peers.models import Peer, PeerParty
 from reshare.engine.alarms import Alarm
 from reshare.models import Reshare
+from reshare.possession.old_quorum import LossCause
 
 State = Reshare.State
 # The words and the tone for each reason why an old share still exists.
@@ -24,6 +25,8 @@ REMAINING = {
     "lost": ("lost with its vertex", "warn"),
     "unproven": ("may still exist", "bad"),  # its receipt is about a restored copy or an absent key, or may be forged
 }
+# The words and the tone for a share that would be in use if it were not lost.
+LOSSES = {LossCause.MISSING: ("missing", "bad"), LossCause.RECORDED: REMAINING["lost"]}
 
 
 def remaining(reason: str) -> Q:

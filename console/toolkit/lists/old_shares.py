@@ -10,6 +10,7 @@ from reshare.history.reasons import OwnDecision
 from reshare.history.selectors import Account, Participant, accounts_of
 from reshare.history.timeline import vote_time
 from reshare.models import Reshare
+from reshare.possession.old_quorum import LossCause, old_quorums_now
 
 ADDED_COLUMNS = (
     *("old_share", "erasure_cause", "vote", "voted_at", "reshare_state"),
@@ -28,6 +29,7 @@ class OldShareRow:
     deletion: Deletion
     account: Account | None = None
     party: Participant | None = None
+    loss: LossCause | None = None
 
     @property
     def old_share(self) -> OldShare | None:
@@ -71,6 +73,11 @@ class OldShareRow:
         return Deletion.State.ABORTED if self.old_share == OldShare.KEPT else self.deletion.state
 
     @property
+    def is_open(self) -> bool:
+        """Whether the reshare has neither completed nor been given up."""
+        return self.account is not None and self.account.reshare.state in Reshare.OPEN
+
+    @property
     def confirmed_at(self) -> datetime | None:
         if self.party is not None and self.decision != "confirmed":
             return None
@@ -92,9 +99,11 @@ class OldShareRow:
 def rows_of(deletions: Sequence[Deletion]) -> list[OldShareRow]:
     """Return a row for each deletion, with a fixed number of queries."""
     reshares = Reshare.objects.filter(rid__in={bytes.fromhex(deletion.attempt) for deletion in deletions})
-    found: dict[tuple[str, str], tuple[Account, Participant]] = {}
-    for account in accounts_of(list(reshares.select_related("identity").defer("hellos")), with_new_shares=False):
+    rows = list(reshares.select_related("identity", "old_share").defer("hellos", "old_share__sealed_share"))
+    found: dict[tuple[str, str], tuple[Account, Participant, LossCause | None]] = {}
+    for account, quorum in zip(accounts_of(rows, with_new_shares=False), old_quorums_now(rows), strict=True):
+        losses = {loss.keygen_id: loss.cause for loss in quorum.losses}
         for party in account.old_holders:  # a vertex can have several parties, and each has a row of the reshare
             if party.here or (account.reshare.attempt, party.keygen_id) not in found:
-                found[account.reshare.attempt, party.keygen_id] = account, party
+                found[account.reshare.attempt, party.keygen_id] = account, party, losses.get(party.keygen_id)
     return [OldShareRow(deletion, *found.get((deletion.attempt, deletion.keygen_id), ())) for deletion in deletions]

@@ -12,7 +12,7 @@ from node.notices.alarms import Alarms
 from reshare.possession.needed_shares import needed_shares
 from tests.console.pages import visible
 from tests.decided import abort
-from tests.reshare.history.pages import reshare_url
+from tests.reshare.history.pages import plain, reshare_url
 from tests.reshare.ledger.test_lost_old_holders import record, strand
 from tests.reshare.ledger.test_rescue import park
 from tests.reshare.possession.scene import lose_new_share, row_at
@@ -97,3 +97,24 @@ def test_key_is_called_lost_if_too_few_new_shares_exist_too(sites):
 def test_holder_of_the_missing_share_is_not_told_to_ask_for_a_reshare(sites):
     text = visible(key_page(sites, missing_while_voting(sites), "b"))
     assert ("Missing share" in text, "ask the other holders to reshare" in text) == (True, False)
+
+
+def listed_states(sites, name):
+    """Return the state that the list of old shares shows for each holder."""
+    found = sites.console(name).get(OLD_SHARES).context["cl"]
+    return {sites.owners[bytes(row.party)]: plain(found.model_admin.state_badge(row)) for row in found.result_list}
+
+
+@pytest.mark.parametrize(("scene", "state"), [(missing_while_voting, "missing"), (strand, "lost with its vertex")])
+def test_lost_old_share_is_not_listed_as_in_use(sites, scene, state):
+    scene(sites)
+    assert listed_states(sites, "a") == {"a": "pending still in use", "b": f"pending {state}"}
+
+
+def test_rejection_is_not_listed_as_aborted_while_the_vote_is_open(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    abort(row_at(sites, rows, "a"))
+    assert listed_states(sites, "a")["a"] == "rejection waiting still in use"
+    sites.run()
+    assert [listed_states(sites, name)["a"] for name in "ab"] == ["voted against still in use"] * 2
