@@ -106,16 +106,17 @@ def keys_by_urgency(later_keys: Mapping[UUID, UUID]) -> QuerySet[Holding, dict[s
 def totals(needed: Collection[bytes] = ()) -> QuerySet[Holding, dict[str, Any]]:
     """Return the `number` of holdings and the time `oldest`, for each holder's `name`, `kind` and `state`.
 
-    The state is `lost` if operators have recorded that, `disputed`, `waiting` for a new share, `present` for a backup
-    of a present share, and else `due`. A present share is listed only if it is lost, as `present_lost`.
+    The state is `lost` if operators have recorded that, `disputed`, `waiting` for a new share or its rescue backup,
+    `present` for a backup of a present share, and else `due`. A present share is listed only as `present_lost`.
     The state is `needed` instead of `due` in the generations `needed`, on which a key depends.
     An import counts once, and has no name while several parties may have it.
     """
+    waiting = standing().filter(is_old=False, kind=Holding.Kind.PARKED).values("gid")
     state = Case(
         When(is_old=False, kind=Holding.Kind.SHARE, key_absent=False, then=Value("present_lost")),
         When(lost_at__isnull=False, then=Value("lost")),
         When(dispute__gt="", then=Value("disputed")),
-        When(is_old=False, kind=Holding.Kind.PARKED, then=Value("waiting")),
+        When(is_old=False, kind__in=[Holding.Kind.PARKED, Holding.Kind.BACKUP], gid__in=waiting, then=Value("waiting")),
         When(is_old=False, kind__in=SHARE_COPIES, then=Value("present")),
         When(gid__in=needed, then=Value("needed")),
         default=Value("due"),

@@ -246,14 +246,13 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
     keys: Any = holdings.keys_by_urgency(later).order_by().union(last)
     page = Paginator(keys.order_by("rank", "oldest", "key"), _SHOWN).get_page(number)
     totals = list(holdings.totals([shares.new_gid for shares in needed_shares()]))
+    waiting = [total for total in totals if total["state"] == "waiting" and total["kind"] == Holding.Kind.PARKED]
     return {
         "page": page,
-        "waiting": sum(total["number"] for total in totals if total["state"] == "waiting"),
+        "waiting": sum(total["number"] for total in waiting),
         "kits": Kit.objects.count(),
         "cards": _cards(request, ledgers_of_keys([row["key"] for row in page])),
-        "totals": [
-            total | {"what": _what(total["kind"], total["state"])} for total in totals if total["state"] != "waiting"
-        ],
+        "totals": [total | {"what": _what(total["kind"], total["state"])} for total in totals if total not in waiting],
         "actions": list(_actions_by_holder()) if request.user.has_perm(PROPOSE) else [],
     }
 

@@ -118,3 +118,13 @@ def test_rejection_is_not_listed_as_aborted_while_the_vote_is_open(sites):
     assert listed_states(sites, "a")["a"] == "rejection waiting still in use"
     sites.run()
     assert [listed_states(sites, name)["a"] for name in "ab"] == ["voted against still in use"] * 2
+
+
+def test_rescue_backup_is_not_listed_as_a_backup_of_the_current_shares(sites):
+    rows = strand(sites)
+    rescue(sites, "a", rows["a"])
+    text = visible(sites.console("a").get(OLD_SHARES))
+    assert ("of the current shares" in text, "of the new shares" in text) == (False, True)
+    assert "2 new shares are waiting" in text
+    sites.vote(rows, "a")
+    assert "of the current shares" in visible(sites.console("a").get(OLD_SHARES))
