@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple, TypeVar
 
-from django.db.models import Count, F, Min, Model, Q, QuerySet, TextField
+from django.db.models import Count, F, Min, Model, OuterRef, Q, QuerySet, Subquery, TextField
 from django.db.models.functions import Cast, TruncHour
 from django.http import HttpRequest
 from django.urls import reverse
@@ -42,7 +42,7 @@ from keys.selectors import public_key_hex
 from node.health import readiness
 from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
 from reshare.history.selectors import account_of
-from reshare.models import Reshare
+from reshare.models import Reshare, ShareReport
 from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
 from reshare.possession.needed_shares import needed_shares
@@ -245,13 +245,16 @@ def _old_shares(section: Section, proposals: QuerySet[Decision], may_propose: bo
 def _suspended_shares(section: Section, may_propose: bool) -> Iterator[Item]:
     """Yield shares that can't sign until an operator has decided about them."""
     waiting = KeyShare.objects.filter(~Q(suspended="") | ~Q(received_policies=[]), state__in=KeyShare.SIGNING)
-    for share in section.first(waiting.order_by("created_at"), "suspended share"):
+    report = ShareReport.objects.filter(gid=OuterRef("gid"), party=OuterRef("identity__public"))
+    dated: QuerySet[Any] = waiting.annotate(missing_at=Subquery(report.values("missing_at")))
+    for share in section.first(dated.order_by("created_at"), "suspended share"):
         title = "Let this share act again?" if share.suspended else "Attach the old quorum's rules?"
         detail = "It was restored and can't sign yet" if share.suspended else "It can't sign without them"
         if share.is_missing:
             title, detail = "Recover or replace this missing share", "The keystore no longer has it"
         url = reverse("admin:keys_keyshare_change", args=[share.pk])
-        yield Item(title, share.title, detail, share.created_at, url, may_propose)
+        since = share.missing_at if share.is_missing and share.missing_at else share.created_at
+        yield Item(title, share.title, detail, since, url, may_propose)
 
 
 def _deletion_url(deletion: Any) -> str:

@@ -9,6 +9,7 @@ from django.urls import reverse
 from django.utils import timezone
 
 from node.notices.alarms import Alarms
+from reshare.models import ShareReport
 from reshare.possession.needed_shares import needed_shares
 from tests.console.pages import visible
 from tests.decided import abort
@@ -128,3 +129,9 @@ def test_rescue_backup_is_not_listed_as_a_backup_of_the_current_shares(sites):
     assert "2 new shares are waiting" in text
     sites.vote(rows, "a")
     assert "of the current shares" in visible(sites.console("a").get(OLD_SHARES))
+
+
+def test_overview_dates_a_missing_share_from_its_loss(sites):
+    share = row_at(sites, missing_while_voting(sites), "b").old_share
+    [item] = [item for item in sites.console("b").get(OVERVIEW).context["decisions"].items if "missing" in item.title]
+    assert item.since == ShareReport.objects.get(gid=share.gid, state="missing").missing_at
