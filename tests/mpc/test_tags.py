@@ -19,7 +19,7 @@ FUNCTIONS = {
     **dict.fromkeys(("XOF", "xof_rows"), ("XOF", 1)),
     **dict.fromkeys(("hash_to_point", "hash_to_points"), ("Hp", 0)),
     "sign": ("Sig", 0),
-    "seal_to_workers": ("Seal", 1),
+    **dict.fromkeys(("seal_to_workers", "seal_to_backup_key"), ("Seal", 1)),
     "seal": ("Seal", 2),
     "seal_with": ("Seal", 3),
 }
