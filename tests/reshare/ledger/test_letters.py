@@ -74,6 +74,8 @@ def test_parked_shares_are_a_quorum_until_their_holders_have_destroyed_them(site
     assert (sites.ledgers("abc"), sites.exposure("c").could_sign) == (["d parked"], False)
     sites.down = set()
     sites.write_letters()
+    sites.run()  # d reads its room to the end before it discards
+    sites.write_letters()
     assert (sites.at("d").state, sites.ledgers("abcd")) == ("discarded", [])
 
 

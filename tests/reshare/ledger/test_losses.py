@@ -190,7 +190,8 @@ def ending_at(sites, name):
     assert gauges["vertex_open_reshares", "complete"] == (row.state == "complete" and not is_lost)
     for refreshed in erasures_of([str(row.new_share_id)]).values():
         assert refreshed["old_shares_lost"] == (row.state == "complete" and is_lost)
-    is_polled = ProtocolSession.objects.filter(finished_at=None).exists() or bool(due_attempts(clock.now()))
+    due = due_attempts(clock.now(), latest=clock.now() + timedelta(days=1))
+    is_polled = ProtocolSession.objects.filter(finished_at=None).exists() or bool(due)
     return shown["state"], " ".join(["lost"] * is_lost + ["polled"] * is_polled), shown["alarms"]
 
 
