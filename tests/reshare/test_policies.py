@@ -243,9 +243,9 @@ def test_party_that_has_stored_its_share_continues_although_the_vertex_is_stoppe
 
     def dies_once(identity: bytes, gid: bytes, **material: Any) -> Any:
         seen = real(identity, gid, **material)
-        if material:
+        if "results" in material:
             stored.append(identity)
-        if material and len(stored) == 2:
+        if "results" in material and len(stored) == 2:
             stopping.stop(actor="admin", reason="theft")
             raise OSError("the machine died after the share was stored")
         return seen
