@@ -73,12 +73,17 @@ def _has_fresh_proof(truth, share, party):
     """Return whether a share was intact and proved a moment ago. A party must read its own share back."""
     if share.party == party:
         return truth.is_intact(share)
-    return truth.time < min(share.proved_at, share.lost_at or truth.time) + FRESH
+    return truth.time < min(_last_proof(truth, share), share.lost_at or truth.time) + FRESH
+
+
+def _last_proof(truth, share):
+    """Return the latest time of a proof. The parties of one vertex learn of each other's shares without a message."""
+    return (share.lost_at or truth.time) if share.vertex == settings.VERTEX_NAME else share.proved_at
 
 
 def may_show_proof(truth, share, attempt, party):
     """Return whether a party may still call another holder's share proved."""
-    return truth.time < share.proved_at + FRESH or _has_prolonged_proof(truth, share, attempt, party)
+    return truth.time < _last_proof(truth, share) + FRESH or _has_prolonged_proof(truth, share, attempt, party)
 
 
 def _has_prolonged_proof(truth, share, attempt, party):
