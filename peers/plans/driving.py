@@ -218,7 +218,9 @@ def is_behind(state: PlanState, vertex: str) -> bool:
 
 def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> Ask:
     plan, content, idle = state.plan, state.content, state.in_stage("idle")
-    is_new = heard.stage == "unknown"
+    # A vertex that has refused the plan may not have stored it. Without the text, it would answer "unknown", and each
+    # change of its answer would cause the next question at once.
+    is_new = heard.stage in ("unknown", "refused")
     lacks = bool(idle) and (plan.opened_at is None or any(key.row.attempts for key in idle) or _lacks(state, vertex))
     old = [holder for holder in state.present if holder in content.old and holder != vertex]
     proven = old if opens else [state.own] if is_new and state.own in old else []

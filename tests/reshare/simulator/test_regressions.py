@@ -101,6 +101,14 @@ HISTORIES = {
         wait seconds=130
         lose_disk at=b
     """,
+    # Seed 38161343 on 0.7.0
+    "a_vertex_that_refuses_a_running_plan_is_not_asked_without_pause": """
+        create_keys holders=abc
+        set_places at=abcd places=0
+        move_through at=c to=bcd absent=a
+        restore_database at=b
+        wait seconds=3
+    """,
 }
 
 
