@@ -78,6 +78,7 @@ def back_up_database(world, *, at):
 def restore_database(world, *, at):
     if at in world.machines.backups and at not in world.truth.lost_disks:
         world.sites.load_database(at, world.machines.backups[at])
+        world.truth.restored.add(at)
         world.restart(at)
 
 

@@ -31,3 +31,12 @@ def test_a_missing_guard_is_found_and_its_history_shrinks(simulator, monkeypatch
     steps, loss = parse("\n".join([*needed[:3], "repeat at=b", needed[3]])), "an erasure destroyed the last quorum"
     assert loss in simulator.play(steps).violations
     assert simulator.shrink(steps, loss)[:3] == parse("\n".join(needed[:3]))
+
+
+def test_an_error_that_a_worker_only_logs_is_a_violation(simulator, monkeypatch):
+    def divide_by_zero(*arguments):
+        return 1 / 0
+
+    monkeypatch.setattr("reshare.protocol.handler.ReshareHandler.advance", divide_by_zero)
+    signature = "ZeroDivisionError in test_fixed_seeds.py:divide_by_zero"
+    assert signature in simulator.play(parse("create_keys holders=ab\nreshare to=ad"), until=signature).violations

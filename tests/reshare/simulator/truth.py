@@ -88,6 +88,7 @@ class Truth:
     originals: dict = field(default_factory=dict)  # the content of each lost or damaged file that can come back
     lost_disks: set = field(default_factory=set)
     damaged: set = field(default_factory=set)  # the vertices that have had a storage fault
+    restored: set = field(default_factory=set)  # the vertices whose database was restored
     set_back: dict = field(default_factory=lambda: defaultdict(list))  # by vertex, when its clock was set back
     challenged: dict = field(default_factory=lambda: defaultdict(list))  # by party and digest, when it asked for proofs
     posted: dict = field(default_factory=dict)  # when each challenge or report was first posted

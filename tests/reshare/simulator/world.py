@@ -5,12 +5,13 @@ As in production, a session continues only if the relay's news, a task or a swee
 
 import copy
 import logging
-import random
 import sys
 import traceback
 from collections import Counter, defaultdict
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from hashlib import shake_128
+from itertools import islice
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -18,6 +19,7 @@ from django.conf import settings
 from django.db import connection
 
 from keys.accounts.operators import OperatorEntry, operator_ensure
+from keys.models import PartyIdentity
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError
 from keystore.files import FileKeys
@@ -73,12 +75,31 @@ class Machines:
     backups: dict = field(default_factory=dict)  # of the databases
 
 
+class SeededBytes:
+    """A replacement for `os.urandom` with one stream for each caller.
+
+    With a single stream, a cache that only a process's first history fills would change all later ids.
+    """
+
+    def __init__(self):
+        self._seed, self._reads = "", Counter()
+
+    def seed(self, text):
+        self._seed, self._reads = text, Counter()
+
+    def read(self, size):
+        frames = islice(traceback.walk_stack(sys._getframe(1)), 3)
+        caller = " ".join(frame.f_code.co_qualname for frame, _ in frames)
+        self._reads[caller] += 1
+        return shake_128(f"{self._seed} {caller} {self._reads[caller]}".encode()).digest(size)
+
+
 class World:
     """The simulated vertices. `transitions` and `reached` count all histories' transitions and actions."""
 
     def __init__(self, sites, monkeypatch):
         self.sites, self.machines, self.truth, self.clock = sites, Machines(), Truth(), Clock()
-        self.random, self.touched = random.Random(), set()
+        self.random, self.touched = SeededBytes(), set()
         self.transitions, self.reached = Counter(), Counter()
         self._usual_places, letterboxes = moves.AT_ONCE, {}
         self.network = sites.vertex.relay = Network(
@@ -121,7 +142,7 @@ class World:
         monkeypatch.setattr(StepRunner, "run_step", watched_step)
         monkeypatch.setattr(app, "send_task", send_task)
         monkeypatch.setattr(moves, "AT_ONCE", moves.AT_ONCE)
-        monkeypatch.setattr("os.urandom", self.random.randbytes)
+        monkeypatch.setattr("os.urandom", self.random.read)
         monkeypatch.setattr("django.utils.timezone.now", self.clock.now)
         monkeypatch.setattr("peers.ledger.time", SimpleNamespace(time=self.clock.time))
         monkeypatch.setattr(sending, "_skipped_until", {})
@@ -165,6 +186,13 @@ class World:
         """Record an error of the product as a violation, unless a storage fault explains it."""
         if isinstance(error, ShareUnusable | KeystoreError) and settings.VERTEX_NAME in self.truth.damaged:
             return
+        is_restoring = any(frame.name == "_restore_row" for frame in traceback.extract_tb(error.__traceback__))
+        if (
+            isinstance(error, PartyIdentity.DoesNotExist)
+            and is_restoring
+            and settings.VERTEX_NAME in self.truth.restored
+        ):
+            return  # the backup is older than a joiner's identity key, which `share.not_restored` reports
         frames = [frame for frame in traceback.extract_tb(error.__traceback__) if "site-packages" not in frame.filename]
         place = f"{Path(frames[-1].filename).name}:{frames[-1].name}" if frames else "an unknown place"
         self.truth.violate(f"{type(error).__name__} in {place}", "".join(traceback.format_exception(error)))
@@ -229,7 +257,7 @@ class _LoggedErrors(logging.Handler):
         self._world = world
 
     def emit(self, record):
-        has_traceback = record.exc_info or (isinstance(record.msg, dict) and record.msg.get("exc_info"))
+        has_traceback = record.exc_info or (isinstance(record.msg, dict) and "exception" in record.msg)
         if has_traceback and isinstance(error := sys.exception(), Exception):
             self._world.see_error(error)
 
