@@ -15,7 +15,7 @@ from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.matrix import UNREADABLE, Stored, _may_sign, signs
 from tests.reshare.simulator import faults, operators, requests
 
-ROUNDS = 4
+ROUNDS = 8  # each waiver, the completion, a repair and its confirmation can need a round of their own
 # What operators do to get a key back, in this order.
 _REMEDIES = ("start", "agree", "let_act", "pass_receipts", "move", "deletion", "waive", "carry", "lift_bans")
 
