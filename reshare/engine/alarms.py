@@ -79,6 +79,8 @@ def _lacks_old_shares(rid: bytes, state: Reshare.State, snapshot: Snapshot) -> b
     if is_undecided and rid in snapshot.held_aborts:
         return old.holds_abort or bool(old.missed_among(snapshot.holders.get(rid, ())))
     is_parked = state == State.ABORTED and snapshot.view.new.get(rid) == New.PARKED
+    if is_parked and rid in snapshot.held_aborts and not snapshot.awaits_room(rid):
+        return old.has_accidents
     return (is_undecided or is_parked) and old.is_short and old.has_accidents
 
 

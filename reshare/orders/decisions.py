@@ -30,7 +30,7 @@ from reshare.orders.wake import wake_worker
 from reshare.possession.old_quorum import OldQuorum, old_quorum_now
 from reshare.possession.outages import WAIVE
 from reshare.possession.status import holders_now, shares_left
-from reshare.rule.facts import count
+from reshare.rule.facts import is_kept
 from reshare.rule.types import VOTES, OrderKind
 from vertex.errors import ApiError
 
@@ -171,8 +171,8 @@ def _doubt_about_discarding(row: Reshare, old: OldQuorum) -> str | None:
     if old.is_short:
         return "too few old shares are left to sign"
     attempt = attempt_of(row)
-    if attempt.rid not in count([attempt], list(held_rule_receipts(attempt.rid, row))).kept:
-        return f"fewer than {attempt.t} old holders have shown by their votes to abort that they have their shares"
+    if not is_kept(attempt, held_rule_receipts(attempt.rid, row), old.lost):
+        return f"fewer than {attempt.t} old holders have voted to abort and still have their shares"
     return None
 
 

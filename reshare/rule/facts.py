@@ -4,7 +4,7 @@ A receipt that arrives late can delay a step, but never permit a wrong one, beca
 receipts arrive. The exceptions are `carriable`, `conflicted` and `highest`.
 """
 
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Set
 from typing import NamedTuple
 
 from reshare.rule.types import DIGESTED, Attempt, Ballot, Kind, Mode, Receipt
@@ -74,6 +74,12 @@ def aborted_needed(attempt: Attempt) -> int:
 
 def kept_needed(attempt: Attempt) -> int:
     return attempt.t
+
+
+def is_kept(attempt: Attempt, receipts: Iterable[Receipt], lost: Set[bytes]) -> bool:
+    """Return whether enough votes to abort still show an old share each. Those of the `lost` parties no longer do."""
+    voters = {receipt.party for receipt in receipts if receipt.kind == Kind.ABORTED and counts_for(receipt, attempt)}
+    return len(voters - lost) >= kept_needed(attempt)
 
 
 def deleted_needed(attempt: Attempt) -> int:

@@ -6,6 +6,7 @@ which a restore may have set back.
 
 from mpc.wire import MAX_K
 from reshare.rule import view as v
+from reshare.rule.facts import is_kept
 from reshare.rule.types import Attempt, Ballot, Deadline, DeletionState, Kind, New, Old, OrderKind, RoomRead, Run
 from reshare.rule.view import View
 
@@ -246,7 +247,7 @@ def discard_superseded(view: View, attempt: Attempt, ballot: Ballot) -> bool:
 
 def old_quorum_remains(view: View, attempt: Attempt) -> bool:
     """Return whether the key survives without the new shares of an aborted attempt, or operators accept that risk."""
-    remains = attempt.rid in view.facts.kept and not v.is_short(attempt, view.old_losses)
+    remains = is_kept(attempt, view.receipts, view.old_losses) if view.old_losses else attempt.rid in view.facts.kept
     return remains or is_overridden(view, attempt)
 
 

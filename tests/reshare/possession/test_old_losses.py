@@ -176,6 +176,22 @@ def test_loss_after_the_votes_keeps_the_parked_shares_even_against_an_order(site
     assert new_states(sites, rows) == ["parked", "parked", "discarded"]
 
 
+def test_vote_of_a_holder_that_has_lost_its_share_since_permits_no_discard(sites):
+    sites.generate("abc")
+    rows = sites.deal("abd")
+    sites.down.add("c")
+    sites.vote(rows, "ab", abort)
+    remove(old_key_file(sites, rows, "a"))
+    assert decide("discard", row_at(sites, rows, "a").id, "admin")
+    sites.run()
+    assert (new_states(sites, rows), row_at(sites, rows, "a").alarms) == (["parked"] * 3, ["old_shares_lost"])
+    with pytest.raises(ApiError, match="fewer than 2 old holders"):
+        decide("discard", row_at(sites, rows, "d").id, "admin")
+    assert decide("override", row_at(sites, rows, "a").id, "admin", acknowledged=True)
+    sites.run()
+    assert new_states(sites, rows) == ["discarded", "parked", "parked"]
+
+
 def test_override_lets_the_abort_continue(sites, rows):
     assert "override" not in offered(sites, rows, "a")
     remove(old_key_file(sites, rows, "b"))

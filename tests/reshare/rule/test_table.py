@@ -230,6 +230,16 @@ CASES: list[tuple[str, View, set[str]]] = [
         set(),
     ),
     (
+        "keeps a parked share despite an order if a needed voter has lost its old share since",
+        view(**ORDERED_DISCARD, old_losses=frozenset({A})),
+        set(),
+    ),
+    (
+        "drops a parked share by order if only a holder that has not voted is lost",
+        view(**ORDERED_DISCARD, old_losses=frozenset({C})),
+        {"discard parked"},
+    ),
+    (
         "keeps a parked share despite an order if fewer than t have aborted",
         view(
             D,

@@ -109,6 +109,16 @@ HISTORIES = {
         restore_database at=b
         wait seconds=3
     """,
+    # Seed 243023108 on 0.7.0
+    "the_vote_of_a_lost_old_share_permits_no_discard": """
+        create_keys holders=abc
+        set_places at=abcd places=0
+        move_through at=a to=ad
+        lose_disk at=b
+        wait seconds=3456000
+        lose at=a share=old
+        approve what=discard at=a
+    """,
 }
 
 
