@@ -243,7 +243,8 @@ MUTANTS = (
     Mutant(
         "aborting on n - d",
         REFRESH_23,
-        (Patch(facts, "aborted_needed", lambda attempt: attempt.n - attempt.d),),
+        # Each of the two thresholds protects the new shares by itself.
+        tuple(Patch(facts, name, lambda attempt: attempt.n - attempt.d) for name in ("aborted_needed", "kept_needed")),
         "I1",
     ),
     Mutant("voting twice", LEAVE_23, (Patch(guards, "may_vote", lambda seen, attempt: seen.me in attempt.old),), "I5"),
