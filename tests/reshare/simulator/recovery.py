@@ -136,6 +136,5 @@ def _repair_pairs(world, key, public_key):
     for shares in _open_shares(world, public_key).values():
         usable = [stored.share for stored in shares.values() if stored.may_sign]
         if usable and len(usable) >= usable[0].t and not signs(shares, public_key):
-            to = "".join(sorted(world.truth.vertex_of(share.identity) for share in usable))
-            requests.supersede(world, to=to, key=key, absent="".join(sorted(set(NAMES) - set(to))))
+            requests.repair(world, key, {share.identity for share in usable})
             world.settle()

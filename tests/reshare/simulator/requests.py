@@ -121,12 +121,24 @@ def _call(world, change, threshold, deletions=0):
 @action
 def supersede(world, *, to, threshold=2, key=1, absent=""):
     """Let the old holders' operators allow another attempt, and start it."""
-    for name in sorted(set(world.online) - set(absent)):
+    _allow_another(world, key, set(world.online) - set(absent))
+    reshare(world, to=to, threshold=threshold, keys=key, absent=absent)
+
+
+def _allow_another(world, key, names):
+    for name in sorted(names):
         world.enter(name)
         for row in range(Reshare.objects.filter(state__in=Reshare.OPEN).count()):
             approve(world, at=name, what="supersede", key=key, row=row)
     world.settle()
-    reshare(world, to=to, threshold=threshold, keys=key, absent=absent)
+
+
+def repair(world, key, identities):
+    """Reshare a key among exactly these parties. A vertex's other party may have lost its share."""
+    _allow_another(world, key, {world.truth.vertex_of(identity) for identity in identities})
+    share, holders = holders_of(world, key)
+    if parties := [party for party in holders if party.identity in identities]:
+        _call(world, Change(share, parties, parties), 2)
 
 
 @action

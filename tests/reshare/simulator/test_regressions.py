@@ -119,6 +119,17 @@ HISTORIES = {
         lose at=a share=old
         approve what=discard at=a
     """,
+    # Seed 306945682 on 0.7.0
+    "a_pair_state_is_repaired_without_a_vertexs_damaged_party": """
+        create_keys holders=abc scheme=ecdsa
+        reshare to=add
+        approve at=a what=deletion
+        go_offline at=a
+        approve at=b what=deletion
+        damage at=d share=new
+        damage at=a share=new what=pair_state
+        lose at=a share=new what=pair_state
+    """,
 }
 
 
