@@ -88,14 +88,15 @@ def record_steps(row: Reshare, steps: NewSteps) -> None:
 
 def record_causes(snapshot: Snapshot) -> None:
     """Record the votes and erasures that have no event yet. Call this in a step's transaction, before its event."""
-    for row in snapshot.rows.values():
-        if not _may_lack_causes(row, snapshot.view):
-            continue
-        steps = unlogged_steps(row, snapshot, expected_in(row, snapshot))
-        if steps.markers:
-            row.logged_steps = [*row.logged_steps, *steps.markers]
-            update_attempt_later(row, {"logged_steps": row.logged_steps})
-            record_steps(row, steps)
+    with audit.recorded_last():
+        for row in snapshot.rows.values():
+            if not _may_lack_causes(row, snapshot.view):
+                continue
+            steps = unlogged_steps(row, snapshot, expected_in(row, snapshot))
+            if steps.markers:
+                row.logged_steps = [*row.logged_steps, *steps.markers]
+                update_attempt_later(row, {"logged_steps": row.logged_steps})
+                record_steps(row, steps)
 
 
 def _may_lack_causes(row: Reshare, view: View) -> bool:
