@@ -16,7 +16,7 @@ def say(*lines):
     print(*lines, sep="\n", flush=True)
 
 
-def test_new_histories_have_no_violation(simulator):
+def test_new_histories_have_no_violation(simulator, lock_faults):
     """Play seeds for `SIMULATE_MINUTES`, and at least one. `SIMULATE_SHRINK` limits each shrinking, in seconds."""
     first = int(os.environ.get("SIMULATE_SEED") or secrets.randbelow(10**9))
     seconds, shrinking = (
@@ -27,6 +27,9 @@ def test_new_histories_have_no_violation(simulator):
     say(f"\nStarting at seed {first}")
     for seed in count(first):
         outcome = simulator.run_seed(seed)
+        if faults := set(lock_faults.readlines()):
+            say(f"\nSeed {seed} breaks the lock order", *sorted(faults))
+            summary.seeds.setdefault("lock order", []).append(seed)
         for signature in [signature for signature in outcome.violations if signature not in summary.seeds]:
             say(f"\nSeed {seed}, after {time.monotonic() - begun:.0f} s: {signature}", outcome.violations[signature])
             say(*simulator.shrink(outcome.steps[: outcome.found_at[signature]], signature, shrinking))
