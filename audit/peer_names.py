@@ -47,6 +47,9 @@ class PartyDirectory(Protocol):
     def names_by_digits(self) -> Mapping[str, str]:
         """Return the names of all peers, by the digits of their identity keys."""
 
+    def suspended_names(self) -> Collection[str]:
+        """Return the names of the peers that operators have suspended."""
+
     def former_cards(self) -> Sequence[EndedCard]:
         """Return the cards that operators have replaced or removed."""
 
@@ -82,6 +85,11 @@ def stated_forms(parties: Collection[bytes]) -> Mapping[bytes, bool]:
 def peers_by_digits() -> Mapping[str, str]:
     """Return the names of all peers, by the digits of their identity keys."""
     return _DIRECTORY[0].names_by_digits()
+
+
+def suspended_peers() -> Collection[str]:
+    """Return the names of the peers that operators have suspended."""
+    return _DIRECTORY[0].suspended_names()
 
 
 def former_cards() -> Sequence[EndedCard]:

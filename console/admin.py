@@ -10,7 +10,8 @@ from console.pages.backups import BackupPage, RescuePage
 from console.pages.bulk_deletions import BulkDeletionPage
 from console.pages.custodians import CustodianAdmin
 from console.pages.decisions import PAGES, DecisionAdmin
-from console.pages.deletions import DeletionAdmin, DeletionPage
+from console.pages.deletion_page import DeletionPage
+from console.pages.deletions import DeletionAdmin
 from console.pages.holds import OldBackupsPage
 from console.pages.kit_decision import KitPage
 from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin

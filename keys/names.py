@@ -10,6 +10,7 @@ from django.db import transaction
 from audit import peer_names
 from audit import services as audit
 from audit.names import ReportedName, TypedName, uuids_in
+from keys.cards.signed import grouped_digits
 from keys.models import ApiUser, KeyShare, PartyName, Policy, Rule, WebhookEndpoint
 from mpc.identity import PUBLIC_BYTES, decode_keygen_id
 
@@ -35,6 +36,16 @@ def names(ids: Collection[str]) -> dict[str, str]:
 def verified_names(parties: Collection[str]) -> dict[str, str]:
     """Return the names of those parties that belong to a peer or to this vertex, with at most one query."""
     return {party: name or settings.VERTEX_NAME for party, name in peer_names.holders_of(parties).items()}
+
+
+def party_digits(keygen_id: str) -> str:
+    """Return the 30 digits of a party. All vertices show the same ones, so two people can compare them by telephone."""
+    return grouped_digits(keygen_id.encode())
+
+
+def unverified_label(keygen_id: str) -> str:
+    """Return the short label of a party without a name. It tells holders apart, but only all digits identify one."""
+    return f"unverified holder {party_digits(keygen_id).split()[0]}"
 
 
 def add_party_names(answers: Sequence[dict[str, Any]], parties: Callable[[dict[str, Any]], Iterable[str]]) -> None:

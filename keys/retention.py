@@ -73,11 +73,11 @@ def _counted_requests(now: datetime) -> QuerySet[Any]:
 def _decisions(now: datetime) -> QuerySet[Any]:
     """Return decisions of operators that no call can use any more. The event log keeps who decided what.
 
-    Those about moves of keys and deletions of old shares stay as long as the ledger, because auditors check them.
+    Those about moves, deletions of old shares and waivers stay as long as the ledger, because auditors check them.
     """
     old = now - timedelta(seconds=max(settings.VERTEX_OPERATION_LIFE, settings.VERTEX_APPROVAL_LIFE))
     ended = Decision.objects.exclude(state=Decision.State.PROPOSED)
-    ended = ended.exclude(kind__in=("move", "deletion", "bulk_deletion"))
+    ended = ended.exclude(kind__in=("move", "deletion", "bulk_deletion", "waive"))
     ended = ended.exclude(arguments__has_key="not_after", arguments__not_after__gte=int(now.timestamp()))
     return ended.filter(Q(decided_at=None) | Q(decided_at__lt=old), created_at__lt=old)
 

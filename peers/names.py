@@ -50,6 +50,9 @@ class PeerDirectory:
     def names_by_digits(self) -> dict[str, str]:
         return {_digits_of(key): name for key, name in Peer.objects.values_list("identity_key", "name")}
 
+    def suspended_names(self) -> set[str]:
+        return set(Peer.objects.exclude(suspended_at=None).values_list("name", flat=True))
+
     def former_cards(self) -> list[FormerCard]:
         return selectors.former_cards()
 

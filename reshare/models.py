@@ -236,6 +236,7 @@ class BulkDeletionItem(models.Model):
         NOT_PENDING = "not_pending"
         NOT_READY = "not_ready"
         ELSEWHERE = "elsewhere"
+        SIGNS_ALONE = "signs_alone"
         BACKUPS = "backups"
         ALARM = "alarm"
         NO_PROOF = "no_proof"

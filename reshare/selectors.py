@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import datetime, timedelta
@@ -16,19 +16,21 @@ from audit.peer_names import with_peers
 from keys.accounts.tokens import TokenPrincipal
 from keys.erasures.selectors import claim_data
 from keys.models import KeyShare, ProtocolSession
-from keys.names import verified_names
+from keys.names import party_digits, unverified_label, verified_names
 from keys.receipts import receipts
 from keys.selectors import fields_of, public_key_hex, seen_by
 from keys.validation.key_ids import KeyId, PublicKey
 from mpc.identity import encode_keygen_id
 from reshare.engine.recovery_options import options_for
 from reshare.history.events import quorums_of
-from reshare.history.reasons import OwnDecision
+from reshare.history.reasons import GivenWaiver, OwnDecision
+from reshare.history.risks import ROLES, risks_of_reshare
 from reshare.history.selectors import Account, Participant, account_of
 from reshare.history.timeline import timeline_of
 from reshare.models import Move, Reshare
 from reshare.orders import decisions
 from reshare.possession.selectors import held_step, holder_data, open_holders, open_old_quorum, vote_deadline
+from reshare.quorum_risks import QuorumRisk
 from reshare.rule.types import VOTES, Kind
 from vertex.errors import ApiError
 
@@ -114,6 +116,7 @@ def _signed_by(party: Participant) -> dict[str, Any]:
     signed, is_new = party.received, party.is_in_new_quorum
     return {
         "keygen_id": party.keygen_id,
+        "digits": party_digits(party.keygen_id),
         "here": party.here,
         "role": party.role,
         "stored": Kind.STORED in signed if is_new else None,
@@ -152,6 +155,19 @@ def _own_decision(decision: OwnDecision, with_reasons: bool) -> dict[str, Any]:
     return asdict(decision) | ({} if with_reasons else {"reason": None, "proposed_reason": None})
 
 
+def _waiver(waiver: GivenWaiver, with_reasons: bool) -> dict[str, Any]:
+    decision = _own_decision(waiver.decision, with_reasons) if waiver.decision else None
+    return {"keygen_id": waiver.keygen_id, "status": waiver.status, "time": waiver.time, "decision": decision}
+
+
+def _risk(risk: QuorumRisk, role: str, names: Mapping[str, str]) -> dict[str, Any]:
+    def vertices(parties: Sequence[str]) -> str:
+        return ", ".join(dict.fromkeys(names.get(party) or unverified_label(party) for party in parties))
+
+    rank = risk.rank_for(role).name.lower()
+    return {"kind": risk.kind, "rank": rank, "keygen_ids": list(risk.holders), "text": risk.text(vertices)}
+
+
 def reshare_detail(row: Reshare, account: Account | None = None, *, with_reasons: bool = False) -> dict[str, Any]:
     """Return the data of one reshare for its own page: quorums, progress, decisions, and how long nobody could sign.
 
@@ -162,6 +178,7 @@ def reshare_detail(row: Reshare, account: Account | None = None, *, with_reasons
     account = account or account_of(row)
     steps = progress(account)
     is_known = all(party["completed"] is not False for party in steps["parties"])
+    names = verified_names([party.keygen_id for party in account.participants])
     error = row.session.error if row.session is not None else None
     return {
         **reshare_line(row),
@@ -182,7 +199,9 @@ def reshare_detail(row: Reshare, account: Account | None = None, *, with_reasons
             {"time": time, "step": step, "keygen_id": party.keygen_id if party else None}
             for time, step, party in timeline_of(account)
         ],
-        "party_names": verified_names([party.keygen_id for party in account.participants]),
+        "party_names": names,
+        "risks": [_risk(risk, ROLES[row.role], names) for risk in risks_of_reshare(row, names)],
+        "waivers": [_waiver(waiver, with_reasons) for waiver in account.reasons.waivers],
         "complete": row.state in (State.COMPLETE, State.CLEAN),
         "clean": row.state == State.CLEAN,
         "known_by_all": row.state == State.CLEAN and row.ended_at is not None and is_known,

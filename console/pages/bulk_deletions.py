@@ -28,6 +28,7 @@ _WHY_LEFT_OUT: dict[str, str] = {
     State.NOT_PENDING: "It was decided separately, or its reshare no longer needs this vote.",
     State.NOT_READY: "Not every new holder has stored its share yet.",
     State.ELSEWHERE: "Another bulk deletion or a quorum change already covers it.",
+    State.SIGNS_ALONE: "Danger: one company could sign alone afterwards.",
     State.BACKUPS: "This share has backups, which you must destroy at the right time.",
     State.ALARM: "Its reshare has an alarm.",
     State.NO_PROOF: "A new holder has not proved that it can use its share.",

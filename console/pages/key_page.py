@@ -32,7 +32,7 @@ from console.toolkit.status.key_warnings import link, operating_warnings
 from console.toolkit.status.waiting import waiting_for
 from console.toolkit.wording.events import names_for, sentence, vocabularies_for
 from console.toolkit.wording.labels import Fact, plain_name, whole, with_capital
-from console.toolkit.wording.parties import parties_text, quorum_text, vertex_label
+from console.toolkit.wording.parties import Unnamed, parties_text, quorum_text, vertex_label
 from console.toolkit.wording.survival import loss_warning
 from keys import selectors
 from keys.chains.table import FAMILIES
@@ -89,7 +89,7 @@ class PartyRow:
 
     @property
     def label(self) -> SafeString:
-        return vertex_label(self.name or None)
+        return vertex_label(self.name or Unnamed(self.keygen_id))
 
     def tone(self, lost: Collection[str]) -> str:
         """Return the colour of this party in the picture, given the keygen ids of the lost ones."""

@@ -21,23 +21,26 @@ from audit.holdings import standing
 from audit.losses import lost_among
 from audit.models import Deletion
 from audit.names import names_of
+from audit.risks import Risk, ranked
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url, links
 from console.pages.holds import hold_of, old_losses_of
 from console.pages.ledger import Action, remain_of
 from console.pages.report import report_page
+from console.summaries.quorum_risks import party_warnings
 from console.summaries.reshares import signed_names, with_signed
 from console.toolkit.drawings import Ring, ring
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, names_on
 from console.toolkit.wording.accounts import OLD_SHARES, AccountTexts, asked_by_text
 from console.toolkit.wording.labels import Fact, Text, badge, facts, plain_name, quoted
-from console.toolkit.wording.parties import change_of, keygen_ids, party_ids, quorum_text
+from console.toolkit.wording.parties import change_of, digits_label, keygen_ids, name_of, party_ids, quorum_text
 from console.toolkit.wording.plans import LOST, phase_badge
 from keys.models import KeyShare
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from mpc.identity import encode_keygen_id
 from reshare import selectors
+from reshare.history.risks import ROLES, risks_of_reshare
 from reshare.history.selectors import account_of
 from reshare.ledger import losses
 from reshare.ledger.decisions import HOLDER
@@ -60,7 +63,6 @@ _TONES = {
     "superseded": "gone",
 }
 
-_PARTS = {"existing": "stays", "joining": "joins", "departing": "leaves"}
 _NEW_SHARES = {"stored": ("stored", "good"), "waiting": ("not stored yet", "warn"), "failed": ("failed", "bad")}
 
 
@@ -140,7 +142,7 @@ class ReshareAdmin(GrowingAdmin):
 
     @display(description="this vertex")
     def part(self, row: Reshare) -> SafeString:
-        return badge(_PARTS[row.role])
+        return badge(ROLES[row.role])
 
     @display(description="state")
     def state_badge(self, row: Reshare) -> SafeString:
@@ -185,10 +187,13 @@ class ReshareAdmin(GrowingAdmin):
         parties = [party.keygen_id for party in account.participants]
         names = with_signed(names_of([*parties, *account.reasons.actors]), signed)
         texts = AccountTexts(account, names)
+        is_joining = row.role == Reshare.Role.JOINING and row.state in (Reshare.State.WAITING, *Reshare.OPEN)
         return {
             **_headings(row, detail, names),
             **_rings(texts),
             "texts": texts,
+            "own_digits": digits_label(encode_keygen_id(bytes(row.identity.public))) if is_joining else "",
+            "warnings": _warnings(row, names),
             "asked_by": asked_by_text(account.reasons, names),
             "hold": hold_of(texts, deletion),
             "old_losses": old_losses_of(texts, deletion),
@@ -199,7 +204,7 @@ class ReshareAdmin(GrowingAdmin):
             "state": _state_badge(row),
             "detail": detail,
             "names": names,
-            "part": _PARTS[row.role],
+            "part": ROLES[row.role],
             "deletion": deletion,
             "deletion_url": reverse("admin:audit_deletion_change", args=[deletion.pk]) if deletion else "",
         }
@@ -229,6 +234,13 @@ class ReshareAdmin(GrowingAdmin):
         return TemplateResponse(request, "console/reshare.html", context)
 
 
+def _warnings(row: Reshare, names: dict[str, str]) -> list[Risk]:
+    """Return the risks of a reshare that is in progress."""
+    if row.state not in (Reshare.State.WAITING, *Reshare.OPEN):
+        return []
+    return ranked(party_warnings(risks_of_reshare(row, names), ROLES[row.role], names))
+
+
 def _loss_actions(row: Reshare) -> dict[str, Action]:
     """Return the link that records each other old holder as lost or found, while this vertex's new share waits."""
     if row.new_share is None or row.new_share.state not in KeyShare.WAITING:
@@ -250,7 +262,10 @@ def _state_badge(row: Reshare) -> SafeString:
 def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> dict[str, Text]:
     """Return the sentence about who leaves and who joins, and the quorums as far as they are known."""
     old, new = detail["old_quorum"], detail["new_quorum"]
-    texts = [quorum_text(quorum["threshold"], list(map(names.get, quorum["parties"]))) for quorum in (old, new)]
+    texts = [
+        quorum_text(quorum["threshold"], [name_of(party, names) for party in quorum["parties"]])
+        for quorum in (old, new)
+    ]
     is_refresh = (old["threshold"], set(old["parties"])) == (new["threshold"], set(new["parties"]))
     title = format_html("{} of the key {}", "Refresh" if is_refresh else "Quorum change", quoted(row.key_title))
     if not (old["threshold"] and old["parties"]):

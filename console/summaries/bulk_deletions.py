@@ -5,11 +5,13 @@ from datetime import datetime
 from uuid import UUID
 
 import msgspec
+from django.conf import settings
 from django.utils.html import format_html
 
 from audit.peer_names import keygen_ids_in
+from console.summaries.quorum_risks import party_warnings
 from console.toolkit.wording.labels import as_sentence, counted, quoted, whole
-from console.toolkit.wording.parties import change_text, compared_quorums, stranger_warnings
+from console.toolkit.wording.parties import Unnamed, change_text, compared_quorums
 from console.toolkit.wording.summaries import Case, Summary
 from reshare.models import BulkDeletionItem, Reshare
 from reshare.orders.bulk_checks import QuorumChange
@@ -35,15 +37,16 @@ def bulk_deletion_summary(case: Case) -> Summary:
     strangers = keygen_ids_in(case.statement["change"])
 
     def names(holders: Iterable[str]) -> list[str | None]:
-        return [None if holder in strangers else holder for holder in holders]
+        return [Unnamed(holder) if holder in strangers else holder for holder in holders]
 
+    role = "stays" if settings.VERTEX_NAME in change.new else "leaves"
     thresholds = change.old_threshold, change.new_threshold
     text = change_text(names(change.leaving), names(change.joining), [thresholds])
     shares = f"this vertex's old {'share' if len(deletions) == 1 else 'shares'} of {counted(len(deletions), 'key')}"
     return Summary(
         format_html("delete {}: {}", shares, text),
         "An erased share can't be recovered.",
-        stranger_warnings(strangers.intersection(change.joining), {}),
+        list(party_warnings(change.risks(), role, {name: name for name in {*change.old, *change.new} - strangers})),
         facts=[("confirmations needed", f"{change.deletions_required} of {len(change.old)} old holders, for each key")],
         ids=(
             (format_html("{} of {}", label, quoted(deletion["name"])), whole(deletion[entry]))

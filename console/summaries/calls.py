@@ -16,20 +16,22 @@ from django.utils.html import format_html
 from audit.names import uuids_in
 from audit.risks import danger
 from console.pages.payments import load_vocabularies, signature_summary
+from console.summaries.quorum_risks import party_warnings
 from console.summaries.words import key_text
 from console.toolkit.wording.labels import Fact, all_quoted, facts
 from console.toolkit.wording.parties import (
     change_of,
     keygen_ids,
+    name_of,
     party_ids,
     party_label,
     quorum_change,
     quorum_text,
-    stranger_warnings,
     vertex_label,
 )
 from console.toolkit.wording.summaries import Case, Summary
 from keys.models import KeyShare
+from reshare.history.risks import ROLES, Attendance, PartyChange, risks_of
 
 _ABOUT_THE_QUORUM = ("reshare", "delete")
 
@@ -94,7 +96,7 @@ def _refresh(case: Case) -> Summary:
 def _reshare(case: Case) -> Summary:
     request, names = case.statement["request"], case.names
     new, threshold = request["keygen_ids"], request["new_threshold"]
-    new_quorum = quorum_text(threshold, [names.get(party) for party in new])
+    new_quorum = quorum_text(threshold, [name_of(party, names) for party in new])
     # The key with which a vertex joins has no old quorum. Its parties, once it has some, are the new ones.
     old = case.loaded["parties"] if case.loaded is not None and request.get("role") != "joining" else []
     changes = []
@@ -103,10 +105,12 @@ def _reshare(case: Case) -> Summary:
         changes.append(quorum_change(old, new, (case.loaded["threshold"], threshold), names))
     else:
         change = format_html("the new quorum is {}", new_quorum)
+    asked = PartyChange(old, case.loaded["threshold"] if old else 0, new, threshold)
+    risks, role = risks_of(asked, Attendance(), names, stored=new), ROLES.get(request.get("role"), "stays")
     return Summary(
         format_html("change the quorum of {}: {}", key_text(case), change),
         "Once a share has been sent, it can't be taken back.",
-        stranger_warnings([party for party in new if party not in old], names),
+        list(party_warnings(risks, role, names)),
         changes=changes,
         ids=party_ids([*old, *new], names),
         replaces=["keygen_ids", "new_threshold", "role"],

@@ -11,11 +11,11 @@ from django.conf import settings
 from django.utils.html import format_html, format_html_join
 
 from audit.names import uuids_in
-from audit.risks import Risk, caution, danger
-from console.summaries.quorum_risks import NO_RULES, UNUSUAL, move_warnings
+from audit.risks import Risk, caution
+from console.summaries.quorum_risks import NO_RULES, UNUSUAL, move_warnings, warning_of
 from console.summaries.words import may_fold, policies_text
 from console.toolkit.wording.day_totals import lists_every_limit, totals_of_move
-from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, quoted, whole
+from console.toolkit.wording.labels import Change, Fact, Text, bold, counted, joined, quoted, whole
 from console.toolkit.wording.parties import (
     QUORUM,
     ClaimedName,
@@ -29,6 +29,7 @@ from console.toolkit.wording.vertices import Vertices, known_digits
 from reshare.models import Move, MovedKey
 from reshare.orders.kept_backups import waiting_decision
 from reshare.orders.move_decision import CHANGED_KEYS
+from reshare.quorum_risks import Holder, Quorum, Standing, assess
 from reshare.services.move_keys import UNSIGNED
 
 _QUORUMS = re.compile(r"(\d+) × (\d+) of (.*) → (\d+) of (.*)")
@@ -81,10 +82,14 @@ def move_summary(case: Case) -> Summary:
     change = change_text(leavers, joiners, [(quorums.old_threshold, quorums.new_threshold) for quorums in changes])
     verb = "continue the paused quorum change of" if case.is_open and case.loaded["paused"] else "change the quorum of"
     leaves = all(name.partition(" (")[0] != settings.VERTEX_NAME for quorums in changes for name in quorums.new)
+    joins = all(name.partition(" (")[0] != settings.VERTEX_NAME for quorums in changes for name in quorums.old)
     return Summary(
         format_html("{} {}: {}", verb, counted(statement["keys"], "key"), change),
         "The old shares are then erased, which can't be undone.",
-        [*_warnings(joiners, len(changes)), *move_warnings(statement, without=(NO_RULES,) if leaves else ())],
+        [
+            *_warnings(case, changes, vertices, "leaves" if leaves else "joins" if joins else "stays"),
+            *move_warnings(statement, without=(NO_RULES,) if leaves else ()),
+        ],
         _facts(case, vertices),
         changed_ids(statement),
         replaces=["keys", "quorums", "vertices", "policies", "user", CHANGED_KEYS, *UNUSUAL],
@@ -100,13 +105,24 @@ def _absent(case: Case) -> list[str | None]:
     return list(dict.fromkeys(name if is_verified(name) else None for name in names)) or [None]
 
 
-def _warnings(joiners: Iterable[str | None], changes: int) -> Iterator[Risk]:
-    for name in joiners:
-        if isinstance(name, ClaimedName):
-            text = format_html("Shares go to {}.", vertex_label(name))
-            yield danger(text, "Call the company that should get them, and compare the fingerprint below.")
-    if changes > 1:
-        yield caution(f"The keys change their quorums in {changes} different ways.", "Check each one below.")
+def _warnings(case: Case, changes: Sequence[_Change], vertices: Vertices, role: str) -> Iterator[Risk]:
+    def quorum(names: Iterable[str], threshold: int) -> Quorum:
+        holders = []
+        for place, name in enumerate(names):
+            standing = Standing.STRANGER if isinstance(vertices.name_of(name), ClaimedName) else Standing.TRUSTED
+            vertex = f"{name} {place}" if name == UNSIGNED else name.partition(" (")[0]
+            holders.append(Holder(name, vertex, standing, is_absent=name == UNSIGNED))
+        return Quorum(holders, threshold)
+
+    def words(names: Sequence[str]) -> Text:
+        known = _absent(case) if UNSIGNED in names else [vertices.name_of(name) for name in names]
+        return joined(dict.fromkeys(map(vertex_label, known)))
+
+    for change in changes:
+        for risk in assess(quorum(change.old, change.old_threshold), quorum(change.new, change.new_threshold)):
+            yield warning_of(risk, role, words)
+    if len(changes) > 1:
+        yield caution(f"The keys change their quorums in {len(changes)} different ways.", "Check each one below.")
 
 
 def _rows(case: Case, changes: Iterable[_Change], vertices: Vertices) -> Iterator[Change]:

@@ -1,6 +1,6 @@
 """The warnings about a new key and a quorum change. Each is chosen and worded for this vertex's role in it."""
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
 from typing import Any
 
@@ -9,12 +9,15 @@ from django.utils.html import format_html
 
 from audit.risks import Risk, caution, danger, note
 from console.toolkit.forms.terms import in_console_words, without_field
-from console.toolkit.wording.labels import bold, counted, joined, quoted
+from console.toolkit.wording.labels import Text, bold, counted, joined, quoted
+from console.toolkit.wording.parties import digits_label, holder_label
 from console.toolkit.wording.plans import absent_text, listed, only_asks_itself
 from console.toolkit.wording.policy_change import unchecked_warnings
 from keys.models import ApiUser
 from keys.users import api_keys_issued
+from peers.plans.quorums import planned_risks
 from reshare.orders.move_decision import CHANGED_KEYS
+from reshare.quorum_risks import WORDS, QuorumRisk, RiskKind
 from vertex_input.repeated_rules import RepeatedRules
 
 Statement = Mapping[str, Any]
@@ -41,7 +44,27 @@ UNUSUAL = {
     ),
     NO_RULES: ("keys without rules", caution("No rule limits what is signed", "Attach a policy afterwards.")),
 }
-_AGREED = "Reject unless the companies have agreed to this."
+
+
+def warning_of(risk: QuorumRisk, role: str, name: Callable[[Sequence[str]], Text]) -> Risk:
+    """Return a risk in words, for a vertex that `stays`, `leaves` or `joins`. `name` words some holders' ids."""
+    words = WORDS[risk.kind]
+    text = format_html(words.text, who=name(risk.holders), number=risk.number, limit=risk.limit)
+    return Risk(risk.rank_for(role), text, words.advice)
+
+
+def party_warnings(risks: Iterable[QuorumRisk], role: str, names: Mapping[str, str]) -> Iterator[Risk]:
+    """Yield the risks of a reshare whose holders' ids are keygen ids. A stranger's has the digits to compare."""
+
+    def vertices(parties: Sequence[str]) -> Text:
+        return joined(dict.fromkeys(holder_label(party, names) for party in parties))
+
+    for risk in risks:
+        warning = warning_of(risk, role, vertices)
+        if risk.kind == RiskKind.STRANGER:
+            digits = digits_label(risk.holders[0])
+            warning = warning._replace(text=format_html("{} Its digits are {}.", warning.text, digits))
+        yield warning
 
 
 def move_warnings(statement: Statement, *, without: tuple[str, ...] = ()) -> Iterator[Risk]:
@@ -60,19 +83,12 @@ def move_warnings(statement: Statement, *, without: tuple[str, ...] = ()) -> Ite
 def planned_move_warnings(statement: Statement) -> Iterator[Risk]:
     """Yield the warnings about a move through one vertex. A leaver gets none about who signs for whom afterwards."""
     plan = statement["plan"]
-    old, new, role = plan["old_threshold"], plan["new_threshold"], plan["role"]
-    if new < old:
-        yield danger(f"Fewer must agree: {new} holders will be able to sign, instead of {old}.", _AGREED)
-    if len(plan["joining"]) >= new:
-        text = "The joining companies will be able to sign without any of the current ones."
-        yield (note if role == "joins" else danger)(text, _AGREED)
-    if new == len(plan["staying"]) + len(plan["joining"]) and old < len(plan["staying"]) + len(plan["leaving"]):
-        text = f"All {new} holders must then sign together. If one loses its share, nobody can sign."
-        yield (note if role == "leaves" else danger)(text, "Ask for a spare holder, or check that a kit exists.")
-    if plan["absent"]:
-        yield caution(
-            absent_text(plan, joins=role == "joins"), "It won't be asked, so check that it is really gone or refusing."
-        )
+    role = plan["role"]
+    for risk in planned_risks(plan):
+        warning = warning_of(risk, role, listed)
+        if risk.kind == RiskKind.ABSENT:  # a joiner has only the initiator's word for these names
+            warning = warning._replace(text=absent_text(plan, joins=role == "joins"))
+        yield warning
     yield from move_warnings(statement, without=(OTHER_SIZE,) if role == "stays" else (OTHER_SIZE, NO_RULES))
     if plan["callers"].get("sign_anything"):
         yield _waiver(plan["callers"]["joining"])

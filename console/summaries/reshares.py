@@ -11,12 +11,12 @@ from audit.models import Deletion
 from audit.names import names_of, uuids_in
 from audit.risks import Risk, caution, danger, note
 from audit.statement import DeletionStatement
+from console.summaries.quorum_risks import party_warnings
 from console.summaries.words import key_text
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Fact, Text, as_sentence, counted, facts, joined, whole
 from console.toolkit.wording.old_quorum import claims_text
 from console.toolkit.wording.parties import (
-    NO_PEER,
     change_of,
     is_verified,
     keygen_ids,
@@ -24,10 +24,10 @@ from console.toolkit.wording.parties import (
     party_ids,
     party_label,
     quorum_change,
-    stranger_warnings,
 )
 from console.toolkit.wording.summaries import Case, Summary, asker
 from console.toolkit.wording.vertices import Vertices, known_digits
+from reshare.history.risks import Attendance, PartyChange, attendances, risks_of
 from reshare.models import Reshare
 from reshare.possession.status import holders_now
 from reshare.rule.types import HolderStatus
@@ -82,16 +82,18 @@ def party_names(parties: Iterable[str], reshares: QuerySet[Reshare]) -> dict[str
 def load_deletions(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     """Return who asked for each deletion, its key, and the time at which its reshare aborts without enough votes."""
     deletions = Deletion.objects.filter(id__in=uuids_in([case.subject for case in cases]))
-    rows = list(deletions.values("id", "attempt", "key_id", "requested_by"))
+    rows = list(deletions.values("id", "attempt", "key_id", "keygen_id", "requested_by"))
     reshares = Reshare.objects.filter(rid__in=[bytes.fromhex(row["attempt"]) for row in rows])
     ends, keys = {}, {}
     for reshare in reshares.only("rid", "state", "began_at", "vote_by", "old_share_id", "new_share_id"):
         keys[reshare.attempt] = reshare.old_share_id or reshare.new_share_id
         if reshare.state in _UNDECIDED and reshare.began_at is not None and reshare.vote_by is not None:
             ends[reshare.attempt] = reshare.began_at + timedelta(seconds=reshare.vote_by)
-    signed = signed_names(reshares)
+    signed, attended = signed_names(reshares), attendances({row["attempt"] for row in rows})
     return {
         str(row["id"]): {
+            "party": row["keygen_id"],
+            "attendance": attended[row["attempt"]],
             "key_id": str(row["key_id"] or keys.get(row["attempt"])),
             "asked_by": row["requested_by"],
             "until": ends.get(row["attempt"]),
@@ -115,11 +117,10 @@ def deletion_summary(case: Case) -> Summary:
     old, new, names = statement.old, statement.new, with_signed(case.names, loaded.get("signed", {}))
     change = deletion_change(statement, names)
     key = key_text(case, loaded.get("key_id", statement.key.key_id))
-    joining = [party for party in new.parties if party not in old.parties]
-    # A peer is identified by the receipt for its new share, without which nobody can confirm.
-    warnings = stranger_warnings([party for party in joining if party in statement.stored], names, unknown=NO_PEER)
-    if any(party not in statement.stored and not is_verified(names.get(party)) for party in joining):
-        warnings.append(caution("A joining vertex is not identified yet.", "Wait until it has stored its new share."))
+    risks = risks_of(
+        PartyChange.of_statement(statement), loaded.get("attendance", Attendance()), names, statement.stored
+    )
+    warnings = list(party_warnings(risks, "stays" if loaded.get("party") in new.parties else "leaves", names))
     if statement.exports:
         text = "This share was exported. Its copies are not erased with it."
         warnings.append(caution(text, "Keep them until the deletion's page tells you to destroy them."))

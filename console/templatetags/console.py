@@ -16,13 +16,14 @@ from audit.passkeys import is_at_ip_address
 from console.toolkit.menu import CHANGES, TITLES, Menu, menu
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge, name_and_id, plain_state, short, typed_text, whole, with_capital
-from console.toolkit.wording.parties import party_label
+from console.toolkit.wording.parties import holder_label, party_label
 from vertex.contacts import cut_off_clause
 
 register = template.Library()
 register.filter("badge", badge)
 register.filter("party", name_and_id)
 register.filter("vertex", party_label)
+register.filter("holder", holder_label)
 register.filter("short", short)
 register.filter("whole", whole)
 register.filter("typed", typed_text)

@@ -118,7 +118,12 @@ def _verify(encoded_name: str, encoded_keys: str) -> Card:
 @lru_cache(maxsize=1024)
 def digits_of(pem: str) -> str:
     """Return 30 digits that identify a vertex's identity key. Operators compare them, for example by phone."""
-    number = int.from_bytes(hashlib.sha256(der_of(pem)).digest(), "big") % 10**_DIGITS
+    return grouped_digits(der_of(pem))
+
+
+def grouped_digits(identity: bytes) -> str:
+    """Return 30 digits, in groups of five, that identify a public key."""
+    number = int.from_bytes(hashlib.sha256(identity).digest(), "big") % 10**_DIGITS
     digits = f"{number:0{_DIGITS}}"
     return " ".join(digits[start : start + 5] for start in range(0, _DIGITS, 5))
 

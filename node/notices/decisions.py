@@ -21,7 +21,7 @@ from keys.effects import effects_to_sign
 from keys.messages.formats import without_links
 from keys.models import Message, Operator, Recipient
 from node.notices.notice import Notice, quoted
-from node.notices.subjects import key_of_payment, listed, move_in_words, names_in
+from node.notices.subjects import dangers_of, key_of_payment, listed, move_in_words, names_in
 from reshare.models import Reshare
 from reshare.orders import bulk_deletions, kept_backups
 from vertex.errors import ApiError
@@ -67,7 +67,10 @@ class DecisionNotice(Notice):
         warning = proposal.restore_warning if proposal else ""
         if self.decision_kind == kept_backups.KIND:
             warning = f"Destroy them only when the page has checked the new shares. {warning}"
-        return f"{self.sentence}: {title}{about}{asker}{self._effects()}. {warning}".strip()
+        dangers = dangers_of(self.decision_kind, self.subject, proposal.statement if proposal else {})
+        return " ".join(
+            filter(None, [f"{self.sentence}: {title}{about}{asker}{self._effects()}.", dangers, warning.strip()])
+        )
 
     def _effects(self) -> str:
         proposal = self._proposal() if settings.VERTEX_MESSAGE_DETAILS else None

@@ -4,19 +4,28 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 from uuid import UUID
 
+from django.db.models import Q
+
+from audit.models import Deletion
 from audit.names import uuids_in
+from audit.risks import Rank
+from audit.services import DeleteShare
+from audit.statement import DeletionStatement
 from keys.messages.formats import without_links
-from keys.names import verified_names
+from keys.names import unverified_label, verified_names
 from node.notices.notice import quoted
 from peers.models import Plan
 from peers.plans.causes import PlanRefusal, worded
 from peers.plans.content import parse
 from peers.plans.members import Members
 from peers.plans.progress import is_uncertain, refusal_of, report_of
+from peers.plans.quorums import planned_risks
 from peers.plans.state import read
 from reshare.engine.alarms import HOLDING_ALARMS
+from reshare.history.risks import PartyChange, attendances, risks_of
 from reshare.history.selectors import account_of
-from reshare.models import MovedKey, Reshare
+from reshare.models import BulkDeletionItem, MovedKey, Reshare
+from reshare.orders import bulk_deletions
 from reshare.possession.selectors import open_holders, open_old_quorum
 from reshare.selectors import progress
 from vertex.errors import ApiError
@@ -37,7 +46,7 @@ def companies(parties: Iterable[str]) -> str:
     """Return the verified holders of these keygen ids."""
     ids = set(parties)
     names = verified_names(ids)
-    unnamed = ["an unverified vertex"] if ids - names.keys() else []
+    unnamed = sorted(map(unverified_label, ids - names.keys()))
     return " and ".join(filter(None, [listed(sorted(set(names.values()))), *unnamed]))
 
 
@@ -71,6 +80,25 @@ def cause_of_abort(reshare: Reshare) -> str:
     if failed := holders_concerned(reshare, "failed"):
         return f"{failed} could not store a new share"
     return f"{holders_concerned(reshare, 'aborted') or 'its holders'} rejected it, or ran out of time"
+
+
+def dangers_of(kind: str, subject: str, statement: Mapping[str, Any]) -> str:
+    """Return the dangers of the quorum change that a decision confirms, in sentences. May be empty."""
+    if kind == "move" and "plan" in statement:
+        role, risks = statement["plan"]["role"], planned_risks(statement["plan"])
+        return " ".join(f"Danger: {risk.text(listed)}" for risk in risks if risk.rank_for(role) == Rank.DANGER)
+    if kind not in (DeleteShare.name, bulk_deletions.KIND):
+        return ""
+    covered = Q(bulk_items__bulk=subject, bulk_items__state=BulkDeletionItem.State.WAITING)
+    deletions = list(Deletion.objects.filter(Q(id=subject) if kind == DeleteShare.name else covered))
+    changes = [PartyChange.of_statement(DeletionStatement.parse(deletion.statement)) for deletion in deletions]
+    names = verified_names({party for change in changes for party in (*change.old, *change.new)})
+    attended, texts = attendances({deletion.attempt for deletion in deletions}), []
+    for deletion, change in zip(deletions, changes, strict=True):
+        role = "stays" if deletion.keygen_id in change.new else "leaves"
+        risks = risks_of(change, attended[deletion.attempt], names)
+        texts += [f"Danger: {risk.text(companies)}" for risk in risks if risk.rank_for(role) == Rank.DANGER]
+    return " ".join(dict.fromkeys(texts))
 
 
 def key_of_payment(payment: Payment) -> list[str]:

@@ -13,12 +13,12 @@ from msgspec import Meta, Struct
 from keys.validation.fields import MAX_NAME
 from mpc.hashing import TH
 from mpc.kit.header import MAX_CUSTODIANS, fewest_owners
-from mpc.quorums import deletions_range
 from mpc.schemes import scheme_of
 from mpc.sealing import is_public_key
 from peers.letters.fields import Hex32, Time
 from peers.letters.plan_kinds import MAX_KEYS, Vertices
 from peers.selectors import NAME
+from reshare.quorum_risks import old_needed
 from vertex_input.characters import is_printable
 
 LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
@@ -186,11 +186,6 @@ def _is_old_key(key: KeyInPlan, plan: PlanContent) -> bool:
     has_public_key = len(key.public_key) // 2 in scheme_of(key.scheme).key_lengths
     fits = len(set(key.parties)) == size == len(plan.keys[0].parties) >= len(plan.old)
     return key.gid is not None and has_public_key and fits and 2 <= plan.old_threshold <= size
-
-
-def old_needed(parties: int, threshold: int) -> int:
-    """Return how many old parties must take part: enough to deal the key, and enough to delete the old quorum."""
-    return max(threshold, deletions_range(parties, threshold)[0])
 
 
 def works_without(plan: PlanContent, absent: Collection[str]) -> bool:

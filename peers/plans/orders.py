@@ -15,12 +15,13 @@ from audit.names import describe_actor
 from keys.models import KeyShare
 from peers.letters.plan_kinds import MAX_TURN
 from peers.models import Plan, PlannedKey
-from peers.plans.content import LIFE, old_needed, works_without
+from peers.plans.content import LIFE, works_without
 from peers.plans.quorums import check_may_be_absent
 from peers.plans.state import Heard, changing
 from peers.plans.waking import wake
 from reshare.models import Move
 from reshare.orders.waiting import cancel_move
+from reshare.quorum_risks import old_needed
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 

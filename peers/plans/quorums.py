@@ -1,8 +1,9 @@
 """The old and the new quorum of a request, from the names that it states."""
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
+from typing import Any
 
 from django.conf import settings
 
@@ -11,9 +12,9 @@ from audit.peer_names import holders_of
 from keys.models import KeyShare
 from peers.models import Activity
 from peers.plans.causes import IF_GONE
-from peers.plans.content import old_needed
 from peers.plans.facts import keygen_id
 from peers.plans.members import Members
+from reshare.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
@@ -37,6 +38,34 @@ class Quorums:
     unnamed: int = 0
 
 
+def _quorum(members: Members, vertices: Sequence[str], threshold: int, absent: Collection[str] = ()) -> Quorum:
+    """Return a quorum for the assessment. A party that belongs to no peer has its keygen id in `vertices`."""
+
+    def standing(vertex: str) -> Standing:
+        if members.is_active(vertex):
+            return Standing.TRUSTED
+        return Standing.SUSPENDED if vertex in members.peers else Standing.STRANGER
+
+    return Quorum([Holder(vertex, vertex, standing(vertex), vertex in absent) for vertex in vertices], threshold)
+
+
+def planned_risks(about: Mapping[str, Any]) -> list[QuorumRisk]:
+    """Assess an accepted request, given the result of `facts.quorums_of`. The holders' ids are their names."""
+
+    def quorum(side: str, threshold: int) -> Quorum:
+        # Absent vertices that are no peers all have the same name, so the position tells them apart.
+        others = [
+            Holder(name, f"{side} {place}", is_absent=name in about["absent"]) for place, name in enumerate(about[side])
+        ]
+        return Quorum([*(Holder(name, name) for name in about["staying"]), *others], threshold)
+
+    return assess(quorum("leaving", about["old_threshold"]), quorum("joining", about["new_threshold"]))
+
+
+def _found(risks: Sequence[QuorumRisk], *kinds: RiskKind) -> QuorumRisk | None:
+    return next((risk for risk in risks if risk.kind in kinds), None)
+
+
 def active(members: Members, name: str, field: str) -> str:
     """Return the vertex that a field names. Raise `bad_request_params` if it is unknown or suspended."""
     if not members.is_active(vertex := members.named(name, field)):
@@ -51,10 +80,11 @@ def active(members: Members, name: str, field: str) -> str:
 def new_quorum(members: Members, names: Sequence[str], threshold: int, field: str) -> tuple[str, ...]:
     """Return the vertices with these names. Raise ApiError unless they and the threshold in `field` make a quorum."""
     vertices = [active(members, name, "parties") for name in names]
-    if twice := [vertex for vertex in vertices if vertices.count(vertex) > 1]:
+    risks = assess(Quorum(), _quorum(members, vertices, threshold))
+    if twice := _found(risks, RiskKind.SIGNS_ALONE, RiskKind.SEVERAL_NEW_SHARES):
         raise ApiError(
             _BAD,
-            f"parties: {members.name(twice[0])} is listed twice, but each vertex can hold only one share",
+            f"parties: {members.name(twice.holders[0])} is listed twice, but each vertex can hold only one share",
             code=ErrorCode.INVALID_VERTEX,
         )
     if not 2 <= len(vertices) <= settings.VERTEX_MAX_PARTIES:
@@ -125,7 +155,10 @@ class PartyHolders:
         `absent` has names, and the keygen ids of parties that belong to no peer. With `keeps_all`, none may drop out.
         """
         members, (old, unnamed) = self._members, self.of(share)
-        if len(set(old)) < len(old):
+        away = {vertex for name in absent if (vertex := members.find(name))}
+        before = _quorum(members, [*old, *unnamed], share.threshold or 0, {*away, *unnamed})
+        risks = assess(before, _quorum(members, new, threshold))
+        if _found(risks, RiskKind.SEVERAL_OLD_SHARES):
             raise ApiError(_BAD, "one vertex holds several shares of this key: use the room-based endpoints instead")
         if strangers := [party for party in unnamed if keeps_all or party not in absent]:
             advice = "Accept the card of the vertex that holds it, then wait a few seconds. If its share is lost, "
@@ -136,15 +169,14 @@ class PartyHolders:
                 code=ErrorCode.INVALID_VERTEX,
             )
         away = {self._absent(name, old, new) for name in absent if name not in unnamed}
-        for vertex in set(old) - away:
-            if not members.is_active(vertex):
-                advice = f"Two operators can resume it. {IF_GONE}" if vertex in new else "List it as `absent`"
-                raise ApiError(_BAD, f"the peer {members.name(vertex)} is suspended. {advice}")
+        if suspended := _found(risks, RiskKind.SUSPENDED):
+            [vertex] = suspended.holders
+            advice = f"Two operators can resume it. {IF_GONE}" if vertex in new else "List it as `absent`"
+            raise ApiError(_BAD, f"the peer {members.name(vertex)} is suspended. {advice}")
         self._check_knows_kits(share, {*new} - {*old})
-        needed = old_needed(len(share.parties), share.threshold or 0)
-        if len(old) - len(away) < needed:
-            text = f"absent: {needed} of this key's {len(share.parties)} holders must take part in the reshare"
-            raise ApiError("bad_n_and_t_params", f"{text}, but only {len(old) - len(away)} would. {_FEW}")
+        if few := _found(risks, RiskKind.TOO_FEW_TAKE_PART):
+            text = f"absent: {few.limit} of this key's {len(share.parties)} holders must take part in the reshare"
+            raise ApiError("bad_n_and_t_params", f"{text}, but only {few.number} would. {_FEW}")
         return Quorums(old, share.threshold or 0, new, threshold, tuple(sorted(away)), len(unnamed))
 
     @cached_property

@@ -1,26 +1,31 @@
 """Who asked this vertex for a reshare, and what its operators decided and why. No other vertex knows this."""
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
-from datetime import datetime
-from typing import Self, cast
+from datetime import datetime, timedelta
+from typing import Literal, Self, cast
+from uuid import UUID
 
 from django.db.models import Q
 
 from audit.models import Decision, Deletion
 from audit.services import DeleteShare
-from reshare.models import Reshare
+from mpc.identity import encode_keygen_id
+from reshare.models import MovedKey, Reshare
 from reshare.orders.bulk_deletions import confirmed_items
+from reshare.possession.outages import WAIVE
 from reshare.proofs.outcomes import About, DecisionRecord
 from reshare.rule.types import OrderKind
+
+_SAME_TRANSACTION = timedelta(minutes=1)  # at most between a decision and the waivers that it stores
 
 
 @dataclass(frozen=True)
 class OwnDecision:
     """An approval or rejection at this vertex. `proposed_by` is the first operator, if there were two."""
 
-    about: About
+    about: About | Literal["waiver"]
     approved: bool
     time: datetime
     decided_by: str
@@ -29,7 +34,7 @@ class OwnDecision:
     proposed_reason: str = ""
 
     @classmethod
-    def of(cls, decision: Decision, about: About) -> Self:
+    def of(cls, decision: Decision, about: About | Literal["waiver"]) -> Self:
         """Return the facts of a decision that operators have taken or rejected."""
         return cls(
             about=about,
@@ -49,11 +54,22 @@ class OwnDecision:
 
 
 @dataclass(frozen=True)
+class GivenWaiver:
+    """The waiver of a new holder's proof. `decision` is None if an earlier release has deleted it."""
+
+    keygen_id: str
+    status: str
+    time: datetime
+    decision: OwnDecision | None
+
+
+@dataclass(frozen=True)
 class Reasons:
     """`asked_by` is None if this vertex learned of the reshare only from receipts. `decisions` are the oldest first."""
 
     asked_by: str | None = None
     decisions: Sequence[OwnDecision] = ()
+    waivers: Sequence[GivenWaiver] = ()
 
     @property
     def actors(self) -> list[str]:
@@ -62,7 +78,7 @@ class Reasons:
 
 
 def reasons_for(rows: Sequence[Reshare], records: Sequence[Sequence[DecisionRecord]]) -> list[Reasons]:
-    """Return the reasons for each reshare, given the result of `decisions_about_each`. Make four queries."""
+    """Return the reasons for each reshare, given the result of `decisions_about_each`. Make up to six queries."""
     asked = Reshare.objects.filter(id__in=[row.id for row in rows])
     actors = dict(asked.values_list("id", "session__params__actor"))
     own = Deletion.objects.filter(attempt__in=[row.attempt for row in rows], own=True).defer("statement")
@@ -76,7 +92,7 @@ def reasons_for(rows: Sequence[Reshare], records: Sequence[Sequence[DecisionReco
     for item in in_bulk.defer("bulk__decision__statement"):
         stored[str(item.deletion_id)].append(cast("Decision", item.bulk.decision))
 
-    reasons = []
+    reasons, waivers = [], _waivers(rows)
     for row, found in zip(rows, records, strict=True):
         of_moves = (record for record in found if record.about != "deletion")
         decisions = [OwnDecision.of(decision, record.about) for record in of_moves for decision in stored[record.id]]
@@ -84,8 +100,40 @@ def reasons_for(rows: Sequence[Reshare], records: Sequence[Sequence[DecisionReco
             decisions += _about_deletion(row, deletion, stored[str(deletion.pk)], found)
         was_asked = row.session_id is not None or row.hello_at is not None
         asked_by = (actors[row.id] or f"user:{row.user_id}") if was_asked else None
-        reasons.append(Reasons(asked_by, sorted(decisions, key=lambda decision: decision.time)))
+        reasons.append(Reasons(asked_by, sorted(decisions, key=lambda decision: decision.time), waivers[row.id]))
     return reasons
+
+
+def _waivers(rows: Sequence[Reshare]) -> defaultdict[UUID, list[GivenWaiver]]:
+    """Return each reshare's waivers, the oldest first. In a move, the decision may be about another key."""
+    found = defaultdict[UUID, list[GivenWaiver]](list)
+    if not (waived := [row for row in rows if row.waivers]):
+        return found
+    moves = MovedKey.objects.filter(attempts__in=waived).values("move")
+    related = Reshare.objects.filter(Q(id__in=[row.id for row in waived]) | Q(moved__move__in=moves))
+    groups = {str(pk): move or pk for pk, move in related.exclude(waivers={}).values_list("id", "moved__move")}
+    taken = list(Decision.objects.filter(kind=WAIVE, subject__in=list(groups), state=Decision.State.TAKEN))
+    for row in waived:
+        decisions = [decision for decision in taken if groups[decision.subject] == groups[str(row.id)]]
+        found[row.id] = sorted(_waivers_of(row, decisions), key=lambda waiver: (waiver.time, waiver.keygen_id))
+    return found
+
+
+def _waivers_of(row: Reshare, decisions: Sequence[Decision]) -> Iterator[GivenWaiver]:
+    """Yield the waivers that were decided about this reshare, and those that it got from another key of its move."""
+    own = [decision for decision in decisions if decision.subject == str(row.id)]
+    listed = set()
+    for decision in own:
+        given = OwnDecision.of(decision, "waiver")
+        for holder in decision.statement["holders"]:
+            listed.add((holder["keygen_id"], decision))
+            yield GivenWaiver(holder["keygen_id"], holder["status"], given.time, given)
+    for party, waiver in row.waivers.items():  # the row has only the last waiver of each holder
+        keygen_id, time = encode_keygen_id(bytes.fromhex(party)), datetime.fromisoformat(waiver["at"])
+        gaps = {each: abs(cast("datetime", each.decided_at) - time) for each in decisions}
+        source = min((each for each in gaps if gaps[each] < _SAME_TRANSACTION), key=gaps.__getitem__, default=None)
+        if (keygen_id, source) not in listed:
+            yield GivenWaiver(keygen_id, waiver["status"], time, OwnDecision.of(source, "waiver") if source else None)
 
 
 def _about_deletion(

@@ -90,6 +90,7 @@ class OwnDecisionAnswer(serializers.Serializer[Any]):
             deletion="The deletion of this vertex's old share.",
             move="The quorum change that this reshare belongs to.",
             request="A quorum change of the same shares, from which this vertex was absent.",
+            waiver="Going ahead without a new holder's proof. Only in `waivers`.",
         )
     )
     approved = serializers.BooleanField(help_text="False for a rejection.")
@@ -104,6 +105,36 @@ class OwnDecisionAnswer(serializers.Serializer[Any]):
     )
 
 
+class WaiverAnswer(serializers.Serializer[Any]):
+    keygen_id = KeygenId(help_text="The new holder whose proof was waived.")
+    status = serializers.CharField(help_text="Its `status` in `new_holders` at that time.")
+    time = serializers.DateTimeField(help_text="When the waiver was given.")
+    decision = OwnDecisionAnswer(allow_null=True, help_text="Who gave it and why. Null if only the event log has that.")
+
+
+class RiskAnswer(serializers.Serializer[Any]):
+    kind = serializers.CharField(
+        help_text=with_values(
+            "The kind of risk.",
+            signs_alone="One vertex gets enough shares to sign alone.",
+            several_new_shares="One vertex gets several shares.",
+            several_old_shares="One vertex holds several old shares, and so has several votes.",
+            stranger="A joining party is not known as a peer.",
+            suspended="A suspended peer takes part.",
+            absent_rejoins="A vertex gets a new share, although its old share takes no part.",
+            too_few_take_part="The reshare can't complete without old holders that were not in the room.",
+            lower_threshold="Fewer holders are needed to sign.",
+            joiners_sign="The joining vertices can sign without the others.",
+            no_spare="All new holders are needed to sign.",
+            unidentified="A joining party is unknown until it has stored its share.",
+            absent="Some old holders were not in the room.",
+        )
+    )
+    rank = serializers.CharField(help_text="`danger`, `caution` or `note`, for this vertex's role.")
+    keygen_ids = serializers.ListField(child=KeygenId(), help_text="The parties that cause it, if any.")
+    text = serializers.CharField(help_text="The risk in words for people.")
+
+
 class TimelineEntryAnswer(serializers.Serializer[Any]):
     time = serializers.DateTimeField(help_text="When this vertex learned of the step.")
     step = serializers.ChoiceField(
@@ -113,6 +144,7 @@ class TimelineEntryAnswer(serializers.Serializer[Any]):
             started="The reshare began.",
             failed="A party could not store its new share.",
             pending="All new shares are stored, and the deletions await confirmation.",
+            waived="This vertex's operators waived a new holder's proof.",
             confirmed="A holder confirmed the deletion.",
             rejected="A holder's operator rejected it.",
             aborted="A holder voted against without a decision.",
@@ -125,4 +157,6 @@ class TimelineEntryAnswer(serializers.Serializer[Any]):
             snapshots_unreadable="It is unreadable in earlier disk snapshots.",
         ),
     )
-    keygen_id = KeygenId(allow_null=True, help_text="The party that took the step. Null for the reshare as a whole.")
+    keygen_id = KeygenId(
+        allow_null=True, help_text="The party that took the step, or was waived. Null for the reshare as a whole."
+    )

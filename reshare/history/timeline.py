@@ -19,6 +19,7 @@ class Step(StrEnum):
     STARTED = "started"
     FAILED = "failed"  # a party could not store its new share
     PENDING = "pending"  # all new shares are stored, so the old holders can confirm
+    WAIVED = "waived"  # this vertex's operators went ahead without the party's proof
     CONFIRMED = "confirmed"
     REJECTED = "rejected"
     ABORTED = "aborted"
@@ -62,6 +63,8 @@ def timeline_of(account: Account) -> list[Entry]:
     }
     entries = [Entry(time, step) for step, time in times.items() if time is not None]
     entries += [entry for party in account.participants for entry in _steps_of(party)]
+    parties = {party.keygen_id: party for party in account.participants}
+    entries += [Entry(waiver.time, Step.WAIVED, parties[waiver.keygen_id]) for waiver in account.reasons.waivers]
     if row.began_at is not None:  # an absent holder can receive the first receipts before it stores the reshare
         entries.append(Entry(min([row.began_at, *(entry.time for entry in entries)]), Step.STARTED))
     return _in_order(entries)

@@ -7,12 +7,15 @@ from uuid import UUID
 import msgspec
 
 from audit.models import Deletion
+from audit.peer_names import keygen_ids_in
 from audit.statement import DeletionStatement
 from keys.names import verified_names
+from reshare.history.risks import PartyChange, attendances, risks_of
 from reshare.models import BulkDeletionItem, Move, Reshare
 from reshare.orders import queries
 from reshare.possession.selectors import with_shares
 from reshare.possession.status import NewHolder, holders_now
+from reshare.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
 from reshare.rule.types import HolderStatus
 
 State = BulkDeletionItem.State
@@ -32,6 +35,15 @@ class QuorumChange(msgspec.Struct, frozen=True):
     leaving: tuple[str, ...]
     joining: tuple[str, ...]
     deletions_required: int
+
+    def risks(self) -> list[QuorumRisk]:
+        """Assess what the deletions have in common. Each one's receipts can show further risks."""
+
+        def quorum(holders: Iterable[str], threshold: int) -> Quorum:
+            standings = ((each, Standing.STRANGER if keygen_ids_in(each) else Standing.TRUSTED) for each in holders)
+            return Quorum([Holder(each, each, standing) for each, standing in standings], threshold)
+
+        return assess(quorum(self.old, self.old_threshold), quorum(self.new, self.new_threshold))
 
 
 class Check(NamedTuple):
@@ -55,9 +67,11 @@ def check(deletions: Sequence[Deletion]) -> dict[UUID, Check]:
     exported = {share.id for share, _, exports, *_ in shares if exports}
     aborted = Deletion.objects.filter(attempt__in=[each.attempt for each in deletions], state=Deletion.State.ABORTED)
     against = list(aborted.order_by("keygen_id").values_list("attempt", "keygen_id"))
+    attended = attendances({each.attempt for each in deletions})
+    risks = {pk: risks_of(PartyChange.of_statement(each), attended[each.rid], names) for pk, each in statements.items()}
     return {
         deletion.id: Check(
-            _state(deletion, rows.get((deletion.attempt, deletion.key_id)), exported),
+            _state(deletion, rows.get((deletion.attempt, deletion.key_id)), exported, risks[deletion.id]),
             _change(statements[deletion.id], names),
             [party for attempt, party in against if attempt == deletion.attempt],
         )
@@ -65,7 +79,7 @@ def check(deletions: Sequence[Deletion]) -> dict[UUID, Check]:
     }
 
 
-def _state(deletion: Deletion, row: Reshare | None, exported: Collection[UUID]) -> State:
+def _state(deletion: Deletion, row: Reshare | None, exported: Collection[UUID], risks: Iterable[QuorumRisk]) -> State:
     if not deletion.own or deletion.state != Deletion.State.PENDING or row is None:
         return State.NOT_PENDING
     if row.state not in (Reshare.State.RUNNING, Reshare.State.VOTING):
@@ -74,6 +88,8 @@ def _state(deletion: Deletion, row: Reshare | None, exported: Collection[UUID]) 
         return State.NOT_READY
     if row.moved is not None and not row.moved.refused and row.moved.move.state != Move.State.REJECTED:
         return State.ELSEWHERE
+    if any(risk.kind == RiskKind.SIGNS_ALONE for risk in risks):
+        return State.SIGNS_ALONE
     if deletion.statement["exports"] or deletion.key_id in exported:
         return State.BACKUPS
     if row.waivers or any(map(_lacks_proof, holders_now(row))):

@@ -18,7 +18,13 @@ from keys.validation.fields import (
 )
 from keys.validation.unknown_fields import RequestSerializer
 from reshare.engine.alarms import Alarm
-from reshare.history.serializers import OldHolderAnswer, OwnDecisionAnswer, TimelineEntryAnswer
+from reshare.history.serializers import (
+    OldHolderAnswer,
+    OwnDecisionAnswer,
+    RiskAnswer,
+    TimelineEntryAnswer,
+    WaiverAnswer,
+)
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES
 from reshare.possession.serializers import NewHolderAnswer, OldLossAnswer
@@ -53,6 +59,7 @@ class OverrideSerializer(DecisionSerializer):
 
 class PartyAnswer(serializers.Serializer[Any]):
     keygen_id = KeygenId(help_text=help_texts.KEYGEN_ID)
+    digits = serializers.CharField(help_text="30 digits that identify the party, to compare by telephone.")
     here = serializers.BooleanField(help_text="Whether this vertex is the holder.")
     role = serializers.ChoiceField(
         choices=["remaining", "joining", "departing"],
@@ -200,6 +207,8 @@ class ReshareAnswer(ReshareLineAnswer):
         allow_null=True, help_text="Who asked this vertex for the reshare. Null if it only received the receipts."
     )
     own_decisions = OwnDecisionAnswer(many=True, help_text="This vertex's approvals and rejections, oldest first.")
+    risks = RiskAnswer(many=True, help_text="What the change of quorums puts at risk, the gravest first.")
+    waivers = WaiverAnswer(many=True, help_text="The proofs that this vertex's operators have waived, oldest first.")
     new_holders = NewHolderAnswer(
         many=True,
         help_text="Whether each new holder still has its share. Empty until the shares are computed, and after the "

@@ -62,8 +62,9 @@ def test_page_shows_the_old_and_the_new_quorum() -> None:
         "None, or all",
     ):
         assert expected in page
-    quorums = "Needed to sign 2 of 3 unverified vertices 3 of 5 unverified vertices"
-    assert quorums in visible(client_of("approver").get(url(deletion)))
+    holder = r"unverified holder \d{5}"
+    quorums = rf"2 of {holder}(, {holder}){{2}} 3 of {holder}(, {holder}){{4}}"
+    assert re.search(quorums, visible(client_of("approver").get(url(deletion))))
 
 
 @pytest.mark.parametrize(("decision", "becomes"), [("confirm", "confirmed"), ("reject", "aborted")])

@@ -92,7 +92,7 @@ def test_page_of_a_key_shows_received_rules_as_sentences(key: KeyShare) -> None:
     text = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
     assert [
         part
-        for part in ("Sent by an unverified vertex", SENTENCE, """doesn't know rules of kind "x".""")
+        for part in ("Sent by unverified holder", SENTENCE, """doesn't know rules of kind "x".""")
         if part not in text
     ] == []
 

@@ -14,6 +14,7 @@ from audit.models import Decision, Deletion
 from audit.services.decisions import DECISION_KINDS
 from console.toolkit.wording.summaries import Case, readings_of, summarised_kinds
 from keys.models import KeyShare, PartyName
+from keys.names import party_digits, unverified_label
 from node import health
 from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey
@@ -28,6 +29,7 @@ ELSEWHERE = {"kit", "custodian", "new_key"}  # the kinds whose sentences other f
 USER, OPERATOR, KEY = "The API user treasury asks to", "The operator operator asks to", "the key “Hot wallet”"
 CHANGE, NO_PEER = "gamma leaves and delta joins", "a vertex that is not a peer"
 UNVERIFIED = "an unverified vertex"
+STRANGER, DIGITS = unverified_label(IDS["x"]), party_digits(IDS["x"])
 QUORUMS = ["2 of alpha (this vertex), beta, gamma", "2 of alpha (this vertex), beta, delta"]
 LIMIT, PUBLIC_KEY = "0.66 ETH", cases.PUBLIC_KEY.hex()
 PAYMENT = f"with nonce 7, which would pay 1 ETH to {cases.PAYEE} on Ethereum, for a new fee of at most 0.05 ETH"
@@ -201,21 +203,21 @@ def in_move(key: KeyShare) -> Decision:
 
 # A decision, the end of its sentence, and texts that must not be folded away.
 VARIANTS: dict[str, tuple[Callable[[KeyShare], Decision], str, list[str]]] = {
-    "a stranger joins": (lambda key: cases.deletion(key, "abx"), f"gamma leaves and {UNVERIFIED} joins.", [IDS["x"]]),
+    "a stranger joins": (lambda key: cases.deletion(key, "abx"), f"gamma leaves and {STRANGER} joins.", [DIGITS]),
     "an operator typed a peer's name for a stranger": (
         lambda key: typed("delta", lambda: cases.reshare_call(key, "abdx")),
         f"delta and {UNVERIFIED} (“delta”) join.",
-        [IDS["x"]],
+        [DIGITS],
     ),
     "a stranger calls itself like a peer": (
         lambda key: cases.move([key], "abx", "bgx", x="delta"),
         f"gamma leaves and {NO_PEER} (it calls itself “delta”) joins.",
-        ["00000", "compare the fingerprint"],
+        ["00000", "compare the digits"],
     ),
     "the quorum change of a quorum change has the names of its holder lists": (
         in_move,
         f"gamma leaves and {NO_PEER} (it calls itself “delta”) joins.",
-        [IDS["x"]],
+        [DIGITS],
     ),
     "a peer leaves without a holder list": (lambda key: cases.move([key], listed="bd"), f"{CHANGE}.", QUORUMS),
     "a paused quorum change": (
@@ -266,7 +268,7 @@ def test_sentence_states_the_change(
     answer = page_of(make(key))
     assert visible(answer, "h1").partition(" Delete this vertex")[0].endswith(end)
     assert [text for text in texts if text not in unfolded(answer)] == []
-    assert ('class="vx-stranger"' in answer.content.decode()) == (NO_PEER in end or UNVERIFIED in end)
+    assert ('class="vx-stranger"' in answer.content.decode()) == (NO_PEER in end or "unverified" in end)
 
 
 @pytest.mark.parametrize("has_stored", [True, False])
@@ -274,8 +276,10 @@ def test_joiner_is_called_a_stranger_only_once_it_has_stored_its_share(key, has_
     decision = cases.deletion(key, "abx")
     Deletion.objects.update(statement=decision.statement | {"stored": [IDS["x"]] if has_stored else []})
     text = unfolded(page_of(decision))
-    assert (f"Danger: A share goes to {NO_PEER}, with the id {IDS['x']}" in text) == has_stored
-    assert ("not identified yet" in text, NO_PEER in text) == (not has_stored, has_stored)
+    assert (
+        f"Danger: A share goes to {STRANGER}, which is not known as a peer. Its digits are {DIGITS}" in text
+    ) == has_stored
+    assert ("not identified yet" in text) != has_stored
 
 
 def test_move_lists_its_keys_and_those_that_it_leaves_out(key: KeyShare) -> None:

@@ -22,8 +22,10 @@ from tests.console.pages import visible
 from tests.decided import abort, decide
 from tests.peers.made import new_peer
 from tests.reshare.console import submit_decision
-from tests.reshare.requests import reshare
+from tests.reshare.ledger.sites import databases, sites
+from tests.reshare.possession.scene import row_at
 
+__all__ = ["databases", "sites"]
 LIST = "/console/audit/deletion/"
 
 
@@ -72,12 +74,18 @@ def pending(operators, settings):
     return add
 
 
-def test_two_forms_confirm_real_reshares_a_few_at_a_time(vertex, operators, settings, monkeypatch):
-    settings.VERTEX_TWO_PERSON = True
+@pytest.mark.django_db(transaction=True)
+def test_two_forms_confirm_real_reshares_a_few_at_a_time(sites, settings, monkeypatch):
     monkeypatch.setattr(moves, "AT_ONCE", 1)
-    keys = [vertex.keygen("ab", 2, "ed25519") for _ in range(2)]
-    rows = [reshare(vertex, parties, [], 2)[0] for parties in keys]
-    deletions = [Deletion.objects.get(key_id=parties[0].key_id) for parties in keys]
+    rows = []
+    for _ in range(2):
+        sites.generate("ab")
+        rows.append(row_at(sites, sites.deal("ab"), "a"))
+    sites.write_letters()
+    for group in ("operator", "approver", "viewer"):
+        sites.console("a", group)
+    settings.VERTEX_TWO_PERSON = True
+    deletions = [Deletion.objects.get(key_id=row.old_share_id) for row in rows]
 
     url = page_for(deletions)
     submit_decision(client_of("operator"), url, reason="Ticket CHG-7")
@@ -88,9 +96,11 @@ def test_two_forms_confirm_real_reshares_a_few_at_a_time(vertex, operators, sett
     for _ in range(2):
         bulk_deletions.confirm_next()
     assert sorted(states(deletions)) == ["confirmed", "pending"]
-    vertex.run()
+    sites.run(rooms=3)
+    sites.become("a")
     bulk_deletions.confirm_next()
-    vertex.run()
+    sites.run(rooms=3)
+    sites.become("a")
 
     assert [Reshare.objects.get(id=row.id).state for row in rows] == ["clean"] * 2
     events = Event.objects.filter(action="deletion.confirmed")
@@ -123,7 +133,12 @@ OBSTACLES = {
     "alarm": ("alarm", lambda row: row_of(row).update(alarms=["two_faces"])),
     "lost holder": ("no_proof", lambda row: _report(row, state="missing")),
     "holder that can't be asked": ("no_proof", lambda row: row_of(row).update(new_gid=b"n" * 32)),
-    "waiver": ("no_proof", lambda row: row_of(row).update(waivers={"00": {"status": "silent"}})),
+    "waiver": (
+        "no_proof",
+        lambda row: row_of(row).update(
+            waivers={row_of(row).get().new_parties[0]: {"status": "silent", "at": row.created_at.isoformat()}}
+        ),
+    ),
     "rejection": ("not_pending", lambda row: abort(row_of(row).get())),
     "aborted reshare": ("not_pending", lambda row: row_of(row).update(state="aborted")),
     "paused move": ("elsewhere", _put_in_move),

@@ -14,7 +14,7 @@ from reshare.possession.old_quorum import LossCause, old_quorums_now
 
 ADDED_COLUMNS = (
     *("old_share", "erasure_cause", "vote", "voted_at", "reshare_state"),
-    *("asked_by", "proposed_by", "proposed_reason", "reason"),
+    *("asked_by", "proposed_by", "proposed_reason", "reason", "waivers"),
 )
 
 
@@ -93,7 +93,15 @@ class OldShareRow:
         holder = self.old_share, self.party.erasure_cause if self.party else None, self.vote, self.voted_at
         reshare = account.reshare.state if account else None, self.asked_by
         first = (decision.proposed_by, decision.proposed_reason) if decision else (None, None)
-        return *holder, *reshare, *first, decision.reason if decision else self.deletion.reason
+        return *holder, *reshare, *first, decision.reason if decision else self.deletion.reason, self._waivers()
+
+    def _waivers(self) -> str:
+        """Return whose proofs this vertex's operators have waived, who did and why, with one line for each waiver."""
+        lines = []
+        for waiver in self.account.reasons.waivers if self.account and self.deletion.own else ():
+            answers = (f"; {actor}: {reason}" for actor, reason in (waiver.decision.answers if waiver.decision else ()))
+            lines.append(f"{waiver.keygen_id} ({waiver.status}){''.join(answers)}")
+        return "\n".join(lines)
 
 
 def rows_of(deletions: Sequence[Deletion]) -> list[OldShareRow]:

@@ -13,7 +13,14 @@ from audit.models import Holding
 from console.toolkit.wording.labels import Text, badge, bold, counted, joined
 from console.toolkit.wording.new_holders import NewHolderTexts
 from console.toolkit.wording.old_quorum import OldQuorumTexts
-from console.toolkit.wording.parties import change_of, is_verified, keygen_ids, parties_text, vertex_label
+from console.toolkit.wording.parties import (
+    change_of,
+    digits_label,
+    holder_label,
+    is_verified,
+    keygen_ids,
+    parties_text,
+)
 from console.toolkit.wording.summaries import asker
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
@@ -60,6 +67,7 @@ _STEPS = {
     Step.STARTED: "Started: {change}",
     Step.FAILED: "{holder} could not store its new share",
     Step.PENDING: "Every new holder stored its share. The deletions need {confirmations}",
+    Step.WAIVED: "The operators here went ahead without a proof from {holder}",
     Step.CONFIRMED: "{holder} confirmed the deletion of its old share",
     Step.REJECTED: "{holder} rejected the change",
     Step.ABORTED: "{holder} voted to abort",
@@ -83,6 +91,7 @@ class HolderRow(NamedTuple):
     old_share: Text
     share_note: Text
     new_share: Text
+    digits: Text  # empty if nobody needs to compare them
 
     @property
     def erasure_note(self) -> str:
@@ -160,7 +169,21 @@ class AccountTexts:
             new = badge(party.new_share) if party.new_share else ""
             new = badge(loss, "bad") if (loss := self.new.losses.get(party.keygen_id)) else new
             new = badge("destroyed", "gone") if party.keygen_id in self.destroyed else new
-            yield HolderRow(party, _ROLES[party.role], vote, _vote_note(party), share, self.share_note(party), new)
+            yield HolderRow(
+                party,
+                _ROLES[party.role],
+                vote,
+                _vote_note(party),
+                share,
+                self.share_note(party),
+                new,
+                self.digits(party),
+            )
+
+    def digits(self, party: Participant) -> Text:
+        """Return an unverified holder's digits. This vertex's own are shown too then, so that others can ask."""
+        unverified = [each for each in self.account.participants if not is_verified(self.names.get(each.keygen_id))]
+        return digits_label(party.keygen_id) if party in unverified or (party.here and unverified) else ""
 
     def share_note(self, party: Participant) -> Text:
         """Return why an old share is in its state, such as "because a and b confirmed"."""
@@ -235,7 +258,7 @@ class AccountTexts:
                 text, note = "{holder} erased a restored copy of its old share", ""
             if step == Step.ERASED and party and party.conduct and party.conduct.erasure == OldShare.ABSENT:
                 text, note = "{holder} had to erase its old share, but the data key was missing", ""
-            holder = vertex_label(self.names.get(party.keygen_id)) if party else ""
+            holder = holder_label(party.keygen_id, self.names) if party else ""
             needed = counted(self.required, "confirmation")
             yield TimelineRow(time, format_html(text, holder=holder, change=change, confirmations=needed), note)
 

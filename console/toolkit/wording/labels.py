@@ -69,13 +69,14 @@ _PLAIN_STATES = {
     "clean": "finished",
     "taken": "approved",
 }
+STRANGER_MARK = '<span class="vx-stranger">'  # begins the words for a vertex that is not verified
 _HEAD, _TAIL = 10, 6
 _TYPED = "unverified"  # the remark after a name that an operator typed
 # A name can look like any word, so only the words with which the vertex's own messages begin get a capital.
 _OPENINGS = """
     add all an another any ask at both change check choose confirm each every first for give if in include it its
     leave list more neither no nobody none not nothing one only remove several some such that the their there
-    these they this too two type use with without write you your
+    these they this too two type unverified use with without write you your
 """.split()  # noqa: SIM905
 _AFTER_A_NAME = "and|can|cannot|did|does|doesn't|gave|has|holds|is|may|must|refused|sent|was|would"
 _OWN_WORD = re.compile(rf"(?:{'|'.join(_OPENINGS)}) |a (?!(?:{_AFTER_A_NAME})\b)\w")  # a vertex may have the name `a`
@@ -203,7 +204,9 @@ def begins_with_own_word(message: str) -> bool:
 
 def as_sentence(text: Text) -> SafeString:
     """Return a clause as a sentence in HTML."""
-    return format_html("{}.", SafeString(with_capital(format_html("{}", text))))
+    html = format_html("{}", text)
+    mark = STRANGER_MARK if html.startswith(STRANGER_MARK) else ""
+    return format_html("{}.", SafeString(mark + with_capital(html.removeprefix(mark))))
 
 
 def with_capital(message: str) -> str:

@@ -10,7 +10,7 @@ from django.utils import dateformat
 from django.utils.html import format_html
 
 from console.toolkit.wording.labels import Text, badge, counted
-from console.toolkit.wording.parties import parties_text, vertex_label
+from console.toolkit.wording.parties import holder_label, parties_text
 from keys import clock
 from reshare.evidence.counting import attempt_of
 from reshare.history.selectors import Account
@@ -121,7 +121,7 @@ class NewHolderTexts:
             marks.append(badge(holder.warning.replace("_", " "), "warn"))
             is_own_stop = holder.here and holder.warning == ShareState.STOPPED  # it suspends this vertex's vote
             warning = _WARNINGS[holder.warning] + ("" if is_own_stop else " This doesn't delay the change.")
-        name = vertex_label(self.names.get(holder.keygen_id))
+        name = holder_label(holder.keygen_id, self.names)
         return ProofRow(holder, name, badge(status, tone), note, marks, warning)
 
     def _status(self, holder: NewHolder, now: datetime) -> tuple[str, str, str]:

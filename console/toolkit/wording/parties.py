@@ -8,8 +8,8 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 
 from audit.names import ReportedName, TypedName
-from audit.risks import Risk, danger
-from console.toolkit.wording.labels import Change, Fact, Text, bold, joined, whole
+from console.toolkit.wording.labels import STRANGER_MARK, Change, Fact, Text, bold, joined, whole
+from keys.names import party_digits, unverified_label
 from mpc.identity import encode_keygen_id
 
 QUORUM = "needed to sign"  # the label of a quorum
@@ -19,6 +19,15 @@ UNVERIFIED = "an unverified vertex"  # it may be a peer that is absent, or has n
 
 class ClaimedName(TypedName):
     """The name that a vertex which is no peer gives itself."""
+
+
+class Unnamed(TypedName):
+    """The keygen id of a party without a name, in the place of a name."""
+
+
+def name_of(party: str, names: Mapping[str, str]) -> str:
+    """Return a party's name as `vertex_label` takes it."""
+    return names[party] if party in names else Unnamed(party)
 
 
 def keygen_ids(parties: Iterable[str]) -> list[str]:
@@ -31,21 +40,23 @@ def is_verified(name: str | None) -> bool:
     return name is not None and not isinstance(name, TypedName)
 
 
-def vertex_label(name: str | None, number: int = 1, *, unknown: str = UNVERIFIED) -> SafeString:
+def vertex_label(name: str | None, number: int = 1) -> SafeString:
     """Return the words for the vertex with this name, or for `number` parties that have it. None is no name."""
     if name is None:
-        return _marked(unknown if number == 1 else f"{number} unverified vertices")
+        return _marked(UNVERIFIED if number == 1 else f"{number} unverified vertices")
     times = f" with {number} shares" if number > 1 else ""
+    if isinstance(name, Unnamed):
+        return _marked(unverified_label(name))
     if isinstance(name, ReportedName):
         return format_html("{}{}", _marked(f"{name} (as {name.reporter} reports)"), times)
     if isinstance(name, TypedName):
-        text = f"{NO_PEER} (it calls itself “{name}”)" if isinstance(name, ClaimedName) else f"{unknown} (“{name}”)"
+        text = f"{NO_PEER} (it calls itself “{name}”)" if isinstance(name, ClaimedName) else f"{UNVERIFIED} (“{name}”)"
         return format_html("{}{}", _marked(text), times)
     return format_html("{}{}{}", bold(name), " (this vertex)" if name == settings.VERTEX_NAME else "", times)
 
 
 def _marked(text: str) -> SafeString:
-    return format_html('<span class="vx-stranger">{}</span>', text)
+    return format_html(STRANGER_MARK + "{}</span>", text)
 
 
 def vertex_labels(names: Iterable[str | None]) -> list[SafeString]:
@@ -62,12 +73,22 @@ def _verified_first(name: str | None) -> tuple[bool, str, str]:
 
 def parties_text(parties: Iterable[str], names: Mapping[str, str], word: str = "and") -> SafeString:
     """Return the vertices of these keygen ids, such as "a, b and c"."""
-    return joined(vertex_labels(map(names.get, parties)), word)
+    return joined(vertex_labels(name_of(party, names) for party in parties), word)
+
+
+def holder_label(party: str, names: Mapping[str, str]) -> SafeString:
+    """Return the vertex of a keygen id."""
+    return vertex_label(name_of(party, names))
+
+
+def digits_label(party: str) -> SafeString:
+    """Return the digits by which two people compare a party."""
+    return format_html('<code class="vx-id vx-whole">{}</code>', party_digits(party))
 
 
 def party_label(party: str, names: Mapping[str, str]) -> SafeString:
     """Return a party's vertex. If its name is not verified, add the whole keygen id, which people must compare."""
-    name = names.get(party)
+    name = name_of(party, names)
     return vertex_label(name) if is_verified(name) else format_html("{} {}", vertex_label(name), whole(party))
 
 
@@ -107,31 +128,21 @@ def change_text(
 
 def change_of(old: Sequence[str], new: Sequence[str], thresholds: tuple[int, int], names: Mapping[str, str]) -> Text:
     """Return the change from one quorum to another, given the keygen ids of both."""
-    leaving = [names.get(party) for party in old if party not in new]
-    return change_text(leaving, [names.get(party) for party in new if party not in old], [thresholds])
+    leaving = [name_of(party, names) for party in old if party not in new]
+    return change_text(leaving, [name_of(party, names) for party in new if party not in old], [thresholds])
 
 
 def quorum_change(
     old: Sequence[str], new: Sequence[str], thresholds: tuple[int, int], names: Mapping[str, str]
 ) -> Change:
-    """Return both quorums, given their keygen ids. Vertices without names can differ although their words are equal."""
-    _, before, after = compared_quorums(list(map(names.get, old)), list(map(names.get, new)), thresholds)
+    """Return both quorums, given their keygen ids. Their parties can differ although their words are equal."""
+    old_names, new_names = ([name_of(party, names) for party in side] for side in (old, new))
+    _, before, after = compared_quorums(old_names, new_names, thresholds)
     is_hidden = before == after and set(old) != set(new)
     return Change(QUORUM, before, format_html("{}, with other holders", after) if is_hidden else after)
 
 
-def stranger_warnings(joining: Iterable[str], names: Mapping[str, str], *, unknown: str = UNVERIFIED) -> list[Risk]:
-    """Return a warning for each of these parties whose vertex is not verified."""
-    labels = {party: vertex_label(names.get(party), unknown=unknown) for party in joining}
-    advice = "Call the company that should get it, and compare the id."
-    return [
-        danger(format_html("A share goes to {}, with the id {}.", label, whole(party)), advice)
-        for party, label in labels.items()
-        if not is_verified(names.get(party))
-    ]
-
-
 def party_ids(parties: Iterable[str], names: Mapping[str, str]) -> list[Fact]:
     """Return the keygen id of each party, as facts to fold away."""
-    labels = {party: vertex_label(names.get(party)) for party in parties}
+    labels = {party: holder_label(party, names) for party in parties}
     return [(format_html("Id of {}", label), whole(party)) for party, label in labels.items()]

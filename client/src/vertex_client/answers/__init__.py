@@ -94,12 +94,14 @@ from vertex_client.answers.reshares import (
     PartyView,
     Plan,
     QuorumChange,
+    QuorumRisk,
     QuorumView,
     Replacement,
     Report,
     Reshare,
     ReshareLine,
     TimelineEntry,
+    Waiver,
 )
 from vertex_client.answers.webhooks import Delivery, DeliveryId, NewWebhook, Webhook
 
@@ -175,6 +177,7 @@ __all__ = [
     "PrivateKey",
     "Problem",
     "QuorumChange",
+    "QuorumRisk",
     "QuorumView",
     "Receipts",
     "Received",
@@ -204,5 +207,6 @@ __all__ = [
     "UserKeys",
     "Verdict",
     "Version",
+    "Waiver",
     "Webhook",
 ]

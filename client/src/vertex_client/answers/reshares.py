@@ -22,6 +22,7 @@ class PartyView:
     vote: Literal["confirmed", "aborted"] | None
     deleted: bool | None
     completed: bool | None
+    digits: str | None = field(default=None, kw_only=True)  # to compare by telephone; None for vertices before 0.7.0
 
 
 @dataclass(frozen=True)
@@ -74,13 +75,33 @@ class NewHolder:
 class OwnDecision:
     """An approval or rejection at this vertex. `proposed_by` is the first operator. API users get no reasons."""
 
-    about: Literal["deletion", "move", "request"] | str
+    about: Literal["deletion", "move", "request", "waiver"] | str
     approved: bool
     time: datetime
     proposed_by: str | None
     proposed_reason: str | None
     decided_by: str
     reason: str | None
+
+
+@dataclass(frozen=True)
+class Waiver:
+    """The decision of this vertex's operators to go ahead without a new holder's proof."""
+
+    keygen_id: str
+    status: str
+    time: datetime
+    decision: OwnDecision | None
+
+
+@dataclass(frozen=True)
+class QuorumRisk:
+    """A risk of changing the quorum. The OpenAPI document lists the kinds."""
+
+    kind: str
+    rank: Literal["danger", "caution", "note"] | str
+    keygen_ids: tuple[str, ...]
+    text: str
 
 
 @dataclass(frozen=True)
@@ -176,6 +197,8 @@ class Reshare(ReshareLine):
     vote_deadline: datetime | None = field(default=None, kw_only=True)
     asked_by: str | None = field(default=None, kw_only=True)
     own_decisions: tuple[OwnDecision, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.6.0
+    risks: tuple[QuorumRisk, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.7.0
+    waivers: tuple[Waiver, ...] = field(default=(), kw_only=True)
 
 
 @dataclass(frozen=True)
