@@ -9,10 +9,10 @@ ORDER = """
     account wallets_payment peers_owncard peers_plan reshare_move reshare_bulkdeletion keys_partyidentity
     keys_keyshare keys_apikey peers_peer peers_standingapproval keys_apiuser keys_policy keys_rule
     keys_countedrequest keys_rulecount keys_pairstate keys_receipt keys_peerhead audit_deletion
-    keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey reshare_sharingorder audit_holding
+    keys_protocolsession reshare_reshare reshare_movedkey peers_plannedkey audit_holding
     reshare_proofchallenge reshare_sharereport reshare_responsecount
     audit_kitdrill audit_kit requests_of_key peers_signingrequest keys_lostperiod keys_stop
-    keys_namedaddress audit_decision peers_awaiteddecision
+    keys_namedaddress audit_decision peers_awaiteddecision reshare_sharingorder
     keys_operator keys_passkey keys_operation peers_activity peers_refreshtry
     peers_custodian peers_removedcustodian peers_custodianchallenge peers_kitfile
     wallets_account keys_partyname keys_partyoffer keys_keyaddress keys_webhookdelivery keys_webhookendpoint
