@@ -35,6 +35,7 @@ LOSING = {
     "2-of-2, two attempts": Size(2, 2, 0, 1, TWO, 3, losses=1),
     "2-of-3, two attempts": Size(2, 3, 0, 1, TWO, 2, losses=1),
     "2-of-3, a share deleted by its user": Size(2, 3, 0, 1, ONE, 2, deletions=1, losses=1),
+    "2-of-4, two absent leavers, an old share too": Size(2, 2, 2, 0, losses=2, old_losses=1),
     "2-of-3, a leaver that doesn't check": Size(2, 3, 0, 1, ONE, 2, losses=1, unchecking=1),
 }
 

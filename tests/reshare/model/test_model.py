@@ -20,7 +20,7 @@ from tests.reshare.model.invariants import Judge
 from tests.reshare.model.knowledge import Knowledge
 from tests.reshare.model.mutants import JOIN_TWO, LEAVE_23, LIAR_STAY, MUTANTS, mutated
 from tests.reshare.model.search import Lattice, every_state, search, states_after
-from tests.reshare.model.sizes import ACCEPTED_BOTH, EQUAL, ONE, SMALL, TWO, WITH_LIAR
+from tests.reshare.model.sizes import ACCEPTED_BOTH, EQUAL, LOSING, ONE, SMALL, TWO, WITH_LIAR
 from tests.reshare.model.world import Local, Size, State, World
 
 CHECKOUT = Path(__file__).resolve().parents[3]
@@ -44,6 +44,12 @@ def test_invariants_hold_in_every_state(name: str) -> None:
 def test_parties_that_do_not_check_can_lose_the_key_if_they_suffice_to_complete() -> None:
     """This is the limit that the threat model states."""
     assert search(Size(2, 3, 0, 1, losses=1, unchecking=2)).violated == "I1"
+
+
+def test_absent_holders_must_check_even_if_they_cannot_complete_alone() -> None:
+    """Two holders reshare a 2-of-4 key to themselves, and then lose their new shares and an old one."""
+    size = LOSING["2-of-4, two absent leavers, an old share too"]
+    assert search(size._replace(unchecking=2)).violated == "I1"
 
 
 def deletions_required(stated: int | None) -> int | None:
