@@ -7,8 +7,9 @@ from types import MappingProxyType
 from typing import Any, NamedTuple
 from uuid import UUID
 
+from django.db import transaction
 from django.db.models import Case, Count, Exists, F, Min, OuterRef, Q, QuerySet, Value, When
-from django.db.models.functions import Now
+from django.db.models.functions import Least, Now
 
 from audit.declarations import SHARE_COPIES, WHOLE_KEY
 from audit.exposure import Exposure
@@ -88,6 +89,15 @@ def take_due(limit: int) -> list[tuple[UUID, bytes]]:
     again_at = Case(When(ended_at=None, then=Now() + pause))  # an ended holding is compared only once
     due = claim_due(Holding.objects.all(), "key_id", "origin", limit=limit, compared=True, due_at=again_at)
     return sorted(set(due))
+
+
+def compare_soon(key_id: UUID, origin: bytes) -> None:
+    """Restart the comparisons of one generation's holdings with peers, from the shortest pause."""
+    rows = Holding.objects.filter(key_id=key_id, origin=origin, ended_at=None)
+    with transaction.atomic():
+        free = list(rows.select_for_update(skip_locked=True, no_key=True).values_list("pk", flat=True))
+        soon = Now() + timedelta(seconds=SHORTEST_PAUSE)
+        rows.filter(pk__in=free).update(changed_at=Now(), due_at=Least("due_at", soon))
 
 
 def keys_by_urgency(later_keys: Mapping[UUID, UUID]) -> QuerySet[Holding, dict[str, Any]]:

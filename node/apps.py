@@ -61,13 +61,13 @@ def _bind_signals() -> None:
     from keys.signing.steps import step_taken
     from keys.webhooks.events import announce_decision
     from node import contact_checks
-    from peers import admission, generations, revived
+    from peers import admission, generations, ledger, revived
     from peers.parties import statements
     from peers.plans import waking
     from peers.signals import peer_admitted, peer_barred
     from reshare.orders.attempt_orders import order_abort, order_deletion
     from reshare.services.restore_backup import order_agreement
-    from reshare.signals import batch_finished
+    from reshare.signals import batch_finished, news_for_peers
     from vertex.contacts import process_started
     from wallets.history.notes import note_step
 
@@ -77,6 +77,7 @@ def _bind_signals() -> None:
     restored_share_agreed.connect(order_agreement)
     generation_changed.connect(generations.on_generation_changed)
     batch_finished.connect(waking.on_batch_finished)
+    news_for_peers.connect(ledger.on_news)
     callers_changed.connect(statements.on_callers_changed)
     database_restored.connect(revived.on_database_restored)
     step_taken.connect(note_step)

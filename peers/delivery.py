@@ -48,9 +48,9 @@ def _handle(received: ReceivedLetter) -> None:
             erasures.record_answer(peer, content)
         case WhichParties():
             parties.answer_question(received, content)
-            ledger.compare(received, content.ledger, drill_days=content.drill_days)
+            ledger.answer(received, content)
         case LedgerEvidence():
-            ledger.compare(received, content.digests, content.entries, turn=content.turn, drill_days=content.drill_days)
+            ledger.compare(received, content)
         case Parties():
             holds = parties.learn_answer(received, content)
             replies.record_parties(content.topic, peer.name, holds=bool(holds))

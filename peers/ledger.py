@@ -3,16 +3,18 @@
 While a holding stands, its vertex sends a digest of that generation's evidence to the key's other holders, ever more
 rarely. If the digests differ, both send their evidence. No room is needed, and any letter may be lost.
 
-We compare digests because a restored peer would have lost what it had acknowledged. Only attempts with an outcome are
-passed on, since an open one would make an absent party's share `retiring`. A vertex first applies its own evidence,
-because no digest reveals a receipt that is stored but not applied. That also syncs the two `Key`s of a vertex that
-joined twice, which a reshare couldn't do without risking a deadlock.
+We compare digests because a restored peer would have lost what it had acknowledged. Open attempts are compared only
+if one of the two vertices has a party outside the room. A vertex first applies its own evidence, because no digest
+reveals a receipt that is stored but not applied. That also syncs the two `Key`s of a vertex that joined twice, which a
+reshare couldn't do without risking a deadlock.
 """
 
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import asdict, dataclass, field
 from datetime import timedelta
+from typing import Any
 from uuid import UUID, uuid4
 
 import msgspec
@@ -25,7 +27,7 @@ from audit.holdings import standing, take_due
 from audit.models import Holding, Kit
 from keys.models import KeyShare
 from keys.shares.generations import present_share
-from peers.letters.kinds import MAX_LISTED, LedgerEvidence
+from peers.letters.kinds import MAX_LISTED, MAX_POSSESSION, LedgerEvidence, WhichParties
 from peers.letters.opening import ReceivedLetter
 from peers.letters.sending import send_if_possible
 from peers.models import Peer
@@ -33,10 +35,11 @@ from peers.parties.exchange import question_for
 from peers.parties.statements import held_by
 from peers.queries import holders_of
 from reshare.engine.losses import wake_lost
-from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
-from reshare.ledger.intake import share_between_keys, take_in_worker
+from reshare.ledger import proofs_by_letter
+from reshare.ledger.entries import GenerationEvidence, accounts_of
+from reshare.ledger.intake import record_reached, share_between_keys, take_in_worker
 from vertex import redis_commands
-from vertex.celery import enqueue
+from vertex.celery import enqueue, enqueue_on_commit
 from vertex.liveness import reconciled
 from vertex.scheduling import claim_due
 
@@ -50,6 +53,11 @@ def sweep(*, has_peers: bool = True) -> None:
     """Have a worker check the holdings and kits that are due. Kits stay due until there is a peer."""
     if due := sorted({*take_due(_AT_ONCE), *(_take_due_kits(_AT_ONCE) if has_peers else ())}):
         enqueue(ledger_task, [(str(key_id), gid.hex()) for key_id, gid in due])
+
+
+def on_news(*, key_id: UUID, gid: bytes, **_: Any) -> None:
+    """Have a worker compare one generation now. If the task is lost, a sweep does that a little later."""
+    enqueue_on_commit(ledger_task, [(str(key_id), gid.hex())])
 
 
 def _take_due_kits(limit: int) -> list[tuple[UUID, bytes]]:
@@ -67,27 +75,44 @@ def ledger_task(generations: list[tuple[str, str]]) -> None:
 
     First apply the evidence that this vertex has stored already, because no peer would send that again.
     """
-    digests, unnamed = defaultdict[str, dict[str, str]](dict), dict[bytes, bytes]()
-    drill_days = {}
     for origin in sorted({bytes.fromhex(gid) for _, gid in generations}) if reconciled() else ():
         wake_lost(origin)
         share_between_keys(origin)
     if not (peers := list(Peer.objects.values_list("name", flat=True))):
         return
+    letters, unnamed = defaultdict[str, _Comparison](_Comparison), dict[bytes, bytes]()
     for key_id, gid in generations:
         account = GenerationEvidence(UUID(key_id), bytes.fromhex(gid))
         audience = account.audience()
         holders = {bytes(party): name for party, name in holders_of(audience)}
         _name_holders(account, holders)
-        for name in filter(None, holders.values()):
-            digests[name][gid], drill_days[gid] = account.digest, account.drill_days
+        for name in set(filter(None, holders.values())):
+            letters[name].add(account, {party for party, holder in holders.items() if holder == name})
         shares = KeyShare.objects.filter(identity=account.key_id).exclude(chain_code=None)
         for code in shares.values_list("chain_code", flat=True)[:1] if audience - holders.keys() else ():
             unnamed |= dict.fromkeys(audience - holders.keys(), bytes(code or b""))
-    for name in peers if unnamed else list(digests):
-        days = {gid: drill_days[gid] for gid in digests[name] if drill_days[gid]}
-        question = question_for(uuid4(), unnamed)
-        send_if_possible(name, msgspec.structs.replace(question, ledger=digests[name], drill_days=days))
+    for name in peers if unnamed else list(letters):
+        send_if_possible(name, msgspec.structs.replace(question_for(uuid4(), unnamed), **asdict(letters[name])))
+
+
+@dataclass
+class _Comparison:
+    """The fields of `WhichParties` that begin an exchange with one peer."""
+
+    ledger: dict[str, str] = field(default_factory=dict)
+    drill_days: dict[str, str] = field(default_factory=dict)
+    attempts: dict[str, str] = field(default_factory=dict)
+    possession: list[bytes] = field(default_factory=list)
+
+    def add(self, account: GenerationEvidence, parties: set[bytes]) -> None:
+        """Add a generation in which the peer has these parties."""
+        gid = account.gid.hex()
+        self.ledger[gid] = account.digest
+        if account.drill_days:
+            self.drill_days[gid] = account.drill_days
+        if gid not in self.attempts and account.needs_letters(parties):
+            self.attempts[gid] = account.attempts_digest
+            self.possession = [*self.possession, *proofs_by_letter.messages_for(account.gid, parties)][:MAX_POSSESSION]
 
 
 def _name_holders(account: GenerationEvidence, holders: Mapping[bytes, str | None]) -> None:
@@ -96,23 +121,34 @@ def _name_holders(account: GenerationEvidence, holders: Mapping[bytes, str | Non
         Holding.objects.filter(id=row.id).update(holder=holders[bytes(row.party)] or settings.VERTEX_NAME)
 
 
-def compare(
-    received: ReceivedLetter,
-    digests: Mapping[str, str],
-    entries: Sequence[LedgerEntry] = (),
-    *,
-    turn: int = 0,
-    drill_days: Mapping[str, str] = {},
-) -> None:
-    """Store a peer's entries, and answer with this vertex's evidence about the generations that still differ."""
-    work = 10 * len(digests) + sum(10 + len(entry.receipts) + len(entry.declarations) for entry in entries)
+def answer(received: ReceivedLetter, letter: WhichParties) -> None:
+    """Handle the letter with which a peer begins an exchange."""
+    first = LedgerEvidence(0, letter.ledger, drill_days=letter.drill_days, attempts=letter.attempts)
+    compare(received, first, letter.possession)
+
+
+def compare(received: ReceivedLetter, letter: LedgerEvidence, possession: Sequence[bytes] = ()) -> None:
+    """Store a peer's evidence, and answer with this vertex's about the generations that still differ."""
+    entries, peer = letter.entries, received.peer
+    work = 10 * len(letter.digests) + sum(10 + len(entry.receipts) + len(entry.declarations) for entry in entries)
     work += sum(10 * len(entry.kits) + len(entry.drills) + 2 * len(entry.dated_drills) for entry in entries)
-    if not work or not reconciled() or _is_flood(received.peer, work):
+    if not work or not reconciled() or _is_flood(peer, work + len(possession)):
         return
-    take_in_worker(entries, actor=received.peer.actor)
-    if turn < _LAST_TURN:
-        for letter in _letters(_differences(received.peer, digests, drill_days, turn), turn + 1):
-            received.answer(letter)
+    take_in_worker(entries, actor=peer.actor)
+    proofs_by_letter.receive([bytes.fromhex(gid) for gid in letter.attempts], possession)
+    readable = {gid: _accounts_for(peer, gid) for gid in letter.digests if _is_needed(letter, gid)}
+    for gid, accounts in readable.items():
+        for account in accounts if letter.attempts.get(gid) else ():
+            if account.attempts_digest == letter.attempts[gid]:
+                record_reached(account.gid, held_by(peer.name, account.audience()))
+    if letter.turn < _LAST_TURN:
+        for response in _letters(_differences(letter, readable), letter):
+            received.answer(response)
+
+
+def _is_needed(letter: LedgerEvidence, gid: str) -> bool:
+    """Return whether this vertex has a use for its own account of a generation. The last letter gets no response."""
+    return letter.turn < _LAST_TURN or gid in letter.attempts
 
 
 def _is_flood(peer: Peer, number: int) -> bool:
@@ -122,39 +158,50 @@ def _is_flood(peer: Peer, number: int) -> bool:
 
 
 def _differences(
-    peer: Peer, digests: Mapping[str, str], drill_days: Mapping[str, str], turn: int
+    letter: LedgerEvidence, readable: Mapping[str, Sequence[GenerationEvidence]]
 ) -> Iterator[tuple[str, GenerationEvidence | None]]:
     """Yield each generation that differs, with this vertex's account of it.
 
     A peer outside the key gets the same answer as for an unknown generation.
     """
-    for gid, digest in digests.items():
-        accounts = [account for account in accounts_of(bytes.fromhex(gid)) if _may_read(peer, account)]
-        if not accounts and not turn:
+    for gid, accounts in readable.items():
+        if not accounts and not letter.turn:
             yield gid, None
         for account in accounts:
-            if account.digest != digest or drill_days.get(gid, account.drill_days) != account.drill_days:
+            if (
+                account.digest != letter.digests[gid]
+                or letter.drill_days.get(gid, account.drill_days) != account.drill_days
+                or (gid in letter.attempts and letter.attempts[gid] != account.attempts_digest)
+            ):
                 yield gid, account
 
 
-def _may_read(peer: Peer, account: GenerationEvidence) -> bool:
-    """Return whether a peer may get an account. A leaver can't know later holders, so it answers all its peers."""
-    return bool(held_by(peer.name, account.audience())) or present_share(account.key_id).state in KeyShare.ENDED
+def _accounts_for(peer: Peer, gid: str) -> list[GenerationEvidence]:
+    """Return the accounts that a peer may get. A leaver can't know later holders, so it answers all its peers."""
+    return [
+        account
+        for account in accounts_of(bytes.fromhex(gid))
+        if held_by(peer.name, account.audience()) or present_share(account.key_id).state in KeyShare.ENDED
+    ]
 
 
-def _letters(differences: Iterator[tuple[str, GenerationEvidence | None]], turn: int) -> Iterator[LedgerEvidence]:
-    """Yield letters that are small enough. A generation's digest travels with its last entry."""
-    letter, size = LedgerEvidence(turn), 0
+def _letters(
+    differences: Iterator[tuple[str, GenerationEvidence | None]], asked: LedgerEvidence
+) -> Iterator[LedgerEvidence]:
+    """Yield responses that are small enough. A generation's digests travel with its last entry."""
+    letter, size = LedgerEvidence(asked.turn + 1), 0
     for gid, account in differences:
-        for entry in account.entries() if account else ():
+        for entry in account.entries(with_open=gid in asked.attempts) if account else ():
             length = len(msgspec.json.encode(entry))
             if letter.entries and (size + length > _LETTER_BYTES or len(letter.entries) == MAX_LISTED):
                 yield letter
-                letter, size = LedgerEvidence(turn), 0
+                letter, size = LedgerEvidence(letter.turn), 0
             letter.entries.append(entry)
             size += length
         letter.digests[gid] = account.digest if account else ""
         if account and account.drill_days:
             letter.drill_days[gid] = account.drill_days
+        if gid in asked.attempts:
+            letter.attempts[gid] = account.attempts_digest if account else ""
     if letter.digests:
         yield letter

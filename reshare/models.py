@@ -146,6 +146,9 @@ class Reshare(models.Model):
     alarms = models.JSONField(default=list)  # problems that an operator must look at now (reshare.engine.alarms)
     # The holders' steps that already have an audit event (reshare.history.events).
     logged_steps = models.JSONField(default=list, db_default=[])
+    # The parties (hex) that learn of this attempt's receipts without its room and without files (`peers.ledger`).
+    reached = models.JSONField(default=list, db_default=[])
+    receipts_passed_on = models.PositiveIntegerField(default=0, db_default=0)  # reshare.engine.outside_room
     created_at = models.DateTimeField(auto_now_add=True)
     committed_at = models.DateTimeField(null=True)
     erased_at = models.DateTimeField(null=True)
@@ -269,6 +272,8 @@ class ProofChallenge(models.Model):
     asked_at = models.DateTimeField(null=True)  # only for the challenge of the attempt's own party
     answer = models.BinaryField(null=True)  # that party's signed answer to another one's challenge
     paced_until = models.DateTimeField(null=True)  # each answer moves this on, which limits their rate
+    letters = models.PositiveIntegerField(default=0, db_default=0)  # the party's challenges that came by letter
+    other_answers = models.JSONField(default=dict, db_default={})  # to pass on to it: {party in hex: answer in hex}
 
     class Meta:
         default_permissions = ()

@@ -2,8 +2,11 @@
 
 * `batch_finished`: some keys of the move `move_id` have finished their protocol. It is sent after the commit, and can
   be lost.
+* `news_for_peers`: a party outside the room may wait for what the `Key` `key_id` has learned about the generation
+  `gid`.
 """
 
 from django.dispatch import Signal
 
 batch_finished = Signal()
+news_for_peers = Signal()

@@ -14,6 +14,7 @@ from reshare.ledger.entries import LedgerEntry
 
 MAX_LISTED = 200  # parties or decisions in one letter
 MAX_SIGNERS = 1_000
+MAX_POSSESSION = 400  # challenges and answers in one letter, of up to 1 kB each
 Decisions = Annotated[list[UUID], Meta(max_length=MAX_LISTED)]
 
 
@@ -129,6 +130,8 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     statements: Statements = []
     ledger: Digests = {}
     drill_days: Digests = {}  # as in `LedgerEvidence`
+    attempts: Digests = {}  # the same
+    possession: Annotated[list[bytes], Meta(max_length=MAX_POSSESSION)] = []  # see `reshare.ledger.proofs_by_letter`
     erasures: Annotated[list[Claim], Meta(max_length=MAX_LISTED)] = []  # see `peers.erasures`; 0.4.0 ignores them
     share_reports: Annotated[list[bytes], Meta(max_length=MAX_LISTED)] = []  # see `peers.missing_shares`
 
@@ -148,12 +151,16 @@ class LedgerEvidence(Letter, frozen=True, tag="accounts"):
 
     An empty digest asks for the recipient's evidence. `turn` counts the letters of this exchange. `drill_days` has
     second digests, of the days from which drills count. Release 0.3.0 neither sends nor compares them.
+
+    `attempts` has third digests, which include the open attempts. Only a letter with one gets those attempts in
+    response, because an absent holder of release 0.6.0 would erase its share without asking for proofs.
     """
 
     turn: Annotated[int, Meta(ge=1)]
     digests: Digests = {}
     entries: Annotated[list[LedgerEntry], Meta(max_length=MAX_LISTED)] = []
     drill_days: Digests = {}
+    attempts: Digests = {}
 
 
 Content = (

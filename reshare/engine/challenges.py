@@ -1,18 +1,21 @@
 """When a party asks the new holders for proofs of possession, and when it answers theirs.
 
 A challenge stays in the room until its holders return, so it is rarely repeated. That matters because a room holds a
-limited number of messages, and a reshare can be held for days.
+limited number of messages, and a reshare can be held for days. A party without the room asks by letter
+(`reshare.ledger.proofs_by_letter`).
 """
 
 import os
-from collections.abc import Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from datetime import datetime, timedelta
 
 from django.db import transaction
+from django.db.models import F
 
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
 from reshare.engine.old_losses import report_old_losses
+from reshare.engine.outside_room import tell_peers
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence.counting import attempt_of, counted_receipts
 from reshare.models import ProofChallenge, Reshare, ShareReport
@@ -29,19 +32,42 @@ REQUEST_PAUSE = timedelta(seconds=20)  # between the challenges that operators r
 # An unanswered challenge is repeated after pauses that double, because a crash can lose it or its answer.
 FIRST_RETRY, LAST_RETRY = timedelta(seconds=30), timedelta(hours=6)
 ANSWER_EVERY, ANSWER_BURST = timedelta(seconds=10), 5  # the limit on answers to one party
+MAX_POSTED = 200  # the challenges of one absent party that go to the room, so that it can't fill the room
 
 
 def receive(row: Reshare, encoded: bytes, message: Challenge | Report) -> bool:
     """Store a challenge or report from an attempt's room. Return whether it was news."""
+    if isinstance(message, Challenge):
+        return store_challenge(row, encoded, message, by_letter=False)
+    _pass_on_answer(row, encoded, message)
+    return reports.receive_answer(row, message, encoded)
+
+
+def store_challenge(row: Reshare, encoded: bytes, challenge: Challenge, *, by_letter: bool) -> bool:
+    """Store another party's newest challenge, if this party must answer it or post it. Return whether it was news."""
     me = bytes(row.identity.public)
-    if isinstance(message, Report):
-        return reports.receive_answer(row, message, encoded)
-    is_party = message.party != me and message.party.hex() in (*row.old_parties, *row.new_parties)
-    if not is_party or message.digest != bytes(row.digest or b"") or me.hex() not in row.new_parties:
+    is_party = challenge.party != me and challenge.party.hex() in (*row.old_parties, *row.new_parties)
+    has_task = me.hex() in row.new_parties or (by_letter and row.session_id is not None)
+    if not (is_party and has_task and challenge.digest == bytes(row.digest or b"")):
         return False
-    ProofChallenge.objects.get_or_create(reshare=row, party=message.party)
-    older = ProofChallenge.objects.filter(reshare=row, party=message.party, serial__lt=message.serial)
-    return bool(older.update(serial=message.serial, message=encoded, answer=None))
+    ProofChallenge.objects.get_or_create(reshare=row, party=challenge.party)
+    known = ProofChallenge.objects.filter(reshare=row, party=challenge.party)
+    fields = {"serial": challenge.serial, "message": encoded, "answer": None, "other_answers": {}}
+    is_new = bool(known.filter(serial__lt=challenge.serial).update(**fields))
+    if by_letter:  # another party may have posted it to the room first
+        is_new |= bool((known if is_new else known.filter(letters=0)).update(letters=F("letters") + 1))
+    return is_new
+
+
+def _pass_on_answer(row: Reshare, encoded: bytes, report: Report) -> None:
+    """Keep a new holder's first answer to a challenge that came by letter, and send it to the challenger."""
+    holder = report.party.hex()
+    if not report.challenge or report.gid != row.new_gid or holder not in row.new_parties:
+        return
+    asked = ProofChallenge.objects.filter(reshare=row, message=report.challenge, letters__gt=0)
+    for kept in asked.exclude(other_answers__has_key=holder).values_list("other_answers", flat=True):
+        asked.update(other_answers=kept | {holder: encoded.hex()})
+        tell_peers(row)
 
 
 def exchange_proofs(snapshot: Snapshot) -> None:
@@ -64,21 +90,30 @@ def _exchange(row: Reshare, snapshot: Snapshot) -> bool:
     expire_evidence(row)
     challenges = {bytes(challenge.party): challenge for challenge in row.challenges.all()}
     own = challenges.pop(me, None)
-    due = [each for each in challenges.values() if _may_answer(each, now)]
+    due = [each for each in challenges.values() if me.hex() in row.new_parties and _may_answer(each, now)]
     has_news = _vouch(row, snapshot, due)
     receipts = counted_receipts(row, snapshot.signed)
     holders = snapshot.holders[rid] = new_holders(row, receipts, now, own=snapshot.own_checks.get(rid))
-    is_due = row.session_id is not None and _is_challenge_due(row, own, holders, snapshot)
-    if is_due and (asked := _ask(row, own, holders, now)) is not None:
+    if _is_challenge_due(row, own, holders, snapshot) and (asked := _ask(row, own, holders, now)) is not None:
         own, has_news = asked, True
     if row.wants_proofs:
         Reshare.objects.filter(id=row.id).update(wants_proofs=False)
     unasked = ShareReport.objects.filter(gid=row.new_gid, party=me).values_list("message", flat=True)
-    outgoing = [own.message if own else None, *unasked, *(each.answer for each in challenges.values())]
+    outgoing = [own.message if own else None, *unasked, *_for_room(challenges.values())]
     snapshot.messages[rid] = [bytes(message) for message in outgoing if message]
     if has_news and row.session_id is not None:
         wake_worker(row)  # this worker may be running another attempt's session
+    if has_news and (row.session_id is None or any(each.letters for each in due)):
+        tell_peers(row)
     return bool(due) or row.wants_proofs
+
+
+def _for_room(challenges: Iterable[ProofChallenge]) -> Iterator[bytes | memoryview | None]:
+    """Yield the other parties' challenges that came by letter, and this party's answers."""
+    for challenge in challenges:
+        if challenge.letters <= MAX_POSTED:
+            yield challenge.message if challenge.letters else None
+            yield challenge.answer
 
 
 def _may_answer(challenge: ProofChallenge, now: datetime) -> bool:

@@ -23,6 +23,7 @@ from reshare.engine.challenges import exchange_proofs
 from reshare.engine.holds import mark_holds
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.missing_shares import record_missing
+from reshare.engine.outside_room import pass_on_receipts
 from reshare.engine.snapshot import RoomReads, Snapshot, take_snapshots
 from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
@@ -91,6 +92,8 @@ def _advance(keys: list[_KeyProgress]) -> None:
             for key in keys:
                 with bound_request_id(key.request):
                     waiting += update_status(key.snapshot)
+        for key in keys:
+            pass_on_receipts(key.snapshot)
         confirmed = confirm_deletions(waiting)
         keys = [key for key in keys if any(row in confirmed for row in key.snapshot.rows.values())]
         _read(keys)

@@ -48,6 +48,13 @@ def _statement_by_digest(digest: bytes) -> ReshareStatement:
     raise Statement.DoesNotExist
 
 
+def absent_parties(row: Reshare) -> set[bytes]:
+    """Return the old parties that neither dealt nor get a new share. They are unknown until the description is."""
+    if set(row.old_parties) <= set(row.new_parties) or (statement := statement_of(row)) is None:
+        return set()
+    return set(statement.old.identities) - {*statement.dealers, *statement.new_identities}
+
+
 def stored_preimage(rid: bytes) -> bytes | None:
     """Return the stored signed description of an attempt, or None if there is none.
 

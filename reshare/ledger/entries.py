@@ -4,7 +4,7 @@ An entry proves itself, so its carrier needs no trust. `reshare.ledger.intake` v
 """
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Set
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
@@ -81,19 +81,33 @@ class GenerationEvidence:
     def facts(self) -> facts.Facts:
         """The outcomes of the attempts."""
         decisive = [receipt for receipt in self.signed if receipt.kind in _DECISIVE]
-        counted = [
-            receipt
-            for row in self.attempts
-            for receipt in rule_receipts(row, [signed for signed in decisive if signed.subject == row.rid])
-        ]
+        counted = [receipt for row in self.attempts for receipt in rule_receipts(row, _about(row, decisive))]
         return facts.count(list(map(attempt_of, self.attempts)), counted)
 
     @cached_property
     def decided(self) -> list[Reshare]:
-        """The attempts that have an outcome, the complete one first. An open one would involve an absent party."""
+        """The attempts that have an outcome, the complete one first."""
         completed = self.facts.completed
         ended = (row for row in self.attempts if completed or row.rid in self.facts.aborted)
         return sorted(ended, key=lambda row: row.rid not in completed)
+
+    @cached_property
+    def stored(self) -> list[Reshare]:
+        """The attempts whose new shares are all stored. Before that, an absent party could do nothing about one."""
+        signed = [receipt for receipt in self.signed if receipt.kind == receipts.STORED]
+        counted = [each for row in self.attempts for each in rule_receipts(row, _about(row, signed))]
+        stored = facts.count(list(map(attempt_of, self.attempts)), counted).stored
+        return [row for row in self.attempts if row.rid in stored]
+
+    @cached_property
+    def attempts_digest(self) -> str:
+        """A hash of all receipts of the `stored` attempts, or "" if there are none. Release 0.6.0 lacks it."""
+        signed = {
+            (receipt.subject, receipt.party, receipt.kind, receipt.k)
+            for row in self.stored
+            for receipt in _about(row, self.signed)
+        }
+        return TH("attempts", msgspec.msgpack.encode(sorted(signed))).hex() if signed else ""
 
     @cached_property
     def declared(self) -> list[bytes]:
@@ -134,13 +148,17 @@ class GenerationEvidence:
         )
         return TH("drill days", msgspec.msgpack.encode(days)).hex() if days else ""
 
-    def entries(self) -> Iterator[LedgerEntry]:
+    def entries(self, *, with_open: bool = False) -> Iterator[LedgerEntry]:
         """Yield the evidence, in the order in which another vertex needs it.
 
         The attempt that has made this generation comes first while a party may not know that its share is active.
+        `with_open` adds the attempts without an outcome.
         """
         making = Reshare.objects.filter(identity=self.key_id, new_gid=self.gid, ended_at=None)
         yield from map(_entry_of, [*making.exclude(completed_at=None).defer("hellos"), *self.decided])
+        if with_open:
+            decided = {row.rid for row in self.decided}
+            yield from (_entry_of(row) for row in self.stored if row.rid not in decided)
         if self.declared:
             yield LedgerEntry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
         for standing in self.kits:
@@ -153,6 +171,16 @@ class GenerationEvidence:
                 drills_stored_on={drill.id: drill.counts_from for drill in drills if drill.dated is None},
             )
 
+    def needs_letters(self, parties: Set[bytes]) -> bool:
+        """Return whether an attempt's room doesn't connect this vertex with the one that has these parties."""
+        if any(not parties.isdisjoint(preimages.absent_parties(row)) for row in self.attempts):
+            return True
+        return self._has_no_room
+
+    @cached_property
+    def _has_no_room(self) -> bool:
+        return bool(self.attempts) and Reshare.objects.filter(gid=self.gid, session=None, ended_at=None).exists()
+
     def audience(self) -> set[bytes]:
         """Return the parties that may learn this evidence: those of this generation, its attempts, and later ones."""
         shares = KeyShare.objects.filter(identity=self.key_id).filter(Q(activated_at__isnull=False) | Q(gid=self.gid))
@@ -162,6 +190,10 @@ class GenerationEvidence:
         quorums = [*shares.values_list("parties", flat=True).distinct()]
         quorums += [row.old_parties + row.new_parties for row in self.attempts]
         return {bytes.fromhex(party) for parties in quorums for party in parties}
+
+
+def _about(row: Reshare, signed: Iterable[receipts.Receipt]) -> list[receipts.Receipt]:
+    return [receipt for receipt in signed if receipt.subject == row.rid]
 
 
 def _entry_of(row: Reshare) -> LedgerEntry:

@@ -50,7 +50,7 @@ def write(accounts: Iterable[GenerationEvidence], limit: int = FILE_BYTES) -> di
     entries: list[LedgerEntry] = []
     size, is_whole = 0, True
     for account in accounts:
-        more = [entry for entry in account.entries() if entry not in entries]
+        more = [entry for entry in account.entries(with_open=True) if entry not in entries]
         size += len(msgspec.json.encode(more))
         if entries and (size > limit or len(entries) + len(more) > MAX_ENTRIES):
             is_whole = False

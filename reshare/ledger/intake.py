@@ -4,7 +4,7 @@ Nothing here erases a share. Verified receipts are stored, and the commit rule d
 """
 
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 from uuid import UUID
@@ -18,7 +18,7 @@ from audit.holdings import standing
 from audit.models import Holding
 from audit.queries import mark_replaced_later
 from keys import clock
-from keys.models import KeyShare, Statement
+from keys.models import KeyShare, PartyIdentity, Statement
 from keys.receipts.receipts import Bundle
 from keys.receipts.signed import ABORTED, Receipt
 from keys.shares.holdings import Generation, Source, store_declaration
@@ -31,6 +31,7 @@ from reshare.engine.executor import advance
 from reshare.engine.losses import wake_lost
 from reshare.engine.unsigned_receipts import expected_signers
 from reshare.evidence import preimages
+from reshare.ledger import proofs_by_letter
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.kits import CheckedDrill, checked_drills, take_drills, take_kits
 from reshare.models import Reshare
@@ -164,17 +165,40 @@ def _store(verified: _Verified, actor: str) -> int:
 
 
 def share_between_keys(gid: bytes) -> None:
-    """End the holdings of one generation in each `Key` of this vertex by the evidence that only another one has got.
+    """Apply the evidence about one generation to each `Key` of this vertex, if only another one has got it.
 
     Letters and files update each `Key` with this public key, but a reshare or an own declaration updates only its own.
     No peer repairs that, because it has no receipt that this vertex lacks.
     """
     if len(accounts := accounts_of(gid)) < 2:
         return
+    _tell_own_absent_parties(accounts[0])
     known = {encoded: declarations.parse(encoded) for account in accounts for encoded in account.declared}
     destructions = {encoded: declared for encoded, declared in known.items() if declared.destroyed_at is not None}
     if sum(_end_holdings(account, destructions) for account in accounts):
         wake_lost(gid)
+
+
+def _tell_own_absent_parties(account: GenerationEvidence) -> None:
+    """Do for an old party of this vertex that was outside a room what a letter would do for a peer's."""
+    for attempt in account.stored:
+        rid, absent = bytes(attempt.rid or b""), preimages.absent_parties(attempt)
+        if not PartyIdentity.objects.filter(public__in=absent).exists():
+            continue
+        bundle = Bundle([], preimages.stored_preimage(rid))
+        with suppress(ApiError):
+            receive(rid=rid, bundle=bundle, actor="system")
+        own = set(map(bytes, Reshare.objects.filter(rid=rid).values_list("identity__public", flat=True)))
+        record_reached(account.gid, own)
+        proofs_by_letter.receive([account.gid], list(proofs_by_letter.messages_for(account.gid, own)))
+
+
+def record_reached(gid: bytes, parties: Collection[bytes]) -> None:
+    """Record that these parties get the receipts of a generation's open attempts without files."""
+    for row in Reshare.objects.filter(gid=gid, state__in=Reshare.OPEN).only("reached", "old_parties", "new_parties"):
+        reached = {party.hex() for party in parties}.intersection([*row.old_parties, *row.new_parties])
+        if not reached <= set(row.reached):
+            Reshare.objects.filter(id=row.id).update(reached=sorted(reached.union(row.reached)))
 
 
 def _end_holdings(account: GenerationEvidence, destructions: Mapping[bytes, Declaration]) -> int:

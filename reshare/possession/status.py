@@ -7,7 +7,7 @@ The first matching row applies:
 | lost | this party's own unreadable share, a signed "missing" with no later proof, or a loss that operators recorded |
 | proved | a proof that is at most `FRESH` old, unless it was seen expired or a later challenge has timed out |
 | pair state missing | the same, from a holder that lacks a pair state |
-| not checked | its STORED doesn't announce proofs, or this party took no part in the attempt's room |
+| not checked | its STORED doesn't announce proofs, because an older release signed it |
 | silent | anything else, including an unreachable keystore |
 
 A proof's age runs from this party's own hello or challenge, because a relay can delay any message. Clocks can only
@@ -25,13 +25,13 @@ from audit.losses import lost_among
 from keys import clock
 from keys.models import KeyShare
 from keys.receipts.receipts import find
-from keys.receipts.signed import FAILED, PROMISED, STORED, Receipt
+from keys.receipts.signed import STORED, Receipt
 from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import counted_receipts
 from reshare.models import Reshare, ShareReport
 from reshare.possession.messages import ANNOUNCEMENT, ShareState
 from reshare.possession.outages import current_outages
-from reshare.rule.types import Holder, HolderStatus, Mode
+from reshare.rule.types import Holder, HolderStatus
 
 FRESH = timedelta(minutes=2)
 PATIENCE = timedelta(seconds=15)  # after this, a holder that hasn't answered a challenge counts as not responding
@@ -70,7 +70,7 @@ class NewHolder:
     proved_at: datetime | None
     asked_since: datetime | None  # the time of the oldest challenge that it hasn't answered
     is_silent: bool  # its vertex may be gone, even if a waiver or a reported loss explains its new share
-    is_overdue: bool  # it has not answered a challenge in time, or it is silent and can't be asked
+    is_overdue: bool  # it has not answered a challenge in time
     needs_repair: bool  # it lacks a pair state, and a vote waits until operators waive that
     answers_challenges: bool
     warning: ShareState | None  # why it couldn't sign at its last report, although it had its share
@@ -86,7 +86,7 @@ class NewHolder:
 
     @property
     def is_unresponsive(self) -> bool:
-        """Whether it is silent although it was asked, or because it can't be asked."""
+        """Whether it is silent although it was asked."""
         return self.status == HolderStatus.SILENT and self.is_overdue
 
     @property
@@ -209,19 +209,17 @@ def _holder(
         status = HolderStatus.SILENT
     elif proved_at is not None and has_fresh_proof(row, report, now):
         status = HolderStatus.UNPAIRED if report.is_unpaired else HolderStatus.PROVED
-    elif not here and (is_older_release or not _took_part(row, receipts)):
+    elif not here and is_older_release:
         status = HolderStatus.NOT_CHECKED
     else:
         status = HolderStatus.SILENT
 
     has_timed_out = report.asked_since is not None and now > report.asked_since + PATIENCE
-    has_no_room = not here and row.session_id is None  # as after a restore of the database
     has_reported = report.reported_at is not None and is_fresh(report.reported_at, now)
     is_silent = has_timed_out or status == HolderStatus.SILENT or (loss in _REPORTED and not has_reported)
-    is_overdue = has_timed_out or (has_no_room and is_silent)
     is_waived = waived == status  # it covers only what operators saw
     if is_waived and status == HolderStatus.SILENT:
-        is_waived = is_overdue and not here
+        is_waived = has_timed_out and not here
     return NewHolder(
         party=party,
         here=here,
@@ -231,7 +229,7 @@ def _holder(
         proved_at=proved_at,
         asked_since=report.asked_since,
         is_silent=is_silent,
-        is_overdue=is_overdue,
+        is_overdue=has_timed_out,
         needs_repair=report.is_unpaired and waived != HolderStatus.UNPAIRED and row.state in Reshare.OPEN,
         answers_challenges=not is_older_release,
         warning=None if report.state in (ShareState.READY, ShareState.MISSING) else ShareState(report.state),
@@ -242,12 +240,3 @@ def _reported_loss(report: ShareReport) -> Loss | None:
     if report.is_missing:
         return Loss.MISSING
     return Loss.UNPROVED if report.missing_at is not None and report.proved_at is None else None
-
-
-def _took_part(row: Reshare, receipts: Sequence[Receipt]) -> bool:
-    """Return whether this party was in the room. Its receipts show that even if a restored database doesn't."""
-    own = (receipt for receipt in receipts if receipt.party == bytes(row.identity.public))
-    return row.session_id is not None or any(
-        receipt.kind in (STORED, FAILED) or (receipt.kind == PROMISED and receipt.body.get("mode") == Mode.DEALING)
-        for receipt in own
-    )

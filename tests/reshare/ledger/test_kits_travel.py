@@ -11,6 +11,7 @@ from audit.models import Kit, KitDrill
 from keys.models import ProtocolSession, Receipt
 from keys.shares.kits import record_kit
 from peers import ledger
+from peers.letters.kinds import LedgerEvidence
 from peers.models import Peer
 from reshare import verify_moves
 from reshare.ledger import files
@@ -167,7 +168,7 @@ def test_letters_bring_the_days_of_drills_and_then_rest(sites):
         account = GenerationEvidence(sites.key_ids["a"], gid := sites.at("a").share.gid)
         asked = {"digests": {gid.hex(): account.digest}, "drill_days": {gid.hex(): account.drill_days}}
         sites.become("b")
-        ledger.compare(received := Mock(peer=Peer.objects.get(name="a")), **asked | changes)
+        ledger.compare(received := Mock(peer=Peer.objects.get(name="a")), LedgerEvidence(0, **asked | changes))
         return received.answer.call_count
 
     sites.generate("ab")

@@ -79,23 +79,24 @@ def test_parked_shares_are_a_quorum_until_their_holders_have_destroyed_them(site
     assert (sites.at("d").state, sites.ledgers("abcd")) == ("discarded", [])
 
 
-def test_letters_reveal_nothing_to_an_outsider_and_involve_nobody_in_an_open_reshare(sites, monkeypatch):
+def test_letters_reveal_nothing_to_an_outsider_and_no_open_reshare_to_an_older_release(sites, monkeypatch):
     sites.generate("abc")
     sites.back_up("a")
     sites.down = {"c"}
     sites.deal("ab")
-    sites.down = set()
     sites.write_letters()
-    assert (sites.ledgers("c"), sites.at("c").state, Reshare.objects.count()) == (["a backup"], "active", 0)
     gid = sites.at("a").share.gid.hex()
 
-    def answers_to(name):
+    def answers_to(name, **fields):
         sent = []
-        ledger.compare(SimpleNamespace(peer=Peer.objects.get(name=name), answer=sent.append), {gid: "other"})
+        received = SimpleNamespace(peer=Peer.objects.get(name=name), answer=sent.append)
+        ledger.compare(received, LedgerEvidence(0, {gid: "other"}, **fields))
         return sent
 
     assert answers_to("d") == [LedgerEvidence(1, {gid: ""})]
-    assert [len(entry.declarations) for entry in answers_to("b")[0].entries] == [1]
+    assert answers_to("d", attempts={gid: "other"}) == [LedgerEvidence(1, {gid: ""}, attempts={gid: ""})]
+    assert [len(entry.declarations) for entry in answers_to("c")[0].entries] == [1]
+    assert [bool(entry.preimage) for entry in answers_to("c", attempts={gid: ""})[0].entries] == [True, False]
     monkeypatch.setattr(ledger, "_A_MINUTE", 0)
     assert answers_to("b") == []
 

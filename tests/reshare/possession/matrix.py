@@ -370,6 +370,7 @@ class Trial:
         intact = self.intact_holders(stored)
         self._pass_receipts()
         self.vote(OLD)
+        self.wait()
         for name in OLD:
             row, deletion = self.row(name), self.deletion(name)
             if not deletion or row.state not in Reshare.OPEN:

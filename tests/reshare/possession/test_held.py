@@ -17,7 +17,7 @@ from reshare.possession import messages
 from reshare.possession.status import holders_now
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, confirm, decide
-from tests.reshare.possession.scene import age, deletion_at, lose_new_share, old_states, row_at, statuses
+from tests.reshare.possession.scene import age, age_here, deletion_at, lose_new_share, old_states, row_at, statuses
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
@@ -268,6 +268,7 @@ def test_voter_whose_database_was_restored_waits_for_a_waiver(sites):
     sites.run_tasks()
     confirm(row := Reshare.objects.get(rid=rid))
     sites.run_tasks()
+    age_here(timedelta(seconds=20))  # no letter arrives
     assert [holder.is_unresponsive for holder in holders_now(row)] == [True] * 2
     assert row.old_share.state == "retiring"
     assert decide("waive", row.id, "admin", acknowledged=True)

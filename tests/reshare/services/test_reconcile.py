@@ -24,7 +24,6 @@ from reshare.rule.types import Acceptor
 from reshare.rule.view import EMPTY
 from reshare.services import reconcile
 from reshare.services.reconcile import NotDurable, check_durability
-from tests.decided import decide
 from tests.life import Party, Vertex, in_parallel, start_blocked
 from tests.reshare.attempts import Attempt, check_invariants, old_quorum, old_share, old_states, public, take_snapshot
 from tests.reshare.requests import reshare
@@ -127,9 +126,7 @@ def test_rows_of_new_shares_are_restored_from_the_journal(marks: list[bool]) -> 
     assert Event.objects.filter(action="share.row_restored").count() == 3
     attempt.settle()
     attempt.confirm_and_settle("ab")
-    assert old_states() == ["retiring"] * 3, "the room was lost with the database, so nobody can be asked for a proof"
-    for name in "ab":
-        assert decide("waive", attempt.row(name).id, "admin", acknowledged=True)
+    attempt.advance()  # the room is lost, but each party reads its share back for the others on this vertex
     attempt.settle()
     assert old_states() == ["erased"] * 3
     check_invariants(attempt)

@@ -1,0 +1,103 @@
+"""The old holders that were not in a reshare's room: whether they know of it, and which file people must carry next."""
+
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from enum import StrEnum
+
+from audit import peer_names
+from keys.receipts.receipts import find
+from keys.receipts.signed import ABORTED, COMPLETED, CONFIRMED, DELETED, STORED, Receipt
+from mpc.identity import encode_keygen_id
+from reshare.evidence.counting import counted_receipts
+from reshare.evidence.preimages import absent_parties
+from reshare.models import Reshare
+
+State = Reshare.State
+
+
+@dataclass(frozen=True)
+class AbsentHolder:
+    """An old holder outside the room, as another party sees it."""
+
+    party: bytes
+    is_told: bool  # its receipt or its vertex's letter shows that it knows the attempt
+    is_peer: bool  # letters tell it once it is online, but before the outcome only if it runs 0.7.0 or later
+
+    @property
+    def keygen_id(self) -> str:
+        return encode_keygen_id(self.party)
+
+
+class Purpose(StrEnum):
+    """What the recipients of a file of receipts do with it."""
+
+    VOTE = "vote"  # their operators confirm or reject the deletion
+    ERASE = "erase"  # they erase their old shares
+    REPORT = "report"  # they were in the room, and learn of this vertex's vote or erasure
+
+
+@dataclass(frozen=True)
+class Delivery:
+    """The key's file of receipts, which people must carry from this vertex to others, and their answer back.
+
+    For `REPORT`, any one of the `recipients` suffices. `is_blocking` is true if the reshare can't complete without it.
+    """
+
+    purpose: Purpose
+    recipients: list[bytes]
+    is_blocking: bool
+
+
+@dataclass(frozen=True)
+class Absences:
+    """An attempt's absent holders other than this party. `delivery` is None if no file needs to be carried now."""
+
+    holders: list[AbsentHolder]
+    delivery: Delivery | None = None
+    is_here: bool = False  # this party is itself absent
+    can_ask: bool = True  # this party can ask the new holders for proofs, in the room or through a peer
+
+
+def absences_of(row: Reshare) -> Absences:
+    """Return who is outside an attempt's room, from the database alone, so that `web` can call this."""
+    if row.state not in (State.VOTING, State.COMMITTED, State.COMPLETE, State.CLEAN):
+        return Absences([])
+    if not (absent := absent_parties(row)):
+        return Absences([])
+    me = bytes(row.identity.public)
+    receipts = counted_receipts(row, (receipt for _, receipt in find(bytes(row.rid or b""))))
+    known = set(map(bytes.fromhex, peer_names.holders_of([*row.old_parties, *row.new_parties])))
+    reached = set(map(bytes.fromhex, row.reached))
+    # Every release passes on the receipts of a complete attempt.
+    by_letter = reached | known if row.completed_at is not None else reached
+    told = reached | {receipt.party for receipt in receipts}
+    holders = [AbsentHolder(party, party in told, party in known) for party in sorted(absent - {me})]
+    if me not in absent:
+        return Absences(holders, _delivery_from_room(row, absent - by_letter, receipts))
+    in_room = {bytes.fromhex(party) for party in (*row.old_parties, *row.new_parties)} - absent
+    delivery = None if in_room & by_letter else _delivery_to_room(row, in_room, receipts)
+    return Absences(holders, delivery, is_here=True, can_ask=bool(in_room & reached))
+
+
+def _signers(receipts: Sequence[Receipt], *kinds: str) -> set[bytes]:
+    return {receipt.party for receipt in receipts if receipt.kind in kinds}
+
+
+def _delivery_from_room(row: Reshare, unreached: set[bytes], receipts: Sequence[Receipt]) -> Delivery | None:
+    is_voting = row.state == State.VOTING
+    recipients = unreached - (_signers(receipts, CONFIRMED, ABORTED) if is_voting else _signers(receipts, DELETED))
+    if not recipients or (is_voting and len(_signers(receipts, STORED)) < len(row.new_parties)):
+        return None
+    others = set(map(bytes.fromhex, row.old_parties)) - recipients
+    helping = others - _signers(receipts, ABORTED) if is_voting else others
+    is_blocking = row.completed_at is None and len(helping) < (row.deletions_required or 0)
+    return Delivery(Purpose.VOTE if is_voting else Purpose.ERASE, sorted(recipients), is_blocking)
+
+
+def _delivery_to_room(row: Reshare, in_room: Collection[bytes], receipts: Sequence[Receipt]) -> Delivery | None:
+    """Return the answer that an absent party owes. It can't know whether the room has it, until that is complete."""
+    if bytes(row.identity.public) not in _signers(receipts, CONFIRMED, ABORTED, DELETED):
+        return None
+    if row.completed_at is not None and _signers(receipts, COMPLETED):
+        return None
+    return Delivery(Purpose.REPORT, sorted(in_room), is_blocking=row.state != State.VOTING)

@@ -1,0 +1,231 @@
+"""Old holders outside the room learn of an open reshare, vote, and need proofs or a waiver like everybody else."""
+
+import json
+import os
+from datetime import timedelta
+
+import msgspec
+import pytest
+from django.db import transaction
+
+from audit.models import Deletion
+from keys.models import KeyShare, Policy
+from keys.shares.identities import identity_open
+from peers.models import Peer
+from reshare.engine import challenges
+from reshare.ledger import files, proofs_by_letter
+from reshare.ledger.absent_holders import Purpose, absences_of
+from reshare.ledger.intake import take
+from reshare.models import Reshare
+from reshare.possession import messages
+from tests.decided import abort, decide
+from tests.reshare.ledger.sites import NAMES
+from tests.reshare.possession.scene import age, deletion_at, lose_new_share, old_states, row_at, statuses
+from tests.reshare.requests import existing_request, joining_request, new_quorum, request_fields
+
+pytestmark = pytest.mark.check
+
+
+def deal_without(sites, absent, *, holders="abcd", to="ab"):
+    sites.generate(holders)
+    sites.write_letters()
+    sites.down = set(absent)
+    rows = sites.deal(to)
+    sites.down = set()
+    return rows
+
+
+def settle(sites):
+    """Let letters and rooms work until nothing is left to do."""
+    for _ in range(4):
+        sites.write_letters(1)
+        sites.run()
+
+
+def told_rows(sites, names):
+    return {name: (sites.become(name), Reshare.objects.get().id)[1] for name in names}
+
+
+def states(sites, rows):
+    return {name: row_at(sites, rows, name).state for name in rows}
+
+
+def end_peering(sites, *pairs):
+    for name, other in (pair[::step] for pair in pairs for step in (1, -1)):
+        sites.become(name)
+        with transaction.atomic():
+            Peer.objects.select_for_update().get(name=other).delete()
+
+
+def test_absent_peers_vote_and_the_reshare_ends_clean_without_a_file(sites):
+    rows = deal_without(sites, "cd")
+    sites.vote(rows, "ab")
+    assert [holder.is_told for holder in absences_of(row_at(sites, rows, "a")).holders] == [False, False]
+    settle(sites)
+    rows |= told_rows(sites, "cd")
+    absences = absences_of(row_at(sites, rows, "a"))
+    assert ([holder.is_told for holder in absences.holders], absences.delivery) == ([True, True], None)
+    assert (deletion_at(sites, rows, "c").state, old_states(sites, rows, "cd")) == ("pending", ["retiring"] * 2)
+
+    sites.vote(rows, "c")
+    settle(sites)
+    settle(sites)
+
+    assert states(sites, rows) == dict.fromkeys("abcd", "clean")
+    assert all(row_at(sites, rows, name).ended_at for name in rows)
+    assert ([sites.at(name).state for name in "ab"], sites.ledgers("abcd")) == (["active"] * 2, [])
+
+
+@pytest.mark.parametrize("loss", ["disk", "share"])
+def test_absent_holders_erase_nothing_after_a_new_share_is_lost(sites, loss):
+    rows = deal_without(sites, "cd")
+    sites.vote(rows, "ab")
+    if loss == "disk":
+        sites.down = {"a"}
+    else:
+        lose_new_share(sites, rows, "a")
+    age(sites)
+    settle(sites)
+    rows |= told_rows(sites, "cd")
+
+    sites.vote(rows, "cd")
+    settle(sites)
+
+    assert statuses(sites, rows, "c") == {"a": "silent" if loss == "disk" else "lost", "b": "proved"}
+    assert old_states(sites, rows, "bcd") == ["retiring"] * 3
+    assert deletion_at(sites, rows, "c").held == Deletion.Held.CONFIRMATION
+
+
+def test_peer_in_the_room_brings_the_proof_of_a_joiner_that_is_a_stranger(sites):
+    end_peering(sites, "cd", "cb")
+    rows = deal_without(sites, "c", holders="abc", to="bd")
+    settle(sites)
+    rows |= told_rows(sites, "c")
+
+    sites.vote(rows, "c")
+    settle(sites)
+
+    assert statuses(sites, rows, "c") == {"b": "proved", "d": "proved"}
+    sites.vote(rows, "a")
+    settle(sites)
+    assert states(sites, rows) == dict.fromkeys("abcd", "clean")
+
+
+def test_rejections_of_absent_peers_abort_the_reshare(sites):
+    rows = deal_without(sites, "cd")
+    sites.vote(rows, "ab")
+    settle(sites)
+    rows |= told_rows(sites, "cd")
+    sites.vote(rows, "cd", abort)
+    settle(sites)
+    assert (states(sites, rows), old_states(sites, rows, "abcd")) == (dict.fromkeys("abcd", "aborted"), ["active"] * 4)
+
+
+def test_no_policy_confirms_for_an_absent_holder(sites):
+    rows = deal_without(sites, "cd")
+    share = sites.at("c").share
+    KeyShare.objects.filter(id=share.id).update(policy=Policy.objects.create(name="all", confirms_deletion=True))
+    sites.vote(rows, "ab")
+    settle(sites)
+    rows |= told_rows(sites, "c")
+    assert (deletion_at(sites, rows, "c").state, states(sites, rows)["a"]) == ("pending", "voting")
+
+
+def carry(sites, sender, recipient):
+    sites.become(sender)
+    content = files.write(files.accounts_to_carry([sites.key_ids[sender]]))
+    sites.become(recipient)
+    take(files.read(json.dumps(content).encode()), actor="admin")
+    sites.run()
+
+
+def next_delivery(sites, rows, name):
+    delivery = absences_of(row_at(sites, rows, name)).delivery
+    return delivery and (delivery.purpose, {sites.owners[party] for party in delivery.recipients}, delivery.is_blocking)
+
+
+def test_without_peers_the_named_files_and_a_waiver_finish_the_reshare(sites):
+    end_peering(sites, *(a + b for a in NAMES for b in NAMES if a < b))
+    rows = deal_without(sites, "cd")
+    sites.vote(rows, "ab")
+    assert next_delivery(sites, rows, "a") == (Purpose.VOTE, {"c", "d"}, True)
+    carry(sites, "a", "c")
+    rows |= told_rows(sites, "c")
+    assert not absences_of(row_at(sites, rows, "c")).can_ask
+
+    sites.vote(rows, "c")
+    assert (statuses(sites, rows, "c"), next_delivery(sites, rows, "c")) == ({"a": "silent", "b": "silent"}, None)
+    age(sites, timedelta(seconds=20))
+    assert decide("waive", row_at(sites, rows, "c").id, "admin", acknowledged=True)
+    sites.run()
+    assert old_states(sites, rows, "c") == ["erased"]
+    assert next_delivery(sites, rows, "c") == (Purpose.REPORT, {"a", "b"}, True)
+
+    carry(sites, "c", "a")
+    assert next_delivery(sites, rows, "a") == (Purpose.ERASE, {"d"}, False)
+    carry(sites, "a", "d")
+    carry(sites, "d", "a")
+    assert [(states(sites, rows)[name], next_delivery(sites, rows, name)) for name in "ab"] == [("clean", None)] * 2
+
+
+def test_absent_holder_cannot_fill_the_room_with_challenges(sites, monkeypatch):
+    monkeypatch.setattr(challenges, "MAX_POSTED", 2)
+    rows = deal_without(sites, "cd")
+    digest, gid = (bytes(value) for value in (row_at(sites, rows, "a").digest, row_at(sites, rows, "a").gid))
+    identity = identity_open(sites.at("c").share.identity)
+    room = list(sites.vertex.relay.rooms.values())[-1]
+    for serial in range(1, 5):
+        challenge = messages.sign(identity, messages.Challenge(identity.public, digest, serial, serial, os.urandom(32)))
+        other = messages.sign(identity, messages.Challenge(identity.public, bytes(32), 9, 9, os.urandom(32)))
+        sites.become("a")
+        proofs_by_letter.receive([gid], [challenge, other, b"junk", msgspec.msgpack.encode(["possession", b"", b""])])
+        sites.run()
+    posted = [message for body in room.slots.values() if (message := messages.parse(body)) is not None]
+    assert sorted(each.serial for each in posted if isinstance(each, messages.Challenge)) == [1, 2]
+    assert sum(isinstance(each, messages.Report) for each in posted) == 4
+
+
+def rejoin(sites):
+    """Let a and b give c's new party a share, while c's old party is not in the room."""
+    parties = {"a": sites.at("a"), "b": sites.at("b"), "c": sites.new_party("c")}
+    room, quorum, rows = sites.vertex.room(3), new_quorum(list(parties.values()), 2), {}
+    public_key = sites.at("a").share.public_key
+    for name, party in parties.items():
+        sites.become(name)
+        fields = request_fields(sites.vertex, party, room) | quorum
+        rows[name] = (
+            joining_request(**fields, expected_pubkey=public_key) if name == "c" else existing_request(**fields)
+        ).id
+    sites.run()
+    return rows
+
+
+@pytest.mark.parametrize("has_peers", [True, False])
+@pytest.mark.parametrize("deletes_first", [False, True])
+def test_company_that_joins_again_erases_its_old_share(sites, has_peers, deletes_first):
+    sites.generate("abc")
+    old = sites.at("c").share
+    if not has_peers:
+        end_peering(sites, "ac", "bc", "cd")
+    if deletes_first:
+        sites.delete_share("c")
+    rows = rejoin(sites)
+    sites.vote(rows, "ab")
+    settle(sites)
+    sites.become("c")
+    assert KeyShare.objects.get(id=old.id).state == "erased"
+    assert states(sites, rows) == dict.fromkeys("abc", "clean")
+
+
+def test_company_that_joins_again_gets_proofs_through_its_new_party(sites):
+    sites.generate("abc")
+    end_peering(sites, "ac", "bc", "cd")
+    rows = rejoin(sites)
+    settle(sites)
+    sites.become("c")
+    rows["c"] = Reshare.objects.get(role="departing").id
+    age(sites)
+    sites.vote(rows, "ac")
+    settle(sites)
+    settle(sites)
+    assert states(sites, rows) == dict.fromkeys("abc", "clean")
