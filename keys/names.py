@@ -1,11 +1,12 @@
 """Names of keys, users, policies, rules, webhooks and parties, and the function that names a party."""
 
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
 
 from django.conf import settings
 from django.db import transaction
+from django.utils.text import get_text_list
 
 from audit import peer_names
 from audit import services as audit
@@ -46,6 +47,11 @@ def party_digits(keygen_id: str) -> str:
 def unverified_label(keygen_id: str) -> str:
     """Return the short label of a party without a name. It tells holders apart, but only all digits identify one."""
     return f"unverified holder {party_digits(keygen_id).split()[0]}"
+
+
+def plain_names(parties: Iterable[str], names: Mapping[str, str], word: str = "and") -> str:
+    """Return the vertices of some keygen ids as plain text, such as "a, b and c". `names` are the verified ones."""
+    return str(get_text_list(sorted({names.get(party) or unverified_label(party) for party in parties}), word))
 
 
 def add_party_names(answers: Sequence[dict[str, Any]], parties: Callable[[dict[str, Any]], Iterable[str]]) -> None:

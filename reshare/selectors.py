@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import datetime, timedelta
@@ -13,19 +13,22 @@ from django.db.models import Count, Q, QuerySet
 
 from audit.names import uuids_in
 from audit.peer_names import with_peers
+from keys import clock
 from keys.accounts.tokens import TokenPrincipal
 from keys.erasures.selectors import claim_data
 from keys.models import KeyShare, ProtocolSession
-from keys.names import party_digits, unverified_label, verified_names
+from keys.names import party_digits, plain_names, verified_names
 from keys.receipts import receipts
 from keys.selectors import fields_of, public_key_hex, seen_by
 from keys.validation.key_ids import KeyId, PublicKey
 from mpc.identity import encode_keygen_id
 from reshare.engine.recovery_options import options_for
 from reshare.history.events import quorums_of
+from reshare.history.observing import situation_of
 from reshare.history.reasons import GivenWaiver, OwnDecision
 from reshare.history.risks import ROLES, risks_of_reshare
 from reshare.history.selectors import Account, Participant, account_of
+from reshare.history.situation import Situation
 from reshare.history.timeline import timeline_of
 from reshare.models import Move, Reshare
 from reshare.orders import decisions
@@ -161,14 +164,32 @@ def _waiver(waiver: GivenWaiver, with_reasons: bool) -> dict[str, Any]:
 
 
 def _risk(risk: QuorumRisk, role: str, names: Mapping[str, str]) -> dict[str, Any]:
-    def vertices(parties: Sequence[str]) -> str:
-        return ", ".join(dict.fromkeys(names.get(party) or unverified_label(party) for party in parties))
-
-    rank = risk.rank_for(role).name.lower()
-    return {"kind": risk.kind, "rank": rank, "keygen_ids": list(risk.holders), "text": risk.text(vertices)}
+    text, rank = risk.text(lambda parties: plain_names(parties, names)), risk.rank_for(role).name.lower()
+    return {"kind": risk.kind, "rank": rank, "keygen_ids": list(risk.holders), "text": text}
 
 
-def reshare_detail(row: Reshare, account: Account | None = None, *, with_reasons: bool = False) -> dict[str, Any]:
+def _situation(situation: Situation, names: Mapping[str, str]) -> dict[str, Any]:
+    words = situation.plain(lambda parties, word: plain_names(parties, names, word), clock.now())
+    delivery = situation.observed.delivery
+    return {
+        "phase": situation.phase,
+        "waits_for": list(situation.waits_for),
+        "needed": situation.needed,
+        "since": situation.since,
+        "text": words.headline,
+        "advice": words.advice,
+        "actions": [
+            {"action": action, "effect": effect, "text": words.effects[action]}
+            for action, effect in situation.actions.items()
+        ],
+        "untold": list(situation.observed.untold),
+        "carry_file_to": list(delivery.recipients) if delivery else [],
+    }
+
+
+def reshare_detail(
+    row: Reshare, account: Account | None = None, *, with_reasons: bool = False, situation: Situation | None = None
+) -> dict[str, Any]:
     """Return the data of one reshare for its own page: quorums, progress, decisions, and how long nobody could sign.
 
     Operators write their reasons for each other and for auditors, so an API user must not get them.
@@ -200,6 +221,7 @@ def reshare_detail(row: Reshare, account: Account | None = None, *, with_reasons
             for time, step, party in timeline_of(account)
         ],
         "party_names": names,
+        "situation": _situation(situation or situation_of(row, account), names),
         "risks": [_risk(risk, ROLES[row.role], names) for risk in risks_of_reshare(row, names)],
         "waivers": [_waiver(waiver, with_reasons) for waiver in account.reasons.waivers],
         "complete": row.state in (State.COMPLETE, State.CLEAN),

@@ -103,6 +103,18 @@ class Deletion(models.Model):
         return str(self.id)
 
     @property
+    def has_waiting_confirmation(self) -> bool:
+        return self.state == self.State.CONFIRMED and self.is_waiting
+
+    @property
+    def may_be_confirmed(self) -> bool:
+        return self.state in (self.State.PENDING, self.State.ABORTED) and self.ready_at is not None
+
+    @property
+    def may_be_rejected(self) -> bool:
+        return self.state == self.State.PENDING or self.has_waiting_confirmation
+
+    @property
     def decision(self) -> str | None:
         """The last decision about the share: confirmed or rejected. Other holders' votes change only `state`."""
         if self.decided_at is None:

@@ -8,7 +8,6 @@ from typing import Any
 from uuid import UUID
 
 from django.db import transaction
-from django.db.models import Q
 from django.utils import timezone
 
 from audit import queries, signals
@@ -37,7 +36,6 @@ _MARKS: dict[str, frozenset[str]] = {
     _STATE.ABORTED: frozenset({_STATE.ERASED}),
     _STATE.ERASED: frozenset(),
 }
-_REJECTABLE = Q(state=_STATE.PENDING) | Q(state=_STATE.CONFIRMED, is_waiting=True)
 
 
 def deletion_open(
@@ -129,7 +127,8 @@ class DeleteShare(DecisionKind):
         )
 
     def may_reject(self, subject: str) -> bool:
-        return Deletion.objects.filter(_REJECTABLE, pk=UUID(subject), own=True).exists()
+        deletion = Deletion.objects.filter(pk=UUID(subject), own=True).only("state", "is_waiting").first()
+        return deletion is not None and deletion.may_be_rejected
 
     def lock(self, subject: str) -> None:
         Deletion.objects.select_for_update().filter(id=UUID(subject)).first()
@@ -214,7 +213,7 @@ def _own_locked(deletion_id: UUID) -> Deletion:
 def _check_open(deletion: Deletion) -> None:
     if deletion.state in (_STATE.CONFIRMED, _STATE.ERASED):
         raise ApiError("already_voted", "the deletion of this share was already confirmed")
-    if deletion.ready_at is None:
+    if not deletion.may_be_confirmed:
         raise ApiError("deletion_not_ready", "a holder of the new quorum has not stored its share yet: confirm later")
 
 

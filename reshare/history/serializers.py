@@ -1,5 +1,6 @@
 """The account of a reshare in API responses."""
 
+from collections.abc import Iterable
 from typing import Any
 
 from rest_framework import serializers
@@ -7,8 +8,13 @@ from rest_framework import serializers
 from keys.serializers import help_texts
 from keys.serializers.answer_fields import Hex, KeygenId
 from reshare.history.holders import ErasureCause, OldShare, Vote
+from reshare.history.phases import Action, Effect, Phase
 from reshare.history.timeline import Step
 from vertex.openapi import with_values
+
+
+def _listed(values: Iterable[str]) -> str:
+    return ", ".join(f"`{value}`" for value in values)
 
 
 class ErasureFactAnswer(serializers.Serializer[Any]):
@@ -133,6 +139,28 @@ class RiskAnswer(serializers.Serializer[Any]):
     rank = serializers.CharField(help_text="`danger`, `caution` or `note`, for this vertex's role.")
     keygen_ids = serializers.ListField(child=KeygenId(), help_text="The parties that cause it, if any.")
     text = serializers.CharField(help_text="The risk in words for people.")
+
+
+class ActionAnswer(serializers.Serializer[Any]):
+    action = serializers.CharField(help_text=f"The action: {_listed(Action)}.")
+    effect = serializers.CharField(help_text=f"What it does now, unless another holder acts first: {_listed(Effect)}.")
+    text = serializers.CharField(help_text="That effect in words for people.")
+
+
+class SituationAnswer(serializers.Serializer[Any]):
+    phase = serializers.CharField(help_text=f"More detail than `state`: {_listed(Phase)}. Releases may add phases.")
+    waits_for = serializers.ListField(child=KeygenId(), help_text="The parties that it waits for, if they are known.")
+    needed = serializers.IntegerField(help_text="How many of `waits_for` must act.")
+    since = serializers.DateTimeField(allow_null=True, help_text="When the wait began, if that is known.")
+    text = serializers.CharField(help_text="The phase in words for people.")
+    advice = serializers.CharField(allow_blank=True, help_text="What operators should know and do.")
+    actions = ActionAnswer(many=True, help_text="The actions of this vertex's operators that can succeed now.")
+    untold = serializers.ListField(
+        child=KeygenId(), help_text="The old holders outside the room that haven't heard of the reshare."
+    )
+    carry_file_to = serializers.ListField(
+        child=KeygenId(), help_text="The parties to which people must carry `GET /keys/{id}/ledger/receipts` next."
+    )
 
 
 class TimelineEntryAnswer(serializers.Serializer[Any]):

@@ -22,6 +22,7 @@ from reshare.history.serializers import (
     OldHolderAnswer,
     OwnDecisionAnswer,
     RiskAnswer,
+    SituationAnswer,
     TimelineEntryAnswer,
     WaiverAnswer,
 )
@@ -207,6 +208,7 @@ class ReshareAnswer(ReshareLineAnswer):
         allow_null=True, help_text="Who asked this vertex for the reshare. Null if it only received the receipts."
     )
     own_decisions = OwnDecisionAnswer(many=True, help_text="This vertex's approvals and rejections, oldest first.")
+    situation = SituationAnswer(help_text="Where the reshare stands, and what this vertex's operators can do.")
     risks = RiskAnswer(many=True, help_text="What the change of quorums puts at risk, the gravest first.")
     waivers = WaiverAnswer(many=True, help_text="The proofs that this vertex's operators have waived, oldest first.")
     new_holders = NewHolderAnswer(

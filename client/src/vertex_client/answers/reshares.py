@@ -105,6 +105,30 @@ class QuorumRisk:
 
 
 @dataclass(frozen=True)
+class PossibleAction:
+    """An action that a vertex's operators can take, and what it does if no other holder acts first."""
+
+    action: str
+    effect: str
+    text: str
+
+
+@dataclass(frozen=True)
+class Situation:
+    """Where a reshare stands at one vertex. It waits for `needed` of the keygen ids in `waits_for`."""
+
+    phase: str
+    waits_for: tuple[str, ...]
+    needed: int
+    since: datetime | None
+    text: str
+    advice: str
+    actions: tuple[PossibleAction, ...]
+    untold: tuple[str, ...]
+    carry_file_to: tuple[str, ...]
+
+
+@dataclass(frozen=True)
 class TimelineEntry:
     """A step of a reshare. `keygen_id` is None if the step concerns the whole reshare."""
 
@@ -199,6 +223,7 @@ class Reshare(ReshareLine):
     own_decisions: tuple[OwnDecision, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.6.0
     risks: tuple[QuorumRisk, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.7.0
     waivers: tuple[Waiver, ...] = field(default=(), kw_only=True)
+    situation: Situation | None = field(default=None, kw_only=True)  # None for vertices before 0.7.0
 
 
 @dataclass(frozen=True)
