@@ -1,0 +1,51 @@
+"""A reshare's situation as HTML. `reshare.history.phases` has the words."""
+
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+
+from django.utils.html import format_html, format_html_join
+
+from console.toolkit.wording.labels import Text, badge
+from console.toolkit.wording.parties import parties_text
+from keys import clock
+from reshare.history.phases import EFFECTS, Action
+from reshare.history.situation import Situation
+
+
+@dataclass(frozen=True)
+class SituationTexts:
+    """The texts about where a reshare stands. `names` are the vertices' names by keygen id."""
+
+    situation: Situation
+    names: Mapping[str, str]
+
+    @property
+    def badge(self) -> Text:
+        return badge(self.situation.words.label, self.situation.words.tone)
+
+    @property
+    def headline(self) -> Text:
+        """The sentence about what is happening, and whom the reshare waits for."""
+        return self.fill(self.situation.words.headline)
+
+    @property
+    def advice(self) -> Text:
+        """The sentences about what operators should know and do. It may be empty."""
+        return format_html_join(" ", "{}", zip(map(self.fill, self.situation.sentences()[1:])))
+
+    def effect(self, action: Action) -> Text:
+        """Return what an action would do now, or empty text if it can't succeed."""
+        effect = self.situation.actions.get(action)
+        return self.fill(EFFECTS[effect]) if effect else ""
+
+    def fill(self, sentence: str) -> Text:
+        """Return a sentence with the blanks of `Situation.blanks` filled in."""
+        return format_html(sentence, **self._blanks)
+
+    @cached_property
+    def _blanks(self) -> dict[str, str]:
+        def name(parties: Sequence[str], word: str) -> Text:
+            return parties_text(parties, self.names, word)
+
+        return self.situation.blanks(name, format_html, clock.now())
