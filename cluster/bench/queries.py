@@ -71,6 +71,12 @@ def repeated_attempts(connection: Connection, since: datetime) -> int:
     return int(repeated)
 
 
+def plan_steps(connection: Connection, since: datetime) -> int:
+    """Return how many steps a vertex's plans since a time have taken."""
+    [(steps,)] = connection.execute("SELECT coalesce(sum(steps), 0) FROM peers_plan WHERE created_at >= %s", [since])
+    return int(steps)
+
+
 def undecided_moves(connection: Connection, since: datetime) -> list[str]:
     """Return the ids of the moves about which a vertex has asked its operators since a time, and that still wait."""
     query = "SELECT subject FROM audit_decision WHERE kind = 'move' AND state = 'proposed' AND created_at >= %s"

@@ -176,7 +176,10 @@ def is_closing(state: PlanState) -> bool:
 
 
 def ask(state: PlanState) -> None:
-    """Ask each vertex for which there is news, or which has not been asked for a while."""
+    """Ask each vertex that must act on some news, or which has not been asked for a while.
+
+    The others' stages are only shown on pages, so they wait for the next question. Each change shortens its pause.
+    """
     stages: dict[str, Stage] = {vertex: state.heard[vertex].stage for vertex in state.others}
     stages[state.own] = own_part.stage_of(state)
     left_out = {key.index: refusal.cause for key in state.in_stage("left_out") if (refusal := key.refusal)}
@@ -187,9 +190,8 @@ def ask(state: PlanState) -> None:
     for vertex in state.others:
         heard = state.heard[vertex]
         opens = heard.stage == "checked" and _all_checked(state)
-        # Only a vertex whose operators are asked needs the others' stages at once, because its pages show them.
-        shown = stages if state.plan.kind == "move" or "approval" in stages.values() else None
-        news = [state.plan.turn, state.plan.absent, opens, left_out, shown, closing, failures, is_queued(state)]
+        is_open = opens or heard.stage not in ("unknown", "checked")
+        news = [state.plan.turn, state.plan.absent, is_open, left_out, closing, failures, is_queued(state)]
         asked = TH("ask", msgspec.json.encode(news)).hex()[:16]
         # A second question about a large plan would block another of the peer's threads until the first is answered.
         is_working = size_load(state) > 1 and heard.at <= heard.asked_at

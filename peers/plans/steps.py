@@ -69,7 +69,8 @@ def _change(state: PlanState, news: Callable[[PlanState], None]) -> None:
     if plan.ended_at is None:
         _continue(state)
         if state.drives and (plan.ended_at is not None or (plan.stop is not None and not was_stopped)):
-            state.letters += [(vertex, ending.end_letter(state, vertex)) for vertex in state.heard]
+            unfinished = [vertex for vertex, heard in state.heard.items() if len(set(heard.done)) < len(state.keys)]
+            state.letters += [(vertex, ending.end_letter(state, vertex)) for vertex in unfinished]
     if was_being_checked and not pacing.is_being_checked(state):
         pacing.check_next(plan)
     if not state.drives or state.answers is not None:
