@@ -102,7 +102,7 @@ class DecisionKind(ABC):
     name: ClassVar[str]
     title: ClassVar[str]
     meaning: ClassVar[str]
-    done: ClassVar[str] = "Decided."
+    done: ClassVar[str] = "Approved."
     reject_title: ClassVar[str] = "Reject"
     people: ClassVar[int] = 2
     logs_effects_first: ClassVar[bool] = False  # otherwise the decision's event precedes those of its effects

@@ -1,4 +1,4 @@
-"""The console page on which operators confirm or reject a change, and the list of all decisions."""
+"""The console page on which operators approve or reject a change, and the list of all decisions."""
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
@@ -17,6 +17,7 @@ from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.models import Decision, Deletion
+from audit.risks import Rank
 from audit.searching import stored_id
 from audit.services.agreement import Agreement, AnswerEffect
 from audit.services.decisions import (
@@ -38,14 +39,17 @@ from console.toolkit.lists.decision_search import decisions_for
 from console.toolkit.lists.period import CreationFilter
 from console.toolkit.wording.decision_notes import (
     KINDS_OF_REQUESTS,
+    is_deletion,
     missing,
     next_step,
     notes_when_closed,
     notes_while_open,
+    step_text,
 )
 from console.toolkit.wording.events import actor_name
-from console.toolkit.wording.labels import badge
-from console.toolkit.wording.summaries import Case, readings_of
+from console.toolkit.wording.labels import Text, badge
+from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
+from keys.policies.call_decisions import PassCall
 from reshare.orders.bulk_decision import DeleteShares
 from vertex.errors import ApiError
 
@@ -76,12 +80,14 @@ class DecisionPage:
     """
 
     above_form: ClassVar[str] = ""  # a template that stands between the facts and the decision's form
+    proposed: ClassVar[str] = "Proposed: another operator must approve what you were shown."
     rejected: ClassVar[str] = "Rejected."  # the message after a rejection
     in_form: ClassVar[str] = ""  # a template with further fields of the decision's form
 
     def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
         self.request, self.subject = request, subject
         self.decision_kind = DECISION_KINDS[kind]
+        self.confirms = is_deletion(kind)
         self.proposal = open_proposal(kind=kind, subject=subject)
         self.arguments = self.chosen_arguments()
         self.question, self.closed = current_question(self.decision_kind, subject, self.arguments)
@@ -158,21 +164,38 @@ class DecisionPage:
             reject(kind=kind, subject=self.subject, answer=answer)
             return self.rejected
         decision = decide(kind=kind, subject=self.subject, answer=answer, arguments=self.arguments)
-        proposed = "Proposed: another operator must approve what you were shown."
-        return proposed if decision.state == State.PROPOSED else self.done()
+        return self.proposed if decision.state == State.PROPOSED else self.done()
 
     def done(self) -> str:
         """Return the message after the decision is taken."""
         return self.decision_kind.done
 
+    def next_step(self) -> tuple[AnswerEffect | None, str]:
+        """Return the effect of this operator's approval, or None and the reason why it isn't possible."""
+        return next_step(self.agreement, actor_of(self.request)) if self.question else (None, "")
+
+    def consequence(self, step: AnswerEffect) -> Text:
+        """Return what this click does, which is shown in bold beside the button."""
+        return step_text(self.agreement, step, confirms=self.confirms)
+
+    def meaning(self) -> Text:
+        """Return what happens once the decision is taken, which is shown below the consequence."""
+        kind = self.decision_kind
+        is_open_call = self.question is not None and self.question.statement.get("open_until")
+        return kind.meaning_while_open if is_open_call and isinstance(kind, PassCall) else kind.meaning
+
     def context(self) -> dict[str, Any]:
         """Return the variables for the template `console/parts/decision.html`."""
-        step, refusal = next_step(self.agreement, actor_of(self.request)) if self.question else (None, "")
+        step, refusal = self.next_step()
+        reader = actor_of(self.request)
         return {
             "agreement": self.agreement,
-            "missing": missing(self.agreement, actor_of(self.request)) if self.question else "",
+            "missing": missing(self.agreement, reader, confirms=self.confirms) if self.question else "",
             "may_confirm": step is not None,
-            "takes_over": step is AnswerEffect.PROPOSE and self.agreement.first is not None,
+            "consequence": self.consequence(step) if step is not None else "",
+            "meaning": self.meaning() if self.question else "",
+            "approve_title": self.decision_kind.title if self.confirms else "Approve",
+            "is_dangerous": self.confirms,
             "refusal": refusal,
             "decision_kind": self.decision_kind,
             "proposal": self.proposal,
@@ -301,33 +324,38 @@ class DecisionAdmin(ExportingAdmin):
             "title": "Decision",
             "opts": self.opts,
             "media": self.media,
-            "decision_kind": DECISION_KINDS[case.kind] if case else None,
             "past": decision if decision is not None and decision.state != State.PROPOSED else None,
             "first": decision,
-            "open_until": case.statement.get("open_until") if case else None,
-            "reading": reading,
-            "warnings": reading.page_warnings() if reading else (),
-            **(reading.sections()._asdict() if reading else {}),
-            "names": reading.case.names if reading else {},
+            **(_texts(reading) if reading else {}),
             **(page.context() if page else {}),
             **_notes(page, decision),
         }
+        if any(risk.rank is Rank.DANGER for risk in context.get("warnings", ())):
+            context["is_dangerous"] = True
         return TemplateResponse(request, "console/decision.html", context)
 
 
+def _texts(reading: DecisionTexts) -> dict[str, Any]:
+    """Return the template's variables about what is asked."""
+    return {
+        "reading": reading,
+        "open_until": reading.case.statement.get("open_until"),
+        "warnings": reading.page_warnings(),
+        "names": reading.case.names,
+        **reading.sections()._asdict(),
+    }
+
+
 def _notes(page: DecisionPage | None, decision: Decision | None) -> dict[str, Any]:
-    """Return the template's variables about the state of a move or a new key. Other kinds have none until they end."""
+    """Return the template's variables about the state of a request to peers. Other kinds of decisions have none."""
     if page is not None and page.decision_kind.name in KINDS_OF_REQUESTS:
         if page.question is not None:
             return notes_while_open(page.subject)
-        return notes_when_closed(page.subject, decision) if page.proposal is None else {"meaning": ""}
-    if decision is None:
+        return notes_when_closed(page.subject, decision) if page.proposal is None else {}
+    if decision is None or decision.kind not in KINDS_OF_REQUESTS:
         return {}
-    if decision.kind not in KINDS_OF_REQUESTS:
-        has_ended = decision.state != State.TAKEN and (page is None or page.question is None)
-        return {"meaning": ""} if has_ended else {}
     if current_question(DECISION_KINDS[decision.kind], decision.subject, {})[0] is not None:
-        return {"meaning": "", "newer_url": decision_url(decision.kind, decision.subject)}
+        return {"newer_url": decision_url(decision.kind, decision.subject)}
     return notes_when_closed(decision.subject, decision)
 
 

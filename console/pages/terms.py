@@ -1,6 +1,5 @@
 """The page of a decision about a request through one vertex, with the form that changes its terms."""
 
-from copy import copy
 from typing import Any
 from uuid import UUID
 
@@ -8,35 +7,46 @@ from django.contrib import messages
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 
+from audit.services.agreement import AnswerEffect
+from audit.services.decisions import FactsChanged
 from console.pages.decisions import DecisionPage
 from console.toolkit.forms.decision import actor_of
-from console.toolkit.forms.terms import TermsForm
+from console.toolkit.forms.terms import CallersChoiceForm, TermsForm
+from console.toolkit.wording.labels import Text
 from console.toolkit.wording.plans import only_asks_itself
+from keys.models import Policy
 from peers.models import Plan
 from peers.plans.decisions import PlannedMove, terms_of, terms_set
 from peers.plans.state import read
 from vertex.errors import ApiError
 
-_MEANING_OF_MOVES = (
-    "Addresses and funds don't change. You are asked only once, unless you have backups. Approve only if your "
-    "company has agreed to this change."
-)
-_CHOOSE = "change the settings first: choose the peers that may ask for signatures, or “No peer”"
+_ONCE = "You won't be asked again, unless you have backups."
+_EFFECTS_OF_RESHARES = {  # by this vertex's role
+    "joins": "you get new shares, and the old holders' shares are erased.",
+    "stays": f"you get new shares, and your old ones are erased. {_ONCE}",
+    "leaves": f"the new holders get shares, and yours are erased. {_ONCE}",
+}
+_AGREED = "Addresses and funds don't change. Approve only if your company has agreed to this."
 
 
 class TermsPage(DecisionPage):
     """A decision's page that has either the form for the terms or the form for the answer, never both.
 
-    So no operator can approve the stored terms while the page shows other ones in a form.
+    So no operator can approve the stored terms while the page shows other ones in a form. The one choice
+    without a default, who may ask for signatures, is part of the answer: "no peer" is what the page already shows,
+    and the other option leads to the form for the terms.
     """
 
     above_form = "console/parts/terms.html"
+    in_form = "console/parts/callers_choice.html"
 
     def __init__(self, request: HttpRequest, *, kind: str, subject: str) -> None:
         super().__init__(request, kind=kind, subject=subject)
         is_asked = self.question is not None or self.proposal is not None
         self.terms = terms_of(subject) if is_asked and self.may_decide else None
         self.terms_form = self._terms_form() if self.terms is not None and "terms" in request.GET else None
+        approval = request.POST if request.POST.get("decision") == "confirm" else None
+        self.callers_form = CallersChoiceForm(approval) if self._must_choose_callers else None
 
     def _terms_form(self) -> TermsForm:
         state = read(Plan.objects.get(id=UUID(self.subject)))
@@ -58,12 +68,33 @@ class TermsPage(DecisionPage):
         statement = self.question.statement
         return bool(statement["terms"]["keys_without_callers"]) and not only_asks_itself(statement["plan"])
 
+    def next_step(self) -> tuple[AnswerEffect | None, str]:
+        if self.question is not None and self.question.statement.get("terms", {}).get("problems"):
+            return None, "change the settings first"
+        return super().next_step()
+
+    def meaning(self) -> Text:
+        plan = self.question.statement.get("plan") if self.question is not None else None
+        if plan is None or self.decision_kind.name != PlannedMove.name:
+            return super().meaning()
+        return f"Once the others approve too, {_EFFECTS_OF_RESHARES[plan['role']]} {_AGREED}"
+
+    def faults(self) -> str:
+        unchosen = "Choose who may ask for signatures." if self.callers_form and self.callers_form.errors else ""
+        return f"{unchosen} {super().faults()}".strip()
+
     def _decided(self) -> str:
-        if self._must_choose_callers and self.form.cleaned_data["decision"] != "reject":
-            raise ApiError("bad_request_params", _CHOOSE)
-        return super()._decided()
+        if self.callers_form is None or not self.callers_form.is_bound:
+            return super()._decided()
+        terms_set(subject=self.subject, actor=actor_of(self.request), seen=self.answer().statement_hash, callers=[])
+        try:
+            return super()._decided()
+        except FactsChanged:  # the page has shown callers for some of the keys
+            return "Your choice was saved, but nothing is approved yet. Review its effect, and approve again."
 
     def handle_post(self) -> HttpResponse | None:
+        if self.callers_form is not None and self.callers_form.wants_peers():
+            return HttpResponseRedirect(f"{self.request.path}?terms#terms")
         if self.request.method != "POST" or "terms" not in self.request.GET:
             return super().handle_post()
         if not self.may_decide:
@@ -85,15 +116,11 @@ class TermsPage(DecisionPage):
         return HttpResponseRedirect(f"{self.request.path}#top")  # a browser would stay at the form, below the warnings
 
     def context(self) -> dict[str, Any]:
-        context = super().context() | {"has_terms": self.terms is not None, "terms_form": self.terms_form}
-        statement = self.question.statement if self.question is not None else {}
-        if "plan" in statement and self.decision_kind.name == PlannedMove.name:
-            context["decision_kind"] = kind = copy(self.decision_kind)
-            vars(kind)["meaning"] = _MEANING_OF_MOVES  # that of the kind asks to compare digits, which peers don't need
-        if statement.get("terms", {}).get("problems"):
-            context |= {"may_confirm": False, "refusal": "change the settings first"}
-        elif self._must_choose_callers:
-            context |= {"may_confirm": False, "refusal": _CHOOSE}
+        context = super().context() | {
+            "has_terms": self.terms is not None,
+            "terms_form": self.terms_form,
+            "callers_form": self.callers_form,
+        }
         if self.terms_form is not None:
-            context |= {"question": None, "may_reject": False}
+            context |= {"question": None, "may_reject": False, "has_policies": Policy.objects.exists()}
         return context

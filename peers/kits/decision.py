@@ -42,7 +42,7 @@ class MakeKit(PlanDecision):
     title = "Make this recovery kit"
     meaning = (
         "A recovery kit is an encrypted file that lets you recover the funds if all vertices are lost. Custodians are "
-        "the people who hold the keys that open it. Approve only if you know and trust every custodian below."
+        "the people who hold the keys that open it. Approve only if you know and trust every custodian above."
     )
     done = (
         "The kit will be created once all vertices have approved. Then download it and ask each custodian to run a "

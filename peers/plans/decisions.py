@@ -81,8 +81,8 @@ class NewKey(PlanDecision):
     name = "new_key"
     title = "Make this key"
     meaning = (
-        "This vertex will hold a share of the key. The key's owner and the peers listed below can then request "
-        "signatures, subject to the rules below."
+        "Once all companies have approved, this vertex gets a share of the key. Its owner and the permitted peers can "
+        "then request signatures, subject to the rules above."
     )
     done = "The key will be created once all vertices have approved."
 

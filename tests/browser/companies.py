@@ -50,7 +50,7 @@ class Mail:
     cards: dict[str, tuple[str, str]] = field(default_factory=dict)  # each with the digits that are read out by phone
     connected: set[str] = field(default_factory=set)  # the companies that have accepted all cards
     public_keys: dict[str, str] = field(default_factory=dict)  # as each company's console shows it after the move
-    approvals: list[str] = field(default_factory=list)  # the button of each operator's approval
+    approvals: list[str] = field(default_factory=list)  # the heading of each operator's approval
     signers: list[str] = field(default_factory=list)  # the peer with which each valid signature was made
     problems: list[str] = field(default_factory=list)  # pages that are too wide, failed requests, the browser's errors
 
@@ -262,7 +262,7 @@ class _Company:
         expect(self._approver.locator("#decision")).to_contain_text("approved")
 
     def _confirm(self, page: Page, password: str) -> None:
-        self._mail.approvals.append(page.locator("button[value=confirm]").inner_text())
+        self._mail.approvals.append(page.locator("main h1").inner_text())
         if page.locator("input[name=acknowledged]").count():
             page.check("input[name=acknowledged]")
         page.fill("textarea[name=reason]", "Agreed by phone")

@@ -42,5 +42,5 @@ def test_companies_replace_one_of_them_and_sign_with_the_same_public_key(program
     run(programs)
     assert mail.signers == ["c", "d"]
     assert (sorted(mail.public_keys), len(set(mail.public_keys.values()))) == (["a", "b", "c", "d"], 1)
-    assert len([button for button in mail.approvals if "card" in button]) == 8
+    assert len([heading for heading in mail.approvals if "new peer" in heading]) == 8
     assert mail.problems == []

@@ -52,8 +52,8 @@ def filled(answer: Any) -> dict[str, list[str]]:
     return {name: each for name, each in values.items() if each and name != "csrfmiddlewaretoken"}
 
 
-def confirm(client: Client, plan: Plan, shown: Any = None) -> str:
+def confirm(client: Client, plan: Plan, shown: Any = None, **more: str) -> str:
     """Approve what a decision's page shows, or what it has `shown`. Return the text of the next page."""
     form = filled(shown or client.get(decision_page(plan)))
-    answer = {"decision": "confirm", "reason": "agreed", "password": PASSWORD, "acknowledged": "on"}
+    answer = {"decision": "confirm", "reason": "agreed", "password": PASSWORD, "acknowledged": "on", **more}
     return visible(client.post(decision_page(plan), form | answer, follow=True), "body")

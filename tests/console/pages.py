@@ -25,6 +25,11 @@ def _text(html: str) -> str:
     return " ".join(unescape(re.sub(r"<[^>]+>", " ", inline)).split())
 
 
+def consequence(answer: Any) -> str:
+    """Return the text beside a decision's buttons."""
+    return _text(re.findall(r'<p id="consequence".*?</p>', answer.text, re.DOTALL)[0])
+
+
 def buttons(answer: Any) -> set[str]:
     """Return the answers for which a decision's page has a button."""
     return set(re.findall(r'name="decision" value="(\w+)"', answer.content.decode()))

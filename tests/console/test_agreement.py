@@ -1,5 +1,6 @@
 """Tests of the two people of a decision: who counts in which order, and what the page offers to each."""
 
+import re
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
@@ -17,7 +18,7 @@ from keys.models import ApiKey, Operator, Passkey, Stop
 from keys.safeguards import stopping
 from tests.api import Api
 from tests.audit.shown import ready_deletion
-from tests.console.pages import buttons, visible
+from tests.console.pages import buttons, consequence, visible
 from tests.console.test_key_pages import share
 from tests.decided import decide, question_hash
 from tests.keys.accounts import test_passkeys as console
@@ -194,11 +195,30 @@ def test_page_names_who_is_missing_and_has_only_buttons_that_work() -> None:
         console.decide(browsers[first])
         for name, browser in browsers.items():
             page, overview = browser.get(console.PAGE), visible(browser.get("/console/"))
-            missing = f"Missing: {who}, such as {able.get(name, others)}."
-            assert missing in visible(page)
+            missing = f"Waiting for {who}, such as {able.get(name, others)}."
+            assert ("You are the second operator. Your approval decides" if name in able else missing) in visible(page)
+            assert bool(re.search("disabled [^>]+>Approve<", page.text)) == (name not in able)
             assert buttons(page) == ({"confirm", "reject"} if name in able else {"reject"})
             assert missing in overview
             assert (" Decide " in overview) == (name in able)
+
+
+def test_consequence_beside_the_button_is_what_the_click_does(settings: Any) -> None:
+    def click(name: str) -> tuple[bool, bool]:
+        """Return whether the page has said that the click starts the vertex, and whether it did."""
+        text = consequence(signed_in(name).get(console.PAGE))
+        assert ("You would be the first" in text) != ("Your approval decides" in text)
+        assert "The vertex can sign" in text
+        console.decide(signed_in(name))
+        return "Your approval decides" in text, not Stop.objects.exists()
+
+    assert [click("paul"), click("olga")] == [(False, False), (True, True)]
+    stopping.stop(actor=PAUL, reason="a test")
+    decide(*START, OLGA, in_person=False)  # a token's proposal is no approval
+    assert [click("paul"), click("olga")] == [(False, False), (True, True)]
+    stopping.stop(actor=PAUL, reason="a test")
+    settings.VERTEX_TWO_PERSON = False
+    assert click("paul") == (True, True)
 
 
 def test_page_says_if_nobody_can_approve() -> None:

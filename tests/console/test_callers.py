@@ -66,7 +66,7 @@ def test_page_of_a_decision_begins_with_the_peer_that_asks(key: KeyShare) -> Non
     assert page.startswith(f"Decision The peer bank asks to pay 0.3 ETH to {SHOWN}")
     assert f"stays open until {decision.statement['open_until']}" in page
     assert ("signed as soon as" in page, "perform it once" in page) == (True, False)
-    assert "Missing: an approver, such as you." in page
+    assert "Your approval decides for this vertex." in page
     assert "The peer bank asks to pay" in visible(client.get("/console/"))
     assert "bank" in visible(client.get("/console/audit/decision/"), "table")
 

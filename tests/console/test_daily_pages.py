@@ -30,11 +30,14 @@ TEXTS = {
         ],
         [RULE, "Fingerprint of d", "the API user treasury"],
     ),
-    "move_leaving": (["You will no longer sign", f"agreed to this change. {WHY}", f"{ABC} 2 of b, c, d"], [RULE]),
+    "move_leaving": (
+        ["You will no longer sign", WHY, f"{ABC} 2 of b, c, d", "yours are erased"],
+        [RULE],
+    ),
     "move_joining": (["You get a share", WHY, TOTAL, "Only b vouches", "for signatures b and c"], [RULE]),
     "deletion": (["Note, as things stand now: 1 old share", "Confirm only if", ABC], ["Id of d"]),
     "payment": (["pay 2 ETH to", "can't be taken back", "your own records"], ["Key id"]),
-    "kit": (["can take all funds", "Approve only if", "safe3, owned by c"], ["Fingerprint of b"]),
+    "kit": (["can take all funds", "safe3, owned by c", "Approve only if"], ["Fingerprint of b"]),
     "healthy_key": (
         [
             "No known problems",

@@ -75,4 +75,4 @@ def test_removal_of_a_lost_passkey_does_not_wait_for_its_owner(settings):
     passkey_add(owner, name="lost", credential=Authenticator().credential)
     decide(kind="remove_passkeys", subject=str(owner.pk), answer=OperatorAnswer("operator:operator", "lost"))
     page = visible(client_of("operator").get(decision_url("remove_passkeys", str(owner.pk))))
-    assert "no account here can give this approval. Add one with “vertex ensure_operators”" in page
+    assert "no account here qualifies. Add one with “vertex ensure_operators”" in page

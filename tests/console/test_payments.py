@@ -102,7 +102,7 @@ def test_payment_is_the_heading_of_its_page_and_of_its_line_in_lists(key: KeySha
         page = visible(answer)
         assert [text for text in (*texts, message.hex()) if text not in page] == []
         assert ("ETH" in page) == ("ETH" in heading)
-    assert "Missing: an approver, such as approver." in visible(client_of("operator").get("/console/"))
+    assert "Waiting for an approver, such as approver." in visible(client_of("operator").get("/console/"))
     for path in ("/console/", "/console/audit/decision/"):
         page = visible(client.get(path))
         assert [heading for _, heading, _ in PAYMENTS if heading not in page] == []
@@ -278,8 +278,10 @@ def test_log_tells_a_call_that_waits_from_a_refused_one(key: KeyShare) -> None:
     assert "“by hand” refused" in visible(client.get("/console/audit/event/"))
 
 
-@pytest.mark.parametrize(("state", "can_pass"), [("taken", True), ("used", False), ("rejected", False)])
-def test_only_a_decision_that_can_pass_a_call_speaks_of_repeating_it(key: KeyShare, state: str, can_pass: bool) -> None:
+@pytest.mark.parametrize(
+    ("state", "can_pass"), [("proposed", True), ("taken", False), ("used", False), ("rejected", False)]
+)
+def test_only_an_open_decision_says_what_an_approval_allows(key: KeyShare, state: str, can_pass: bool) -> None:
     decision = held(key, dynamic(**PAY), payment={"id": str(uuid4()), "max_fee": str(10**16)})
     Decision.objects.filter(pk=decision.pk).update(state=state, decided_by="admin", decided_at=timezone.now())
     page = visible(client_of("approver").get(page_of(decision), follow=True))

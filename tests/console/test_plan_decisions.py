@@ -65,9 +65,7 @@ def test_decision_begins_with_what_it_means_here(operator: Client, scene: Scene,
     assert not any(each in text for each in (str(plan.id), scene.decision(plan).statement["plan"]["digest"]))
     assert ("Change the settings" in text) == (kind == "key" or role == "joining")
     assert heading in visible(operator.get("/console/"))
-    if (kind, role) == ("key", "initiator"):
-        set_terms(operator, plan, no_callers="on")
-    confirm(operator, plan)
+    confirm(operator, plan, may_ask="nobody")
     assert unfolded(operator, plan).startswith(f"Decision {heading.replace(' asks ', ' asked ')}")
 
 
@@ -216,10 +214,14 @@ def test_keys_without_rules_come_first_and_have_no_callers(
 ) -> None:
     monkeypatch.setattr(facts, "passed_on", lambda state: [list(JUDGING), []])
     monkeypatch.setattr(offer, "passed_on", facts.passed_on)
-    text = unfolded(operator, scene.waiting("move", "joining", keys=2))
+    text = unfolded(operator, plan := scene.waiting("move", "joining", keys=2))
     assert f"{CLOSED}: 1 of 2 keys." in text
     assert "signatures b and c, but only with 1 of 2 keys" in text
     assert text.index("Keys without rules 1: wallet 2") < text.index(RULE)
+    # "No peer" also closes the other key, which the page has not shown.
+    assert "nothing is approved yet" in confirm(operator, plan, may_ask="nobody")
+    assert "signatures none" in unfolded(operator, plan)
+    assert "is approved" in confirm(operator, plan)
 
 
 @pytest.mark.parametrize("others", [[], JUDGING])

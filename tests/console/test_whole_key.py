@@ -10,9 +10,9 @@ from keys.models import KeyShare
 from peers.models import PeerParty, Plan
 from peers.plans.access import Grant
 from reshare.models import MovedKey, Reshare
-from tests.console.at_a import confirm, filled, operator
-from tests.console.pages import visible
-from tests.console.test_plan_decisions import set_terms, unfolded
+from tests.console.at_a import confirm, decision_page, filled, operator
+from tests.console.pages import buttons, visible
+from tests.console.test_plan_decisions import unfolded
 from tests.keys.policed import passes, policy_of, rule
 from tests.keys.policies.test_transfers_counts import coins
 from tests.peers.plans.scene import scene
@@ -94,9 +94,14 @@ def test_initiator_reads_before_any_erasure_that_the_joiner_will_not_sign(scene,
 @pytest.mark.parametrize("kind", ["key", "move"])
 def test_operators_must_choose_where_the_defaults_sign_for_nobody(scene, operator, kind):
     plan = scene.waiting(kind, "joining")
-    assert "Nothing was decided: change the settings first" in confirm(operator, plan)
-    set_terms(operator, plan, no_callers="on")
-    confirm(operator, plan)
+    page = operator.get(decision_page(plan))
+    assert (buttons(page), "may_ask" in page.text, "may_ask" in filled(page)) == ({"confirm", "reject"}, True, False)
+    assert "Nothing was decided. Choose who may ask" in confirm(operator, plan)
+    assert "This vertex has no policy yet" in confirm(operator, plan, may_ask="peers")
+    assert "The password is incorrect" in confirm(operator, plan, may_ask="nobody", password="wrong")
+    assert (scene.state(plan).plan.terms, scene.decision(plan).state) == ({}, "proposed")
+    confirm(operator, plan, may_ask="nobody")
+    assert scene.state(plan).plan.terms == {"callers": []}
     scene.step(plan)
     assert KeyShare.objects.get().policy is None
 

@@ -58,7 +58,7 @@ def test_guide_changes_a_quorum_and_signs_through_one_vertex(
     shell(f"ANN={_new_token(at_beta['ann'])}\n{LET_ALPHA_ASK}")
     at_beta["ben"].goto("/console/")
     at_beta["ben"].click("a[href*='/about/policy_of_key/']")
-    _answer(at_beta["ben"], beta.passwords["ben"], "Change this key's policy", "The key has the new policy.")
+    _answer(at_beta["ben"], beta.passwords["ben"], "The key has the new policy.")
 
     (directory / "beta.token").write_text("no token")  # only alpha's token may be needed
     assert re.search(SIGNATURE, shell(sign_through).splitlines()[-1])
@@ -127,13 +127,13 @@ def _accept_card(pages: dict[str, Page], company: Installation, other: Installat
     for person, outcome in (("ann", "Proposed: another operator"), ("ben", "The card is accepted.")):
         expect(pages[person].locator(".vx-digits")).to_have_text(digits)
         pages[person].check("input[name=acknowledged]")
-        _answer(pages[person], company.passwords[person], "Accept this card", outcome)
+        _answer(pages[person], company.passwords[person], outcome)
 
 
-def _answer(page: Page, password: str, button: str, outcome: str) -> None:
+def _answer(page: Page, password: str, outcome: str) -> None:
     page.fill("textarea[name=reason]", "as the guide says")
     page.fill("input[name=password]", password)
-    page.get_by_role("button", name=button).click()
+    page.get_by_role("button", name="Approve").click()
     expect(page.get_by_text(outcome)).to_be_visible()
 
 

@@ -40,7 +40,7 @@ class DecisionForm(forms.Form):
 
     statement_hash = forms.RegexField(r"\A[0-9a-f]{64}\Z", widget=forms.HiddenInput)
     form_id = forms.CharField(required=False, widget=forms.HiddenInput)  # see `once`
-    reason = _Lines(max_length=1000, widget=UnfoldAdminTextareaWidget(attrs={"rows": 2}))
+    reason = _Lines(max_length=1000, widget=UnfoldAdminTextareaWidget(attrs={"rows": 1}))
     password = forms.CharField(
         max_length=4096,
         strip=False,

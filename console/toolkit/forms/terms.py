@@ -189,6 +189,24 @@ class TermsForm(RequestForm):
         return given | {"callers": [] if self.cleaned_data["no_callers"] else given["callers"] or None}
 
 
+class CallersChoiceForm(forms.Form):
+    """The choice that an approval requires if no rule checks what peers would have signed. It has no default."""
+
+    may_ask = forms.ChoiceField(
+        label="Who may ask this vertex for signatures? (required)",
+        choices=[
+            ("nobody", "No peer. This vertex signs only when the key's owner here asks."),
+            ("peers", "Peers that I choose on the next page."),
+        ],
+        widget=forms.RadioSelect,
+        error_messages={"required": "Choose one."},
+    )
+
+    def wants_peers(self) -> bool:
+        """Return whether the operator has submitted the choice that needs the form for the terms."""
+        return self.is_valid() and self.cleaned_data["may_ask"] == "peers"
+
+
 def _initial(terms: Terms) -> dict[str, Any]:
     return {
         "user_id": terms.user_id,

@@ -1,4 +1,4 @@
-"""The notes on a decision's page: how its request stands, and which operators are missing."""
+"""The notes on a decision's page: how its request stands, which operators are missing, and what a click does."""
 
 from typing import Any
 from uuid import UUID
@@ -8,6 +8,7 @@ from django.urls import reverse
 from django.utils.text import get_text_list
 
 from audit.models import Decision
+from audit.services import DeleteShare
 from audit.services.agreement import Agreement, AnswerEffect
 from audit.services.people import APPROVE, OPERATOR, PROPOSE, permission_error
 from console.toolkit.wording.plans import with_canceller
@@ -18,6 +19,7 @@ from peers.plans.decisions import NewKey, PlannedMove
 from peers.plans.progress import plan_detail
 from peers.plans.state import read
 from reshare.models import Move, MovedKey
+from reshare.orders.bulk_decision import DeleteShares
 from vertex.errors import ApiError
 from vertex.variables import SETTINGS
 
@@ -43,7 +45,7 @@ def notes_while_open(subject: str) -> dict[str, Any]:
 
 
 def _deadlines_note(subject: str) -> str:
-    """Return a warning if a vertex of this quorum change needs equal deadlines. Older releases don't tell theirs."""
+    """Return a warning if a vertex of this reshare needs equal deadlines. Older releases don't tell theirs."""
     plan = Plan.objects.filter(id=UUID(subject), kind="move").first()
     if plan is not None:
         state = read(plan)
@@ -56,7 +58,7 @@ def _deadlines_note(subject: str) -> str:
     if not cause:
         return ""
     return (
-        f"{cause}, this change fails unless all vertices have the same deadlines. "
+        f"{cause}, this reshare fails unless all vertices have the same deadlines. "
         f"This vertex has VERTEX_STORE_BY={settings.VERTEX_STORE_BY} and "
         f"VERTEX_VOTE_BY={settings.VERTEX_VOTE_BY} (seconds). Compare them with the other companies before you approve."
     )
@@ -68,13 +70,17 @@ def notes_when_closed(subject: str, last: Decision | None) -> dict[str, Any]:
     reason = plan_detail(plan)["reason"] if plan is not None else None
     page = "reshare_move" if Move.objects.filter(id=UUID(subject)).exists() else "peers_plan" if plan else ""
     return {
-        "meaning": "",
         "why_over": with_canceller(reason) if reason else (_ENDS.get(last.state) if last is not None else None),
         "progress_url": reverse(f"admin:{page}_change", args=[subject]) if page else "",
     }
 
 
-def missing(agreement: Agreement, reader: str = "") -> str:
+def is_deletion(kind: str) -> bool:
+    """Return whether operators *confirm* this kind of decision. They *approve* all other kinds."""
+    return kind in (DeleteShare.name, DeleteShares.name)
+
+
+def missing(agreement: Agreement, reader: str = "", *, confirms: bool = False) -> str:
     """Return a sentence that names the people whose answer is still needed. Empty if any one operator can decide.
 
     The sentence calls the actor `reader` "you".
@@ -82,15 +88,30 @@ def missing(agreement: Agreement, reader: str = "") -> str:
     if agreement.people == 2 and not settings.VERTEX_TWO_PERSON:
         return ""
     if agreement.people == 2 and agreement.first is None:
-        return "Missing: an approver and a second operator, in either order."
+        return f"Two operators must {'confirm' if confirms else 'approve'}."
     who, able = "a second operator" if agreement.is_approved else "an approver", agreement.candidates()
     if (proposal := agreement.proposal) is not None and proposal.kind == RemovePasskeys.name:
         able = [name for name in able if name != proposal.statement["operator"]]  # who can't sign in
     others = [name for name in able if OPERATOR + name != reader]
     names = (others if others == able else ["you", *others])[:_NAMED]
     if not names:
-        return f"Missing: {who}, but no account here can give this approval. Add one with “vertex ensure_operators”."
-    return f"Missing: {who}, such as {' or '.join(filter(None, (', '.join(names[:-1]), names[-1])))}."
+        return f"Waiting for {who}, but no account here qualifies. Add one with “vertex ensure_operators”."
+    return f"Waiting for {who}, such as {get_text_list([*names], 'or')}."
+
+
+def step_text(agreement: Agreement, step: AnswerEffect, *, confirms: bool = False) -> str:
+    """Return the sentences that tell an operator whether their click decides, or needs a second operator."""
+    noun = "confirmation" if confirms else "approval"
+    if step is AnswerEffect.DECIDE:
+        second = "You are the second operator. " if agreement.first is not None else ""
+        return f"{second}Your {noun} decides for this vertex."
+    if agreement.first is None:
+        return f"{missing(agreement, confirms=confirms)} You would be the first, which has no effect by itself."
+    first = agreement.first.removeprefix(OPERATOR)
+    return (
+        f"You would be the first, and {first} must then {'confirm' if confirms else 'approve'} on this page. "
+        "Their proposal doesn't count, because it was made without their current password or passkey."
+    )
 
 
 def next_step(agreement: Agreement, actor: str) -> tuple[AnswerEffect | None, str]:

@@ -16,7 +16,7 @@ def warned_of(plan_id):
     """Return the vertices that the decision's page names as older."""
     page = client_of("approver").get(decision_url("move", str(plan_id))).content.decode()
     assert 'id="decide"' in page
-    found = re.search(r"older release at (.*?), this change fails .* VERTEX_VOTE_BY=604800", page)
+    found = re.search(r"older release at (.*?), this reshare fails .* VERTEX_VOTE_BY=604800", page)
     return found[1] if found else None
 
 

@@ -76,7 +76,7 @@ def test_only_opening_the_page_asks_for_the_proofs_that_allow_destroying_copies(
     assert proofs(sites, page)["d"].startswith("being asked now")
     assert element(page, 'id="copies"', "p").startswith("Don't destroy these copies yet")
     assert "All new shares are stored" not in visible(page)
-    assert re.findall(r'id="(\w+)"[^>]* data-refresh', page.text) == ["notes", "holders"]  # never the form
+    assert re.findall(r'id="(\w+)"[^>]* data-refresh', page.text) == ["notes", "holders", "consequence"]  # no field
 
     sites.become("d")
     Stop.objects.create(id=1, stopped_by="admin", reason="", stopped_at=clock.now())

@@ -101,7 +101,7 @@ def test_two_operators_can_decide_on_the_page(attempt: Attempt) -> None:
     assert "operator proposed this" in text
     assert "old holders may still hold their shares" in text
     assert f'/keys/keyshare/{attempt.row("a").new_share_id}/change/">its page<' in text
-    assert "Decided" in submit_decision(approver, url).content.decode()
+    assert "Approved." in submit_decision(approver, url).content.decode()
     assert orders_of(attempt) == {"supersede"}
 
 
