@@ -132,7 +132,7 @@ OBSTACLES = {
     "backup": ("backups", lambda row: ShareExport.objects.create(share_id=row.key_id, caller="x", kind="backup")),
     "alarm": ("alarm", lambda row: row_of(row).update(alarms=["two_faces"])),
     "lost holder": ("no_proof", lambda row: _report(row, state="missing")),
-    "holder that can't be asked": ("no_proof", lambda row: row_of(row).update(new_gid=b"n" * 32)),
+    "silent holder": ("no_proof", lambda row: _report(row, asked_since=row.created_at - timedelta(hours=1))),
     "waiver": (
         "no_proof",
         lambda row: row_of(row).update(
