@@ -278,14 +278,13 @@ def test_log_tells_a_call_that_waits_from_a_refused_one(key: KeyShare) -> None:
     assert "“by hand” refused" in visible(client.get("/console/audit/event/"))
 
 
-@pytest.mark.parametrize(
-    ("state", "can_pass"), [("proposed", True), ("taken", False), ("used", False), ("rejected", False)]
-)
-def test_only_an_open_decision_says_what_an_approval_allows(key: KeyShare, state: str, can_pass: bool) -> None:
+@pytest.mark.parametrize("state", ["taken", "used", "rejected"])
+def test_only_an_open_decision_says_what_an_approval_allows(key: KeyShare, state: str) -> None:
     decision = held(key, dynamic(**PAY), payment={"id": str(uuid4()), "max_fee": str(10**16)})
+    assert "perform it once" in visible(client_of("approver").get(page_of(decision), follow=True))
     Decision.objects.filter(pk=decision.pk).update(state=state, decided_by="admin", decided_at=timezone.now())
     page = visible(client_of("approver").get(page_of(decision), follow=True))
-    assert ("perform it once" in page) == can_pass
+    assert "perform it once" not in page
 
 
 def test_queries_of_pages_with_effects_do_not_grow_with_their_rows(key: KeyShare) -> None:
