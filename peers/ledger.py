@@ -46,7 +46,7 @@ from vertex.scheduling import claim_due
 _AT_ONCE = 40  # holdings of one sweep
 _LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
 _LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once more
-_A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a digest or an entry
+_A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a digest, an entry or a possession message
 
 
 def sweep(*, has_peers: bool = True) -> None:
@@ -132,7 +132,8 @@ def compare(received: ReceivedLetter, letter: LedgerEvidence, possession: Sequen
     entries, peer = letter.entries, received.peer
     work = 10 * len(letter.digests) + sum(10 + len(entry.receipts) + len(entry.declarations) for entry in entries)
     work += sum(10 * len(entry.kits) + len(entry.drills) + 2 * len(entry.dated_drills) for entry in entries)
-    if not work or not reconciled() or _is_flood(peer, work + len(possession)):
+    messages = len(possession) + sum(len(entry.reports) for entry in entries)
+    if not work or not reconciled() or _is_flood(peer, work + 10 * messages):
         return
     take_in_worker(entries, actor=peer.actor)
     proofs_by_letter.receive([bytes.fromhex(gid) for gid in letter.attempts], possession)

@@ -18,11 +18,12 @@ from reshare.engine.old_losses import report_old_losses
 from reshare.engine.outside_room import tell_peers
 from reshare.engine.snapshot import Snapshot
 from reshare.evidence.counting import attempt_of, counted_receipts
+from reshare.evidence.preimages import absent_parties
 from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.orders.wake import wake_worker
 from reshare.possession import messages, reports
 from reshare.possession.expiry import expire_evidence, expire_hello
-from reshare.possession.messages import Challenge, Report
+from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.status import Loss, NewHolder, new_holders
 from reshare.rule.guards import may_abort, silent_holders
 from reshare.rule.types import Attempt, Holder, HolderStatus, Kind
@@ -32,7 +33,7 @@ REQUEST_PAUSE = timedelta(seconds=20)  # between the challenges that operators r
 # An unanswered challenge is repeated after pauses that double, because a crash can lose it or its answer.
 FIRST_RETRY, LAST_RETRY = timedelta(seconds=30), timedelta(hours=6)
 ANSWER_EVERY, ANSWER_BURST = timedelta(seconds=10), 5  # the limit on answers to one party
-MAX_POSTED = 200  # the challenges of one absent party that go to the room, so that it can't fill the room
+MAX_POSTED = 200  # the challenges of one absent party that this party posts, so that it can't fill the room
 
 
 def receive(row: Reshare, encoded: bytes, message: Challenge | Report) -> bool:
@@ -40,7 +41,10 @@ def receive(row: Reshare, encoded: bytes, message: Challenge | Report) -> bool:
     if isinstance(message, Challenge):
         return store_challenge(row, encoded, message, by_letter=False)
     _pass_on_answer(row, encoded, message)
-    return reports.receive_answer(row, message, encoded)
+    is_news = reports.receive_answer(row, message, encoded)
+    if is_news and message.state == ShareState.MISSING and absent_parties(row):
+        tell_peers(row)
+    return is_news
 
 
 def store_challenge(row: Reshare, encoded: bytes, challenge: Challenge, *, by_letter: bool) -> bool:

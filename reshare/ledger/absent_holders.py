@@ -11,6 +11,7 @@ from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import counted_receipts
 from reshare.evidence.preimages import absent_parties
 from reshare.models import Reshare
+from reshare.possession.status import holders_now
 
 State = Reshare.State
 
@@ -66,17 +67,23 @@ def absences_of(row: Reshare) -> Absences:
         return Absences([])
     me = bytes(row.identity.public)
     receipts = counted_receipts(row, (receipt for _, receipt in find(bytes(row.rid or b""))))
-    known = set(map(bytes.fromhex, peer_names.holders_of([*row.old_parties, *row.new_parties])))
-    reached = set(map(bytes.fromhex, row.reached))
+    known = _parties_with_letters(row)
+    reached = known.intersection(map(bytes.fromhex, row.reached))
     # Every release passes on the receipts of a complete attempt.
-    by_letter = reached | known if row.completed_at is not None else reached
-    told = reached | {receipt.party for receipt in receipts}
+    by_letter = known if row.completed_at is not None else reached
+    told = {*map(bytes.fromhex, row.reached), *(receipt.party for receipt in receipts)}
     holders = [AbsentHolder(party, party in told, party in known) for party in sorted(absent - {me})]
-    if me not in absent:
+    if me not in absent or row.session_id is not None:  # a leaver without a share is in the room, but doesn't deal
         return Absences(holders, _delivery_from_room(row, absent - by_letter, receipts))
     in_room = {bytes.fromhex(party) for party in (*row.old_parties, *row.new_parties)} - absent
     delivery = None if in_room & by_letter else _delivery_to_room(row, in_room, receipts)
     return Absences(holders, delivery, is_here=True, can_ask=bool(in_room & reached))
+
+
+def _parties_with_letters(row: Reshare) -> set[bytes]:
+    """Return the attempt's parties on this vertex, and on peers that are not suspended."""
+    holders, suspended = peer_names.holders_of([*row.old_parties, *row.new_parties]), peer_names.suspended_peers()
+    return {bytes.fromhex(party) for party, name in holders.items() if name not in suspended}
 
 
 def _signers(receipts: Sequence[Receipt], *kinds: str) -> set[bytes]:
@@ -88,6 +95,8 @@ def _delivery_from_room(row: Reshare, unreached: set[bytes], receipts: Sequence[
     recipients = unreached - (_signers(receipts, CONFIRMED, ABORTED) if is_voting else _signers(receipts, DELETED))
     if not recipients or (is_voting and len(_signers(receipts, STORED)) < len(row.new_parties)):
         return None
+    if row.state in Reshare.OPEN and any(holder.is_blocking for holder in holders_now(row)):
+        return None  # the recipients can't ask for proofs, and would waive them on this vertex's word
     others = set(map(bytes.fromhex, row.old_parties)) - recipients
     helping = others - _signers(receipts, ABORTED) if is_voting else others
     is_blocking = row.completed_at is None and len(helping) < (row.deletions_required or 0)

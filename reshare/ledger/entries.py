@@ -26,7 +26,7 @@ from mpc.hashing import TH
 from reshare.evidence import preimages
 from reshare.evidence.counting import attempt_of, rule_receipts
 from reshare.ledger.kits import StandingKit, with_drills
-from reshare.models import Reshare
+from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.rule import facts
 from vertex.errors import ApiError
 
@@ -47,6 +47,7 @@ class LedgerEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     drills: _Signed = []  # without dates. Release 0.3.0 ignores the next two fields
     dated_drills: _Signed = []
     drills_stored_on: _Days = {}  # by `KitDrill.id`
+    reports: _Signed = []  # of an open attempt's holders, that a share is missing or was found. 0.6.0 ignores them
 
 
 @dataclass(frozen=True)
@@ -101,13 +102,20 @@ class GenerationEvidence:
 
     @cached_property
     def attempts_digest(self) -> str:
-        """A hash of all receipts of the `stored` attempts, or "" if there are none. Release 0.6.0 lacks it."""
+        """A hash of the receipts and losses of the `stored` attempts, or "" without any. Release 0.6.0 lacks it."""
         signed = {
             (receipt.subject, receipt.party, receipt.kind, receipt.k)
             for row in self.stored
             for receipt in _about(row, self.signed)
         }
-        return TH("attempts", msgspec.msgpack.encode(sorted(signed))).hex() if signed else ""
+        reports = (report for row in self._open for report in _signed_reports(row))
+        missing = {(bytes(report.gid), bytes(report.party)) for report in reports if report.is_missing}
+        return TH("attempts", msgspec.msgpack.encode([sorted(signed), sorted(missing)])).hex() if signed else ""
+
+    @cached_property
+    def _open(self) -> list[Reshare]:
+        decided = {row.rid for row in self.decided}
+        return [row for row in self.stored if row.rid not in decided]
 
     @cached_property
     def declared(self) -> list[bytes]:
@@ -156,9 +164,9 @@ class GenerationEvidence:
         """
         making = Reshare.objects.filter(identity=self.key_id, new_gid=self.gid, ended_at=None)
         yield from map(_entry_of, [*making.exclude(completed_at=None).defer("hellos"), *self.decided])
-        if with_open:
-            decided = {row.rid for row in self.decided}
-            yield from (_entry_of(row) for row in self.stored if row.rid not in decided)
+        for row in self._open if with_open else ():
+            reports = [bytes(report.message or b"") for report in _signed_reports(row)]
+            yield msgspec.structs.replace(_entry_of(row), reports=reports)
         if self.declared:
             yield LedgerEntry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
         for standing in self.kits:
@@ -175,7 +183,13 @@ class GenerationEvidence:
         """Return whether an attempt's room doesn't connect this vertex with the one that has these parties."""
         if any(not parties.isdisjoint(preimages.absent_parties(row)) for row in self.attempts):
             return True
-        return self._has_no_room
+        return self._has_no_room or not parties.isdisjoint(self._asking_by_letter)
+
+    @cached_property
+    def _asking_by_letter(self) -> set[bytes]:
+        """The parties whose challenges came by letter. One that was in the room has lost it with its database."""
+        asked = ProofChallenge.objects.filter(reshare__gid=self.gid, reshare__state__in=Reshare.OPEN, letters__gt=0)
+        return set(map(bytes, asked.values_list("party", flat=True))) if self.attempts else set()
 
     @cached_property
     def _has_no_room(self) -> bool:
@@ -194,6 +208,11 @@ class GenerationEvidence:
 
 def _about(row: Reshare, signed: Iterable[receipts.Receipt]) -> list[receipts.Receipt]:
     return [receipt for receipt in signed if receipt.subject == row.rid]
+
+
+def _signed_reports(row: Reshare) -> list[ShareReport]:
+    """Return the reports about an attempt's old and new shares that a holder has ever called missing."""
+    return list(ShareReport.objects.filter(gid__in=[row.gid, row.new_gid]).exclude(message=None).order_by("id"))
 
 
 def _entry_of(row: Reshare) -> LedgerEntry:

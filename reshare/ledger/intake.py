@@ -4,7 +4,7 @@ Nothing here erases a share. Verified receipts are stored, and the commit rule d
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 from uuid import UUID
@@ -35,6 +35,8 @@ from reshare.ledger import proofs_by_letter
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.kits import CheckedDrill, checked_drills, take_drills, take_kits
 from reshare.models import Reshare
+from reshare.possession import messages, reports
+from reshare.possession.messages import Report
 from reshare.services.receive_receipts import check_receipt, parse_receipt, receive
 from vertex.errors import ApiError
 
@@ -47,6 +49,7 @@ class _Verified(NamedTuple):
     declared: dict[bytes, Declaration]
     key_ids: set[UUID]
     drills: list[CheckedDrill]
+    reports: dict[bytes, Report]
 
 
 def take(entries: Sequence[LedgerEntry], *, actor: str) -> int:
@@ -66,6 +69,10 @@ def take(entries: Sequence[LedgerEntry], *, actor: str) -> int:
             text = f"entry {number}: {error}" if len(entries) > 1 else str(error)
             audit.record_refusal(action="receipts.refused", actor=actor, subject="ledger", data={"error": text})
             raise ApiError("bad_receipt", text) from error
+    # Losses come before the receipts, so that nobody can decide on a reshare without seeing them.
+    for encoded, report in (pair for checked in verified for pair in checked.reports.items()):
+        if not PartyIdentity.objects.filter(public=report.party).exists():  # a party checks its own share itself
+            reports.store(report, encoded)
     named = {kit for checked in verified if checked.attempt is not None for kit in checked.attempt.kits.values()}
     new = take_kits(named.union(*(entry.kits for entry in entries)))
     new += take_drills([drill for checked in verified for drill in checked.drills], actor=actor)
@@ -99,7 +106,18 @@ def _verify(entry: LedgerEntry, earlier: Sequence[_Verified]) -> _Verified:
         if not key_ids:
             raise ApiError("bad_receipt", _OTHER_KEY)
     drills = checked_drills([*entry.drills, *entry.dated_drills], headers, entry.drills_stored_on)
-    return _Verified(entry, attempt, declared, key_ids, drills)
+    reported = {encoded: _checked_report(encoded, attempt) for encoded in entry.reports}
+    return _Verified(entry, attempt, declared, key_ids, drills, reported)
+
+
+def _checked_report(encoded: bytes, attempt: ReshareStatement | None) -> Report:
+    report = messages.parse(encoded)
+    if attempt is None or not isinstance(report, Report):
+        raise ApiError("bad_receipt", "a holder's report about its share is damaged")
+    holders = {attempt.old.gid: attempt.old.identities, attempt.gid_new: attempt.new_identities}
+    if report.party not in holders.get(report.gid, ()):
+        raise ApiError("bad_receipt", "a report about a share doesn't come from a holder in this reshare")
+    return report
 
 
 def _check_agreed(attempt: ReshareStatement, signed: Sequence[Receipt]) -> None:
@@ -172,16 +190,16 @@ def share_between_keys(gid: bytes) -> None:
     """
     if len(accounts := accounts_of(gid)) < 2:
         return
-    _tell_own_absent_parties(accounts[0])
+    _tell_own_absent_parties(gid, {row.rid: row for account in accounts for row in account.stored}.values())
     known = {encoded: declarations.parse(encoded) for account in accounts for encoded in account.declared}
     destructions = {encoded: declared for encoded, declared in known.items() if declared.destroyed_at is not None}
     if sum(_end_holdings(account, destructions) for account in accounts):
         wake_lost(gid)
 
 
-def _tell_own_absent_parties(account: GenerationEvidence) -> None:
+def _tell_own_absent_parties(gid: bytes, attempts: Iterable[Reshare]) -> None:
     """Do for an old party of this vertex that was outside a room what a letter would do for a peer's."""
-    for attempt in account.stored:
+    for attempt in attempts:
         rid, absent = bytes(attempt.rid or b""), preimages.absent_parties(attempt)
         if not PartyIdentity.objects.filter(public__in=absent).exists():
             continue
@@ -189,8 +207,8 @@ def _tell_own_absent_parties(account: GenerationEvidence) -> None:
         with suppress(ApiError):
             receive(rid=rid, bundle=bundle, actor="system")
         own = set(map(bytes, Reshare.objects.filter(rid=rid).values_list("identity__public", flat=True)))
-        record_reached(account.gid, own)
-        proofs_by_letter.receive([account.gid], list(proofs_by_letter.messages_for(account.gid, own)))
+        record_reached(gid, own)
+        proofs_by_letter.receive([gid], list(proofs_by_letter.messages_for(gid, own)))
 
 
 def record_reached(gid: bytes, parties: Collection[bytes]) -> None:

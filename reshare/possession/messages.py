@@ -77,6 +77,8 @@ def parse(encoded: bytes) -> Challenge | Report | None:
         message: Challenge | Report = msgspec.msgpack.decode(payload, type=Challenge | Report)
     except (msgspec.MsgspecError, UnicodeError, RecursionError):
         return None
+    if msgspec.msgpack.encode((TAG, payload, signature)) != encoded:
+        return None  # answers repeat a challenge's bytes, so a carrier could void them with a second encoding
     return message if verify(message.party, TAG, (payload,), signature) else None
 
 

@@ -76,8 +76,8 @@ def store(report: Report, encoded: bytes | None, *, asked_at: datetime | None = 
     """
     known, now = _locked(report.gid, report.party), clock.now()
     before = model_to_dict(known)
-    if known.asked_since is None and not is_own:
-        asked_at = None  # the challenge has its answer already
+    if not is_own and (known.asked_since is None or (asked_at is not None and asked_at < known.asked_since)):
+        asked_at = None  # the challenge has its answer. Another party of this vertex may have asked since
     # An answer to a later challenge is newer whatever its serial, because the holder's clock may have been set back.
     is_later = asked_at is not None and known.reported_at is not None and asked_at > known.reported_at
     if report.serial > known.serial or is_later:

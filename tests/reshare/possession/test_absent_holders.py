@@ -7,6 +7,7 @@ from datetime import timedelta
 import msgspec
 import pytest
 from django.db import transaction
+from django.utils import timezone
 
 from audit.models import Deletion
 from keys.models import KeyShare, Policy
@@ -16,14 +17,16 @@ from reshare.engine import challenges
 from reshare.ledger import files, proofs_by_letter
 from reshare.ledger.absent_holders import Purpose, absences_of
 from reshare.ledger.intake import take
-from reshare.models import Reshare
-from reshare.possession import messages
+from reshare.models import Reshare, ShareReport
+from reshare.possession import messages, reports
 from tests.decided import abort, decide
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.scene import age, deletion_at, lose_new_share, old_states, row_at, statuses
 from tests.reshare.requests import existing_request, joining_request, new_quorum, request_fields
+from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
+ALL_PAIRS = [a + b for a in NAMES for b in NAMES if a < b]
 
 
 def deal_without(sites, absent, *, holders="abcd", to="ab"):
@@ -145,7 +148,7 @@ def next_delivery(sites, rows, name):
 
 
 def test_without_peers_the_named_files_and_a_waiver_finish_the_reshare(sites):
-    end_peering(sites, *(a + b for a in NAMES for b in NAMES if a < b))
+    end_peering(sites, *ALL_PAIRS)
     rows = deal_without(sites, "cd")
     sites.vote(rows, "ab")
     assert next_delivery(sites, rows, "a") == (Purpose.VOTE, {"c", "d"}, True)
@@ -166,6 +169,121 @@ def test_without_peers_the_named_files_and_a_waiver_finish_the_reshare(sites):
     carry(sites, "a", "d")
     carry(sites, "d", "a")
     assert [(states(sites, rows)[name], next_delivery(sites, rows, name)) for name in "ab"] == [("clean", None)] * 2
+
+
+@pytest.mark.parametrize("is_told_first", [False, True])
+@pytest.mark.parametrize("way", ["letter", "file"])
+def test_absent_holder_learns_of_a_loss_that_a_stranger_has_reported_in_the_room(sites, way, is_told_first):
+    end_peering(sites, *(ALL_PAIRS if way == "file" else ["cd"]))
+    rows = deal_without(sites, "c", holders="abc", to="bd")
+
+    def tell():
+        settle(sites) if way == "letter" else carry(sites, "a", "c")
+
+    if is_told_first:
+        tell()
+    lose_new_share(sites, rows, "d")
+    sites.run()
+    sites.down = {"d"}
+    tell()
+    rows |= told_rows(sites, "c")
+
+    sites.vote(rows, "ac")
+    settle(sites)
+    age(sites, timedelta(seconds=20))
+    assert statuses(sites, rows, "c")["d"] == "lost"
+    with pytest.raises(ApiError, match="too few new shares"):
+        decide("waive", row_at(sites, rows, "c").id, "admin", acknowledged=True)
+    assert old_states(sites, rows, "abc") == ["retiring"] * 3
+
+
+@pytest.mark.parametrize("damage", ["signature", "stranger"])
+def test_file_with_a_bad_report_is_refused(sites, damage):
+    end_peering(sites, *ALL_PAIRS)
+    rows = deal_without(sites, "cd")
+    lose_new_share(sites, rows, "a")
+    sites.run()
+    sites.become("b")
+    [entry] = files.entries_in(files.write(files.accounts_to_carry([sites.key_ids["b"]])))
+    [report] = entry.reports
+    if damage == "signature":
+        report = report[:-1] + bytes([report[-1] ^ 1])
+    else:
+        leaver = identity_open(sites.at("d").share.identity)
+        report = messages.sign(leaver, msgspec.structs.replace(messages.parse(report), party=leaver.public))
+    sites.become("c")
+    with pytest.raises(ApiError, match="report"):
+        take([msgspec.structs.replace(entry, reports=[report])], actor="admin")
+    assert not Reshare.objects.exists()
+
+
+def test_no_file_is_asked_for_while_a_new_share_is_lost(sites):
+    end_peering(sites, *ALL_PAIRS)
+    rows = deal_without(sites, "cd")
+    sites.vote(rows, "ab")
+    lose_new_share(sites, rows, "a")
+    sites.run()
+    assert next_delivery(sites, rows, "b") is None
+
+
+@pytest.mark.parametrize("end", ["removed", "suspended"])
+def test_file_is_asked_for_once_letters_no_longer_reach_the_absent_holders(sites, end):
+    rows = deal_without(sites, "cd")
+    sites.vote(rows, "ab")
+    settle(sites)
+    rows |= told_rows(sites, "c")
+    if end == "removed":
+        end_peering(sites, *ALL_PAIRS)
+    for name in "ac" if end == "suspended" else "":
+        sites.become(name)
+        Peer.objects.update(suspended_at=timezone.now())
+    assert next_delivery(sites, rows, "a") == (Purpose.VOTE, {"c", "d"}, True)
+    assert not absences_of(row_at(sites, rows, "c")).can_ask
+
+
+def test_dealer_that_lost_the_room_with_its_database_gets_proofs_by_letter(sites):
+    sites.generate("abc")
+    sites.write_letters()
+    copy = sites.copy_database("c")
+    rows = sites.deal("ab")
+    sites.restore_database("c", copy)
+    sites.run()
+    carry(sites, "a", "c")
+    settle(sites)
+    rows |= told_rows(sites, "c")
+    assert row_at(sites, rows, "c").session_id is None
+
+    sites.vote(rows, "c")
+    settle(sites)
+
+    assert statuses(sites, rows, "c") == {"a": "proved", "b": "proved"}
+
+
+def test_answer_to_an_earlier_challenge_leaves_a_later_one_open(sites):
+    """Two absent parties of one vertex share the reports, and peers repeat the answers to each one's last challenge."""
+    rows = deal_without(sites, "cd")
+    row = row_at(sites, rows, "a")
+    holder, now = next(party for party, name in sites.owners.items() if name == "b"), timezone.now()
+    reports.record_asked(bytes(row.new_gid), [holder], now)
+    answer = messages.Report(holder, bytes(row.new_gid), 1, messages.ShareState.READY)
+
+    reports.store(answer, None, asked_at=now - timedelta(minutes=10))
+
+    assert ShareReport.objects.values_list("asked_since", "proved_at").get(party=holder) == (now, None)
+
+
+def test_second_encoding_of_a_challenge_does_not_displace_it(sites):
+    rows = deal_without(sites, "cd")
+    settle(sites)
+    rows |= told_rows(sites, "c")
+    sites.vote(rows, "c")
+    row = row_at(sites, rows, "c")
+    with_longer_header = b"\xdc\x00\x03" + bytes(row.challenges.get().message)[1:]
+    for name in "ab":
+        sites.become(name)
+        proofs_by_letter.receive([bytes(row.gid)], [with_longer_header])
+    settle(sites)
+    assert statuses(sites, rows, "c") == {"a": "proved", "b": "proved"}
 
 
 def test_absent_holder_cannot_fill_the_room_with_challenges(sites, monkeypatch):

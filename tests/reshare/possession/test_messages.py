@@ -1,6 +1,7 @@
 """Only a holder's own proof for this party's challenge counts, and holders answer only parties, at a bounded rate."""
 
 import os
+from datetime import UTC, datetime, timedelta
 
 import msgspec
 import pytest
@@ -41,7 +42,8 @@ def ask(row, challenge):
     """Make this the party's newest challenge, which no holder has answered."""
     ProofChallenge.objects.update_or_create(reshare=row, party=row.identity.public, defaults={"message": challenge})
     others = set(map(bytes.fromhex, row.new_parties)) - {row.identity.public}
-    reports.record_asked(row.new_gid, others, clock.now())
+    asked_at = datetime.fromtimestamp(0, UTC) + timedelta(microseconds=messages.parse(challenge).asked_at)
+    reports.record_asked(row.new_gid, others, asked_at)
     return challenge
 
 
