@@ -3,18 +3,23 @@
 from collections.abc import Iterable
 from typing import Any
 
-from django.contrib import admin
+from django.contrib import admin, messages
+from django.core.exceptions import PermissionDenied
 from django.db.models import Q, QuerySet
-from django.http import HttpRequest
+from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 
 from audit.peer_names import with_peers
+from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, KnownValuesFilter
 from console.toolkit.wording.labels import short
 from keys.models import ProtocolSession
+from keys.safeguards.stopping import MAX_REASON
+from keys.sessions.cancelling import cancel_room_request, may_cancel
+from vertex.errors import ApiError
 
 
 class OutcomeFilter(admin.SimpleListFilter):
@@ -30,8 +35,21 @@ class OutcomeFilter(admin.SimpleListFilter):
         return queryset.filter(conditions.get(self.value() or "", Q()))
 
 
+def _cancel(request: HttpRequest, session: ProtocolSession) -> None:
+    """Cancel a session's request as the signed-in operator, and leave a message about the outcome."""
+    reason = request.POST.get("reason", "").replace("\0", "")[:MAX_REASON]
+    try:
+        if session.operation and cancel_room_request(session.operation, actor=actor_of(request), reason=reason):
+            messages.success(request, "Cancelled. No share was changed.")
+        else:
+            messages.error(request, "Nothing was changed: no request is waiting in this room.")
+    except ApiError as error:
+        messages.error(request, f"Nothing was changed: {error.message}.")
+
+
 @admin.register(ProtocolSession)
 class ProtocolSessionAdmin(GrowingAdmin):
+    change_form_template = "console/session.html"
     empty_text = "Each signature, key generation and quorum change in which this vertex takes part appears here."
     list_display = ["kind", "key", "state_badge", "asking_peer", "room_short", "created_at", "finished_at"]
     list_filter = [("kind", KnownValuesFilter), OutcomeFilter]
@@ -59,6 +77,19 @@ class ProtocolSessionAdmin(GrowingAdmin):
 
     def get_queryset(self, request: HttpRequest) -> QuerySet[ProtocolSession]:
         return super().get_queryset(request).defer("sealed_seed", "share__sealed_share")
+
+    def change_view(
+        self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
+    ) -> HttpResponse:
+        """Show a session. A POST cancels its request."""
+        session = self.get_object(request, object_id)
+        may_decide = session is not None and self.has_propose_permission(request)
+        if request.method != "POST":
+            return super().change_view(request, object_id, form_url, {"may_cancel": may_decide and may_cancel(session)})
+        if request.POST.get("change") != "cancel" or not may_decide:
+            raise PermissionDenied
+        _cancel(request, session)
+        return HttpResponseRedirect(request.path)
 
     @display(description="problem")
     def problem(self, session: ProtocolSession) -> str:

@@ -23,9 +23,10 @@ from keys.policies.check import Permit, ask_rule_servers, denials_recorded, poli
 from keys.policies.waiting import end_if_refused
 from keys.safeguards.stopping import check_running
 from keys.selectors import public_key_hex
+from keys.sessions.conflicts import check_share_is_free
 from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
-from keys.sessions.services import in_flight, leave
+from keys.sessions.services import leave
 from keys.sessions.start import Participant, SessionSpec, open_session
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
@@ -135,12 +136,7 @@ def mark_exported(session: ProtocolSession, lease: Lease) -> None:
         shares = KeyShare.objects.select_for_update(of=("self",), no_key=True).select_related("identity")
         share = shares.get(id=session.share_id)
         require(share, "export")
-        if in_flight(share):
-            raise ApiError(
-                "reshare_conflict",
-                "a key generation, import or reshare of this key is still in progress; retry the request when it has "
-                "finished",
-            )
+        check_share_is_free(share)
         check_caller(session.operation)
         with audit.recorded_last():
             use_permits([Permit.from_data(share, _params(session)["permit"])])

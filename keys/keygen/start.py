@@ -5,7 +5,7 @@ from django.conf import settings
 from keys.keygen.handler import KeygenParams
 from keys.models import KeyShare
 from keys.requests import KeygenRequest
-from keys.sessions.services import in_flight
+from keys.sessions.conflicts import check_share_is_free
 from keys.sessions.start import Participant, SessionSpec, join_room, session_transaction
 from keys.shares import bans
 from keys.shares.permissions import require
@@ -54,6 +54,5 @@ def start_keygen(party: Participant, request: KeygenRequest, import_params: Keyg
     with session_transaction(party, spec) as session:
         locked = KeyShare.objects.select_for_update().get(id=share.id)
         require(locked, "keygen")
-        if in_flight(locked, besides=session):
-            raise ApiError("already_performed_keygen", "another protocol is already creating a share for this key")
+        check_share_is_free(locked, besides=session, err_type="already_performed_keygen")
     join_room(party, spec, session)

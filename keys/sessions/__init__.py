@@ -4,6 +4,8 @@
 | --- | --- |
 | `services` | opens, wakes and ends sessions |
 | `rooms` | creates and joins rooms at the relay |
+| `conflicts` | refuses requests whose share or room is in use |
+| `cancelling` | cancels a request whose room isn't full |
 | `dispatch` | sends the Celery task that runs a session |
 | `signature_queue` | passes signatures to workers without Celery |
 | `turns` | shares a worker's threads between sessions and users |

@@ -10,6 +10,7 @@ from vertex.errors import ApiError
 
 # The causes that the other parties learn if this party has given up waiting for them, or was late itself.
 TIMED_OUT, TOO_LATE = "timed_out", "too_late"
+CANCELLED = "cancelled"  # by this party's user or operator, before the room was full
 # This cause is a sentence, because older vertices show it (40 characters) to their callers.
 OLD_FORM = "old_multiplication_upgrade_all_signers"
 OLD_FORM_EXPLAINED = (

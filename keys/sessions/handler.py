@@ -6,7 +6,7 @@ from datetime import timedelta
 from typing import Any, ClassVar
 
 from keys.calls import operations
-from keys.models import ProtocolSession
+from keys.models import KeyShare, ProtocolSession
 from keys.receipts.receipts import Receipt, find
 from keys.sessions.lease import Lease
 from keys.shares.bans import ban_parties
@@ -18,8 +18,8 @@ from vertex.errors import ApiError
 class SessionHandler(ABC):
     """The code for one kind of session. Each is a `OneShotHandler` or a `ReplayedHandler`.
 
-    Its methods run in the worker that holds the session's lease. Only `error`, `handle_failure` and `fail_calls` may
-    also run in other processes, if the session fails before a worker has begun it.
+    Its methods run in the worker that holds the session's lease. Only `expects`, `error`, `handle_failure` and
+    `fail_calls` may also run in other processes, before a worker has begun the session.
     """
 
     name: ClassVar[str]
@@ -47,6 +47,10 @@ class SessionHandler(ABC):
     def needed_parties(self, session: ProtocolSession) -> Collection[str]:
         """Return the parties (hex) that must take part. Other parties of the share may fill the room's other places."""
         return list(session.params.get("parties", ()))
+
+    def expects(self, session: ProtocolSession, share: KeyShare) -> bool:
+        """Return whether the party of another share at this vertex may belong in this session's room."""
+        return bytes(share.identity.public).hex() in (*self.needed_parties(session), *session.share.parties)
 
     def begin_to_wait(self, session: ProtocolSession) -> None:
         """End the session if it is no longer allowed. Called when not all parties have joined its room in time."""

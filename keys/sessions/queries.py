@@ -212,13 +212,13 @@ def has_work(session_id: UUID) -> bool:
     return bool(execute(query, [session_id]))
 
 
-def has_unfinished_protocol(share_id: UUID, *, besides: UUID | None) -> bool:
-    """Return whether a share has a key generation, import or reshare that has neither ended nor begun to settle."""
-    query = """
-        SELECT FROM keys_protocolsession WHERE share_id = %s AND id IS DISTINCT FROM %s AND finished_at IS NULL
+def unfinished_protocols(share_id: UUID, *, besides: UUID | None) -> list[ProtocolSession]:
+    """Return a share's key generations, imports and reshares that have neither ended nor begun to settle."""
+    condition = """
+        share_id = %s AND id IS DISTINCT FROM %s AND finished_at IS NULL
            AND kind IN ('keygen', 'import', 'reshare') AND state <> 'settling'
     """
-    return bool(execute(query, [share_id, besides]))
+    return select(ProtocolSession, condition, [share_id, besides])
 
 
 def messages_of(session_id: UUID) -> list[SessionMessage]:

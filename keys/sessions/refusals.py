@@ -4,9 +4,10 @@ from contextlib import suppress
 
 import structlog
 
-from keys.models import ApiUser, KeyShare, ProtocolSession
+from keys.models import ApiUser, KeyShare
 from keys.selectors import share_of_user
 from keys.sessions import relays
+from keys.sessions.conflicts import is_outsider, sessions_in
 from keys.sessions.rooms import Room, group_of
 from relay.client import NOBODY, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
@@ -21,8 +22,8 @@ def send_refusal(room: Room, err_type: str, *, user: ApiUser | None, signs: bool
     group is not known yet. ``repeat``: whether to wait for a relay that restarts.
     """
     share = _key_of(room, user)
-    if share is not None and ProtocolSession.objects.filter(share=share, room=room.uuid, finished_at=None).exists():
-        return True  # an earlier call of this party takes part
+    if user is not None and _would_end_other_request(room, user, share):
+        return True
     try:
         relays.relay(relays.resolve(room.relay_address)).refuse(
             room.uuid,
@@ -36,6 +37,12 @@ def send_refusal(room: Room, err_type: str, *, user: ApiUser | None, signs: bool
         log.info("room_not_told", room=room.uuid)
         return not isinstance(error, RelayUnavailable)
     return True
+
+
+def _would_end_other_request(room: Room, user: ApiUser, share: KeyShare | None) -> bool:
+    """Return whether the room has an earlier request of the same party, or belongs to another user's request."""
+    sessions = sessions_in(room.uuid)
+    return any(session.share == share for session in sessions) or is_outsider(user, share, sessions)
 
 
 def _key_of(room: Room, user: ApiUser | None) -> KeyShare | None:

@@ -12,7 +12,14 @@ from django.db import connection
 
 from keys import clock
 from keys.models import KeyShare, ProtocolSession
-from keys.sessions.faults import CORRECT_THE_CALLS, MISMATCHES_EXPLAINED, OLD_FORM, OLD_FORM_EXPLAINED, PartyFault
+from keys.sessions.faults import (
+    CANCELLED,
+    CORRECT_THE_CALLS,
+    MISMATCHES_EXPLAINED,
+    OLD_FORM,
+    OLD_FORM_EXPLAINED,
+    PartyFault,
+)
 from keys.sessions.inboxes import inboxes_at
 from keys.sessions.move_batches import step_aside
 from keys.sessions.relay_health import Service, watching
@@ -91,7 +98,9 @@ def refused_error(err_type: str, party: str | None = None) -> PartyRefused:
         return PartyRefused(releases_differ(), "releases_differ")
     named = f": {encode_keygen_id(bytes.fromhex(party))}, according to an unsigned report" if party else ""
     text = f"another party refused the request for this room ({err_type[:40]}){named}"
-    if err_type == OLD_FORM:
+    if err_type == CANCELLED:
+        text = f"another party cancelled its request for this room{named}; nothing was changed"
+    elif err_type == OLD_FORM:
         text += f"; {OLD_FORM_EXPLAINED}"
     elif err_type in MISMATCHES_EXPLAINED:
         text += f"; {MISMATCHES_EXPLAINED[err_type]}. {CORRECT_THE_CALLS}"

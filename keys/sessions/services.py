@@ -15,13 +15,14 @@ from audit import services as audit
 from audit.peer_names import name_peers_in
 from keys import clock
 from keys.erasures.queries import record_erasure
-from keys.models import ApiUser, Erasure, KeyShare, ProtocolSession
+from keys.models import ApiUser, Erasure, ProtocolSession
 from keys.sessions import failover, lateness, queries
 from keys.sessions.attendance import missing_parties_error, refusal_error
 from keys.sessions.dispatch import dispatch
 from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
 from keys.sessions.faults import (
+    CANCELLED,
     OLD_FORM,
     TIMED_OUT,
     TOO_LATE,
@@ -153,14 +154,6 @@ def running_fields(session: ProtocolSession) -> dict[str, Any]:
     They include the room's data, which are not stored yet if a worker has joined the room.
     """
     return {"state": State.RUNNING, "room_size": session.room_size, "filled": session.filled, "poll_at": None}
-
-
-def in_flight(share: KeyShare, *, besides: ProtocolSession | None = None) -> bool:
-    """Return whether this share has a key generation, import or reshare with an unfinished protocol.
-
-    ``besides`` is a session to ignore.
-    """
-    return queries.has_unfinished_protocol(share.id, besides=besides.id if besides else None)
 
 
 def worker_lost_error() -> ApiError:
@@ -309,7 +302,7 @@ def report_failure(
         first_round = HELLO_ROUND + 1 if goes_on else HELLO_ROUND
         if not send_notice(session, cause or error.err_type, round=first_round, sign=by_worker):
             return
-    refused = cause if cause in (TIMED_OUT, TOO_LATE, OLD_FORM) else _refusal_code(error)
+    refused = cause if cause in (TIMED_OUT, TOO_LATE, OLD_FORM, CANCELLED) else _refusal_code(error)
     if not goes_on:
         leave(session, refused=refused)
 

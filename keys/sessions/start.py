@@ -21,6 +21,7 @@ from keys.models.sessions import SessionParams
 from keys.safeguards.stopping import check_running
 from keys.selectors import share_of_user
 from keys.sessions import failover, queries
+from keys.sessions.conflicts import is_outsider, sessions_in
 from keys.sessions.faults import (
     KEY_NOT_LISTED,
     OTHER_ROOM_SIZE,
@@ -86,6 +87,11 @@ def session_transaction(party: Participant, spec: SessionSpec) -> Iterator[Proto
         sizes = size_range(spec.min_size, spec.max_size)
         refused = RoomRefused("bad_request_params", f"room_size must be {sizes} for this request")
         raise _size_mismatch(refused, share, spec.is_unlisted) if makes_shares(spec.kind) else refused
+    # The relay itself keeps outsiders from a signature's room, which needs a secret of the key.
+    if spec.kind != "sign" and operation is not None and is_outsider(party.user, share, sessions_in(room.uuid)):
+        raise RoomRefused(
+            "bad_request_params", "another user's request is using this room, and doesn't list this party"
+        )
     check_running()
     params = spec.params | {"sizes": [spec.min_size, spec.max_size]}
     if operation is None and request_id():

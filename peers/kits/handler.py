@@ -15,10 +15,11 @@ from keys.models import KeyShare, ProtocolSession
 from keys.models.sessions import SessionParams
 from keys.safeguards.stopping import check_running
 from keys.selectors import public_key_hex
+from keys.sessions.conflicts import check_share_is_free
 from keys.sessions.dispatch import PROTOCOL
 from keys.sessions.handler import OneShotHandler
 from keys.sessions.lease import Lease
-from keys.sessions.services import in_flight, leave
+from keys.sessions.services import leave
 from keys.sessions.start import Participant, SessionSpec, session_transaction
 from keys.shares.identities import identity_open
 from keys.shares.kits import record_kit
@@ -143,8 +144,9 @@ def _approved(session: ProtocolSession, header: Header) -> Iterator[PlanState]:
             raise ApiError("policy_validation_failed", "this vertex's operators have not approved this kit")
         share = KeyShare.objects.select_for_update(no_key=True).defer("sealed_share").get(id=session.share_id)
         require(share, "reshare")
-        if in_flight(share) or open_moves_of([share], every=False):
-            raise ApiError("reshare_conflict", "a reshare or quorum change of this key is in progress")
+        check_share_is_free(share)
+        if open_moves_of([share], every=False):
+            raise ApiError("reshare_conflict", "a quorum change of this key is in progress")
         guard_token_later(state.plan.token)
         state.lock_peers()
         check_running()

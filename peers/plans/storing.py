@@ -13,13 +13,14 @@ from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare, ProtocolSession
 from keys.selectors import public_key_hex
-from keys.shares.permissions import require
+from keys.sessions.conflicts import conflict_with
 from peers.models import Plan, PlannedKey
 from peers.plans import facts
 from peers.plans.content import KeyInPlan, PlanContent
 from peers.plans.members import Members
 from peers.plans.state import PlanState
 from reshare.models import Move, MovedKey, Reshare
+from reshare.orders.attempt_orders import require_reshare
 from reshare.orders.moves import LIFE as APPROVAL_LIFE
 from vertex.errors import ApiError
 from vertex.requests import request_id
@@ -38,14 +39,11 @@ def key_in_plan(share: KeyShare) -> KeyInPlan:
 def conflicts_of(shares: Sequence[KeyShare]) -> dict[UUID, ApiError]:
     """Return the reason for each of these shares that can't be dealt now."""
     sessions = ProtocolSession.objects.filter(share__in=shares, kind="reshare", finished_at=None)
-    busy = set(sessions.exclude(state=ProtocolSession.State.SETTLING).values_list("share_id", flat=True))
-    found = {
-        share_id: ApiError("reshare_conflict", "a reshare of this key is in progress: wait for it to finish")
-        for share_id in busy
-    }
+    busy = sessions.exclude(state=ProtocolSession.State.SETTLING)
+    found = {session.share_id: conflict_with(session) for session in busy}
     for share in shares:
         try:
-            require(share, "reshare")
+            require_reshare(share)
         except ApiError as error:
             found[share.id] = error
     return found

@@ -19,15 +19,9 @@ from vertex.errors import ApiError
 
 @transaction.atomic
 def operation_cancel(operation: Operation, *, actor: str, reason: str = "") -> None:
-    """End a pending call's open requests. A request that a session has gets no further attempt, but may be signed.
-
-    An ended call stays as it is. Raise `bad_request_params` for a pending call that doesn't go through the peers.
-    """
+    """End a pending call's open requests. A request that a session has gets no further attempt, but may be signed."""
     if operation.state != Operation.State.PENDING:
         return
-    if not operation.with_peers:
-        text = "only requests without a room can be cancelled. This request will end by its deadline"
-        raise ApiError("bad_request_params", text)
     found, canceller = queries.requests_of_call(operation.id), describe_actor(actor)
     with requests.changing(*requests.by_share(found)) as changes:
         asked = [

@@ -10,6 +10,7 @@ from rest_framework.response import Response
 from keys.models import Operation
 from keys.serializers.answers import OperationAnswer
 from keys.serializers.decisions import ReasonSerializer
+from keys.sessions.cancelling import cancel_room_request
 from keys.views import operations
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, OperatorDecision, valid
@@ -79,10 +80,13 @@ class CancelOperation(ApiView):
     @refuses("not_found", "you_have_to_be_admin")
     @extend_schema(request=ReasonSerializer, responses={200: OperationAnswer})
     def post(self, request: Request, operation_id: str) -> Response:
-        """Cancel an operation that this vertex coordinates.
+        """Cancel an operation.
 
-        This ends a batch's open requests, and a move's keys that have not started. A running signature or reshare stays
-        `pending` and may still succeed, but gets no further attempt. Finished operations are not affected.
+        A request in a room ends for all its parties. Once the room is full, the response is `bad_request_params`.
+
+        Without a room, this ends a batch's open requests, and a move's keys that have not started. A running signature
+        or reshare stays `pending` and may still succeed, but gets no further attempt. Finished operations are not
+        affected.
         """
         check_user_or_operator(request)
         actor, fields = principal_in(request).actor, valid(ReasonSerializer, request.data)
@@ -90,5 +94,6 @@ class CancelOperation(ApiView):
         for plan_id in (planned := list(operation.plans.values_list("id", flat=True))):
             plan_cancel(plan_id=plan_id, actor=actor, **fields)
         if not planned:
-            operation_cancel(operation, actor=actor, **fields)
+            cancel = operation_cancel if operation.with_peers else cancel_room_request
+            cancel(operation, actor=actor, **fields)
         return Response(_shown(operations.find(request, operation_id), actor))

@@ -11,6 +11,8 @@ from audit import services as audit
 from audit.models import Deletion
 from audit.services import DeleteShare, OperatorAnswer
 from keys.models import KeyShare
+from keys.sessions.cancelling import may_cancel
+from keys.shares.permissions import require
 from reshare import webhook_events
 from reshare.models import MovedKey, Reshare
 from reshare.orders import queries
@@ -83,6 +85,9 @@ def deletion_of(row: Reshare) -> Deletion:
     if row.rid is not None:
         deletion = Deletion.objects.filter(attempt=row.attempt, party=bytes(row.identity.public)).first()
     if deletion is None:
+        if row.state == State.WAITING and row.session is not None and may_cancel(row.session):
+            cancel = f"POST /operations/{row.session.operation_id}/cancel"
+            raise ApiError("deletion_not_ready", f"not all parties have joined yet. To end the request, send {cancel}")
         if row.old_share is None:
             raise ApiError("bad_request_params", "this vertex can't vote because it holds no old share in this reshare")
         raise ApiError(
@@ -127,6 +132,15 @@ def confirms_itself(row: Reshare) -> bool:
     if row.session is None or row.old_share is None or not reshare_params(row.session).get("confirms"):
         return False
     return policy_confirms(row.old_share, refresh=bool(reshare_params(row.session).get("refresh")))
+
+
+def require_reshare(share: KeyShare) -> None:
+    """Raise ApiError if a share's state doesn't allow a reshare. If an open attempt is the reason, name it."""
+    is_retiring = share.state == KeyShare.State.RETIRING and not share.suspended
+    if is_retiring and (rid := _open_attempts(share).order_by("k").values_list("rid", flat=True).last()):
+        text = f"reshare {bytes(rid).hex()} of this key is in progress"
+        raise ApiError("reshare_conflict", f"{text}: the old holders' operators must first complete or abort it")
+    require(share, "reshare")
 
 
 def has_open_attempt(share: KeyShare) -> bool:

@@ -33,6 +33,7 @@ from mpc.identity import encode_keygen_id
 from mpc.protocol import Checkpoint, Frame, Protocol, Rng
 from mpc.quorums import Role as QuorumRole
 from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, reshare, verify_hellos
+from mpc.schemes import scheme_of
 from mpc.wire import MAX_RECEIPTS
 from reshare import webhook_events
 from reshare.engine import challenges
@@ -117,6 +118,14 @@ class ReshareHandler(ReplayedHandler):
             **kits.kit_params(row),
         }
         return True
+
+    def expects(self, session: ProtocolSession, share: KeyShare) -> bool:
+        """A joining party doesn't know the departing ones yet, so it expects any holder of the key that it asks for."""
+        if session.share.public_key is not None or share.public_key is None:
+            return super().expects(session, share)
+        expected = reshare_params(session).get("expected_pubkey")
+        is_meant = not expected or scheme_of(share.scheme).matches_key(bytes(share.public_key), bytes.fromhex(expected))
+        return share.scheme == session.share.scheme and is_meant
 
     def compare_hellos(self, own: Frame, others: Collection[Frame]) -> None:
         mismatches.compare_hellos(own, others)

@@ -18,7 +18,7 @@ from keys.calls.caller import check_caller
 from keys.models import ApiUser, KeyShare, Operation
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.selectors import share_of_user
-from keys.sessions.services import in_flight
+from keys.sessions.conflicts import check_share_is_free
 from keys.shares.permissions import ALREADY_ERASED, ERASURE_PENDING, VOTE, require
 from reshare.engine.executor import advance
 from reshare.models import Reshare, SharingOrder
@@ -64,10 +64,10 @@ def _begin(user: ApiUser, operation: Operation, found: KeyShare, permit: Permit 
     if effect == ALREADY_ERASED:
         operations.finish(operation_id=operation.id, result={})
         return
+    if effect not in (VOTE, ERASURE_PENDING):
+        check_share_is_free(share)
     if effect == VOTE:
         _confirm(share, actor)
-    elif effect != ERASURE_PENDING and in_flight(share):
-        raise ApiError("reshare_conflict", "this share is being created or reshared: retry the request later")
     elif share.state == State.CREATED:
         KeyShare.objects.filter(id=share.id, state=State.CREATED).update(state=State.DISCARDED, erased_at=Now())
         operations.finish(operation_id=operation.id, result={})

@@ -13,9 +13,9 @@ from keys.expected_key import check_expected_key
 from keys.keygen.start import party_list
 from keys.models import KeyShare
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
+from keys.sessions.conflicts import check_share_is_free
 from keys.sessions.faults import LEAVER_LISTED, PARTIES_DO_NOT_FIT, CallMismatch
 from keys.sessions.relays import resolve
-from keys.sessions.services import in_flight
 from keys.sessions.start import Participant, SessionSpec, join_room, session_transaction
 from keys.shares import bans
 from keys.shares.kits import certificates_of_share
@@ -25,7 +25,7 @@ from mpc.identity import encode_keygen_id
 from mpc.quorums import deletions_range
 from mpc.schemes import scheme_of
 from reshare.models import Reshare
-from reshare.orders.attempt_orders import has_open_attempt, may_supersede, policy_confirms
+from reshare.orders.attempt_orders import has_open_attempt, may_supersede, policy_confirms, require_reshare
 from reshare.orders.kits import refuse_risks
 from reshare.orders.moves import approved_key
 from reshare.params import ReshareParams
@@ -79,11 +79,7 @@ def start_reshare(party: Participant, request: ReshareRequest) -> Reshare:
         _check_share_state(share, request.role)  # again, because it may have changed before the lock
         if permit is not None:
             use_permits([permit])
-        if in_flight(share, besides=session):
-            raise ApiError(
-                "reshare_conflict",
-                "another protocol is already creating or resharing this share: retry the request after it ends",
-            )
+        check_share_is_free(share, besides=session)
         reshare.session = session
         queries.insert_attempt_later(reshare)
     join_room(party, spec, session)
@@ -144,7 +140,7 @@ def _check_share_state(share: KeyShare, role: Role) -> None:
     is_gone = share.is_missing or share.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED)
     if is_gone and has_open_attempt(share):
         return
-    require(share, "reshare")
+    require_reshare(share)
 
 
 def _new_quorum(party: Participant, request: ReshareRequest) -> list[bytes]:

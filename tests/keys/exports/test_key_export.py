@@ -13,6 +13,7 @@ from keys.models import Erasure, KeyShare, Operation, ShareExport
 from keys.shares.permissions import require
 from keystore import keystore
 from tests.life import Party, Vertex
+from tests.reshare.requests import refresh_request, request_fields
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long
@@ -129,9 +130,10 @@ def test_invalid_export_requests_are_refused(vertex: Vertex) -> None:
     assert error_of_export(vertex, stranger, stranger) == "key_operation_before_keygen"
 
 
-def test_export_is_refused_during_a_reshare(vertex: Vertex, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_export_is_refused_during_a_reshare(vertex: Vertex) -> None:
     parties = vertex.keygen("ab", 2, "ed25519")
-    monkeypatch.setattr(whole_key, "in_flight", lambda key: True)
+    for party in parties:
+        refresh_request(**request_fields(vertex, party, vertex.room(2)))  # each waits in a room of its own
     done = vertex.export(parties, parties[0])
     assert "reshare_conflict" in {operation.result["err_type"] for operation in done}
     assert [party.share.exported_at for party in parties] == [None, None]

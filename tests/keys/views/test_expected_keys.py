@@ -33,7 +33,7 @@ def started(monkeypatch):
     monkeypatch.setattr(importing, "seal_to_workers", lambda *parts: b"sealed")
     monkeypatch.setattr(whole_key, "open_session", service)
     monkeypatch.setattr(start_reshare, "join_room", service)
-    monkeypatch.setattr(start_reshare, "in_flight", lambda share, besides: False)  # one key is reshared repeatedly
+    monkeypatch.setattr(start_reshare, "check_share_is_free", lambda share, besides: None)  # one key is used repeatedly
     return service
 
 

@@ -30,7 +30,7 @@ def cancel(
     admin: Annotated[bool, typer.Option("--admin", help="Use the admin token to cancel any user's request")] = False,
     reason: Reason = None,
 ) -> None:
-    """Cancel a request sent through one vertex. Exits with 1 if it succeeded or may have, or 4 if still running."""
+    """Cancel a request that is waiting. Exits with 1 if it succeeded or may have, or 4 if still running."""
     session: Session = context.obj
     with session.quorum(only=at) as quorum:
         if not (operation_id := arguments.digits(operation)):

@@ -111,7 +111,7 @@ class KeyRoutes:
 
     @Route
     def cancel_operation(self, operation_id: str, *, reason: str | None = None) -> Call[Operation]:
-        """Cancel a call without a room. If the answer is still `pending`, a part has begun, and may succeed."""
+        """Cancel a call, unless its room is full. If it is still `pending`, a part has begun and may succeed."""
         body = without_none(reason=reason)
         return Call("POST", path("operations", operation_id, "cancel"), read(Operation), body, idempotent=True)
 
