@@ -12,7 +12,7 @@ from django.db.models.functions import Coalesce, Now
 from keys import queries
 from keys.accounts.tokens import TokenPrincipal
 from keys.models import ApiKey, ApiUser, KeyShare, key_title
-from keys.shares.generations import precedence
+from keys.shares.generations import precedence, rank
 from keys.validation.key_ids import KeyId, PublicKey
 from mpc.identity import encode_keygen_id
 from mpc.schemes import scheme_of
@@ -60,12 +60,15 @@ def share_id_of(principal: TokenPrincipal, key_id: KeyId, *, scheme: str | None 
     return cast("UUID", with_share_ids(principal, key_id, scheme=scheme, sole=sole))
 
 
-def with_share_ids(principal: TokenPrincipal, fields: T, *, scheme: str | None = None, sole: bool = False) -> T:
+def with_share_ids(
+    principal: TokenPrincipal, fields: T, *, scheme: str | None = None, sole: bool = False, sole_key: bool = False
+) -> T:
     """Return a request's validated fields with a share's UUID in the place of each public key, at any depth.
 
     Only keys that the caller may read are considered. UUIDs are not checked and cost no query. Raise ApiError if a
     public key is unknown or ambiguous. ``sole``: whether a key with several generations is ambiguous, which it is for a
-    call that destroys or confirms one of them.
+    call that destroys or confirms one of them. ``sole_key``: whether a key that this vertex leaves and joins again is
+    ambiguous, which it is for a change of policies, because the old and the new party each have their own.
 
     If the call takes an Idempotency-Key, call this only once the call is known to be new. A repeated call must get the
     first answer, whatever the public key means by then.
@@ -76,11 +79,11 @@ def with_share_ids(principal: TokenPrincipal, fields: T, *, scheme: str | None =
     if principal.user is None and not principal.in_groups(READERS):
         raise ApiError("key_id_not_exists", UNKNOWN_KEY)
     found = queries.shares_with(wanted, user_id=principal.user.id if principal.user else None, scheme=scheme)
-    ids = {public_key: _share_meant(shares, sole=sole).id for public_key, shares in zip(wanted, found, strict=True)}
-    return cast("T", _replaced(fields, ids))
+    meant = [_share_meant(shares, sole=sole, sole_key=sole_key).id for shares in found]
+    return cast("T", _replaced(fields, dict(zip(wanted, meant, strict=True))))
 
 
-def _share_meant(shares: Sequence[KeyShare], *, sole: bool = False) -> KeyShare:
+def _share_meant(shares: Sequence[KeyShare], *, sole: bool = False, sole_key: bool = False) -> KeyShare:
     """Return the share that a public key means: the one that stands for the key now.
 
     ``shares`` is a result of `queries.shares_with`. Shares with the same identity are generations of one key.
@@ -90,11 +93,16 @@ def _share_meant(shares: Sequence[KeyShare], *, sole: bool = False) -> KeyShare:
     ranked = sorted(shares, key=precedence)
     if ranked[-1].state not in (State.ERASED, State.DISCARDED):
         keys = list({(share.user_id, share.identity_id): share for share in ranked}.values())
-        if len(keys) > 1:
+        if len(keys) > 1 and (sole or sole_key or not _outranks(ranked[-1], keys)):
             raise _ambiguous("several keys have this public key", keys)
         if sole and len(shares) > 1:
             raise _ambiguous("the key with this public key has several generations", ranked)
     return ranked[-1]
+
+
+def _outranks(best: KeyShare, keys: Sequence[KeyShare]) -> bool:
+    """Return whether all other keys are the same user's and further from signing, as when a vertex joins again."""
+    return all(key.user_id == best.user_id and (key == best or rank(key) < rank(best)) for key in keys)
 
 
 def _ambiguous(reason: str, shares: Sequence[KeyShare]) -> ApiError:

@@ -60,17 +60,23 @@ def filter_reshares(
     return rows if rid is None else rows.filter(rid=rid)
 
 
-def reshare_of(rows: QuerySet[Reshare], name: str) -> Reshare:
-    """Return the reshare that a `reshare_id` or a `rid` (hex) names. Raise ApiError `not_found` if there is none."""
-    row: Reshare | None = None
+def reshare_of(rows: QuerySet[Reshare], name: str, *, decision: str | None = None) -> Reshare:
+    """Return the reshare that a `reshare_id` or a `rid` (hex) names. Raise ApiError `not_found` if there is none.
+
+    A vertex with several parties has a row for each. A `rid` then names one that allows `decision` (a key of
+    `decisions.CHOICES`), or else one that can vote because it has an old share.
+    """
     name = name.lower().removeprefix("0x")
     try:
-        row = rows.filter(rid=bytes.fromhex(name)).first() if len(name) == 64 else rows.filter(id=UUID(name)).first()
+        named = rows.filter(rid=bytes.fromhex(name)) if len(name) == 64 else rows.filter(id=UUID(name))
     except ValueError:
-        row = None
-    if row is None:
+        named = rows.none()
+    found = sorted(named, key=lambda row: (row.old_share_id is None, row.id))
+    if not found:
         raise ApiError("not_found", "there is no such reshare")
-    return row
+    if decision is None or len(found) == 1:
+        return found[0]
+    return next((row for row in found if decisions.CHOICES[decision].refusal(row) is None), found[0])
 
 
 def names(ids: Collection[str]) -> dict[str, str]:

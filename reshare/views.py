@@ -257,7 +257,7 @@ class Decide(OperatorDecision):
     @extend_schema(request=DecisionSerializer, parameters=[NAME], responses={200: ReshareAnswer})
     def post(self, request: Request, name: str) -> Response:
         """Decide about a reshare. If two operators must decide, this call only proposes it."""
-        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
+        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name, decision=self.decision)
         fields = valid(DecisionSerializer, request.data)
         audit.decide(kind=self.decision, subject=str(row.id), answer=operator_answer(request, fields))
         row.refresh_from_db()
@@ -276,7 +276,7 @@ class WaiveView(OperatorDecision):
         waiver binds only this vertex, and covers the same vertices in all keys of a move. If two operators must
         decide, this call only proposes it.
         """
-        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
+        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name, decision=Waive.name)
         fields = valid(WaiverSerializer, request.data)
         answer = operator_answer(request, fields, acknowledged=fields["checked_with_holders"])
         audit.decide(kind=Waive.name, subject=str(row.id), answer=answer)
@@ -295,7 +295,7 @@ class OverrideView(OperatorDecision):
         This can lose the key. It binds only this vertex, and a further loss cancels it. If two operators must decide,
         this call only proposes it.
         """
-        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
+        row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name, decision=Override.name)
         fields = valid(OverrideSerializer, request.data)
         answer = operator_answer(request, fields, acknowledged=fields["accept_key_loss"])
         audit.decide(kind=Override.name, subject=str(row.id), answer=answer)

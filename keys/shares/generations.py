@@ -29,9 +29,14 @@ _RANKS: dict[str, int] = {
 }
 
 
+def rank(share: KeyShare) -> int:
+    """Return a number that is higher the closer a share's state is to signing."""
+    return _RANKS[share.state]
+
+
 def precedence(share: KeyShare) -> tuple[int, int, datetime]:
     """Return the value by which a key's present share sorts last."""
-    return _RANKS[share.state], share.generation, share.created_at
+    return rank(share), share.generation, share.created_at
 
 
 def present_share(key_id: UUID) -> KeyShare:

@@ -59,7 +59,7 @@ class PolicyChange(AdminView):
         The answer is 200 if the change is made, or 202 with the decision's id if another operator must approve it.
         """
         fields = valid(serializer, body_or_query(request) if request.method == "DELETE" else request.data)
-        fields = selectors.with_share_ids(principal_in(request), fields)
+        fields = selectors.with_share_ids(principal_in(request), fields, sole_key=True)
         waiting = service(**fields, **more, actor=principal_in(request).actor)
         if waiting is None:
             return Response({})
@@ -224,7 +224,7 @@ class AttachReceived(AdminView):
     @extend_schema(request=KeyIdSerializer, responses={200: PolicyIdAnswer})
     def post(self, request: Request) -> Response:
         """Attach the rules that a key's old quorum sent. This vertex received them with its share, in a reshare."""
-        fields = selectors.with_share_ids(principal_in(request), valid(KeyIdSerializer, request.data))
+        fields = selectors.with_share_ids(principal_in(request), valid(KeyIdSerializer, request.data), sole_key=True)
         policy = received_rules.received_rules_attach(**fields, actor=principal_in(request).actor)
         return Response({"policy_id": str(policy.id)})
 

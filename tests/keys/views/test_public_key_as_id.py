@@ -225,10 +225,26 @@ def test_erased_and_discarded_keys_make_no_key_ambiguous(alice: Api) -> None:
     assert alice.call(f"GET /keys/{PUBLIC}").json()["key_id"] == str(live.id)
 
 
+@pytest.mark.parametrize(
+    ("states", "meant"),
+    [
+        pytest.param(["retiring", "quarantined"], 0, id="during the reshare"),
+        pytest.param(["active", "parked"], 0, id="after an abort"),
+        pytest.param(["superseded", "active"], 1, id="before the erasure"),
+        pytest.param(["retiring", "active"], None, id="both can sign"),
+    ],
+)
+def test_public_key_of_a_vertex_that_joins_again_means_the_share_that_signs(alice: Api, admin: Api, states, meant):
+    shares = [generations(alice, state)[0] for state in states]
+    assert alice.call(f"GET /keys/{PUBLIC}").json().get("key_id") == (None if meant is None else str(shares[meant].id))
+    for route in ("POST /admin/policies/attach-policy-to-key", "DELETE /ecdsa/delete-key-share/{key_id}"):
+        assert "several keys have this public key" in answer(route, PUBLIC, alice, admin)[1], route
+
+
 def test_admin_chooses_among_the_keys_of_all_users(
     alice: Api, bob: Api, admin: Api, new_operator: Callable[..., Any]
 ) -> None:
-    mine, other = generations(alice, "retiring", "quarantined")[0], generations(bob, "active")[0]
+    mine, other = generations(alice, "retiring", "quarantined")[0], generations(bob, "parked")[0]
     assert alice.call(f"GET /keys/{PUBLIC}").json()["key_id"] == str(mine.id)
     refused = admin.call(f"GET /keys/{PUBLIC}")
     assert (error_of(refused), ids_in(refused)) == (AMBIGUOUS, {str(mine.id), str(other.id)})
