@@ -14,6 +14,7 @@ from console.toolkit.wording.parties import digits_label, holder_label
 from console.toolkit.wording.plans import absent_text, listed, only_asks_itself
 from console.toolkit.wording.policy_change import unchecked_warnings
 from keys.models import ApiUser
+from keys.names import unverified_label
 from keys.users import api_keys_issued
 from peers.plans.quorums import planned_risks
 from reshare.orders.move_decision import CHANGED_KEYS
@@ -57,7 +58,8 @@ def party_warnings(risks: Iterable[QuorumRisk], role: str, names: Mapping[str, s
     """Yield the risks of a reshare whose holders' ids are keygen ids. A stranger's has the digits to compare."""
 
     def vertices(parties: Sequence[str]) -> Text:
-        return joined(dict.fromkeys(holder_label(party, names) for party in parties))
+        by_name = sorted(parties, key=lambda party: names.get(party) or unverified_label(party))
+        return joined(dict.fromkeys(holder_label(party, names) for party in by_name))
 
     for risk in risks:
         warning = warning_of(risk, role, vertices)
