@@ -107,7 +107,7 @@ class DeleteShare(DecisionKind):
     title = "Confirm deletion"
     meaning = "The old share is erased as soon as enough holders have confirmed. This can't be undone."
     done = "Confirmed: the share will be erased as soon as enough holders have confirmed."
-    reject_title = "Reject the change"
+    reject_title = "Reject the reshare"
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         deletion = _own_locked(UUID(subject))

@@ -2,32 +2,39 @@
 
 from collections import Counter
 from collections.abc import Sequence
+from functools import cached_property
 from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.contrib import messages
 from django.db.models import QuerySet
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 
 from audit.models import Deletion
+from audit.names import names_of
 from audit.risks import Risk, caution, ranked
 from audit.services import DeleteShare
+from audit.services.agreement import AnswerEffect
 from console.pages.decisions import DecisionPage, decision_url
 from console.pages.holds import ask_on_opening
 from console.summaries.words import key_text
 from console.toolkit.wording.labels import Text, counted
-from console.toolkit.wording.parties import parties_text
+from console.toolkit.wording.parties import keygen_ids, parties_text
+from console.toolkit.wording.situations import AFTER_SECOND_OPERATOR, SituationTexts
 from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
+from reshare.history.observing import situations_of
+from reshare.history.phases import Action
 from reshare.models import BulkDeletion, BulkDeletionItem, Reshare
 from reshare.orders import bulk_deletions, moves
 from vertex.errors import ApiError
 
 State = BulkDeletionItem.State
+_CANCELLING = "Cancelling casts no vote. Queued and held deletions become pending, unless enough others have confirmed."
 _WHY_LEFT_OUT: dict[str, str] = {
     State.NOT_PENDING: "It was decided separately, or its reshare no longer needs this vote.",
     State.NOT_READY: "Not every new holder has stored its share yet.",
-    State.ELSEWHERE: "Another bulk deletion or a quorum change already covers it.",
+    State.ELSEWHERE: "Another bulk deletion or a reshare of several keys already covers it.",
     State.SIGNS_ALONE: "Danger: one company could sign alone afterwards.",
     State.BACKUPS: "This share has backups, which you must destroy at the right time.",
     State.ALARM: "Its reshare has an alarm.",
@@ -77,25 +84,53 @@ class BulkDeletionPage(DecisionPage):
         number = self.bulk.items.filter(state__in=(State.WAITING, State.CONFIRMED)).count()
         return f"Confirmed: this vertex now votes for {counted(number, 'deletion')}, a few at a time."
 
+    @cached_property
+    def lines(self) -> list[KeyLine]:
+        return _lines(list(self.bulk.items.select_related("deletion").order_by("id")))
+
+    @cached_property
+    def situations(self) -> list[SituationTexts]:
+        """Where the reshares stand that are about to be confirmed, or that this decision has confirmed."""
+        state = State.WAITING if self.bulk.decision_id is None else State.CONFIRMED
+        deletions = [line.item.deletion for line in self.lines if line.item.state == state]
+        rids = [bytes.fromhex(deletion.attempt) for deletion in deletions]
+        rows = Reshare.objects.filter(rid__in=rids, old_share__in=[each.key_id for each in deletions])
+        found = situations_of(rows.filter(state__in=Reshare.OPEN))
+        names = names_of({party for row in found for party in keygen_ids([*row.old_parties, *row.new_parties])})
+        return [SituationTexts(situation, names) for situation in found.values()]
+
+    def consequence(self, step: AnswerEffect) -> Text:
+        if step is AnswerEffect.PROPOSE or not self.situations:
+            return super().consequence(step)
+        last_votes_first = sorted(self.situations, key=lambda texts: -len(texts.situation.observed.confirmed))
+        return _counted_texts([texts.effect(Action.CONFIRM) for texts in last_votes_first])
+
+    def meaning(self) -> Text:
+        if self.situations and self.next_step()[0] is AnswerEffect.PROPOSE:
+            return self.situations[0].fill(AFTER_SECOND_OPERATOR)
+        return "Keys are confirmed a few at a time."
+
     def context(self) -> dict[str, Any]:
-        lines = _lines(list(self.bulk.items.select_related("deletion").order_by("id")))
-        covered = [line for line in lines if not line.why_left_out]
+        covered = [line for line in self.lines if not line.why_left_out]
         waiting = [line for line in covered if line.item.state == State.WAITING]
         is_approved = self.bulk.decision_id is not None
         if not is_approved:
             self._ask_for_proofs()
         context = super().context()
         if self.question is None:
-            context |= {"meaning": "", "closed": "", "why_over": "" if is_approved else self.closed}
+            context |= {"meaning": "", "why_over": "" if is_approved else self.closed}
+            context["closed"] = "operators have already confirmed it" if is_approved else ""
+        waits = Counter((texts.situation.words.tone, texts.headline, texts.advice) for texts in self.situations)
         return context | {
             "above_facts": "console/parts/bulk_deletion.html",
             "covered": covered,
-            "left_out": [line for line in lines if line.why_left_out],
+            "left_out": [line for line in self.lines if line.why_left_out],
             "is_approved": is_approved,
+            "folds_form": is_approved and context["may_decide"] and context["may_reject"] and not self.form.is_bound,
             "number_waiting": len(waiting),
-            "number_held": sum(1 for line in covered if line.item.deletion.held == Deletion.Held.CONFIRMATION),
+            "waits": [(*wait, number) for wait, number in waits.most_common()],
             "warnings": _counted_warnings(waiting),
-            "reject_warning": "Cancelling casts no vote, and withdraws none. The other deletions stay pending.",
+            "reject_warning": _CANCELLING if is_approved else "Cancelling casts no vote.",
         }
 
     def _ask_for_proofs(self) -> None:
@@ -121,9 +156,17 @@ def _warnings(item: BulkDeletionItem, texts: DecisionTexts) -> list[Risk]:
     if not item.facts["against"]:
         return texts.warnings
     text = format_html(
-        "There is a vote against this change, by {}.", parties_text(item.facts["against"], texts.case.names)
+        "There is a vote against this reshare, by {}.", parties_text(item.facts["against"], texts.case.names)
     )
     return ranked([*texts.warnings, caution(text, "Ask why before you outvote it, which erases its share too.")])
+
+
+def _counted_texts(texts: Sequence[Text]) -> Text:
+    """Return each key's text once, with the number of its keys unless all have the same."""
+    counts = Counter(text for text in texts if text)
+    if list(counts.values()) == [len(texts)]:
+        return texts[0]
+    return format_html_join(" ", "{}: {}", ((counted(counts[text], "key"), text) for text in counts))
 
 
 def _counted_warnings(lines: Sequence[KeyLine]) -> list[Risk]:

@@ -1,6 +1,6 @@
 """The parts of pages about reshares that wait for proofs from their new holders, or that have lost old shares."""
 
-from typing import Any
+from typing import Any, NamedTuple
 from uuid import UUID
 
 from django.db.models import QuerySet
@@ -8,26 +8,23 @@ from django.http import HttpRequest
 from django.urls import reverse
 
 from audit.models import Deletion
-from audit.services import DeleteShare
+from audit.names import names_of
+from audit.services.decisions import DECISION_KINDS
 from console.pages.decisions import DecisionPage, decision_url
-from console.summaries.reshares import party_names
+from console.summaries.reshares import party_names, signed_names, with_signed
 from console.toolkit.wording.accounts import AccountTexts
-from console.toolkit.wording.labels import joined
+from console.toolkit.wording.labels import Text, joined
 from console.toolkit.wording.new_holders import may_destroy_backups
 from console.toolkit.wording.parties import vertex_labels
 from keys.accounts.sessions import REFRESH
-from keys.receipts.receipts import find_by_gid
-from keys.receipts.signed import PROMISED
 from reshare.engine.held_keys import SAMPLE, held_reshares
-from reshare.evidence.counting import attempt_of
+from reshare.history.phases import Action, Phase
+from reshare.history.selectors import account_of
 from reshare.models import Move, Reshare
-from reshare.orders import rescue
-from reshare.orders.decisions import Override, Supersede, Waive
-from reshare.orders.waiting import brake_on
+from reshare.orders.decisions import Waive
 from reshare.orders.waivers import request_proofs
-from reshare.possession.selectors import vote_deadline, with_shares
+from reshare.possession.selectors import with_shares
 from reshare.possession.status import holders_now
-from reshare.rule.facts import aborted_needed
 from reshare.rule.types import HolderStatus
 
 _REFRESHED = 200  # with more keys, the page about backups is too costly to update by itself
@@ -39,62 +36,53 @@ def ask_on_opening(request: HttpRequest, reshares: QuerySet[Reshare]) -> None:
         request_proofs(reshares)
 
 
-def hold_of(account: AccountTexts, deletion: Deletion | None) -> dict[str, Any] | None:
-    """Return the variable `hold` of `console/parts/hold.html`, or None if no new holder delays the reshare.
+def texts_of(row: Reshare) -> AccountTexts:
+    """Return the texts about a reshare, with the best names for its holders and operators."""
+    account = account_of(row)
+    signed = signed_names(Reshare.objects.filter(id=row.id)).get(row.attempt, {}) if row.moved_id else {}
+    names = names_of([*(party.keygen_id for party in account.participants), *account.reasons.actors])
+    return AccountTexts(account, with_signed(names, signed))
+
+
+class Option(NamedTuple):
+    """A link to something else that operators can do about a reshare, and what it does."""
+
+    title: str
+    url: str
+    effect: Text
+
+
+def options_of(texts: AccountTexts) -> list[Option]:
+    """Return the actions that can succeed, other than confirming and rejecting."""
+    row, situation = texts.account.reshare, texts.now.situation
+    options = [
+        Option(DECISION_KINDS[action].title, decision_url(action, str(row.id)), texts.now.effect(action))
+        for action in situation.actions
+        if action not in (Action.CONFIRM, Action.REJECT)
+    ]
+    if any(holder.is_unresponsive and holder.party.hex() in row.old_parties for holder in situation.observed.holders):
+        url = reverse("admin:reshare_reshare_change", args=[row.pk]) + "#old-holders"
+        advice = "If one is gone for good, do this before you reject, because the key may depend on the new shares."
+        options.append(Option("Record an old holder as lost", url, advice))
+    return options
+
+
+def old_losses_of(texts: AccountTexts, deletion: Deletion | None) -> dict[str, Any] | None:
+    """Return the variable `old_losses` of `console/parts/old_losses.html`, or None if no old share is lost.
 
     `deletion` is that of this vertex's old share, if it has one.
     """
-    texts, old = account.new, account.old
-    row, held = texts.account.reshare, deletion.held if deletion else ""
-    held = "" if held == Deletion.Held.REJECTION else held
-    is_blocked = any(holder.is_blocking for holder in texts.holders) or texts.has_too_few_shares
-    if not texts.is_open or texts.account.unstored or not (held or is_blocked):
-        return None
-    is_committed = row.state == Reshare.State.COMMITTED
-    hold: dict[str, Any] = {"step": held, "is_committed": is_committed, "is_blocked": is_blocked}
-    if held == Deletion.Held.CONFIRMATION:
-        hold |= {"brake": brake_on(row), "is_outbid": _is_outbid(row)}
-    hold["is_short"] = old.quorum.is_short
-    if is_blocked and not is_committed and not old.quorum.is_short:
-        hold["rejections_needed"] = max(0, aborted_needed(attempt_of(row)) - len(texts.account.against))
-    if old.may_vote and not old.is_serious:
-        hold["aborts_at"] = vote_deadline(row)
-    if deletion is not None and not old.quorum.holds_abort and DeleteShare().may_reject(str(deletion.pk)):
-        hold["reject_url"] = _form_url(deletion)
-    if old.can_complete and Waive().refusal(row) is None:
-        hold["waive_url"] = decision_url(Waive.name, str(row.id))
-    if Supersede().refusal(row) is None:
-        hold["supersede_url"] = decision_url(Supersede.name, str(row.id))
-    if any(holder.is_unresponsive and holder.party.hex() in row.old_parties for holder in texts.holders):
-        hold["record_url"] = reverse("admin:reshare_reshare_change", args=[row.pk]) + "#old-holders"
-    return hold | {"may_be_superseded": Supersede().is_ordered(row)}
-
-
-def old_losses_of(account: AccountTexts, deletion: Deletion | None) -> dict[str, Any] | None:
-    """Return the variable `old_losses` of `console/parts/old_losses.html`, or None if no old share is lost."""
-    old, row = account.old, account.account.reshare
+    old, row, situation = texts.old, texts.account.reshare, texts.now.situation
     if not old.is_shown:
         return None
     shown: dict[str, Any] = {"is_serious": old.is_serious, "heading": old.heading(), "claims": old.claims()}
-    would_help = old.may_vote and old.can_complete and not (account.new.has_too_few_shares or _is_outbid(row))
-    if would_help and deletion is not None and deletion.ready_at and deletion.state != Deletion.State.CONFIRMED:
-        shown["confirm_url"] = _form_url(deletion)
-    if rescue.refusal_of(row) is None:
-        shown["rescue_url"] = decision_url(rescue.Rescue.name, str(row.id))
-    if Override().refusal(row) is None:
-        shown["override_url"] = decision_url(Override.name, str(row.id))
-    return shown | {"consequence": old.consequence(), "outlook": old.outlook(), "can_complete": old.can_complete}
-
-
-def _is_outbid(row: Reshare) -> bool:
-    """Return whether this party has promised a higher ballot, so that it can never vote for this attempt."""
-    own = find_by_gid(bytes(row.gid or b""), [bytes(row.identity.public)])
-    promised = [(receipt.k, receipt.subject) for _, receipt in own if receipt.kind == PROMISED]
-    return row.state == Reshare.State.VOTING and any(ballot > attempt_of(row).ballot for ballot in promised)
-
-
-def _form_url(deletion: Deletion) -> str:
-    return reverse("admin:audit_deletion_change", args=[deletion.pk]) + "#decide"
+    can_complete = situation.observed.can_complete
+    would_help = old.may_vote and can_complete and situation.phase != Phase.TOO_FEW_SHARES
+    if would_help and deletion is not None and Action.CONFIRM in situation.actions:
+        shown["confirm_url"] = reverse("admin:audit_deletion_change", args=[deletion.pk]) + "#decide"
+    for action in {Action.RESCUE, Action.OVERRIDE}.intersection(situation.actions):
+        shown[f"{action}_url"] = decision_url(action, str(row.id))
+    return shown | {"consequence": old.consequence(), "outlook": old.outlook(), "can_complete": can_complete}
 
 
 def move_hold(move: Move) -> dict[str, Any] | None:

@@ -119,9 +119,7 @@ def _download(
 ) -> HttpResponse:
     content = files.write(accounts, limit)
     if not content["entries"]:
-        messages.error(
-            request, "There is no file to download, because no quorum change has ended and no copy was made."
-        )
+        messages.error(request, "There is no file to download, because there is no reshare or copy to report.")
         return HttpResponseRedirect(reverse("admin:audit_deletion_receipts"))
     if not content["is_whole"]:
         messages.warning(

@@ -1,6 +1,6 @@
 """Console pages about reshares: progress, open decisions, and a form for receipts of other vertices."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Any
 
 from django import forms
@@ -20,11 +20,10 @@ from audit import searching
 from audit.holdings import standing
 from audit.losses import lost_among
 from audit.models import Deletion
-from audit.names import names_of
 from audit.risks import Risk, ranked
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url, links
-from console.pages.holds import hold_of, old_losses_of
+from console.pages.holds import old_losses_of, texts_of
 from console.pages.ledger import Action, remain_of
 from console.pages.report import report_page
 from console.summaries.quorum_risks import party_warnings
@@ -40,8 +39,8 @@ from keys.models import KeyShare
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
 from mpc.identity import encode_keygen_id
 from reshare import selectors
+from reshare.engine.alarms import Alarm
 from reshare.history.risks import ROLES, risks_of_reshare
-from reshare.history.selectors import account_of
 from reshare.ledger import losses
 from reshare.ledger.decisions import HOLDER
 from reshare.models import Reshare
@@ -111,7 +110,7 @@ class ReshareAdmin(GrowingAdmin):
     list_display = ["key", "title", "state_badge", "alarm_badges", "part", "created_at"]
     list_filter = ["state", "role"]
     search_fields = ["id", "old_share", "new_share", "gid", "new_gid"]
-    search_help_text = "Key, id of a quorum change, or part of a reason"
+    search_help_text = "Key, id of a reshare, or part of a reason"
     list_select_related = ["old_share", "new_share"]
     ordering = ["-created_at"]
 
@@ -146,7 +145,9 @@ class ReshareAdmin(GrowingAdmin):
 
     @display(description="state")
     def state_badge(self, row: Reshare) -> SafeString:
-        return _state_badge(row)
+        if row.lost_at is None:
+            return badge(row.state, _TONES[row.state])
+        return phase_badge(LOST) if row.completed_at else badge("aborted, unused share lost", "gone")
 
     @display(description="alarms")
     def alarm_badges(self, row: Reshare) -> SafeString | str:
@@ -181,12 +182,9 @@ class ReshareAdmin(GrowingAdmin):
     def _live(self, row: Reshare) -> dict[str, Any]:
         """Return the template's variables for the part of the page that the browser refreshes regularly."""
         deletion = Deletion.objects.filter(attempt=row.attempt, own=True).first() if row.attempt else None
-        account = account_of(row)
-        detail = selectors.reshare_detail(row, account)
-        signed = signed_names(Reshare.objects.filter(id=row.id)).get(row.attempt, {}) if row.moved_id else {}
-        parties = [party.keygen_id for party in account.participants]
-        names = with_signed(names_of([*parties, *account.reasons.actors]), signed)
-        texts = AccountTexts(account, names)
+        texts = texts_of(row)
+        account, names = texts.account, texts.names
+        detail = selectors.reshare_detail(row, account, situation=texts.now.situation)
         is_joining = row.role == Reshare.Role.JOINING and row.state in (Reshare.State.WAITING, *Reshare.OPEN)
         return {
             **_headings(row, detail, names),
@@ -195,13 +193,11 @@ class ReshareAdmin(GrowingAdmin):
             "own_digits": digits_label(encode_keygen_id(bytes(row.identity.public))) if is_joining else "",
             "warnings": _warnings(row, names),
             "asked_by": asked_by_text(account.reasons, names),
-            "hold": hold_of(texts, deletion),
             "old_losses": old_losses_of(texts, deletion),
             "row": row,
             "remains": row.state not in Reshare.OPEN and remain_of([row.identity_id]),
             "over": row.state in Reshare.OVER or row.lost_at is not None,
             "suspended": suspended(row),
-            "state": _state_badge(row),
             "detail": detail,
             "names": names,
             "part": ROLES[row.role],
@@ -219,11 +215,14 @@ class ReshareAdmin(GrowingAdmin):
             **self.admin_site.each_context(request),
             **live,
             "ids": _ids(live["detail"], live["names"]),
-            "title": "Change of one key",
+            "title": "Reshare of one key",
             "opts": self.opts,
             "media": self.media + form.media,
             "choices": choices,
-            "unusual": row.alarms or form.errors or is_stranded or any(choice["proposed_by"] for choice in choices),
+            "unusual": set(row.alarms) - {Alarm.HOLDER_SILENT}
+            or form.errors
+            or is_stranded
+            or any(choice["proposed_by"] for choice in choices),
             "rescue": Action(Rescue.title, decision_url(Rescue.name, str(row.id))) if is_stranded else None,
             "old_holders": _loss_actions(row) if request.user.has_perm(PROPOSE) else {},
             "receipts": selectors.receipt_lines(row),
@@ -234,7 +233,7 @@ class ReshareAdmin(GrowingAdmin):
         return TemplateResponse(request, "console/reshare.html", context)
 
 
-def _warnings(row: Reshare, names: dict[str, str]) -> list[Risk]:
+def _warnings(row: Reshare, names: Mapping[str, str]) -> list[Risk]:
     """Return the risks of a reshare that is in progress."""
     if row.state not in (Reshare.State.WAITING, *Reshare.OPEN):
         return []
@@ -253,13 +252,7 @@ def _loss_actions(row: Reshare) -> dict[str, Action]:
     return actions
 
 
-def _state_badge(row: Reshare) -> SafeString:
-    if row.lost_at is None:
-        return badge(row.state, _TONES[row.state])
-    return phase_badge(LOST) if row.completed_at else badge("aborted, unused share lost", "gone")
-
-
-def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> dict[str, Text]:
+def _headings(row: Reshare, detail: dict[str, Any], names: Mapping[str, str]) -> dict[str, Text]:
     """Return the sentence about who leaves and who joins, and the quorums as far as they are known."""
     old, new = detail["old_quorum"], detail["new_quorum"]
     texts = [
@@ -267,7 +260,7 @@ def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> di
         for quorum in (old, new)
     ]
     is_refresh = (old["threshold"], set(old["parties"])) == (new["threshold"], set(new["parties"]))
-    title = format_html("{} of the key {}", "Refresh" if is_refresh else "Quorum change", quoted(row.key_title))
+    title = format_html("{} of the key {}", "Refresh" if is_refresh else "Reshare", quoted(row.key_title))
     if not (old["threshold"] and old["parties"]):
         return {"heading": title, "quorums": format_html("New quorum: {}", texts[1]) if new["parties"] else ""}
     change = change_of(old["parties"], new["parties"], (old["threshold"], new["threshold"]), names)
@@ -276,7 +269,7 @@ def _headings(row: Reshare, detail: dict[str, Any], names: dict[str, str]) -> di
 
 def _ids(detail: dict[str, Any], names: dict[str, str]) -> list[Fact]:
     labels = {
-        "rid": "id of the change (rid)",
+        "rid": "id of the reshare (rid)",
         "k": "ballot",
         "gid": "id of the old shares (gid)",
         "digest": "digest",
@@ -300,7 +293,7 @@ def _rings(texts: AccountTexts) -> dict[str, Ring]:
             old.append((name, tone, f"{title}: old share {state}"))
         if party.new_share is not None:
             state, tone = ("not in use", "gone") if is_unused else _NEW_SHARES[party.new_share]
-            if loss := texts.new.losses.get(party.keygen_id):
-                state, tone = loss.removeprefix("share "), "bad"
+            if party.keygen_id in texts.new.lost:
+                state, tone = "lost", "bad"
             new.append((name, tone, f"{title}: new share {state}"))
     return {"old_ring": ring(reshare.old_threshold, old), "new_ring": ring(reshare.new_threshold, new)}

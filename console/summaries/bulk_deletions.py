@@ -44,17 +44,19 @@ def bulk_deletion_summary(case: Case) -> Summary:
     text = change_text(names(change.leaving), names(change.joining), [thresholds])
     shares = f"this vertex's old {'share' if len(deletions) == 1 else 'shares'} of {counted(len(deletions), 'key')}"
     return Summary(
-        format_html("delete {}: {}", shares, text),
+        format_html("erase {}: {}", shares, text),
         "An erased share can't be recovered.",
         list(party_warnings(change.risks(), role, {name: name for name in {*change.old, *change.new} - strangers})),
-        facts=[("confirmations needed", f"{change.deletions_required} of {len(change.old)} old holders, for each key")],
         ids=(
             (format_html("{} of {}", label, quoted(deletion["name"])), whole(deletion[entry]))
             for deletion in deletions
-            for entry, label in (("public_key", "public key"), ("key_id", "key id"), ("rid", "id of the change"))
+            for entry, label in (("public_key", "public key"), ("key_id", "key id"), ("rid", "id of the reshare"))
         ),
+        unchanged=[
+            ("confirmations needed", f"{change.deletions_required} of {len(change.old)} old holders, for each key")
+        ],
         replaces=list(case.statement),
         until=case.loaded,
         changes=[compared_quorums(names(change.old), names(change.new), thresholds)],
-        heading=format_html("{} Delete {}?", as_sentence(text), shares) if case.is_open else "",
+        heading=format_html("{} Erase {}?", as_sentence(text), shares) if case.is_open else "",
     )

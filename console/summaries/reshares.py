@@ -35,16 +35,16 @@ from reshare.rule.types import HolderStatus
 # The wish and the final sentence of each order. The blank is for the key.
 ORDERS = {
     "supersede": (
-        "let another change replace the hung change of {}",
-        "Once the other change is complete, the new shares of this one are permanently discarded.",
+        "let another reshare replace the unfinished reshare of {}",
+        "Once the other reshare is complete, the new shares of this one are permanently discarded.",
     ),
-    "carry": ("carry on the hung change of {}", "The old shares are then erased, which can't be undone."),
+    "carry": ("carry on the unfinished reshare of {}", "The old shares are then erased, which can't be undone."),
     "agree": (
-        "ignore the alarm on the change of {}",
-        "The change then continues and may erase shares, which can't be undone.",
+        "ignore the alarm on the reshare of {}",
+        "The reshare then continues and may erase shares, which can't be undone.",
     ),
     "discard": (
-        "destroy this vertex's new share from the aborted change of {}",
+        "destroy this vertex's new share from the aborted reshare of {}",
         "A destroyed share can't be recovered.",
     ),
 }
@@ -125,7 +125,7 @@ def deletion_summary(case: Case) -> Summary:
         text = "This share was exported. Its copies are not erased with it."
         warnings.append(caution(text, "Keep them until the deletion's page tells you to destroy them."))
     return Summary(
-        format_html("delete this vertex's old share of {}: {}", key, change),
+        format_html("erase this vertex's old share of {}: {}", key, change),
         "An erased share can't be recovered.",
         warnings,
         _deletion_facts(statement, loaded.get("asked_by"), names),
@@ -133,7 +133,7 @@ def deletion_summary(case: Case) -> Summary:
         replaces=list(case.statement),
         until=loaded.get("until"),
         changes=[quorum_change(old.parties, new.parties, (old.threshold, new.threshold), names)],
-        heading=format_html("{} Delete this vertex's old share of {}?", as_sentence(change), key),
+        heading=format_html("{} Erase this vertex's old share of {}?", as_sentence(change), key),
     )
 
 
@@ -154,7 +154,7 @@ def _deletion_ids(statement: DeletionStatement, names: Mapping[str, str]) -> lis
         "new key id": statement.new.key_id,
         "generation": f"{statement.key.generation} → {statement.new.generation}",
         "id of the old shares (gid)": statement.key.gid,
-        "id of the change (rid)": statement.rid,
+        "id of the reshare (rid)": statement.rid,
         "digest": statement.digest,
     }
     parties = party_ids([*statement.old.parties, *statement.new.parties], names)
@@ -189,7 +189,7 @@ def order_summary(case: Case) -> Summary:
     if statement["two_faces"]:
         liars = joined(party_label(party, names) for party in statement["two_faces"])
         text = format_html("Conflicting receipts were signed by {}.", liars)
-        warnings.append(danger(text, "Ask that company why, and then change the quorum without it."))
+        warnings.append(danger(text, "Ask that company why, and then reshare the key without it."))
     if statement["restored"]:
         text = "This vertex's keystore is older than receipts that it has signed, or someone with a backup signed them."
         warnings.append(danger(text, "Approve only if your own company has restored the keystore."))
@@ -222,7 +222,7 @@ def waiver_summary(case: Case) -> Summary:
     old, new, names = loaded["old"], loaded["new"], with_signed(case.names, loaded["signed"])
     who = parties_text((holder["keygen_id"] for holder in holders), names)
     return Summary(
-        format_html("go ahead with the change of {} without a proof from {}", key_text(case, loaded["key_id"]), who),
+        format_html("go ahead with the reshare of {} without a proof from {}", key_text(case, loaded["key_id"]), who),
         "The old shares can then be erased, which can't be undone.",
         facts=[(_WAIVED[holder["status"]], party_label(holder["keygen_id"], names)) for holder in holders],
         ids=party_ids([*old, *new], names),
@@ -245,4 +245,4 @@ def _waiver_advice(case: Case) -> Iterator[Risk]:
         yield caution(f"{text}, so the waived ones alone are a quorum that nobody has checked.", advice)
     if row.moved is not None:
         keys = Reshare.objects.filter(moved__move=row.moved.move_id, state__in=Reshare.OPEN).count()
-        yield note(f"This waiver covers {counted(keys, 'key')}: all that this quorum change has in progress.", "")
+        yield note(f"This waiver covers {counted(keys, 'key')}: all that this reshare has in progress.", "")

@@ -85,7 +85,7 @@ PHASES = {
         "held",
         "bad",
         "The new share at {who} is lost, so confirmations wait.",
-        "Ask its operators to recover it. Otherwise reject the reshare, or waive the proof.",
+        "Ask {who} to recover it. Otherwise reject, or waive the proof.",
         is_patient=False,
     ),
     Phase.TOO_FEW_NEW_SHARES: PhaseWords(
@@ -161,15 +161,15 @@ PHASES = {
 UNTOUCHED = "Nothing has been erased here."
 # By `reshare.ledger.absent_holders.Purpose`.
 DELIVERIES = {
-    "vote": "Carry this key's file of receipts to {recipients}, so that the operators there can decide. Add their "
-    "answer here.",
+    "vote": "Carry this key's file of receipts to {recipients}, so that the operators there can confirm or reject. "
+    "Add their answer here.",
     "erase": "Carry this key's file of receipts to {recipients}, so that the old share there is erased. Add their "
     "answer here.",
     "report": "Carry this key's file of receipts to {recipients}, so that the others learn what this vertex has done.",
 }
 UNTOLD = "Not told yet: {untold}."
 BY_LETTER = "A peer is told by itself once it is online."
-ABORTS_AT = "If it hasn't voted by {deadline}, this vertex votes to abort."
+ABORTS_AT = "This vertex waits until {deadline}, and then votes to abort."
 
 
 class Action(StrEnum):

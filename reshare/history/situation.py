@@ -147,7 +147,7 @@ class Situation:
             sentences.append(UNTOLD)
         if seen.delivery is not None:
             sentences += [DELIVERIES[seen.delivery.purpose], *([BY_LETTER] if seen.delivery.has_peers else [])]
-        if self.is_held and seen.deadline is not None:
+        if self.is_held and seen.has_waiting_confirmation and seen.deadline is not None:
             sentences.append(ABORTS_AT)
         return sentences
 
@@ -167,12 +167,16 @@ class Situation:
         def confirm(number: int) -> Text:
             return fill("{} {}", some(number, others), "confirms" if number == 1 else "confirm")
 
+        def recipients(delivery: FileDelivery) -> str:
+            is_repeated = set(delivery.recipients) == set(seen.untold)
+            return "them" if is_repeated else some(delivery.needed, delivery.recipients)
+
         seen = self.observed
         others, missing = [party for party in seen.undecided if party != seen.me], seen.required - len(seen.confirmed)
         return {
             "who": some(self.needed, self.waits_for) if self.waits_for else "the other holders",
             "untold": name(seen.untold, "and"),
-            "recipients": some(seen.delivery.needed, seen.delivery.recipients) if seen.delivery else "",
+            "recipients": recipients(seen.delivery) if seen.delivery else "",
             "since": f" since {time_text(self.since, now)}" if self.since else "",
             "deadline": time_text(seen.deadline, now) if seen.deadline else "",
             "erased": name([party for party in seen.old if party not in {*seen.untold, *seen.recorded_lost}], "and"),
@@ -238,7 +242,10 @@ def _while_erasing(seen: Observation) -> Wait:
 def _for_file(seen: Observation) -> Wait | None:
     if seen.delivery is None or not seen.delivery.is_blocking:
         return None
-    return Wait(Phase.AWAITING_FILE, seen.delivery.recipients, seen.since, seen.delivery.needed)
+    recipients = seen.delivery.recipients
+    helping = set(seen.old).difference(recipients, seen.against if seen.delivery.purpose == "vote" else ())
+    needed = min(seen.delivery.needed, max(1, seen.required - len(helping)))
+    return Wait(Phase.AWAITING_FILE, recipients, seen.since, needed)
 
 
 def _own_hold(seen: Observation) -> Wait | None:

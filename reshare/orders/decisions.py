@@ -214,7 +214,7 @@ def _may_vote(row: Reshare) -> bool:
 
 class Waive(AttemptDecisionKind):
     name = WAIVE
-    title = "Go ahead without these proofs"
+    title = "Waive the missing proofs"
     meaning = (
         "This vertex will stop waiting for these new holders. A silent holder then counts as having its share, so if "
         "you are wrong, erasing the old shares can lose the key for good. A lost holder never counts. If the change "

@@ -92,11 +92,11 @@ def confirm_deletions(page: Page, cluster: Cluster) -> None:
         reload_until(page, "button[value=confirm]")
         reload_until(page, "h1:has-text('leaves and d joins')")
         if vertex.name == "a":
-            reload_until(page, "meter[aria-label=confirmed][value='1']")
+            reload_until(page, "#consequence:has-text('will be erased.')")
             page.fill("textarea[name=reason]", REASON)
             save(page, "confirm-deletion", "#decide")
         submit(page, vertex)
-    page.get_by_role("link", name="See the whole change and its timeline").click()
+    page.get_by_role("link", name="See the timeline").click()
     page.wait_for_selector("#timeline")
     reload_until(page, "meter[aria-label=erased][value='3']")
     reload_until(page, ".vx-log :text('Complete')")

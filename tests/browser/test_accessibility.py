@@ -50,6 +50,7 @@ SOURCES = """
     keys/accounts/test_passkeys.py::test_further_passkey_needs_the_signature_of_another_one
     keys/accounts/test_signing_in.py::test_token_is_made_only_shortly_after_signing_in
     reshare/test_bulk_deletions.py::test_page_lists_what_changed_between_the_approvals_and_never_covers_it
+    reshare/history/test_decision_pages.py
     reshare/test_move_backups.py::test_page_asks_to_destroy_the_backups_only_while_the_proofs_are_fresh
     wallets/test_history.py::test_console_shows_a_refused_call_once_and_exports_all_digits
 """

@@ -154,7 +154,7 @@ def test_one_form_per_operator_confirms_all_keys_while_staff_come_and_go(browser
     max_.page.get_by_role("link", name=f"old shares of {number} keys").click()
     expect(max_.page.locator("#left-out li")).to_contain_text(["Expiring"])
     expect(max_.page.locator("#covered li")).to_have_count(number - 1)
-    expect(max_.page.get_by_text(f"1 of {number - 1} keys: There is a vote against this change, by c")).to_be_visible()
+    expect(max_.page.get_by_text(f"1 of {number - 1} keys: There is a vote against this reshare, by c")).to_be_visible()
     assert [*misfits(max_.page, PICTURES, f"bulk-{number}"), *violations(max_.page)] == []
     max_.decide("Board minute 7", f"votes for {number - 1} deletions")
 

@@ -44,7 +44,7 @@ def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:
     page.goto(f"{vertex.url}/console/reshare/reshare/{reshare['reshare_id']}/change/")
     expect(page.locator("h1", has_text="the number needed to sign goes from 2 to 3")).to_be_visible()
     page.click("main a.vx-button")
-    confirm = page.locator("button", has_text="Confirm deletion")
+    confirm = page.locator("button[value=confirm]")
     for _ in range(240):
         if confirm.count():
             return
@@ -99,7 +99,7 @@ def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
     for vertex, party, link in zip(cluster.vertices, parties, links, strict=False):
         page = follow_mail(browser, vertex, smtp, link, shots)
         expect(page.locator("#ids [data-copy]").first).to_have_attribute("data-copy", party.key_id)
-        expect(page.get_by_text("None, or all")).to_be_visible()
+        expect(page.locator("#consequence")).to_contain_text("will be erased")
 
         page.fill("textarea[name=reason]", "the quorum changes")
         page.fill("input[name=password]", "not the password")
@@ -111,7 +111,7 @@ def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
         page.fill("input[name=password]", vertex.admin_password)
         page.screenshot(path=shots / f"{vertex.name}-decide.png", full_page=True)
         page.click("button:has-text('Confirm deletion')")
-        expect(page.get_by_text(re.compile("Confirmed: the share"))).to_be_visible()
+        expect(page.get_by_text("Confirmed: this page shows")).to_be_visible()
         until(lambda party=party: own_vote(party), "confirmed")  # a worker casts the vote
         page.close()
 

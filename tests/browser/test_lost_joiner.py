@@ -74,6 +74,8 @@ def deletion_page(browser, vertex, party):
 
 
 def decide(page, vertex, button):
+    if page.locator("#options #decide").count():
+        page.get_by_text("Other options").click()
     form = page.locator("form", has=page.get_by_role("button", name=button))
     form.locator("textarea[name=reason]").fill("As agreed")
     form.locator("input[name=password]").fill(vertex.admin_password)
@@ -103,7 +105,7 @@ def test_wiped_joiner_erases_nothing_and_the_page_leads_to_a_new_reshare(browser
     page = deletion_page(browser, cluster.vertex("a"), a)
     assert list(misfits(page, PICTURES, "wiped-before")) == []
     decide(page, cluster.vertex("a"), "Confirm")
-    expect(page.locator("tr, li", has_text="not responding since").first).to_contain_text("d")
+    expect(page.locator("#situation")).to_contain_text("Waiting for d, silent since")
     page.reload()
     assert list(misfits(page, PICTURES, "wiped-held")) == []
     assert list(violations(page)) == []

@@ -71,7 +71,7 @@ def test_every_vertex_shows_the_real_votes(browser, vertices, story):
         return pages[name]
 
     for name, vote in votes.items():
-        until(lambda name=name: open_page(name, "deletion").get_by_role("button", name="Confirm").count(), 1)
+        until(lambda name=name: open_page(name, "deletion").locator("button[value=confirm]").count(), 1)
         page = pages[name]
         assert list(misfits(page, pictures, f"{story}-{name}-before")) == []
         page.fill("textarea[name=reason]", "As agreed" if vote == "Confirm" else "We did not agree")

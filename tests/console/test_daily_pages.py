@@ -35,7 +35,10 @@ TEXTS = {
         [RULE],
     ),
     "move_joining": (["You get a share", WHY, TOTAL, "Only b vouches", "for signatures b and c"], [RULE]),
-    "deletion": (["Note, as things stand now: 1 old share", "Confirm only if", ABC], ["Id of d"]),
+    "deletion": (
+        ["Note, as things stand now: 1 old share", "Company Vote", "can erase the old shares"],
+        [ABC, "Id of d"],
+    ),
     "payment": (["pay 2 ETH to", "can't be taken back", "your own records"], ["Key id"]),
     "kit": (["can take all funds", "safe3, owned by c", "Approve only if"], ["Fingerprint of b"]),
     "healthy_key": (

@@ -63,7 +63,7 @@ def test_page_shows_the_old_and_the_new_quorum() -> None:
     ):
         assert expected in page
     holder = r"unverified holder \d{5}"
-    quorums = rf"2 of {holder}(, {holder}){{2}} 3 of {holder}(, {holder}){{4}}"
+    quorums = rf"2 of {holder}(, {holder}){{2}} → 3 of {holder}(, {holder}){{4}}"
     assert re.search(quorums, visible(client_of("approver").get(url(deletion))))
 
 

@@ -41,8 +41,8 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
     "backup": (f"{USER} make a backup of this vertex's share of {KEY}.", "can't be undone", [PUBLIC_KEY]),
     "delete": (f"{USER} delete this vertex's share of {KEY}.", "can't be recovered", QUORUMS[:1]),
     "reshare": (f"{USER} change the quorum of {KEY}: {CHANGE}.", "can't be taken back", [*QUORUMS, PUBLIC_KEY]),
-    "deletion": (f"{CHANGE}. Delete this vertex's old share of {KEY}?", "can't be recovered", QUORUMS),
-    "bulk_deletion": (f"{CHANGE}. Delete this vertex's old share of 1 key?", "can't be recovered", QUORUMS),
+    "deletion": (f"{CHANGE}. Erase this vertex's old share of {KEY}?", "can't be recovered", QUORUMS),
+    "bulk_deletion": (f"{CHANGE}. Erase this vertex's old share of 1 key?", "can't be recovered", QUORUMS),
     "move": (
         f"{USER} change the quorum of 1 key: {CHANGE}.",
         "can't be undone",
@@ -54,23 +54,23 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         [f"Hot wallet {PUBLIC_KEY} exported 1 time"],
     ),
     "supersede": (
-        f"{OPERATOR} let another change replace the hung change of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} let another reshare replace the unfinished reshare of {KEY}, in which {CHANGE}.",
         "permanently discarded",
         QUORUMS,
     ),
-    "carry": (f"{OPERATOR} carry on the hung change of {KEY}, in which {CHANGE}.", "can't be undone", QUORUMS),
+    "carry": (f"{OPERATOR} carry on the unfinished reshare of {KEY}, in which {CHANGE}.", "can't be undone", QUORUMS),
     "agree": (
-        f"{OPERATOR} ignore the alarm on the change of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} ignore the alarm on the reshare of {KEY}, in which {CHANGE}.",
         "can't be undone",
         ["receipts were signed by beta"],
     ),
     "discard": (
-        f"{OPERATOR} destroy this vertex's new share from the aborted change of {KEY}, in which {CHANGE}.",
+        f"{OPERATOR} destroy this vertex's new share from the aborted reshare of {KEY}, in which {CHANGE}.",
         "can't be recovered",
         QUORUMS,
     ),
     "waive": (
-        f"{OPERATOR} go ahead with the change of {KEY} without a proof from delta.",
+        f"{OPERATOR} go ahead with the reshare of {KEY} without a proof from delta.",
         "can't be undone",
         [*QUORUMS, "Lost its share delta"],
     ),
@@ -266,7 +266,7 @@ def test_sentence_states_the_change(
     key: KeyShare, make: Callable[[KeyShare], Decision], end: str, texts: list[str]
 ) -> None:
     answer = page_of(make(key))
-    assert visible(answer, "h1").partition(" Delete this vertex")[0].endswith(end)
+    assert visible(answer, "h1").partition(" Erase this vertex")[0].endswith(end)
     assert [text for text in texts if text not in unfolded(answer)] == []
     assert ('class="vx-stranger"' in answer.content.decode()) == (NO_PEER in end or "unverified" in end)
 
@@ -301,7 +301,7 @@ def test_past_decision_has_no_deadline(key: KeyShare) -> None:
 
 def test_page_without_a_proposal_asks_the_reader(key: KeyShare) -> None:
     answer = client_of("approver").get(f"/console/audit/decision/about/supersede/{cases.reshare(key).id}/")
-    assert visible(answer, "h1").startswith("Do you want to let another change replace")
+    assert visible(answer, "h1").startswith("Do you want to let another reshare replace")
 
 
 def test_more_decisions_need_no_more_queries(key: KeyShare) -> None:
@@ -323,16 +323,16 @@ def test_pages_of_a_deletion_and_its_reshare_name_the_vertices(key: KeyShare) ->
     sentence = CASES["deletion"][0]
     assert sentence in visible(client.get("/console/"))
     page = client.get(f"/console/audit/deletion/{own.pk}/change/")
-    assert f"{sentence} An erased share can't be recovered. Deadline: " in visible(page)
-    assert "Missing: the new shares of alpha (this vertex), beta and delta." in visible(page)
-    assert "gamma leaves no vote received pending none delta joins not needed none waiting" in visible(page, "table")
+    assert f"{sentence} Signing still takes 2 of 3. An erased share can't be recovered. Deadline: " in visible(page)
+    assert "Waiting for alpha (this vertex), beta and delta to store the new share" in visible(page)
+    assert "gamma leaves undecided in use – delta joins – – unknown not stored yet; blocks" in visible(page, "table")
     assert [each for each in (cases.RID.hex(), cases.GID.hex(), "vtx1") if each in unfolded(page)] == []
     page = client.get(f"/console/audit/deletion/{other.pk}/change/")
-    assert visible(page, "h1") == f"{CHANGE}. The old share of {KEY} at gamma is waiting for the holders' votes."
+    assert visible(page, "h1") == f"{CHANGE}. The old share of {KEY} at gamma is still in use."
 
     page = client.get(f"/console/reshare/reshare/{row.pk}/change/")
-    assert visible(page, "h1") == f"Quorum change of {KEY}: {CHANGE}."
-    assert "Missing: the new shares of alpha (this vertex), beta and delta." in visible(page)
+    assert visible(page, "h1") == f"Reshare of {KEY}: {CHANGE}."
+    assert "Waiting for alpha (this vertex), beta and delta to store the new share" in visible(page)
     assert [each for each in (cases.RID.hex(), cases.GID.hex(), "vtx1") if each in unfolded(page)] == []
     assert CHANGE in visible(client.get("/console/reshare/reshare/"), "table")
 
@@ -340,4 +340,4 @@ def test_pages_of_a_deletion_and_its_reshare_name_the_vertices(key: KeyShare) ->
     row.save()
     Deletion.objects.update(state="aborted", aborted_at=row.created_at)
     for path in (f"audit/deletion/{own.pk}", f"reshare/reshare/{row.pk}"):
-        assert 'id="missing"' not in client.get(f"/console/{path}/change/").content.decode()
+        assert "Waiting for" not in visible(client.get(f"/console/{path}/change/"))

@@ -108,7 +108,7 @@ def _confirm(page: Page, password: str, *, with_passkey: bool) -> None:
     if not with_passkey:
         page.fill("input[name=password]", password)
     page.click("button:has-text('Confirm deletion')")
-    expect(page.get_by_text(re.compile("Proposed: another operator|Confirmed: the share"))).to_be_visible()
+    expect(page.get_by_text(re.compile("Proposed: another operator|Confirmed: this page"))).to_be_visible()
     if with_passkey:
         _remove_passkey(page)
 

@@ -197,7 +197,7 @@ def test_vote_against_is_shown_and_a_later_one_leaves_the_deletion_out(pending):
     deletions = [pending(), pending()]
     gamma_rejects(deletions[0])
     url = page_for(deletions)
-    assert "1 of 2 keys: There is a vote against this change, by gamma" in visible(client_of("operator").get(url))
+    assert "1 of 2 keys: There is a vote against this reshare, by gamma" in visible(client_of("operator").get(url))
     approve(url)
     gamma_rejects(deletions[1])
     bulk_deletions.confirm_next()
@@ -310,13 +310,6 @@ def test_queue_waits_while_the_vertex_is_stopped(pending):
     Stop.objects.all().delete()
     bulk_deletions.confirm_next()
     assert items(deletions) == ["confirmed"]
-
-
-def test_page_counts_the_held_confirmations(pending):
-    approve(url := page_for([pending()]))
-    bulk_deletions.confirm_next()
-    Deletion.objects.update(held="confirmation")
-    assert "1 confirmation is held" in visible(client_of("viewer").get(url))
 
 
 def test_confirmation_ends_a_separate_proposal(pending):

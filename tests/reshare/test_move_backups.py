@@ -267,7 +267,7 @@ def test_rejected_decision_is_not_repeated_but_the_page_offers_it(move, admin):
 def test_overview_asks_once_and_a_rejected_deletion_leaves_the_decision(move, admin):
     def asked():
         text = visible(client_of("operator").get("/console/"))
-        return text.count("declare that the old backups"), text.count("Delete this vertex's old share")
+        return text.count("declare that the old backups"), text.count("Erase this vertex's old share")
 
     store(approve(move), "xyz")
     assert asked() == (1, 0)

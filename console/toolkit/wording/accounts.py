@@ -11,7 +11,7 @@ from django.utils.html import format_html
 
 from audit.models import Holding
 from console.toolkit.wording.labels import Text, badge, bold, counted, joined
-from console.toolkit.wording.new_holders import NewHolderTexts
+from console.toolkit.wording.new_holders import NewHolderTexts, Proof
 from console.toolkit.wording.old_quorum import OldQuorumTexts
 from console.toolkit.wording.parties import (
     change_of,
@@ -21,10 +21,12 @@ from console.toolkit.wording.parties import (
     keygen_ids,
     parties_text,
 )
+from console.toolkit.wording.situations import SituationTexts
 from console.toolkit.wording.summaries import asker
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
 from reshare.history.holders import ErasureCause, OldShare, Vote
+from reshare.history.observing import situation_of
 from reshare.history.reasons import Reasons
 from reshare.history.selectors import ERASED, Account, Participant
 from reshare.history.timeline import Step, timeline_of
@@ -51,13 +53,14 @@ OLD_SHARES = {
     OldShare.LOST: ("lost", "bad"),
     OldShare.DISPUTED: ("disputed", "bad"),
 }
+_WAITING = {Vote.CONFIRMED: "confirmation waits", Vote.REJECTED: "rejection waits"}
 _VOTE_NOTES = {
     Vote.ABORTED: "no decision on record, for example after a timeout or a failure",
     Vote.FOLLOWED: "the other holders, with no confirmation on record",
     Vote.DISPUTED: "its receipts conflict or may be forged",
 }
 _SHARE_NOTES = {
-    OldShare.KEPT: "this change did not erase it",
+    OldShare.KEPT: "this reshare did not erase it",
     OldShare.COPY_ERASED: "only a copy that was restored from a backup is erased",
     OldShare.ABSENT: "its data key was missing when it had to be erased",
     OldShare.LOST: "it may still exist",
@@ -69,7 +72,7 @@ _STEPS = {
     Step.PENDING: "Every new holder stored its share. The deletions need {confirmations}",
     Step.WAIVED: "The operators here went ahead without a proof from {holder}",
     Step.CONFIRMED: "{holder} confirmed the deletion of its old share",
-    Step.REJECTED: "{holder} rejected the change",
+    Step.REJECTED: "{holder} rejected the reshare",
     Step.ABORTED: "{holder} voted to abort",
     Step.DISPUTED: "A receipt in the name of {holder} is disputed",
     Step.ERASED: "{holder} erased its old share",
@@ -90,7 +93,7 @@ class HolderRow(NamedTuple):
     vote_note: Text
     old_share: Text
     share_note: Text
-    new_share: Text
+    new_share: Proof | None
     digits: Text  # empty if nobody needs to compare them
 
     @property
@@ -126,6 +129,11 @@ class AccountTexts:
         return self.account.reshare.deletions_required or 0
 
     @cached_property
+    def now(self) -> SituationTexts:
+        """The texts about where the reshare stands."""
+        return SituationTexts(situation_of(self.account.reshare, self.account), self.names)
+
+    @cached_property
     def new(self) -> NewHolderTexts:
         """The texts about the new holders' proofs."""
         return NewHolderTexts(self.account, self.names)
@@ -133,7 +141,7 @@ class AccountTexts:
     @cached_property
     def old(self) -> OldQuorumTexts:
         """The texts about lost old shares."""
-        return OldQuorumTexts(self.account, self.new.holders, self.names)
+        return OldQuorumTexts(self.account, self.now.situation, self.names)
 
     @cached_property
     def destroyed(self) -> set[str]:
@@ -147,7 +155,7 @@ class AccountTexts:
     @property
     def stored(self) -> list[str]:
         """The holders that have stored their new shares, and are not known to have lost or destroyed them since."""
-        return [party for party in self.account.stored if party not in {*self.new.losses, *self.destroyed}]
+        return [party for party in self.account.stored if party not in {*self.new.lost, *self.destroyed}]
 
     def summary(self) -> str:
         """Return the counts in one line."""
@@ -163,22 +171,29 @@ class AccountTexts:
 
         for party in sorted(self.account.participants, key=order):
             vote = badge(*VOTES[party.vote]) if party.vote else ""
-            vote = badge("waiting", "warn") if party.waiting else vote
-            share = badge(*OLD_SHARES[party.old_share]) if party.old_share else ""
-            share = badge("missing", "bad") if party.keygen_id in self.old.missing else share
-            new = badge(party.new_share) if party.new_share else ""
-            new = badge(loss, "bad") if (loss := self.new.losses.get(party.keygen_id)) else new
-            new = badge("destroyed", "gone") if party.keygen_id in self.destroyed else new
+            if party.vote == Vote.NONE and self.account.reshare.state in Reshare.OPEN:
+                vote = badge(_WAITING[party.waiting], "warn") if party.waiting in _WAITING else badge("undecided")
+            old = self._old_share(party), self.share_note(party)
             yield HolderRow(
-                party,
-                _ROLES[party.role],
-                vote,
-                _vote_note(party),
-                share,
-                self.share_note(party),
-                new,
-                self.digits(party),
+                party, _ROLES[party.role], vote, _vote_note(party), *old, self._new_share(party), self.digits(party)
             )
+
+    def _old_share(self, party: Participant) -> Text:
+        if party.keygen_id in self.old.missing:
+            return badge("missing", "bad")
+        if party.old_share == OldShare.PENDING:
+            return badge("in use", "gone")
+        return badge(*OLD_SHARES[party.old_share]) if party.old_share else ""
+
+    def _new_share(self, party: Participant) -> Proof | None:
+        if party.new_share is None:
+            return None
+        if party.keygen_id in self.destroyed:
+            return Proof(badge("destroyed", "gone"))
+        proof = self.new.proof_of(party.keygen_id, self.now.situation) if party.new_share != "failed" else None
+        if proof is None and party.new_share == "waiting" and self.account.reshare.state in Reshare.OPEN:
+            return Proof(badge("unknown", "warn"), "not stored yet; blocks")
+        return proof or Proof(badge(party.new_share))
 
     def digits(self, party: Participant) -> Text:
         """Return an unverified holder's digits. This vertex's own are shown too then, so that others can ask."""
@@ -214,35 +229,11 @@ class AccountTexts:
             "was already gone counts automatically."
         )
 
-    def missing(self) -> Text:
-        """Return a sentence about what the reshare is waiting for, or empty text."""
-        account, row = self.account, self.account.reshare
-        if row.state not in (*Reshare.OPEN, Reshare.State.COMPLETE) or row.lost_at is not None:
-            return ""
-        if unstored := account.unstored:
-            noun = "shares" if len(unstored) > 1 else "share"
-            return format_html("Missing: the new {} of {}.", noun, parties_text(unstored, self.names))
-        needed = self.required - len(account.voted(Vote.CONFIRMED, Vote.FOLLOWED))
-        if needed > 0 and all(party.old_share != OldShare.DUE for party in account.old_holders):
-            return self._missing_votes(needed) if row.completed_at is None else ""
-        left = [party.keygen_id for party in account.old_holders if party.old_share != OldShare.ERASED]
-        text = "Missing: the deletion of the old share at {}."
-        return format_html(text, parties_text(left, self.names)) if left else ""
-
-    def _missing_votes(self, needed: int) -> Text:
-        undecided, number = self.account.voted(Vote.NONE, Vote.DISPUTED), counted(needed, "confirmation")
-        if needed > len(undecided):
-            against = parties_text(self.account.against, self.names)
-            return format_html("Missing: {}, but {} voted to abort.", number, against)
-        if needed == len(undecided):
-            return format_html("Missing: the confirmation of {}.", parties_text(undecided, self.names))
-        return format_html("Missing: {}, from {}.", number, parties_text(undecided, self.names, "or"))
-
     def objection(self) -> Text:
         """Return a sentence about the holders that have rejected the reshare, or empty text."""
         if not (rejected := self.account.voted(Vote.REJECTED)):
             return ""
-        row, text = self.account.reshare, "{} rejected this change"
+        row, text = self.account.reshare, "{} rejected this reshare"
         if row.state in (Reshare.State.COMMITTED, Reshare.State.COMPLETE, Reshare.State.CLEAN):
             text += ", but was outvoted" if len(rejected) == 1 else ", but were outvoted"
         return format_html(text + ".", parties_text(rejected, self.names))

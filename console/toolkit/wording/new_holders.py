@@ -1,19 +1,18 @@
-"""The new holders of a reshare in words: each one's last proof, and what operators can do while the reshare is held."""
+"""The new holders of a reshare in words: whether each one's share is proved, unknown or lost, and why."""
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import datetime
 from functools import cached_property
 from typing import NamedTuple
 
-from django.utils import dateformat
-from django.utils.html import format_html
-
-from console.toolkit.wording.labels import Text, badge, counted
-from console.toolkit.wording.parties import holder_label, parties_text
+from console.toolkit.wording.labels import Fact, Text, badge, counted
+from console.toolkit.wording.parties import holder_label
 from keys import clock
 from reshare.evidence.counting import attempt_of
+from reshare.history.phases import Phase
 from reshare.history.selectors import Account
+from reshare.history.situation import Situation, time_text
 from reshare.models import Reshare
 from reshare.possession.messages import ShareState
 from reshare.possession.status import Loss, NewHolder, holders_now, shares_left
@@ -21,10 +20,15 @@ from reshare.rule.types import HolderStatus
 from reshare.rule.view import permits_vote
 
 _COMPLETED = (Reshare.State.COMPLETE, Reshare.State.CLEAN)
+_TONES = {"proved": "good", "unknown": "warn", "lost": "bad"}
+_WAITS_FOR_PROOFS = (
+    *(Phase.DEALING, Phase.CHECKING, Phase.CANNOT_ASK, Phase.ERASURE_HELD),
+    *(Phase.TOO_FEW_NEW_SHARES, Phase.TOO_FEW_SHARES),
+)
 _LOSSES = {
-    Loss.MISSING: ("share missing", ""),
-    Loss.UNPROVED: ("share missing", "it reports that the share is back, but has not proved that yet"),
-    Loss.RECORDED: ("recorded as lost", "by this vertex's operators"),
+    Loss.MISSING: "share missing",
+    Loss.UNPROVED: "reported as found, but not proved yet",
+    Loss.RECORDED: "recorded by your operators",
 }
 _WARNINGS = {
     ShareState.STOPPED: "Its vertex is stopped, so it can't sign until its operators start it.",
@@ -33,15 +37,12 @@ _WARNINGS = {
 }
 
 
-class ProofRow(NamedTuple):
-    """A row in the table of new holders. `status` and `marks` are badges."""
+class Proof(NamedTuple):
+    """A new share's badge, the reason for it and whether it blocks, and why its holder couldn't sign."""
 
-    holder: NewHolder
-    name: Text
     status: Text
-    note: str
-    marks: list[Text]
-    warning: str
+    note: str = ""
+    warning: str = ""
 
 
 def may_destroy_backups(row: Reshare, holders: Sequence[NewHolder]) -> bool:
@@ -67,88 +68,57 @@ class NewHolderTexts:
         return holders_now(row) if row.state in (*Reshare.OPEN, *_COMPLETED) else []
 
     @cached_property
-    def losses(self) -> dict[str, str]:
-        """The words for each lost share, by its holder's keygen id."""
-        return {holder.keygen_id: _LOSSES[holder.loss][0] for holder in self.holders if holder.loss}
+    def lost(self) -> set[str]:
+        """The keygen ids of the holders whose new shares are lost."""
+        return {holder.keygen_id for holder in self.holders if holder.loss}
 
     @property
     def is_open(self) -> bool:
         return self.account.reshare.state in Reshare.OPEN and bool(self.holders)
 
     @property
-    def are_all_proved(self) -> bool:
-        return self.is_open and all(holder.status == HolderStatus.PROVED for holder in self.holders)
-
-    @property
     def may_destroy_backups(self) -> bool:
         return may_destroy_backups(self.account.reshare, self.holders)
 
-    @property
-    def has_too_few_shares(self) -> bool:
-        return bool(self.holders) and shares_left(self.holders) < self.account.reshare.new_threshold
+    def proof_of(self, keygen_id: str, situation: Situation) -> Proof | None:
+        """Return whether a new holder's share is proved, unknown or lost. Return None once no proofs are asked for."""
+        holder = next((holder for holder in self.holders if holder.keygen_id == keygen_id), None)
+        if holder is None or not (self.is_open or holder.loss):
+            return None
+        status, reason = self._status(holder, situation)
+        blocks = holder.is_blocking and self.account.reshare.state != Reshare.State.COMMITTED
+        blocks |= situation.phase in _WAITS_FOR_PROOFS and keygen_id in situation.waits_for
+        if reason and self.is_open:
+            reason += "; blocks" if blocks else "; waived" if holder.is_waived else "; doesn't block"
+        tone = _TONES[status] if blocks or status != "unknown" else "gone"
+        return Proof(badge(status, tone), reason, _WARNINGS[holder.warning] if holder.warning else "")
 
-    def problem(self) -> Text:
-        """Return sentences about the holders that a vote would wait for, or empty text."""
-        waiting = [holder for holder in self.holders if holder.evidence.holds_vote]
-        lost = [
-            holder for holder in self.holders if holder.loss and (holder in waiting or self.has_too_few_shares)
-        ]  # a waived loss matters again once too few shares are left
-        groups = {
-            "The new share is lost at {}. ": lost,
-            "There is no response from {}. ": [holder for holder in waiting if holder.is_unresponsive],
-            "The new share at {} is intact, but lacks a pair state. ": [
-                holder for holder in waiting if holder.concern == HolderStatus.UNPAIRED
-            ],
-            "There is no fresh proof from {} yet. ": [holder for holder in waiting if not holder.is_blocking],
-        }
-        text: Text = ""
-        for sentence, holders in groups.items():
-            if holders:
-                who = parties_text((holder.keygen_id for holder in holders), self.names)
-                text = format_html("{}{}", text, format_html(sentence, who))
-        return text
-
-    def rows(self) -> list[ProofRow]:
-        """Return the new holders, this vertex first."""
-        holders = sorted(self.holders, key=lambda holder: (not holder.here, self.names.get(holder.keygen_id, "")))
-        return list(map(self._row, holders))
-
-    def _row(self, holder: NewHolder) -> ProofRow:
-        status, tone, note = self._status(holder, clock.now())
-        marks: list[Text] = [badge("waived", "warn")] if holder.is_waived else []
-        warning = ""
-        if holder.warning is not None:
-            marks.append(badge(holder.warning.replace("_", " "), "warn"))
-            is_own_stop = holder.here and holder.warning == ShareState.STOPPED  # it suspends this vertex's vote
-            warning = _WARNINGS[holder.warning] + ("" if is_own_stop else " This doesn't delay the change.")
-        name = holder_label(holder.keygen_id, self.names)
-        return ProofRow(holder, name, badge(status, tone), note, marks, warning)
-
-    def _status(self, holder: NewHolder, now: datetime) -> tuple[str, str, str]:
-        """Return the words for a holder's status, their tone, and a note."""
+    def _status(self, holder: NewHolder, situation: Situation) -> tuple[str, str]:
+        """Return a holder's status, and its reason unless the status says it all."""
         if holder.loss is not None:
-            status, note = _LOSSES[holder.loss]
-            return status, "bad", note
+            return "lost", _LOSSES[holder.loss]
         if holder.keygen_id in self.account.unstored:
-            return "not stored yet", "warn", ""
-        age = _ago(holder.proved_at, now) if holder.proved_at else ""
-        last = f"last proved {age}" if age else ""
+            return "unknown", "not stored yet"
         if holder.concern == HolderStatus.UNPAIRED:
-            return "pair state missing", "warn", "its share counts, and its operators can repair it once it is active"
+            return "proved", "lacks a pair state"
         if holder.status == HolderStatus.PROVED:
-            return f"proved its share {age}", "good", ""
+            return "proved", ""
         if holder.status == HolderStatus.NOT_CHECKED:
-            if holder.answers_challenges:
-                return "not checked", "warn", "this vertex took no part in the room, so it can't ask for a proof"
-            return "not checked", "warn", "it stored its share under an older release, so it can't be asked for a proof"
-        if holder.is_unresponsive:
-            if holder.asked_since is None:
-                return "can't be asked", "bad", "this vertex no longer has the reshare's room"
-            note = "this vertex can't read its keystore" if holder.here else last
-            return f"not responding since {_time(holder.asked_since, now)}", "bad", note
-        if holder.asked_since is not None or self.account.reshare.wants_proofs:
-            return "being asked now", "busy", last
-        return f"{last or 'no recent proof'}, will be asked again", "gone", ""
+            return "unknown", "an older release can't be asked"
+        if not situation.observed.can_ask:
+            return "unknown", "can't be asked from here"
+        if holder.is_unresponsive and holder.asked_since is not None:
+            silent = "keystore unreadable" if holder.here else "silent"
+            return "unknown", f"{silent} since {time_text(holder.asked_since, clock.now())}"
+        return "unknown", "being asked" if holder.asked_since or self.account.reshare.wants_proofs else "proof expired"
+
+    def ages(self) -> list[Fact]:
+        """Return when each new holder last proved its share."""
+        now = clock.now()
+        return [
+            (holder_label(holder.keygen_id, self.names), _ago(holder.proved_at, now) if holder.proved_at else "never")
+            for holder in (self.holders if self.is_open else ())
+        ]
 
 
 def _ago(time: datetime, now: datetime) -> str:
@@ -157,8 +127,3 @@ def _ago(time: datetime, now: datetime) -> str:
         if seconds >= length:
             return f"{counted(seconds // length, unit)} ago"
     return f"{counted(seconds, 'second')} ago"
-
-
-def _time(time: datetime, now: datetime) -> str:
-    time = time.astimezone(UTC)
-    return dateformat.format(time, "H:i" if time.date() == now.astimezone(UTC).date() else "j M, H:i") + " UTC"

@@ -1,6 +1,6 @@
 """The losses in a reshare's old quorum in words: who claims each one, and what this vertex does about them."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -12,6 +12,7 @@ from keys import clock
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED
 from reshare.history.holders import Vote
 from reshare.history.selectors import Account
+from reshare.history.situation import Situation
 from reshare.models import Reshare
 from reshare.possession.old_quorum import LossCause, OldQuorum
 from reshare.possession.selectors import open_old_quorum, vote_deadline
@@ -36,7 +37,7 @@ class OldQuorumTexts:
     """The texts about the lost old shares of a reshare. `names` are the vertices' names by keygen id."""
 
     account: Account
-    new_holders: Sequence[NewHolder]
+    situation: Situation
     names: Mapping[str, str]
 
     @cached_property
@@ -61,30 +62,18 @@ class OldQuorumTexts:
         deadline = vote_deadline(self.account.reshare)
         if not self.may_vote or deadline is None or clock.now() <= deadline or self.quorum.is_overridden:
             return []
-        return self.quorum.missed_among(self.new_holders)
-
-    @cached_property
-    def can_complete(self) -> bool:
-        """Whether the holders that are not recorded as lost could still activate the new shares."""
-        row = self.account.reshare
-        gone = {loss.keygen_id for loss in self.quorum.losses if loss.cause == LossCause.RECORDED}
-        awaited = DELETED if row.state == State.COMMITTED else CONFIRMED
-        able = [
-            party
-            for party in self.account.old_holders
-            if awaited in party.received
-            or (party.keygen_id not in gone and (awaited == DELETED or ABORTED not in party.received))
-        ]
-        return row.state in Reshare.OPEN and len(able) >= (row.deletions_required or 0)
+        return self.quorum.missed_among(self.situation.observed.holders)
 
     def outlook(self) -> Text:
         """Return whose votes the reshare needs to complete, or that it can't complete. It may be empty."""
         row = self.account.reshare
         if row.state not in Reshare.OPEN:
-            return "This change is aborted, so its new shares can't become active."
-        if not self.can_complete:
+            return "This reshare is aborted, so its new shares can't become active."
+        if not self.situation.observed.can_complete:
             gone = [loss.keygen_id for loss in self.quorum.losses if loss.cause == LossCause.RECORDED]
-            return format_html("This change can't complete without {}.", parties_text(gone, self.names)) if gone else ""
+            return (
+                format_html("This reshare can't complete without {}.", parties_text(gone, self.names)) if gone else ""
+            )
         others = [each.keygen_id for each in self.account.old_holders if not each.here and each.vote == Vote.NONE]
         if row.state != State.VOTING or not others:
             return ""
@@ -123,7 +112,7 @@ class OldQuorumTexts:
         if self.quorum.is_overridden:
             return "This vertex's operators have accepted that the key may be lost, so these losses delay nothing."
         if self.unresponsive and not self.quorum.holds_abort:
-            return "This vertex doesn't vote to abort until there is a response, or an operator rejects the change."
+            return "This vertex doesn't vote to abort until there is a response, or an operator rejects the reshare."
         if self.may_vote and self.quorum.holds_abort:
             return "This vertex doesn't vote to abort, even after a rejection or the deadline."
         return "This vertex keeps its new share, if it has one." if self.quorum.is_short else ""

@@ -12,6 +12,8 @@ from keys import clock
 from reshare.history.phases import EFFECTS, Action
 from reshare.history.situation import Situation
 
+AFTER_SECOND_OPERATOR = "The second operator can erase the old shares of {erased}."
+
 
 @dataclass(frozen=True)
 class SituationTexts:

@@ -27,6 +27,11 @@ def element(page, opening, tag):
     return plain(found[1]) if found else ""
 
 
+def situation(page):
+    """Return the note about where the reshare stands."""
+    return element(page, 'id="situation"', "p")
+
+
 def counts(page):
     """Return the numbers of confirmations, votes against, and erased shares."""
     labels = ("Confirmed", "Voted against|Aborted", "Old shares erased|Erased")

@@ -19,7 +19,7 @@ from reshare.possession.messages import Report, ShareState
 from reshare.services.reconcile import reconcile
 from tests.console.pages import buttons, visible
 from tests.reshare.console import submit_decision
-from tests.reshare.history.pages import counts, deletion_url, element, plain, reshare_url
+from tests.reshare.history.pages import counts, deletion_url, element, plain, reshare_url, situation
 from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
 
 pytestmark = pytest.mark.check
@@ -51,7 +51,7 @@ def look(sites, name="a", address=url):
 
 
 def proofs(sites, page):
-    found = re.findall(r'data-new-holder="(\w+)".*?</td>(.*?)</tr>', page.text, re.DOTALL)
+    found = re.findall(r'data-holder="(\w+)".*?"New share">(.*?)</td>', page.text, re.DOTALL)
     return {sites.owners[decode_keygen_id(party)]: plain(cell) for party, cell in found}
 
 
@@ -69,34 +69,33 @@ def hold(sites):
 def test_only_opening_the_page_asks_for_the_proofs_that_allow_destroying_copies(sites, rows):
     age(sites, timedelta(hours=3))
     page = look(sites)
-    assert proofs(sites, page)["d"] == "last proved 3 hours ago, will be asked again"
+    assert proofs(sites, page)["d"] == "unknown proof expired; doesn't block"
+    assert "d 3 hours ago" in element(page, 'id="ages"', "p")
     assert not Reshare.objects.get().wants_proofs
 
     page = sites.console("a").get(url())
-    assert proofs(sites, page)["d"].startswith("being asked now")
+    assert proofs(sites, page)["d"].startswith("unknown being asked")
     assert element(page, 'id="copies"', "p").startswith("Don't destroy these copies yet")
-    assert "All new shares are stored" not in visible(page)
-    assert re.findall(r'id="(\w+)"[^>]* data-refresh', page.text) == ["notes", "holders", "consequence"]  # no field
+    updated = set(re.findall(r'id="([\w-]+)"[^>]* data-refresh', page.text))
+    assert updated == {"head", "holders", "reject-warning", "consequence", "orders", "progress"}  # no field
 
     sites.become("d")
     Stop.objects.create(id=1, stopped_by="admin", reason="", stopped_at=clock.now())
     sites.run()
     page = look(sites)
-    assert re.match(r"proved its share \d+ seconds? ago stopped", proofs(sites, page)["d"])
+    assert proofs(sites, page)["d"].startswith("proved Its vertex is stopped")
     assert element(page, 'id="copies"', "p").startswith("Destroy these copies")
-    assert "All new shares are stored, yours too" in visible(page)
 
 
 def test_held_confirmation_is_no_vote_and_can_be_rejected(sites, rows):
-    assert "the share is kept until the new holders have proved" in hold(sites).text
+    assert "Confirmed: this page shows" in hold(sites).text
     for page in (look(sites, address=lambda: reshare_url(Reshare.objects.get())), look(sites)):
-        assert proofs(sites, page)["d"].startswith("not responding since ")
-        held = element(page, 'id="held"', "div")
-        for text in ("no response from d.", "continues by itself", "votes to abort", "Reject", "Waive", "supersede"):
-            assert text in held
+        assert proofs(sites, page)["d"].startswith("unknown silent since ")
+        for text in ("Waiting for d, silent since", "Nothing has been erased", "continues by itself", "votes to abort"):
+            assert text in situation(page)
         assert counts(page) == (0, 0, 0)
     assert buttons(page) == {"reject"}
-    assert element(page, 'id="reject-warning"', "p").startswith("Rejecting withdraws the held confirmation.")
+    assert re.search("Waive.*supersede.*rejecting withdraws it", element(page, 'id="options"', "details"))
     overview = visible(page.client.get("/console/"))
     assert ("confirmation is held" in overview, "new holder is not responding" in overview) == (True, True)
 
@@ -123,26 +122,23 @@ def test_lost_share_is_never_shown_as_stored_and_the_page_says_how_to_start_agai
     lose_new_share(sites, rows, "d")
     sites.run()
     page = look(sites)
-    assert proofs(sites, page)["d"] == "share missing"
+    assert proofs(sites, page)["d"] == "lost share missing; blocks"
     assert "New shares stored 1 of 2" in visible(page)
-    assert "All new shares are stored" not in visible(page)
-    assert "The new share is lost at d." in element(page, 'id="copies"', "p")
-    held = element(page, 'id="held"', "div")
-    assert re.search("Reject the change here.*other old holders to reject.*call create again", held)
-    assert "Waive" not in held
+    assert element(page, 'id="copies"', "p").startswith("Don't destroy these copies yet")
+    assert re.search("at d is lost.*all old holders should reject.*calls “create” again", situation(page))
+    assert "Waive" not in visible(page)
 
 
-def test_page_about_a_lost_share_counts_the_rejections_that_abort_the_change(sites):
+def test_page_about_a_lost_share_says_which_rejection_aborts_the_reshare(sites):
     sites.generate("abc")
     rows = deal(sites, "abc", "abd")
     lose_new_share(sites, rows, "d")
     sites.run()
-    held = element(look(sites), 'id="held"', "div")
-    assert held.startswith("A new holder has lost its share.")
-    assert ("2 more rejections would abort" in held, "survives fewer further losses" in held) == (True, True)
+    assert situation(page := look(sites)).startswith("The new share at d is lost")
+    assert element(page, 'id="reject-warning"', "p").startswith("Rejecting is no veto")
     submit_decision(sites.console("a"), url(), decision="reject")
     sites.run()
-    assert "1 more rejection would abort" in element(look(sites), 'id="held"', "div")
+    assert element(look(sites, "b"), 'id="reject-warning"', "p").startswith("Rejecting aborts")
 
 
 def test_held_erasure_has_no_deadline_and_cannot_be_rejected(sites):
@@ -155,9 +151,8 @@ def test_held_erasure_has_no_deadline_and_cannot_be_rejected(sites):
     sites.down = {"d"}
     sites.run()
     page = look(sites, "b")
-    held = element(page, 'id="held"', "div")
-    assert held.startswith("The erasure of this vertex's old share is held.")
-    assert ("votes to abort" in held, buttons(page)) == (False, set())
+    assert situation(page).startswith("Enough holders have confirmed, but erasing waits for d")
+    assert ("votes to abort" in situation(page), buttons(page)) == (False, set())
 
 
 def test_key_page_names_the_holder_whose_present_share_is_missing(sites):

@@ -1,18 +1,16 @@
-"""Tests of how receipts and decisions become a holder's vote, and of the sentence about what is missing."""
+"""Tests of how receipts and decisions become a holder's vote."""
 
 from datetime import UTC, datetime, timedelta
 
 import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
-from console.toolkit.wording.accounts import AccountTexts
 from keys.receipts.signed import Receipt
 from reshare.history.holders import Conduct, OldShare, Vote, conduct_of
 from reshare.history.selectors import Account, Participant
 from reshare.history.timeline import timeline_of
 from reshare.models import Reshare
 from reshare.proofs import outcomes
-from tests.reshare.history.pages import plain
 
 PARTY, RID, NOW = b"p" * 32, b"r" * 32, datetime(2027, 1, 1, tzinfo=UTC)
 VERTEX = ec.generate_private_key(ec.SECP256R1())
@@ -69,31 +67,6 @@ def test_own_decision_shows_before_a_worker_has_signed_it(record, vote):
 def test_signed_decision_outlasts_the_deletion_of_its_proposal():
     left = outcomes.DecisionRecord("1", "deletion", True, None, "operator:ann", NOW, None)
     assert conduct_of(PARTY, [receipt("CONFIRMED", [YES])], records=[left]).decided_by == "two operators"
-
-
-# Who has stored a new share, the states of a, b and c, and the sentence. c leaves and d joins.
-MISSING = {
-    "shares": ("a", "ppp", "Missing: the new shares of b and d."),
-    "any two confirmations": ("abd", "ppp", "Missing: 2 confirmations, from a, b or c."),
-    "one of two confirmations": ("abd", "cpp", "Missing: 1 confirmation, from b or c."),
-    "the last possible confirmation": ("abd", "crp", "Missing: the confirmation of c."),
-    "too many rejected": ("abd", "crr", "Missing: 1 confirmation, but b and c voted to abort."),
-    "deletions": ("abd", "ecp", "Missing: the deletion of the old share at b and c."),
-    "the last deletion": ("abd", "eec", "Missing: the deletion of the old share at c."),
-    "nothing": ("abd", "eee", ""),
-}
-
-
-@pytest.mark.parametrize(("stored", "old", "sentence"), MISSING.values(), ids=MISSING)
-def test_one_line_names_who_is_missing(stored, old, sentence):
-    votes = {"p": Vote.NONE, "c": Vote.CONFIRMED, "e": Vote.CONFIRMED, "r": Vote.REJECTED}
-    parties = []
-    for name, state in zip("abcd", [*old, None], strict=True):
-        share = OldShare.ERASED if state == "e" else OldShare.PENDING
-        holder = (Conduct(votes[state], {}, None), share) if state else ()
-        parties.append(Participant(name, False, name != "c", {"STORED": NOW} if name in stored else {}, *holder))
-    account = Account(Reshare(state="voting", deletions_required=2), parties)
-    assert plain(AccountTexts(account, {name: name for name in "abcd"}).missing()) == sentence
 
 
 def test_receipts_that_arrive_together_show_no_erasure_before_the_confirmations():

@@ -58,6 +58,7 @@ PHASE_CASES = [
     (Phase.HOLDER_SILENT, seen(d="silent", **CONFIRMED_HERE), "d", "Waiting for d, silent since 18:24 UTC."),
     (Phase.CANNOT_ASK, seen(d="silent", can_ask=False), "d", "can't ask d"),
     (Phase.AWAITING_FILE, seen(against="b", untold="c", delivery=TO_C), "c", "reaches c"),
+    (Phase.AWAITING_FILE, seen(confirmed="a", delivery=TO_C._replace(recipients=ids("bc"))), "bc", "reaches b or c"),
     (Phase.PAIR_STATE_MISSING, seen(d="unpaired"), "d", "at d is intact"),
     (Phase.NEW_SHARE_LOST, seen(d="lost", b="silent"), "d", "at d is lost"),
     (Phase.TOO_FEW_NEW_SHARES, seen(b="lost", d="lost"), "bd", "too few are left"),

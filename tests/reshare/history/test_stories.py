@@ -49,11 +49,11 @@ def logged(sites):
 def test_outvoted_holder_is_shown_as_rejected_and_erased(sites):
     client, url = sites.console("c"), deletion_url(Deletion.objects.get(own=True))
     page = client.get(url)
-    assert "outvoted and its old share is erased too" in element(page, 'id="reject-warning"', "p")
+    assert "no veto: if a and b confirm, your old share is erased too" in element(page, 'id="reject-warning"', "p")
     assert element(page, '<h1 class="vx-asks"', "h1").startswith("c leaves and")
     assert element(page, 'class="vx-removed"', "span") == "c"
     decide(sites, "c", "reject")
-    assert element(sites.console("c").get(url), '<h1 class="vx-asks"', "h1").endswith("the holders' votes.")
+    assert element(sites.console("c").get(url), '<h1 class="vx-asks"', "h1").endswith("is still in use.")
     decide(sites, "a", "confirm")
     decide(sites, "b", "confirm")
     agreed = ("confirmed", "erased")
@@ -68,12 +68,12 @@ def test_outvoted_holder_is_shown_as_rejected_and_erased(sites):
 
     page = sites.console("a").get(reshare_url(Reshare.objects.get()))
     story = timeline(page)
-    assert element(page, 'id="objection"', "p") == "c rejected this change, but was outvoted."
+    assert element(page, 'id="objection"', "p") == "c rejected this reshare, but was outvoted."
     assert (len(story), story[0]) == (9, "Started: c leaves and d joins")
     assert sorted(story[2:5]) == [
         "a confirmed the deletion of its old share, decided by operator",
         "b confirmed the deletion of its old share, decided by one operator",
-        "c rejected the change, decided by one operator",
+        "c rejected the reshare, decided by one operator",
     ]
     assert "c erased its old share, because a and b confirmed and outvoted it" in story[5:]
     steps = ["pending", "confirmed", "erased"]
@@ -113,7 +113,7 @@ def test_two_rejections_keep_all_old_shares(sites):
     check_every_page(sites, (1, 2, 0), {"a": ("confirmed", "kept"), "b": rejected, "c": rejected})
     client = sites.console("a")
     page = client.get(deletion_url(Deletion.objects.get(own=True)))
-    assert ("This change was aborted." in visible(page), buttons(page)) == (True, set())
+    assert ("This reshare was aborted." in visible(page), buttons(page)) == (True, set())
     assert ": confirmed" in element(page, 'id="decision"', "section")
     assert timeline(client.get(reshare_url(Reshare.objects.get())))[-1].startswith("Aborted")
     assert "outvoted" not in visible(sites.console("c").get(reverse("admin:index")))
@@ -129,9 +129,7 @@ def test_leaver_knows_the_joiner_from_its_receipt(sites):
     row = Reshare.objects.get()
     Peer.objects.filter(name="d").delete()
     advance(bytes(row.identity.public), bytes(row.gid))
-    assert "Danger: A share goes to a vertex that is not a peer" in visible(
-        sites.console("c").get(page.wsgi_request.path)
-    )
+    assert "Danger: A share goes to unverified holder" in visible(sites.console("c").get(page.wsgi_request.path))
 
 
 @pytest.mark.long
@@ -139,8 +137,8 @@ def test_warning_beside_reject_follows_the_votes(sites):
     def warning():
         return element(sites.console("a").get(deletion_url(Deletion.objects.get(own=True))), 'id="reject-warning"', "p")
 
-    assert "If 2 more holders confirm, this vertex is outvoted" in warning()
+    assert "if b and c confirm, your old share is erased too" in warning()
     decide(sites, "c", "confirm")
-    assert "If one more holder confirms, this vertex is outvoted" in warning()
+    assert "if b confirms, your old share is erased too" in warning()
     decide(sites, "b", "reject")
-    assert warning() == "This vertex has the deciding vote, because b voted against. Rejecting aborts the change."
+    assert warning() == "Rejecting aborts the reshare, and the old shares stay in use."

@@ -128,7 +128,7 @@ def test_every_view_has_who_asked_and_both_reasons(sites):
     outvote_b(sites)
     client, row = sites.visitor("a"), Reshare.objects.get()
     page = element(client.get(reshare_url(row)), 'id="reasons"', "section")
-    assert f"The API user a operator proposed it: {FIRST} approver approved the deletion on" in page
+    assert f"The API user a operator proposed it: {FIRST} approver confirmed the deletion on" in page
     listed = visible(client.get(list_of(Deletion)))
     for text in (
         f"operator and approver: confirmed “{FIRST}” “ok”",

@@ -110,7 +110,7 @@ def check_reshare_pages(visit):
 def possible_votes(visit, attempt, name):
     signed = Receipt.objects.filter(subject=attempt.rid, party=attempt.old[name], kind__in=("CONFIRMED", "ABORTED"))
     if not signed.exists():
-        return {"no vote received"}
+        return {"no vote received", "undecided"}
     real = attempt.votes.get(name)
     undecided = "voted to abort" if real == REJECTED else "followed"
     if real is None:

@@ -212,7 +212,7 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
         assert ("Shares being replaced" in visible(viewer.get("/console/"))) != is_lost
         text = visible(shown := viewer.get(page))
         assert (b"old share to be erased</title>" in shown.content) != is_lost
-        assert ("old share lost" in text, "Missing" in text, "record its share" in text) == (
+        assert ("old share lost" in text, "Waiting for" in text, "record its share" in text) == (
             is_lost,
             *[not is_lost] * 2,
         )

@@ -3,6 +3,7 @@
 Each case loses a share, confirms everywhere, restarts all vertices, follows the advice to operators, and then signs.
 """
 
+import re
 from contextlib import ExitStack
 from itertools import product
 
@@ -12,7 +13,7 @@ from keys.accounts.sessions import REFRESH
 from reshare.models import Reshare
 from reshare.possession.status import holders_now
 from tests.keystore.conftest import vault  # noqa: F401
-from tests.reshare.history.pages import counts, element, reshare_url
+from tests.reshare.history.pages import counts, reshare_url, situation
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.matrix import LOSS_BY_NAME, OLD, QUORUMS, STEPS, WAYS, Case, Trial, signs, stored_shares
 from tests.reshare.possession.scene import audit_report
@@ -106,7 +107,7 @@ def check_page_and_report(trial, stored, signing):
     if "share missing" in page.text or "MISSING" in report or "share missing" in report:
         assert has_lost_share
     if row.state in Reshare.OPEN and any(holder.is_blocking for holder in holders_now(row)):
-        assert element(page, 'id="held"', "div")
+        assert re.search(r"lost|silent|pair state|erasing waits|conflict", situation(page)), situation(page)
         assert any(problem in report for problem in ("share missing", "not responding", "pair state missing"))
 
 

@@ -363,7 +363,7 @@ def test_page_offers_only_the_rescue_if_the_change_needs_a_dead_holder(sites, ro
     page = browser.get(deletion_url(deletion_at(sites, rows, "a")))
     warning = element(page, 'id="old-losses"', "div")
     assert ("can't complete without b" in warning, "Rescue" in warning, "Confirm" in warning) == (True, True, False)
-    assert "Waive" not in element(page, 'id="held"', "div")
+    assert "Waive" not in page.text
 
 
 def test_page_shows_which_new_shares_are_destroyed(sites, rows):

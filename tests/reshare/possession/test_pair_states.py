@@ -7,7 +7,7 @@ import pytest
 from keys.models import PairState
 from keystore import keystore
 from tests.decided import decide
-from tests.reshare.history.pages import deletion_url, element
+from tests.reshare.history.pages import deletion_url, situation
 from tests.reshare.possession.scene import age, deletion_at, old_states, row_at, statuses
 
 pytestmark = pytest.mark.check
@@ -35,7 +35,7 @@ def test_missing_pair_state_holds_the_vote_until_it_is_waived(sites, loser):
         ["retiring"] * 2,
     )
     page = sites.console("a").get(deletion_url(deletion_at(sites, rows, "a")))
-    assert "is intact, but lacks a pair state" in element(page, 'id="held"', "div")
+    assert "is intact, but lacks a pair state" in situation(page)
     sites.run()
     age(sites, timedelta(hours=1))
     room = list(sites.vertex.relay.rooms.values())[-1]

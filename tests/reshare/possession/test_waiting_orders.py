@@ -16,7 +16,7 @@ from reshare.orders import bulk_deletions, moves, waiting, wake
 from reshare.selectors import reshare_detail
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, confirm, decide
-from tests.reshare.history.pages import counts, deletion_url, element
+from tests.reshare.history.pages import counts, deletion_url, situation
 from tests.reshare.possession.moves import approve_move, confirm_moves, places
 from tests.reshare.possession.scene import age, deletion_at, old_states, pass_deadline, row_at
 from vertex.errors import ApiError
@@ -74,7 +74,7 @@ def test_stop_suspends_a_held_confirmation_until_the_start(sites, rows):
     let_joiner_return(sites)
     assert (votes_at_a(sites), old_states(sites, rows, "ab")) == ({}, ["retiring"] * 2)
     page = sites.console("a").get(deletion_url(deletion_at(sites, rows, "a")))
-    assert "until operators start this stopped vertex" in element(page, 'id="held"', "div")
+    assert "until operators start this stopped vertex" in situation(page)
     assert decide("start", SUBJECT, "admin")
     sites.run()
     assert old_states(sites, rows, "ab") == ["erased"] * 2
@@ -217,7 +217,7 @@ def test_confirmation_that_a_later_attempt_has_outbid_can_be_rejected(sites, row
         assert decide("supersede", row_at(sites, rows, name).id, "admin")
     sites.vote(sites.deal("ab"), "ab", abort)
     page = sites.console("a").get(deletion_url(deletion_at(sites, rows, "a")))
-    assert (counts(page)[0], "can no longer vote" in element(page, 'id="held"', "div")) == (0, True)
+    assert (counts(page)[0], "can no longer vote" in situation(page)) == (0, True)
     abort(row_at(sites, rows, "a"))
     sites.run(2)
     assert Receipt.objects.filter(kind="ABORTED", subject=row_at(sites, rows, "a").rid).count() == 1
