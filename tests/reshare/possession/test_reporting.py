@@ -2,12 +2,14 @@
 
 import io
 import json
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 from rich.console import Console
 from vertex_client import answers
 from vertex_client.cli.show import progress_table
+from vertex_client.cli.situations import effect_lines
 from vertex_client.decoding import read
 from vertex_client.quorum import Progress
 
@@ -58,8 +60,18 @@ def test_api_and_client_name_the_holder_that_a_confirmation_waits_for(sites, hel
     progress = Progress.from_views(view.rid, {"a": view}, {})
     assert progress.waiting_for == "d to prove the new share"
     Console(file=(printed := io.StringIO()), width=200).print(progress_table(progress))
-    for text in ("new holder d: not responding since", "a: confirmation held", f"vertex-client waive {view.rid} a"):
+    for text in (
+        "new holder d: not responding since",
+        "at a: Waiting for d, silent since",
+        f"vertex-client waive {view.rid} a",
+    ):
         assert text in printed.getvalue()
+    [effect] = effect_lines(progress, "reject", ["a", "b"])
+    assert effect.plain == "at a alone: Rejecting is no veto: if b confirms, your old share is erased too."
+
+    older = Progress.from_views(view.rid, {"a": replace(view, situation=None)}, {})
+    Console(file=(printed := io.StringIO()), width=200).print(progress_table(older))
+    assert "a: confirmation held until the new shares are proved" in printed.getvalue()
 
 
 def test_client_and_notifications_name_a_lost_old_share_before_and_after_its_erasure(sites, admin):  # noqa: F811
@@ -78,7 +90,11 @@ def test_client_and_notifications_name_a_lost_old_share_before_and_after_its_era
     sites.vote(rows, "a", abort)
     sites.become("a")
     sites._learn_parties()
-    for text in ("old holder b: share missing", "too few old shares are left", "a: rejection held"):
+    for text in (
+        "old holder b: share missing",
+        "too few old shares are left",
+        "at a: This vertex doesn't vote to abort",
+    ):
         assert text in status()
     assert "Keep the new shares" in alarm_texts()["old_shares_lost"]
     sites.vote(rows, "a")

@@ -36,6 +36,7 @@ from vertex_client.cli.show import (
     progress_data,
     progress_table,
 )
+from vertex_client.cli.situations import effect_lines
 from vertex_client.cli.through import chosen_key, chosen_keys
 from vertex_client.errors import QuorumError
 from vertex_client.quorum import MoveProgress, Progress, Quorum, Reshared
@@ -43,6 +44,7 @@ from vertex_client.quorum.together import Answers
 
 POLL = 0.2  # seconds between two requests for the progress
 CAST_WITHIN = 5.0  # seconds to wait until an accepted vote appears in the progress
+_QUESTIONS = {"confirm": "Permanently delete the old shares of {}?", "reject": "Vote against this reshare at {}?"}
 WAIVER_RISK = (
     "A silent holder then counts as having its share. If it doesn't, erasing the old shares can lose the key for good. "
     "In a move, this covers the same vertices in all keys."
@@ -205,7 +207,8 @@ def confirm(
     session: Session = context.obj
     with session.quorum() as quorum:
         at = split_names(quorum, at)
-        _ask(session, quorum, rid, f"Permanently delete the old shares of {', '.join(at)}?", yes)
+        if not yes:
+            _ask(session, quorum.progress(rid, as_admin=True), "confirm", at)
         answered = quorum.confirm(rid, at, reason=reason, exports_destroyed=exports_destroyed or None)
         _report_votes(session, quorum, rid, answered)
 
@@ -221,7 +224,8 @@ def abort(
     session: Session = context.obj
     with session.quorum() as quorum:
         at = split_names(quorum, at)
-        _ask(session, quorum, rid, f"Vote against this reshare at {', '.join(at)}?", yes)
+        if not yes:
+            _ask(session, quorum.progress(rid, as_admin=True), "reject", at)
         answered = quorum.abort(rid, at, reason=reason)
         _report_votes(session, quorum, rid, answered)
 
@@ -295,12 +299,10 @@ def _watch(session: Session, quorum: Quorum, rid: str, timeout: float | None, *,
         raise typer.Exit(ENDED)
 
 
-def _ask(session: Session, quorum: Quorum, rid: str, question: str, yes: bool) -> None:
-    """Show the reshare and ask for a confirmation, unless `yes` is True."""
-    if yes:
-        return
-    session.console.print(progress_table(quorum.progress(rid, as_admin=True)))
-    typer.confirm(question, abort=True)
+def _ask(session: Session, progress: Progress, action: str, at: list[str]) -> None:
+    """Show the reshare and what the action would do, and ask for a confirmation."""
+    session.console.print(progress_table(progress), *effect_lines(progress, action, at), sep="\n")
+    typer.confirm(_QUESTIONS[action].format(", ".join(at)), abort=True)
 
 
 def _ask_to_waive(progress: Progress, at: list[str]) -> dict[str, str]:

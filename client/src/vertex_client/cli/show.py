@@ -14,6 +14,7 @@ from rich.text import Text
 from vertex_client.answers import DecisionOption, NewHolder, Reshare
 from vertex_client.answers.common import backups_step
 from vertex_client.arguments import printable
+from vertex_client.cli.situations import has_situations, situation_lines
 from vertex_client.quorum import Key, MoveProgress, PartyProgress, Progress
 
 NO_SUCH_STEP = Text("·", style="dim")
@@ -71,6 +72,7 @@ def progress_data(progress: Progress) -> dict[str, Any]:
         "deleted": progress.deleted,
         "waits": progress.waiting_for,
         "held": progress.held,
+        "situations": {name: view.situation for name, view in progress.views.items() if view.situation},
         "vote_deadline": progress.vote_deadline,
         "new_holders": {party.name: holder for party in progress.parties if (holder := progress.holder_of(party))},
         "parties": [
@@ -92,7 +94,8 @@ def progress_table(progress: Progress, *, refresh: bool = False) -> Group:
         erased = Text("missing", style="red") if _was_absent(progress, party) else _mark(party.deleted)
         cells = [stored, voted, erased, _mark(party.knows)]
         table.add_row(Text(party.name, style="bold"), Text(party.role, style="dim"), *cells)
-    notes = *_holders(progress), *_old_losses(progress), *_more(progress, refresh), *_holds(progress)
+    failures = (Text(f"{name}: {error}", style="red") for name, error in progress.failures.items())
+    notes = *_holders(progress), *_old_losses(progress), *failures, *_standing(progress, refresh), *_commands(progress)
     return Group(_headline(progress), table, *notes)
 
 
@@ -155,8 +158,20 @@ def _holders(progress: Progress) -> Iterator[Text]:
             yield Text(f"new holder {party.name}: {holder_text(holder)}", style="red" if holder.is_blocking else "dim")
 
 
+def _standing(progress: Progress, refresh: bool) -> Iterator[Text]:
+    """Yield what the reshare waits for. Only if a vertex runs an older release does the client work that out."""
+    if progress.lost:
+        yield Text("finished: the remaining shares are recorded as lost", style="yellow")
+    elif refresh and progress.state == "voting" and progress.waiting_for and not (progress.held or progress.blocking):
+        yield Text("waiting for the vertices, which confirm a refresh automatically unless the key's policy forbids it")
+    elif has_situations(progress):
+        yield from situation_lines(progress)
+    elif progress.waiting_for:
+        yield Text(f"waiting for {progress.waiting_for}", style="yellow")
+        yield from _holds(progress)
+
+
 def _holds(progress: Progress) -> Iterator[Text]:
-    """Yield what is held, and what operators can do if a holder is the cause."""
     for name, step in progress.held.items():
         if step == "rejection":
             yield Text(printable(f"{name}: rejection held because of lost old shares, so it has not voted"), "yellow")
@@ -166,10 +181,15 @@ def _holds(progress: Progress) -> Iterator[Text]:
             continue
         effect = "it has not voted yet" if step == "confirmation" else "it keeps its old share"
         yield Text(printable(f"{name}: {step} held until the new shares are proved, so {effect}"), style="yellow")
+    if progress.blocking and not _depends_on_new_shares(progress):
+        deadline = f". Otherwise it is aborted at {utc(time)} UTC" if (time := progress.vote_deadline) else ""
+        yield Text(f"  the reshare continues only if the shares are proved{deadline}")
+
+
+def _commands(progress: Progress) -> Iterator[Text]:
+    """Yield what operators can do other than wait, if a new holder blocks the reshare."""
     if not progress.blocking or _depends_on_new_shares(progress):
         return
-    deadline = f". Otherwise it is aborted at {utc(time)} UTC" if (time := progress.vote_deadline) else ""
-    yield Text(f"  the reshare continues only if the shares are proved{deadline}")
     unvoted = (party for party in progress.parties if party.deleted is False and party.vote is None)
     rejecting = [party.vertex for party in unvoted if party.vertex] if progress.state == "voting" else []
     waiving = [name for name in progress.held if open_waiver(progress.views[name])]
@@ -188,17 +208,6 @@ def _are_all_proved(view: Reshare) -> bool:
 def open_waiver(view: Reshare) -> DecisionOption | None:
     """Return the `waive` decision of a vertex, if its operators can choose it now."""
     return next((option for option in view.decisions if option.decision == "waive" and option.open), None)
-
-
-def _more(progress: Progress, refresh: bool) -> Iterator[Text]:
-    for name, error in progress.failures.items():
-        yield Text(f"{name}: {error}", style="red")
-    if progress.lost:
-        yield Text("finished: the remaining shares are recorded as lost", style="yellow")
-    elif refresh and progress.state == "voting" and progress.waiting_for and not (progress.held or progress.blocking):
-        yield Text("waiting for the vertices, which confirm a refresh automatically unless the key's policy forbids it")
-    elif progress.waiting_for:
-        yield Text(f"waiting for {progress.waiting_for}", style="yellow")
 
 
 def _mark(done: bool | None) -> Text:
