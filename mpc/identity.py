@@ -74,7 +74,10 @@ def decode_keygen_id(text: str) -> bytes:
     Raises ValueError for a wrong version, length or checksum, and for upper case.
     """
     if len(text) != len(_TEXT_PREFIX) + 2 * (PUBLIC_BYTES + _CHECKSUM_BYTES) or not text.startswith(_TEXT_PREFIX):
-        raise ValueError("not a keygen_id of this version")
+        raise ValueError(
+            f"not a keygen_id of this version: send the {_TEXT_PREFIX}… id that the holder's `create` call returned, "
+            "not a name"
+        )
     digits = text[len(_TEXT_PREFIX) :]
     if not set(digits) <= set("0123456789abcdef"):
         raise ValueError("a keygen_id must be written in lower-case hex")

@@ -38,7 +38,7 @@ STANDALONE = {
     "verify_moves": Standalone("reshare.verify_moves", "Verify an audit proof and print its report."),
     "backup_open": Standalone("keys.backup_open", "Decrypt a share backup and re-encrypt it for a vertex."),
     "kit": Standalone("keys.kits.command", "Check recovery kits and share backups, and recover keys offline."),
-    "demo": Standalone("cluster.demo.__main__", "Show a quorum change on real vertices.", starts_servers=True),
+    "demo": Standalone("cluster.demo.__main__", "Show a reshare on real vertices.", starts_servers=True),
     "cluster": Standalone("cluster.__main__", "Run vertices and a relay on this machine.", starts_servers=True),
     "relay": Standalone("server.__main__", "Run a relay, configured by the RELAY_* variables.", function="relay"),
     "web": Standalone("server.__main__", "Serve the API and the console.", function="web", reads_settings=True),
@@ -191,13 +191,7 @@ class Commands(ManagementUtility):
                 _entry("migrate", "Create or update the database tables."),
                 *(_entry(name, command.summary) for name, command in STANDALONE.items() if command.reads_settings),
                 *(_entry(name, summary) for name, summary in summaries.items()),
-                "\nOther Django commands:",
-                fill(
-                    ", ".join(name for name in apps if name not in (*ours, "migrate")),
-                    100,
-                    initial_indent="  ",
-                    subsequent_indent="  ",
-                ),
+                f"\n`{self.prog_name} help --commands` also lists Django's commands, which only developers need.",
             ]
         )
 

@@ -76,5 +76,5 @@ def test_public_key_with_a_surplus_byte_is_refused() -> None:
 
 @pytest.mark.parametrize("change", [lambda text: text + "00", lambda text: text[:-2], lambda text: "vtx2" + text[4:]])
 def test_error_names_a_keygen_id_of_another_version_or_length(change) -> None:
-    with pytest.raises(ValueError, match="not a keygen_id of this version"):
+    with pytest.raises(ValueError, match="not a keygen_id of this version: send the vtx1… id"):
         decode_keygen_id(change(encode_keygen_id(ALICE.public)))

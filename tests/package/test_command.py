@@ -37,7 +37,7 @@ def test_help_lists_the_commands_without_settings(installed: Installed) -> None:
     text = installed.ok("vertex")
     described = re.findall(r"^  (\w+)  +\w", text, re.MULTILINE)
     assert {"init", "image", "demo", "cluster", "migrate", "doctor", "listen", "web", "relay"} <= set(described)
-    assert "collectstatic" in text
+    assert "collectstatic" in installed.ok("vertex help --commands")
     assert "createsuperuser" not in text
     assert installed.ok("vertex --help", {"VERTEX_SECRET_KEY": "too short"}) == text
 

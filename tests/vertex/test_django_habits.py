@@ -43,6 +43,12 @@ def test_deployment_check_is_silent_with_production_settings(settings):
     assert sorted(message.id for message in found) == settings.SILENCED_SYSTEM_CHECKS
 
 
+def test_help_lists_only_the_commands_that_operators_need():
+    commands = Commands(["vertex", "help"])
+    assert ("migrate" in commands.main_help_text(), "flush" in commands.main_help_text()) == (True, False)
+    assert "flush" in commands.main_help_text(commands_only=True).split()
+
+
 def test_make_help_describes_every_public_target():
     printed = subprocess.check_output(["make", "--no-print-directory", "help"], cwd=CHECKOUT, text=True)
     targets = set(re.findall(r"(?m)^([a-z-]+):", (CHECKOUT / "Makefile").read_text()))

@@ -25,17 +25,18 @@ from vertex_client.cli import (
 from vertex_client.cli.cancelling import cancel
 from vertex_client.cli.importing import import_key
 from vertex_client.cli.psbt import psbt
-from vertex_client.cli.session import NameLists, parse_seconds, session_of
+from vertex_client.cli.session import CommandGroup, NameLists, parse_seconds, session_of
 from vertex_client.cli.users import users_create
 from vertex_client.version import VERSION
 
 app = typer.Typer(
-    help="Generate threshold keys, sign with them, and move them between vertices.",
+    help="Generate threshold keys, sign with them, and reshare them.",
     no_args_is_help=True,
+    cls=CommandGroup,
     add_completion=False,
     pretty_exceptions_enable=False,  # typer's tracebacks would print the values of variables, even tokens
 )
-users = typer.Typer(help="Manage API users at the vertices (admin).", no_args_is_help=True)
+users = typer.Typer(help="Manage API users at the vertices (admin).", no_args_is_help=True, cls=CommandGroup)
 app.add_typer(users, name="users")
 app.add_typer(backups.app, name="backup")
 app.add_typer(peers.app, name="peers")

@@ -11,7 +11,7 @@ import typer
 from vertex_client.answers import SCHEMES, Scheme
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import NEXT_STEPS
-from vertex_client.cli.session import AtOne, NameLists, PublicKey, Reason, Session, Yes, one_of, typed_id
+from vertex_client.cli.session import AtOne, CommandGroup, NameLists, PublicKey, Reason, Session, Yes, one_of, typed_id
 from vertex_client.cli.show import as_json, utc
 from vertex_client.cli.through import key_at, vertex_at
 from vertex_client.config import write_private
@@ -20,7 +20,9 @@ from vertex_input.errors import InputError
 from vertex_input.files import read_text
 from vertex_input.inputs import parse_json
 
-app = typer.Typer(help="Back up a vertex's share, or restore it if the vertex is lost.", no_args_is_help=True)
+app = typer.Typer(
+    help="Back up a vertex's share, or restore it if the vertex is lost.", no_args_is_help=True, cls=CommandGroup
+)
 
 # The usual advice for these errors is about reshares and other parties.
 STEPS = {name: step for name, step in NEXT_STEPS.items() if name not in ("reshare_conflict", "executor_result")}

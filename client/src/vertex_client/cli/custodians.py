@@ -20,6 +20,7 @@ from vertex_client.cli.failures import NEXT_STEPS
 from vertex_client.cli.session import (
     NAMES,
     AtOne,
+    CommandGroup,
     IdempotencyKey,
     NameLists,
     RequestReason,
@@ -37,8 +38,12 @@ from vertex_client.vertex import Vertex
 from vertex_input.files import read_text
 from vertex_input.values import items
 
-app = typer.Typer(help="List, enrol and remove the custodians of recovery kits.", no_args_is_help=True)
-kits = typer.Typer(help="Create and download recovery kits, and record custodians' drills.", no_args_is_help=True)
+app = typer.Typer(
+    help="List, enrol and remove the custodians of recovery kits.", no_args_is_help=True, cls=CommandGroup
+)
+kits = typer.Typer(
+    help="Create and download recovery kits, and record custodians' drills.", no_args_is_help=True, cls=CommandGroup
+)
 
 Name = Annotated[str, typer.Argument(help="The custodian's name at this vertex")]
 PublicKey = Annotated[str, typer.Argument(help="The custodian's public key, which `vertex kit show` prints")]

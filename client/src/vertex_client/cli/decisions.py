@@ -14,14 +14,18 @@ from vertex_client.arguments import printable
 from vertex_client.cli.custodians import ask_custodians, confirmed_custodian
 from vertex_client.cli.failures import NEXT_STEPS
 from vertex_client.cli.plans import names
-from vertex_client.cli.session import NAMES, AtOne, NameLists, Reason, Session, Yes, typed_id
+from vertex_client.cli.session import NAMES, AtOne, CommandGroup, NameLists, Reason, Session, Yes, typed_id
 from vertex_client.cli.show import as_json, text_table, utc
 from vertex_client.cli.through import vertex_at
 from vertex_client.errors import VertexError
 from vertex_client.vertex import Vertex
 
-app = typer.Typer(help="Review, approve and reject a vertex's decisions (admin).", no_args_is_help=True)
-standing = typer.Typer(help="List and end standing approvals for new keys (admin).", no_args_is_help=True)
+app = typer.Typer(
+    help="Review, approve and reject a vertex's decisions (admin).", no_args_is_help=True, cls=CommandGroup
+)
+standing = typer.Typer(
+    help="List and end standing approvals for new keys (admin).", no_args_is_help=True, cls=CommandGroup
+)
 
 DecisionId = Annotated[str, typer.Argument(help="The decision's id, which `decisions list` shows")]
 STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you_have_to_be_admin")} | {

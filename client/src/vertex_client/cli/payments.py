@@ -12,14 +12,16 @@ from rich.table import Table
 from vertex_client.answers import Payment, PaymentRecord
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import NEXT_STEPS
-from vertex_client.cli.session import AtOne, IdempotencyKey, NameLists, Session, typed_id
+from vertex_client.cli.session import AtOne, CommandGroup, IdempotencyKey, NameLists, Session, typed_id
 from vertex_client.cli.show import as_json, text_table, utc
 from vertex_client.cli.through import vertex_at
 from vertex_client.vertex import Vertex
 from vertex_input.amounts import WEI_UNITS, amount, written
 from vertex_input.errors import InputError
 
-app = typer.Typer(help="List payments, and speed up or cancel Ethereum payments.", no_args_is_help=True)
+app = typer.Typer(
+    help="List payments, and speed up or cancel Ethereum payments.", no_args_is_help=True, cls=CommandGroup
+)
 
 _USUAL = ("bad_answer", "access_denied", "not_paid", "policy_validation_failed", "vertex_stopped", "too_many_requests")
 STEPS = {name: NEXT_STEPS[name] for name in _USUAL} | {

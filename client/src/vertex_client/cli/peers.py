@@ -12,12 +12,12 @@ from rich.text import Text
 from vertex_client.answers import Counts, Decision, FormerCard, Peer, PeerChange
 from vertex_client.arguments import printable
 from vertex_client.cli.failures import FAILED, NEXT_STEPS, print_failure
-from vertex_client.cli.session import AtOne, NameLists, Reason, Session, Yes, one_vertex
+from vertex_client.cli.session import AtOne, CommandGroup, NameLists, Reason, Session, Yes, one_vertex
 from vertex_client.cli.show import as_json
 from vertex_client.errors import VertexError
 from vertex_client.vertex import Vertex
 
-app = typer.Typer(help="Manage a vertex's peers.", no_args_is_help=True)
+app = typer.Typer(help="Manage a vertex's peers.", no_args_is_help=True, cls=CommandGroup)
 
 Name = Annotated[str, typer.Argument(help="The peer's name at this vertex")]
 Holder = Annotated[str, typer.Argument(help="The peer's name at this vertex, or the keygen id of one party")]

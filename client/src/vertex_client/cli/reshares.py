@@ -93,7 +93,7 @@ def reshare(
     watch: Watch = True,
     timeout: Seconds = None,
 ) -> None:
-    """Move a key to other vertices. The new shares can sign once enough old ones are erased."""
+    """Reshare one key to other vertices. The new shares can sign once enough old ones are erased."""
     session: Session = context.obj
     with session.quorum(only=through) as quorum, chosen_key(session, quorum, public_key, through) as one:
         if one is not None:
@@ -144,7 +144,7 @@ def move(
     watch: Watch = True,
     timeout: Seconds = None,
 ) -> None:
-    """Move many keys from one vertex to another, with one approval at each vertex.
+    """Reshare many keys to replace one vertex with another, with one approval at each vertex.
 
     A move through one vertex continues even if you exit. If you call several vertices, rerun the command to resume.
     """
@@ -220,7 +220,7 @@ def abort(
     reason: Reason = None,
     yes: Yes = False,
 ) -> None:
-    """Vote against a reshare (admin). If it is aborted, the old shares stay in use."""
+    """Reject a reshare (admin). If it is aborted, the old shares stay in use."""
     session: Session = context.obj
     with session.quorum() as quorum:
         at = split_names(quorum, at)

@@ -12,7 +12,7 @@ from typing import Annotated, Any
 
 import typer
 from rich.console import Console
-from typer.core import TyperCommand
+from typer.core import TyperCommand, TyperGroup
 
 from vertex_client import arguments
 from vertex_client.cli.failures import report_failures, report_retries, report_unknown_outcome
@@ -25,8 +25,26 @@ NAMES = "NAMES"  # the metavar of an option that takes several names
 SHORTEST_KEY = 16  # characters of a word after several names that is a public key, and no further name
 
 
+def _with_plain_flags(params: list[Any]) -> list[Any]:
+    """Return the parameters with no value in the help of flags. Typer would show `<bool>`, as if they took one."""
+    for param in params:
+        if getattr(param, "is_flag", False):
+            param.metavar = ""
+    return params
+
+
+class CommandGroup(TyperGroup):
+    """The class of all groups of commands."""
+
+    def get_params(self, ctx: Any) -> list[Any]:
+        return _with_plain_flags(super().get_params(ctx))
+
+
 class NameLists(TyperCommand):
     """The class of all commands. Options with the metavar NAMES take several words."""
+
+    def get_params(self, ctx: Any) -> list[Any]:
+        return _with_plain_flags(super().get_params(ctx))
 
     def invoke(self, ctx: Any) -> Any:
         """Run the command. If it changes state, track its requests, so that a failure gets safe advice."""

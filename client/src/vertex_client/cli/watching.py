@@ -27,7 +27,7 @@ _ASKED_SINGLY = 10  # the newest moves of an older vertex, whose list has no sta
 
 
 def moves(context: typer.Context, at: AtOne = None, admin: Admin = False) -> None:
-    """List a vertex's moves, oldest first."""
+    """List a vertex's reshare requests (moves), oldest first."""
     session: Session = context.obj
     with _vertex(session, at, admin) as chosen:
         listed = chosen.vertex.each(Vertex.moves(limit=1000))
@@ -73,7 +73,7 @@ def continue_move(
     watch: Watch = True,
     timeout: Seconds = None,
 ) -> None:
-    """Have an old holder take over a move that another vertex started, for example because that vertex is gone."""
+    """Have an old holder take over a reshare that another vertex started, for example because that one is gone."""
     session: Session = context.obj
     with _vertex(session, at, admin) as chosen:
         move_id, away = typed_id("a move", move), names("--absent", [absent]) if absent else None
