@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterator
 
-from keys.erasures.facts import NO_STATEMENT, Claim
+from keys.erasures.facts import NO_STATEMENT, Claim, Fact
 from keys.receipts.signed import DELETED, STORED
 from keys.receipts.signers import signer_of
 from reshare.proofs.evidence import KeyEvidence
@@ -11,7 +11,11 @@ from reshare.proofs.forgeries import Signers
 from reshare.proofs.key_report import KeyReport
 from reshare.proofs.words import Block, claimed, short
 
-_COLUMNS = ("Holder", "Generation", "Memory cleared", "Snapshots unreadable", "Basis")
+_COLUMNS = ("Holder", "Generation", "Gone from memory", "Gone from disk snapshots", "Basis")
+_EXPLANATION = (
+    "An erased share can remain in a worker's memory, and in snapshots of the keystore that were made earlier."
+)
+_WITHOUT_TIME = {"pending": "not yet", "not_covered": "not guaranteed"}
 _Share = tuple[bytes, bytes]  # a generation and a party
 
 
@@ -31,11 +35,15 @@ def erasure_blocks(report: KeyReport) -> Iterator[Block]:
     for (gid, party), claims in newest.items():
         about = report.names.of(party), short(gid)
         for basis, claim in claims.items():
-            rows.append((*about, claimed(str(claim.facts.memory)), claimed(str(claim.facts.snapshots)), basis))
+            rows.append((*about, _since(claim.facts.memory), _since(claim.facts.snapshots), basis))
         if not claims:
             rows.append((*about, "unknown", "unknown", NO_STATEMENT))
     if rows:
-        yield Block(f"Key {report.title}: memory and snapshots", (), _COLUMNS, tuple(rows))
+        yield Block(f"Key {report.title}: memory and snapshots", (_EXPLANATION,), _COLUMNS, tuple(rows))
+
+
+def _since(fact: Fact) -> str:
+    return claimed(_WITHOUT_TIME.get(fact.state, str(fact)))
 
 
 def _signers(key: KeyEvidence) -> tuple[defaultdict[_Share, set[str]], list[_Share]]:

@@ -35,7 +35,7 @@ _ENDS = {
 _VOTES = {
     Vote.REJECTED: "voted against",
     Vote.ABORTED: "voted against",
-    Vote.FOLLOWED: "followed without confirming",
+    Vote.FOLLOWED: "did not vote, but accepted the result",
     Vote.DISPUTED: "DISPUTED VOTE",
 }
 
@@ -69,7 +69,7 @@ class KeyReport:
     def problems(self) -> Iterator[str]:
         """Yield the reasons why the key is not settled. Lost shares are one only if they could sign."""
         if not self._replaced or self.key.has_unmoved_shares:
-            yield "It has not moved, so its shares are still in use."
+            yield "It has not been reshared, so its shares are still in use."
         holders = defaultdict(set)
         for remnant in self.standing:
             if not remnant.is_current and remnant not in self._lost:
@@ -154,7 +154,7 @@ class KeyReport:
                 (fingerprint(custodian.key), owners.get(custodian.owner, "outside")) for custodian in header.custodians
             ]
             text = f"Any {header.threshold} of these custodians can recover the key and bypass all policies."
-            signed = f"All parties of generation {short(header.gid)} have signed a statement to that effect."
+            signed = f"All holders of generation {short(header.gid)} have signed a statement to that effect."
             yield Block(
                 f"Key {self.title}: recovery kit {short(kit_id)}", (text, signed), ("Custodian", "Declared owner"), rows
             )
@@ -186,7 +186,7 @@ class KeyReport:
         elif attempt.is_complete:
             change += f" Left: {listed(old - new)}. Joined: {listed(new - old)}."
         else:
-            change += " This change has not taken effect."
+            change += " This reshare has not taken effect."
         generations = f"Generation {short(about.old.gid)} to {short(about.gid_new)}, {claimed(when(attempt.time))}."
         rows = [
             (
@@ -232,7 +232,7 @@ def _decisions(attempt: VerifiedAttempt, party: bytes, *, is_unsigned: bool) -> 
             decision_text(*pair) for pair in sorted(stated.decisions.items(), key=lambda pair: pair[0].time)
         )
     if stated.vertices:
-        return "signed that it made no decision about a move or deletion"
+        return "none was taken there, according to its signed statement"
     if stated.has_bad_outcome:
         return "FORGED OUTCOME"
     if is_unsigned:

@@ -14,8 +14,8 @@ from reshare.proofs.words import Block, Cards, Section, claimed, decision_text, 
 
 _LEGEND = (
     "Text in [brackets] is claimed by the file but not proven. Times are in UTC, according to each vertex's own "
-    "clock. A move is a quorum change, in which each key is reshared. A party is the holder of one share, and digits "
-    "are a card's fingerprint."
+    "clock. A reshare moves a key to new shares. A party is the holder of one share, and digits are a card's "
+    "fingerprint."
 )
 _NO_LEDGER = (
     "Format 1 doesn't include the ledger, so parked shares and other copies may exist. Run `vertex-client report` to "
@@ -28,7 +28,7 @@ _LOSS = (
 _LIMITS = (
     "Signatures can't prove that the file includes a key's first and last reshares, every failed attempt and every "
     "copy. Compare it with another company's proof.",
-    "The evidence for an erasure is the holder's signed statement. No protocol can prove that data was really deleted.",
+    "The evidence for an erasure is the holder's signed statement. No protocol can prove that data was really erased.",
 )
 
 
@@ -160,16 +160,18 @@ def _move(move: MoveLine, complete: set[tuple[str, str]], titles: dict[str, str]
     """Return a move. Its result follows from the receipts, because the writer's approval alone moves no key."""
     left = [moved_key for moved_key in move.keys if (moved_key.public_key, moved_key.rid) not in complete]
     moved = len(move.keys) - len(left)
-    result = f"{moved} of {len(move.keys)} keys moved" if moved else "NOT carried out"
+    result = f"{moved} of {len(move.keys)} keys reshared" if moved else "NOT carried out"
     reasons = [
-        f"Not moved: {titles[moved_key.public_key]}. {claimed(moved_key.reason or 'not finished')}"
+        f"Not reshared: {titles[moved_key.public_key]}. {claimed(moved_key.reason or 'not finished')}"
         for moved_key in left
     ]
     if (given := move.request_reason) is not None:
         reasons.append(f"The reason, in the words of {claimed(given.given_by)}: {claimed(given.text)}")
-    decisions = list(map(_unsigned, move.unsigned_decisions)) or ["The writer's operators have not decided."]
+    decisions = list(map(_unsigned, move.unsigned_decisions)) or [
+        "The writer's operators have neither approved nor rejected it."
+    ]
     decisions += map(_reason, move.reasons)
-    return Block(f"Move {claimed(move.move_id)} of {when(move.time)}: {result}", (*reasons, *decisions))
+    return Block(f"Request {claimed(move.move_id)} of {when(move.time)}: {result}", (*reasons, *decisions))
 
 
 def _unsigned(record: DecisionRecord) -> str:

@@ -10,7 +10,7 @@ from reshare.proofs.evidence import KeyEvidence
 from reshare.proofs.outcomes import DecisionRecord, PublicDecision
 
 Cards = Mapping[str, str]  # the names on the reader's cards, by their digits
-_ABOUT = {"move": "the move", "deletion": "the deletion", "request": "a request to move these shares"}
+_ABOUT = {"move": "the reshare", "deletion": "the deletion", "request": "a request to reshare these shares"}
 _MAX_CLAIM = 400  # characters
 
 
@@ -81,7 +81,8 @@ def decision_text(decided: PublicDecision, record: DecisionRecord | None) -> str
     people = [actor.removeprefix("operator:") for actor in record.actors] if record and "operator" in decided.by else []
     by = f"{decided.by} ({' and '.join(people)})" if people else decided.by
     time = when(record.time if record else datetime.fromtimestamp(decided.time, UTC))
-    return f"{by} {'approved' if decided.approved else 'rejected'} {_ABOUT[decided.about]}, {time}"
+    agreed = "confirmed" if decided.about == "deletion" else "approved"
+    return f"{by} {agreed if decided.approved else 'rejected'} {_ABOUT[decided.about]}, {time}"
 
 
 def survival_text(condition: str, *, by_shares: int, in_all: int) -> str:

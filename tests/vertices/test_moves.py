@@ -62,7 +62,7 @@ def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Qu
     subprocess.run([sys.executable, "-m", "vertex_client", *words], env=environment, cwd=CHECKOUT, check=True)
     checked = verify_offline(written)
     assert re.search(r"^(\d+) of \1 keys have moved, and all their old shares are erased", checked.stdout, re.M)
-    assert "the admin token approved the move" in checked.stdout
+    assert "the admin token approved the reshare" in checked.stdout
     lines = written.read_text().splitlines()
     assert json.loads(lines[0])["format"] == "vertex-moves/1"
     forgeries = {
@@ -88,7 +88,7 @@ def test_receipts_of_an_earlier_reshare_prove_nothing(quorum: Quorum) -> None:
     moves = {entry["move_id"] for entry in mine}
     entries = [entry for entry in entries if entry["move_id"] in moves]
     mine[1]["receipts"] = None
-    assert "It has not moved" in report_of(read("\n".join(map(json.dumps, entries))), {}).warnings[0]
+    assert "It has not been reshared" in report_of(read("\n".join(map(json.dumps, entries))), {}).warnings[0]
     mine[1]["receipts"] = mine[0]["receipts"]
     with pytest.raises(BadProof, match="different shares"):
         read("\n".join(map(json.dumps, entries)))

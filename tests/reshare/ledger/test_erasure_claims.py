@@ -79,7 +79,7 @@ def listed(sites, name):
 
 def reported(proof):
     table = "\n".join(as_lines(report_about(proof))).partition("memory and snapshots\n")[2]
-    return {cells[0]: cells[2:] for cells in (re.split(" {2,}", row.strip()) for row in table.splitlines()[1:])}
+    return {cells[0]: cells[2:] for cells in (re.split(" {2,}", row.strip()) for row in table.splitlines()[2:])}
 
 
 @pytest.mark.long
@@ -116,7 +116,7 @@ def test_decommissioned_leaver_tells_a_joiner_that_was_down(sites):
 
     proof = proof_at(sites, "a")
     assert reported(proof) == {
-        "a": ["[pending]", "[not covered]", "[the writer's own record]"],
+        "a": ["[not yet]", "[not guaranteed]", "[the writer's own record]"],
         "b": ["unknown", "unknown", "no statement received"],
         "c": [f"[{SHOWN}, only reported]", f"[{SHOWN}]", "the holder's claim, signed by its vertex"],
     }
@@ -179,7 +179,7 @@ def test_discarded_and_deleted_shares_are_listed_and_share_a_letter(sites, monke
 def test_retries_end_for_an_older_release_and_for_a_peer_that_stays_silent(sites, monkeypatch):
     sites.generate()
     sites.delete_share("a")
-    assert [row[0] for row in reported(proof_at(sites, "a")).values()] == ["[pending]"]
+    assert [row[0] for row in reported(proof_at(sites, "a")).values()] == ["[not yet]"]
     sites.down = {"c"}
     monkeypatch.setattr(erasures, "receive", answer_question)  # as in 0.4.0
     assert (announce(sites, "a"), announce(sites, "a")) == (2, 1)

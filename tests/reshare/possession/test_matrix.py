@@ -102,7 +102,7 @@ def check_page_and_report(trial, stored, signing):
     page = trial.sites.visitor("c").get(reshare_url(row), headers={REFRESH: "1"})
     report = audit_report()
     assert (counts(page)[2] >= row.deletions_required) == is_replaced
-    assert ("has not moved" not in report) == is_replaced
+    assert ("has not been reshared" not in report) == is_replaced
     has_lost_share = len(trial.intact_holders(stored)) < len(row.new_parties)
     if "share missing" in page.text or "MISSING" in report or "share missing" in report:
         assert has_lost_share

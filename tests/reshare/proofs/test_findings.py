@@ -38,8 +38,8 @@ SETTLED = {
 }
 UNSETTLED = {
     "receipt withheld": (lambda m: m.proof(erased="ab"), "May still exist: old share at [c]."),
-    "too few erased": (lambda m: m.proof(erased="a"), "It has not moved"),
-    "erased under two ballots": (lambda m: m.proof(m.receipt("b", k=2), erased="a"), "It has not moved"),
+    "too few erased": (lambda m: m.proof(erased="a"), "It has not been reshared"),
+    "erased under two ballots": (lambda m: m.proof(m.receipt("b", k=2), erased="a"), "It has not been reshared"),
     "lost share": (
         lambda m: m.proof(erased="ab", held=[m.held("c", "share", lost_at=NOW)]),
         "MAY STILL EXIST [recorded as lost]",

@@ -61,11 +61,13 @@ def test_leaver_that_rejected_signs_its_rejection_when_it_erases_later(vertex, o
     for query in (f"move_id={at_a.id}", f"key_id={old[0].key_id}", ""):
         late = report(admin, query)
         assert late["verdict"] == "1 of 1 keys have moved, and all their old shares are erased"
-        assert re.search(f"leaves.* rejected a request to move these shares, {TIME} +erased {TIME}", late["text"])
-        assert re.search(rf"stays.* two operators \(operator and approver\) approved the move, {TIME} ", late["text"])
-        assert re.search("joins +the admin token approved the move", late["text"])
+        assert re.search(f"leaves.* rejected a request to reshare these shares, {TIME} +erased {TIME}", late["text"])
+        assert re.search(
+            rf"stays.* two operators \(operator and approver\) approved the reshare, {TIME} ", late["text"]
+        )
+        assert re.search("joins +the admin token approved the reshare", late["text"])
     for other in (at_b, at_c):
-        assert "two operators approved the move" in report(admin, f"move_id={other.id}")["text"]
+        assert "two operators approved the reshare" in report(admin, f"move_id={other.id}")["text"]
     assert not any(b"approver" in bytes(each.encoded) for each in Receipt.objects.all()), "the relay reads receipts"
 
 
@@ -73,7 +75,7 @@ def test_report_of_a_key_has_its_refreshes_parked_shares_and_backups(vertex, old
     parties = new_parties(old, refresh(vertex, old))
     refreshed = report(admin, f"key_id={old[0].key_id}")
     assert refreshed["verdict"] == "1 of 1 keys have new shares, and all their old shares are erased"
-    assert "its policy approved the deletion" in refreshed["text"]
+    assert "its policy confirmed the deletion" in refreshed["text"]
 
     rows = reshare(vertex, parties, [], 3)
     confirm(rows[0]), abort(rows[1]), abort(rows[2])
@@ -111,7 +113,7 @@ def test_report_says_that_older_releases_sign_no_outcome(vertex, old, admin, mon
     answer = report(admin)
     proven, claims = answer["text"].split("What the file only claims")
     assert (answer["settled"], proven.count("signed no outcome")) == (True, 3)
-    assert ("approved" in proven, "approved" in claims, "No card proves" in proven) == (False, True, True)
+    assert ("confirmed the" in proven, "confirmed the" in claims, "No card proves" in proven) == (False, True, True)
 
 
 def test_caller_gets_only_its_own_keys_of_the_period(vertex, old, admin, alice, bob, new_operator, monkeypatch):

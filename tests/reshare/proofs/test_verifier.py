@@ -46,7 +46,7 @@ def test_stored_proof_is_verified_without_django(tmp_path):
     proven, claims = done.stdout.split("What the file only claims")
     assert proven.startswith("1 of 1 keys have moved, and all their old shares are erased")
     assert re.search(r"\n  c +leaves, absent .* rejected a request .* erased 2026-12-29 ", proven)
-    assert re.findall("^Move .*: (.*)", claims, re.M) == ["NOT carried out", "1 of 1 keys moved"]
+    assert re.findall("^Request .*: (.*)", claims, re.M) == ["NOT carried out", "1 of 1 keys reshared"]
     assert all("Left: c. Joined: d." in each for each in (proven, (tmp_path / "page").read_text()))
 
 
