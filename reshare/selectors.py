@@ -88,7 +88,7 @@ def names(ids: Collection[str]) -> dict[str, str]:
     rows = Reshare.objects.filter(Q(id__in=uuids_in(ids)) | Q(rid__in=digests) | Q(gid__in=digests))
     found: dict[str, str] = {}
     for row in rows.select_related("old_share", "new_share"):
-        name = f"the quorum change of {row.key_title}"
+        name = f"the reshare of {row.key_title}"
         if (row.old_threshold, len(row.old_parties)) != (row.new_threshold, len(row.new_parties)):
             name += f" to {row.new_threshold} of {len(row.new_parties)}"
         if (row.old_parties, row.old_threshold) == (row.new_parties, row.new_threshold):
@@ -96,7 +96,7 @@ def names(ids: Collection[str]) -> dict[str, str]:
         found |= {str(row.id): name, row.attempt: name, bytes(row.gid or b"").hex(): row.key_title}
     moves = Move.objects.filter(id__in=uuids_in(ids)).annotate(number=Count("keys"))
     return found | {
-        str(move.id): f"the quorum change of {move.number} key{'' if move.number == 1 else 's'}" for move in moves
+        str(move.id): f"the reshare of {move.number} key{'' if move.number == 1 else 's'}" for move in moves
     }
 
 

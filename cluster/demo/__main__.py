@@ -1,4 +1,4 @@
-"""Demonstrate a quorum change on real vertices. Exits with 0 if every step succeeds."""
+"""Demonstrate a reshare on real vertices. Exits with 0 if every step succeeds."""
 
 import argparse
 import shutil
@@ -73,7 +73,7 @@ def _keep_open(console: Console, cluster: Cluster) -> None:
         console.out(f"\nSign in as {cluster.vertices[0].admin_user}, with each console's own password:")
         for vertex in cluster.vertices:
             console.out(f"  {vertex.name.upper()}  {vertex.url}/console/  {vertex.admin_password}")
-        console.out("Open Quorum changes to see the timeline and the ledger of old shares.")
+        console.out("Open Reshares to see the timeline and the ledger of old shares.")
         console.out(f"The tokens are in {cluster.write_description()}")
         console.out("Press Ctrl-C to stop the vertices and delete their keys.")
         while True:

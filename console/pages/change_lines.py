@@ -1,4 +1,4 @@
-"""The lines of the list of quorum changes: who leaves and joins, the state, and for whom a change waits."""
+"""The lines of the list of reshares: who leaves and joins, the state, and for whom a change waits."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
@@ -95,9 +95,9 @@ def _reshare(row: Reshare, names: Mapping[str, str]) -> _Words:
         heading = format_html("Refresh of the key {} with the quorum {}.", key, quorum)
     elif old:
         change = change_of(old, new, (threshold, row.new_threshold), names)
-        heading = format_html("Quorum change of the key {}: {}.", key, change)
+        heading = format_html("Reshare of the key {}: {}.", key, change)
     else:
-        heading = format_html("Quorum change of the key {} to the quorum {}.", key, quorum)
+        heading = format_html("Reshare of the key {} to the quorum {}.", key, quorum)
     missing = _IN_ROOM if row.state == Reshare.State.WAITING else missing_in_reshare(row)
     is_lost = row.state == Reshare.State.COMPLETE and row.lost_at is not None
     return heading, plan_words.LOST if is_lost else _PHASES.get(row.state, row.state), missing

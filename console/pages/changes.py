@@ -1,4 +1,4 @@
-"""The page "Quorum changes": moves, reshares, refreshes, new keys and requests for kits in one list."""
+"""The page "Reshares": reshares, refreshes, new keys and requests for kits in one list."""
 
 import re
 from datetime import UTC, datetime
@@ -44,7 +44,7 @@ def changes_page(request: HttpRequest) -> HttpResponse:
 
     last = rows[PAGE - 1] if len(rows) > PAGE else None
     context = {
-        "title": "Quorum changes",
+        "title": "Reshares",
         "lines": list(lines_of(rows[:PAGE])),
         "query": text,
         "kind": kind,

@@ -51,7 +51,7 @@ from reshare.orders.bulk_deletions import MAX_DELETIONS
 class DeletionAdmin(ExportingAdmin):
     """The console's list of old shares to delete. Operators decide only about this vertex's shares."""
 
-    empty_text = "When a quorum change or a refresh replaces shares, the old ones appear here until they are erased."
+    empty_text = "When a reshare or a refresh replaces shares, the old ones appear here until they are erased."
     list_display = ["key", "generation", "state_badge", "whose", "asked_by", "decided", "listed_since", "erased"]
     list_filter = [CompanyFilter, ("state", StateFilter), RemainingFilter, "own", CreationFilter]
     search_fields = ["id", "attempt", "key_id"]

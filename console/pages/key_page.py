@@ -63,7 +63,7 @@ _MEANING = {
     "superseded": "This vertex no longer holds the key. Its share is about to be erased.",
     "erased": "This vertex no longer holds the key: its last share is erased.",
     "parked": (
-        "The change that created this share was aborted. The share is kept in case other holders completed the change."
+        "The reshare that created this share was aborted. The share is kept in case other holders completed it."
     ),
     "discarded": "The share was destroyed before it was ever used.",
 }
@@ -210,7 +210,7 @@ def _warnings(share: KeyShare, page: Mapping[str, Any]) -> Iterator[Risk]:
         advice = "Refresh the shares." if is_lifted else "Lift the ban, then refresh the shares, or change the quorum."
         yield caution(format_html("This vertex can't sign together with {}.", peers), advice)
     if page["absent"]:
-        text = "A quorum change marked {} as absent, but this page still counts that share."
+        text = "A reshare marked {} as absent, but this page still counts that share."
         advice = link("#losses", "If that vertex is gone for good, record it as lost")
         yield caution(format_html(text, parties_text(page["absent"], names)), advice)
     if ledger["needed_url"]:

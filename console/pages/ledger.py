@@ -43,7 +43,7 @@ _SHOWN, _READ = 10, 1_000  # keys
 _TITLES = {
     "present": "Current shares",
     "waiting": "Pending new shares",
-    "parked": "New shares from a change that did not complete",
+    "parked": "New shares from a reshare that did not complete",
 }
 
 
@@ -82,7 +82,7 @@ def _verdict_with(needed: Iterable[NeededShares], ledger: KeyLedger) -> str:
     """Return the verdict about a key that depends on new shares. Other threats must still show."""
     kept = {shares.new_gid.hex() for shares in needed}
     sentences = [
-        "Too few old shares are left to sign, so this key depends on the new shares of a quorum change. Keep those "
+        "Too few old shares are left to sign, so this key depends on the new shares of a reshare. Keep those "
         "shares and their backups, and protect them from theft."
     ]
     if any(generation.is_old_quorum and generation.gid not in kept for generation in ledger.exposure.generations):
@@ -100,11 +100,9 @@ def verdict_of(ledger: KeyLedger, needed: Sequence[NeededShares]) -> tuple[str, 
     if exposure.has_old_quorum:
         return "An old quorum could still sign. Have these shares and copies destroyed, or move the funds.", "bad"
     if exposure.has_whole_key:
-        return "A copy of the whole key could sign. A quorum change doesn't revoke it.", "bad"
+        return "A copy of the whole key could sign. A reshare doesn't revoke it.", "bad"
     quorums = {generation.state: generation for generation in exposure.generations if generation.is_quorum}
-    sentences = (
-        ["The custodians of a recovery kit could sign, and no quorum change revokes that."] if ledger.kits else []
-    )
+    sentences = ["The custodians of a recovery kit could sign, and no reshare revokes that."] if ledger.kits else []
     if "present" in quorums and any(row.lost_at for row in quorums["present"].holdings):
         sentences.append(
             "If someone finds the lost shares or copies, they could sign, alone or with the backups listed here."
@@ -264,7 +262,7 @@ def _what(kind: str, state: str) -> str:
 def needed_alarms(needed: Sequence[NeededShares]) -> Iterator[tuple[str, str, datetime, str]]:
     """Yield the title, the advice, the start and the URL of the overview's alarm about keys that need new shares."""
     if keys := len({shares.old_gid for shares in needed}):
-        title = f"{keys} {pluralize(keys, 'key depends,keys depend')} on the new shares of a quorum change"
+        title = f"{keys} {pluralize(keys, 'key depends,keys depend')} on the new shares of a reshare"
         url = _reshare_url(needed) if keys == 1 else reverse("admin:audit_deletion_changelist")
         yield title, "Keep those shares and their backups", needed[-1].since, url
 
@@ -276,7 +274,7 @@ def alarms(needed: Iterable[NeededShares]) -> Iterator[tuple[str, str, datetime]
         title = f"{len(quorums)} old quorum{pluralize(len(quorums))} could still sign"
         advice = "Have the shares and copies destroyed, or move the funds"
         if all(quorum.is_parked for quorum in quorums):
-            advice = "These are unused shares of an aborted change. They are destroyed once all old holders abort it"
+            advice = "These are unused shares of an aborted reshare. They are destroyed once all old holders abort it"
         yield title, advice, quorums[0].since
     if (disputed := holdings.disputed().order_by("since").first()) is not None:
         title = "A statement about a share or copy was signed by someone other than its vertex"

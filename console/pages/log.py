@@ -29,7 +29,7 @@ from console.toolkit.wording.labels import short
 from peers.names import events_of
 from reshare.models import Reshare
 
-_ARCHIVED = "Some events of this change were archived, so search the segment files for its rid."
+_ARCHIVED = "Some events of this reshare were archived, so search the segment files for its rid."
 
 
 class DetailFilter(admin.SimpleListFilter):

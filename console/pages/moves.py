@@ -47,21 +47,19 @@ from vertex.errors import ApiError
 _SHOWN = 200  # maximum number of keys that the page lists
 _UNKNOWN_RESULT = (plan_words.SKIPPED, plan_words.REPORTED, plan_words.NO_RESULT)
 _DECIDE = {
-    Move.State.WAITING.value: "Decide about this quorum change",
-    Move.State.PAUSED.value: "Continue this paused quorum change",
+    Move.State.WAITING.value: "Review this reshare",
+    Move.State.PAUSED.value: "Continue this paused reshare",
 }
 
 
 @admin.register(Move)
 class MoveAdmin(GrowingAdmin):
-    empty_text = (
-        "To request a quorum change, use “Change quorum” on a key's page or “Replace this peer” on a peer's page."
-    )
+    empty_text = "To request a reshare, use “Change quorum” on a key's page or “Replace this peer” on a peer's page."
     change_list_template = "console/reported_list.html"
     list_display = ["title", "user", "state_badge", "created_at"]
     list_filter = ["state"]
     search_fields = ["id"]
-    search_help_text = "Key, or id of a quorum change"
+    search_help_text = "Key, or id of a reshare"
     list_select_related = ["user"]
     ordering = ["-created_at"]
 
@@ -86,7 +84,7 @@ class MoveAdmin(GrowingAdmin):
         keys = MovedKey.objects.filter(move=OuterRef("pk")).values("move").annotate(n=Count("pk")).values("n")
         return super().get_queryset(request).annotate(number=Coalesce(Subquery(keys), 0))  # a join reads all moves
 
-    @display(description="quorum change")
+    @display(description="reshare")
     def title(self, move: Any) -> SafeString:
         colon = ": " if move.change else ""
         is_named = move.number == 1 and move.key_name
@@ -119,7 +117,7 @@ class MoveAdmin(GrowingAdmin):
                 live |= plans.whole_request(parts_of(plan))
             if "whole" in live and live["whole"].remaining:
                 live["refresh"] = live["refresh"] or 15
-            return plans.progress_page(self, request, "request_progress", title="Quorum change", **live)
+            return plans.progress_page(self, request, "request_progress", title="Reshare", **live)
         if not request.user.has_perm(PROPOSE):
             raise PermissionDenied
         try:
@@ -139,7 +137,7 @@ def _order(request: HttpRequest, move: Move, plan: Plan | None) -> None:
         absent = request.POST.getlist("absent")
         plan_continue(plan_id=move.id, absent=absent, actor=actor_of(request))
         without = f", without {', '.join(absent)}" if absent else ""
-        messages.success(request, f"This vertex is continuing the quorum change{without}.")
+        messages.success(request, f"This vertex is continuing the reshare{without}.")
     elif change == "cancel" and plan is not None:
         plans.cancel(request, plan)
     else:
@@ -170,7 +168,7 @@ def summary_of(move: Move, state: PlanState | None) -> tuple[Text, str, Text]:
     live = _live(move, state)
     heading, stages = live["heading"], set(live["numbers"])
     if state is None and len(live["keys"]) == 1:
-        heading = format_html("Quorum change of the key {}: {}.", quoted(live["keys"][0]["name"]), live["change"])
+        heading = format_html("Reshare of the key {}: {}.", quoted(live["keys"][0]["name"]), live["change"])
     phase = live["phase"] if state is not None else _phase_in_rooms(move, stages)
     if phase == plan_words.SKIPPED and move.keys.filter(share__sealed_share__isnull=False).exists():
         return heading, phase, plan_words.missing_text(["the deletion of old shares at this vertex"])
@@ -200,7 +198,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     stages = [f"{number} {'left out' if stage == 'refused' else stage}" for stage, number in detail["stages"].items()]
     unfinished = any(key["stage"] not in ("moved", "refused") for key in keys) and move.state != Move.State.REJECTED
     live = {
-        "label": "Quorum change",
+        "label": "Reshare",
         "move": move,
         "stages": ", ".join(stages),
         "numbers": detail["stages"],
@@ -218,7 +216,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
         **_about_backups(move, detail),
         "hung": _hung(move) if "stored" in detail["stages"] or "refused" in detail["stages"] else [],
         "digits": vertices.listed(),
-        "ids": [("id of the quorum change", str(move.id))],
+        "ids": [("id of the reshare", str(move.id))],
     }
     if state is not None:
         live |= plans.progress_of(state, missing) | _of_plan(state, about, live)
@@ -227,7 +225,7 @@ def _live(move: Move, state: PlanState | None) -> dict[str, Any]:
     waits = ["the approval of this vertex's operators"] if live["decide"] and unfinished else []
     return live | {
         "change": change,
-        "heading": format_html("Quorum change of {}: {}.", counted(len(keys), "key"), change),
+        "heading": format_html("Reshare of {}: {}.", counted(len(keys), "key"), change),
         "state": badge(move.state),
         "asked_by": f"the API user {move.user.name}" if move.user is not None else "",
         "missing": plan_words.missing_text([*waits, *missing]),
@@ -262,7 +260,7 @@ def _of_plan(state: PlanState, about: Mapping[str, Any], live: Mapping[str, Any]
     spared = [leaver for leaver in leavers if works_without(content, [*plan.absent, leaver])]
     is_paused = plan.move is not None and plan.move.state == Move.State.PAUSED
     return {
-        "label": f"Quorum change. This vertex {facts.role_of(content, state.own)}",
+        "label": f"Reshare. This vertex {facts.role_of(content, state.own)}",
         "quorums": format_html("{} → {}", plan_words.old_quorum(about), plan_words.new_quorum(about)),
         "absent": plan_words.absent_text(about, joins=state.joins),
         "refresh": live["refresh"] or (3 if plan.ended_at is None else 0),

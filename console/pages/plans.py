@@ -43,7 +43,7 @@ from reshare.erasure_progress import ERASING
 from reshare.models import Reshare
 from vertex_input.estimates import rough_duration
 
-_KIT_WAITS = "The kit will be made once the key has no open quorum change, refresh, suspension or earlier attempt."
+_KIT_WAITS = "The kit will be made once the key has no open reshare, refresh, suspension or earlier attempt."
 _STAGES = {
     "idle": ("waiting", "warn"),
     "left_out": ("left out", "bad"),
@@ -108,10 +108,10 @@ def open_request_lines(limit: int) -> list[dict[str, Any]]:
         summaries = progress.summaries_of(parts_of(plan))
         covered.update(summary.plan.id for summary in summaries)
         whole = request_progress(summaries)
-        counts = f"{whole.moved:,} moved, {whole.failed:,} failed, {whole.remaining:,} remaining."
+        counts = f"{whole.moved:,} reshared, {whole.failed:,} failed, {whole.remaining:,} remaining."
         outcomes = [outcome for summary in summaries for outcome in summary.outcomes]
         note = plan_words.missing_text(plan_words.missing_answers(outcomes)) or f"Time left: {_time_left(whole)}."
-        heading = f"Quorum change of {whole.total:,} keys, in {len(whole.parts)} parts."
+        heading = f"Reshare of {whole.total:,} keys, in {len(whole.parts)} parts."
         detail = format_html("{} {}", counts, note)
         lines.append({"heading": heading, "detail": detail, "since": plan.created_at, "url": progress_url(plan)})
     return sorted([*lines, *lines_of(Plan.objects.filter(id__in=single))], key=lambda line: line["since"])
@@ -338,4 +338,4 @@ def _decision(plan: Plan) -> dict[str, Any]:
         return {}
     waits = plan.approved_at is None and plan.ended_at is None and plan.stop is None
     url = page_url(Decision(id=plan.decision)) if plan.kind == "refresh" else decision_url(kind_of(plan), str(plan.id))
-    return {"decision_url": url, "decide": "Decide about this request" if waits else ""}
+    return {"decision_url": url, "decide": "Review this request" if waits else ""}

@@ -92,7 +92,7 @@ def replace_peer(peers: ReadOnlyAdmin, request: HttpRequest, peer: Peer) -> Http
             "Another peer takes its place in all keys that it shares with this vertex. Public keys and thresholds "
             "stay the same. Operators at every vertex, including this one, must approve."
         ),
-        "button": "Ask for this change",
+        "button": "Request this reshare",
         "closed": "" if shares else f"{peer.name} holds no share of a key that is in use here.",
     }
     form = partial(ReplacementForm, peer=peer, shares=shares)
@@ -158,7 +158,7 @@ def _page(
         form = make_form(request.POST if request.method == "POST" else None, Members.read())
     except ApiError as error:
         return page(closed=f"This request can't be made: {error.message}.")
-    why = "Optional. Operators at every company see this when they decide."
+    why = "Optional. Operators at every company see this before they approve."
     form.fields["reason"] = Printable(label="Reason", required=False, max_length=MAX_REQUEST_REASON, help_text=why)
     receipt = once.receipt_of(request)
     outcome = once.outcome_of(receipt) if form.is_bound else None

@@ -50,7 +50,7 @@ def _cancel(request: HttpRequest, session: ProtocolSession) -> None:
 @admin.register(ProtocolSession)
 class ProtocolSessionAdmin(GrowingAdmin):
     change_form_template = "console/session.html"
-    empty_text = "Each signature, key generation and quorum change in which this vertex takes part appears here."
+    empty_text = "Each signature, key generation and reshare in which this vertex takes part appears here."
     list_display = ["kind", "key", "state_badge", "asking_peer", "room_short", "created_at", "finished_at"]
     list_filter = [("kind", KnownValuesFilter), OutcomeFilter]
     known_values = {"kind": ["export", "import", "keygen", "kit", "reshare", "sign"]}

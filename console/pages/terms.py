@@ -111,7 +111,7 @@ class TermsPage(DecisionPage):
             return None
         messages.success(
             self.request,
-            "The settings were saved. Review them and decide. Approvals of other settings no longer count.",
+            "The settings were saved. Review them before you approve. Approvals of other settings no longer count.",
         )
         return HttpResponseRedirect(f"{self.request.path}#top")  # a browser would stay at the form, below the warnings
 

@@ -80,7 +80,7 @@ def move_summary(case: Case) -> Summary:
         leavers += [name for name in _absent(case) if name is None or name not in leavers]
     joiners = [vertices.name_of(name) for name in sorted(joining)]
     change = change_text(leavers, joiners, [(quorums.old_threshold, quorums.new_threshold) for quorums in changes])
-    verb = "continue the paused quorum change of" if case.is_open and case.loaded["paused"] else "change the quorum of"
+    verb = "continue the paused reshare of" if case.is_open and case.loaded["paused"] else "change the quorum of"
     leaves = all(name.partition(" (")[0] != settings.VERTEX_NAME for quorums in changes for name in quorums.new)
     joins = all(name.partition(" (")[0] != settings.VERTEX_NAME for quorums in changes for name in quorums.old)
     return Summary(
@@ -176,7 +176,7 @@ def left_out_advice(move_id: str) -> Iterator[Risk]:
     keys = MovedKey.objects.filter(move=UUID(move_id)).exclude(refused="")
     if rows := sorted(keys.values_list("facts__name", "facts__public_key", "refused"), key=str):
         yield caution(
-            format_html("Left out {}", key_list(rows)), "Fix the cause, then request the change again for these keys."
+            format_html("Left out {}", key_list(rows)), "Fix the cause, then request the reshare again for these keys."
         )
 
 
@@ -223,7 +223,7 @@ def backups_summary(case: Case) -> Summary:
         ids=(
             (format_html("{} of {}", label, quoted(export["name"])), whole(export[entry]))
             for export in exports
-            for entry, label in (("key_id", "key id"), ("rid", "id of the change"))
+            for entry, label in (("key_id", "key id"), ("rid", "id of the reshare"))
         ),
         replaces=["exports"],
         until=case.loaded,

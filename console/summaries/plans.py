@@ -99,7 +99,7 @@ def planned_move_summary(case: Case) -> Summary:
     statement = {**case.statement, "plan": plan}
     change = move_text(plan, [key["name"] for key in plan["keys"]])
     return Summary(
-        format_html("{} {}", "continue the paused quorum change of" if paused else "change the quorum of", change),
+        format_html("{} {}", "continue the paused reshare of" if paused else "change the quorum of", change),
         _final(plan),
         list(planned_move_warnings(statement)),
         _facts(case),

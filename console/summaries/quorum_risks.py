@@ -1,4 +1,4 @@
-"""The warnings about a new key and a quorum change. Each is chosen and worded for this vertex's role in it."""
+"""The warnings about a new key and a reshare. Each is chosen and worded for this vertex's role in it."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import chain
@@ -33,7 +33,7 @@ UNUSUAL = {
     ),
     "keys_that_a_policy_refuses_to_move": (
         "keys whose policy refuses",
-        caution("One of your policies refuses the change", "Read that policy before you approve."),
+        caution("One of your policies refuses the reshare", "Read that policy before you approve."),
     ),
     OTHER_SIZE: (
         "keys whose quorum changes its size",
@@ -41,7 +41,7 @@ UNUSUAL = {
     ),
     "keys_that_need_a_leaving_vertex": (
         "keys that need a leaving vertex",
-        note("A leaving vertex must take part", "Make sure it keeps running until the change is complete."),
+        note("A leaving vertex must take part", "Make sure it keeps running until the reshare is complete."),
     ),
     NO_RULES: ("keys without rules", caution("No rule limits what is signed", "Attach a policy afterwards.")),
 }
@@ -120,8 +120,9 @@ def terms_warnings(statement: Statement) -> Iterator[Risk]:
     if not any(terms[field] and terms[field]["rules"] for field in ("policy", "default_policy")):
         some = _number(statement[NO_RULES]) if NO_RULES in statement else 0
         if without := some if statement["policies"] and terms["take_rules"] else keys:
-            what = "the owner can sign" if closed else "is signed"
-            yield caution(f"No rule limits what {what}: {counted(without, 'key')}.", "Choose a policy with limits.")
+            what = "your API user can sign" if closed else "is signed"
+            which = "this key" if keys == 1 else f"{without} of these {keys} keys"
+            yield caution(f"No rule limits what {what} with {which}.", "Choose a policy with limits.")
     if terms["keys_a_day"]:
         yield caution(
             "This is a standing approval: more keys like this one will be created without asking an operator. Limits "

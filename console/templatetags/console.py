@@ -53,7 +53,7 @@ def navigation(apps: list[dict[str, Any]], path: str) -> Menu:
 
 @register.filter
 def is_change(opts: Any) -> bool:
-    """Return whether "Quorum changes" lists a model's rows."""
+    """Return whether "Reshares" lists a model's rows."""
     return opts.label in CHANGES
 
 

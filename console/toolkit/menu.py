@@ -12,11 +12,11 @@ ENTRIES: dict[str, dict[str, str]] = {
     "Decisions": {"audit.Decision": "Decisions"},
     "Payments": {"payments": "Payments", "unmined_payments": "Unmined payments"},
     "Keys": {"keys.KeyShare": "Keys", "peers.Custodian": "Recovery kits"},
-    "Quorum changes": {
-        "changes": "Quorum changes",
+    "Reshares": {
+        "changes": "Reshares",
         "audit.Deletion": "Old shares",
-        "reshare.Move": "Changes by request",
-        "reshare.Reshare": "Changes by key",
+        "reshare.Move": "Reshares by request",
+        "reshare.Reshare": "Reshares by key",
         "peers.Plan": "Other requests",
         "keys.ProtocolSession": "Protocol runs",
     },
@@ -39,7 +39,7 @@ ENTRIES: dict[str, dict[str, str]] = {
     "Stop this vertex": {"keys.Stop": "Stop this vertex"},
 }
 TITLES = {page: title for pages in ENTRIES.values() for page, title in pages.items()}
-CHANGES = ("reshare.Move", "reshare.Reshare", "peers.Plan")  # "Quorum changes" lists the rows of these models
+CHANGES = ("reshare.Move", "reshare.Reshare", "peers.Plan")  # "Reshares" lists the rows of these models
 _FOLDED = (*CHANGES, "keys.ProtocolSession")
 
 

@@ -47,8 +47,8 @@ class LetAct(DecisionKind):
     name = KIND
     title = "Let this share act"
     meaning = (
-        "The share can sign and take part in quorum changes again, and sets up new pairwise secrets with every holder "
-        "that is not banned here. Approve only if its old vertex is permanently gone, no quorum change of this key "
+        "The share can sign and take part in reshares again, and sets up new pairwise secrets with every holder "
+        "that is not banned here. Approve only if its old vertex is permanently gone, no reshare of this key "
         "was in progress there, and you know of no ban that is missing here. A holder banned after the backup was "
         "taken would get another guess at this vertex's secrets."
     )

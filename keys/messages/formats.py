@@ -17,7 +17,7 @@ _COUNTED: dict[int, tuple[str, str]] = {
     Message.Kind.ALARM: ("critical alarm", "critical alarms"),
     Message.Kind.EXPIRES: ("decision expires soon", "decisions expire soon"),
     Message.Kind.WAITS: ("decision is pending", "decisions are pending"),
-    Message.Kind.ENDED: ("quorum change has ended", "quorum changes have ended"),
+    Message.Kind.ENDED: ("reshare has ended", "reshares have ended"),
     Message.Kind.CHANNEL: ("chat channel was added or removed", "chat channels were added or removed"),
     Message.Kind.TEST: ("test", "tests"),
 }

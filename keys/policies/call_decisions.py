@@ -93,7 +93,7 @@ class ReshareKey(_Call):
         "The new holders receive their shares before any old share is deleted. This vertex's signing rules don't "
         "apply to them, so approve only if you know every holder."
     )
-    done = "The quorum change may begin."
+    done = "The reshare may begin."
 
 
 class DeleteActiveShare(_Call):

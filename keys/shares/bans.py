@@ -189,7 +189,7 @@ class LiftBans(DecisionKind):
     name = KIND
     title = "Lift the ban"
     meaning = (
-        "The next quorum change or refresh of this key may set up new secrets with these holders. Each setup gives a "
+        "The next reshare or refresh of this key may set up new secrets with these holders. Each setup gives a "
         "cheating holder another guess at this vertex's secrets, so lift the ban only if you know what went wrong."
     )
     done = "The ban is lifted."

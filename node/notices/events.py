@@ -1,4 +1,4 @@
-"""Notices of events: the end of a quorum change, a changed chat channel, a restore, and an emergency sign-in."""
+"""Notices of events: the end of a reshare, a changed chat channel, a restore, and an emergency sign-in."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -46,7 +46,7 @@ def _move_ended(event: Event) -> Notice | None:
         outcome = f"is complete for only {done} of its keys" if left else "is complete"
     else:
         outcome = "has failed"
-    sentence = f"A quorum change {outcome} ({move})"
+    sentence = f"A reshare {outcome} ({move})"
     if refusal is not None:
         sentence += f", because {refusal.text}"
     page = f"reshare/move/{event.subject}/change/"
@@ -63,7 +63,7 @@ def _reshare_ended(event: Event) -> Notice | None:
     return Notice(
         topic=f"reshare:{row.attempt}:{_OUTCOMES[row.state]}",
         kind=Message.Kind.ENDED,
-        sentence=f"The quorum change of {quoted(row.key_title)} {_OUTCOMES[row.state]}{why}",
+        sentence=f"The reshare of {quoted(row.key_title)} {_OUTCOMES[row.state]}{why}",
         page=f"reshare/reshare/{row.id}/change/",
     )
 

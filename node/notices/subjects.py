@@ -83,7 +83,7 @@ def cause_of_abort(reshare: Reshare) -> str:
 
 
 def dangers_of(kind: str, subject: str, statement: Mapping[str, Any]) -> str:
-    """Return the dangers of the quorum change that a decision confirms, in sentences. May be empty."""
+    """Return the dangers of the reshare that a decision confirms, in sentences. May be empty."""
     if kind == "move" and "plan" in statement:
         role, risks = statement["plan"]["role"], planned_risks(statement["plan"])
         return " ".join(f"Danger: {risk.text(listed)}" for risk in risks if risk.rank_for(role) == Rank.DANGER)

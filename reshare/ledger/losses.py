@@ -40,7 +40,7 @@ class VertexLost(HoldingDecision):
     name = "vertex_lost"
     title = "Record as lost"
     meaning = (
-        "The lost vertex's shares will no longer count as protection against losing a key, and quorum changes won't "
+        "The lost vertex's shares will no longer count as protection against losing a key, and reshares won't "
         "wait for their deletion. They stay on the Old shares page because someone could still find them. If the "
         "vertex comes back, it erases its old shares as usual."
     )
@@ -79,8 +79,8 @@ class VertexFound(HoldingDecision):
     name = "vertex_found"
     title = "Record as found"
     meaning = (
-        "The vertex's current shares will count as protection against losing a key again, and quorum changes will "
-        "wait for it to delete its old shares."
+        "The vertex's current shares will count as protection against losing a key again, and reshares will "
+        "wait for it to erase its old shares."
     )
     done = "It is no longer recorded as lost."
     condition = "confirm that this is not lost"

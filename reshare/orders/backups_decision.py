@@ -30,7 +30,7 @@ class BackupsDestroyed(DecisionKind):
         "share. This vertex will then sign a statement that they are destroyed, and confirm the deletion of its "
         "remaining old shares."
     )
-    done = "Destruction recorded. Back up the new shares once the quorum change is complete."
+    done = "Destruction recorded. Back up the new shares once the reshare is complete."
     reject_title = "Keep the backups"
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:

@@ -72,11 +72,11 @@ def _locked(row_id: str) -> Reshare:
 
 class Supersede(AttemptDecisionKind):
     name = "supersede"
-    title = "Let another change supersede this one"
+    title = "Let another reshare supersede this one"
     meaning = (
-        "This lets a new quorum change use the old share even though this change has not finished. Enough old holders "
+        "This lets a new reshare use the old share even though this reshare has not finished. Enough old holders "
         "must still have their shares, and each holder's operators must make the same decision. The new shares from "
-        "this change are discarded once the other change is complete."
+        "this reshare are discarded once the other reshare is complete."
     )
     order = OrderKind.SUPERSEDE
 
@@ -92,11 +92,11 @@ class Supersede(AttemptDecisionKind):
 
 class Carry(AttemptDecisionKind):
     name = "carry"
-    title = "Carry this change on"
+    title = "Carry this reshare on"
     meaning = (
-        "This change is committed because enough holders have confirmed it. This vertex will propose it again with a "
+        "This reshare is committed because enough holders have confirmed it. This vertex will propose it again with a "
         "higher ballot number, and the other old holders will respond automatically, even if they have erased their "
-        "shares. Every holder may then erase its share for this change, and the remaining holders can complete it."
+        "shares. Every holder may then erase its share for this reshare, and the remaining holders can complete it."
     )
     order = OrderKind.CARRY
 
@@ -117,7 +117,7 @@ class Agree(AttemptDecisionKind):
     meaning = (
         "This accepts the receipts that this page warns about and clears their alarm. After conflicting receipts or a "
         "keystore restore, the vertex doesn't erase, activate or destroy anything automatically until you agree. If "
-        "more holders are dishonest than this change can tolerate, continuing could leave two quorums that can both "
+        "more holders are dishonest than this reshare can tolerate, continuing could leave two quorums that can both "
         "sign."
     )
     order = OrderKind.AGREE
@@ -145,8 +145,8 @@ class Discard(AttemptDecisionKind):
     name = "discard"
     title = "Destroy the unused share"
     meaning = (
-        "Enough holders have aborted this change. This vertex has kept its new share in case other holders completed "
-        "the change anyway. Once destroyed, the share can't be recovered, so it can't replace old shares that are "
+        "Enough holders have aborted this reshare. This vertex has kept its new share in case other holders completed "
+        "the reshare anyway. Once destroyed, the share can't be recovered, so it can't replace old shares that are "
         "lost later."
     )
     order = OrderKind.DROP
@@ -180,12 +180,12 @@ class Override(AttemptDecisionKind):
     name = "override"
     title = "Give up the new shares anyway"
     meaning = (
-        "This vertex keeps this change alive because the old shares may not be enough to sign. With this decision, a "
-        "rejection or the deadline makes it vote to abort, and it may destroy its new share once the change is "
+        "This vertex keeps this reshare alive because the old shares may not be enough to sign. With this decision, a "
+        "rejection or the deadline makes it vote to abort, and it may destroy its new share once the reshare is "
         "aborted. Use it only if a report of a loss is false, or if the key is no longer needed. A further loss "
         "cancels this decision."
     )
-    done = "Decided: lost old shares no longer keep this vertex from giving up the new ones."
+    done = "Lost old shares no longer keep this vertex from giving up the new ones."
     condition = "confirm that you accept that the key may be lost for good"
 
     def refusal(self, row: Reshare) -> tuple[str, str] | None:
@@ -194,7 +194,7 @@ class Override(AttemptDecisionKind):
         else:
             is_needed = _may_vote(row) and old_quorum_now(row).holds_abort
         if not is_needed:
-            return "bad_request_params", "no lost old share keeps this vertex from aborting or discarding this change"
+            return "bad_request_params", "no lost old share keeps this vertex from aborting or discarding this reshare"
         return None
 
     def carry_out(self, decision: Decision) -> None:
@@ -217,7 +217,7 @@ class Waive(AttemptDecisionKind):
     title = "Waive the missing proofs"
     meaning = (
         "This vertex will stop waiting for these new holders. A silent holder then counts as having its share, so if "
-        "you are wrong, erasing the old shares can lose the key for good. A lost holder never counts. If the change "
+        "you are wrong, erasing the old shares can lose the key for good. A lost holder never counts. If the reshare "
         "has several keys, this applies to the same vertices in all of them. A silent holder's "
         "waiver ends after a day, or when its vertex responds about any key."
     )
@@ -231,7 +231,7 @@ class Waive(AttemptDecisionKind):
         if not waivers.waivable(holders):
             return "deletion_not_ready", "no new holder is lost, lacks a pair state, or has failed to respond"
         if shares_left(holders) < row.new_threshold:
-            return "bad_request_params", "too few new shares are left to sign: reject or supersede this change"
+            return "bad_request_params", "too few new shares are left to sign: reject or supersede this reshare"
         return None
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:

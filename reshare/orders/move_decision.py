@@ -35,13 +35,13 @@ class MoveKeys(DecisionKind):
     """The decision to move keys. It covers their reshares and the deletion of the old shares."""
 
     name = "move"
-    title = "Approve this quorum change"
+    title = "Approve this reshare"
     meaning = (
-        "The new holders will receive shares of these keys. This vertex's old shares are then deleted without further "
+        "The new holders will receive shares of these keys. This vertex's old shares are then erased without further "
         "approval, unless they have backups. If you don't know one of the vertices yet, verify its fingerprint with "
         "its operators."
     )
-    done = "The quorum change is approved on this vertex."
+    done = "The reshare is approved on this vertex."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         move = moves.locked(subject)

@@ -119,7 +119,7 @@ class _Company:
         api_key = self._prepare_owner()
         yield from self._until("all companies", lambda: len(mail.connected) == len(mail.names))
         self._ask_for_key()
-        yield from self._decide_and_watch("new-key", "Decide about this request", ".vx-state >> text=done")
+        yield from self._decide_and_watch("new-key", "Review this request", ".vx-state >> text=done")
         public_key = page.locator(".vx-moved .vx-whole").inner_text()
         self._sign(api_key, public_key, leaver)
 
@@ -133,8 +133,8 @@ class _Company:
         page.get_by_label(joiner, exact=True).check()
         self._look("replace-form")
         page.get_by_label("Reason").fill(REASON)
-        page.click("text=Ask for this change")
-        yield from self._decide_and_watch("move", "Decide about this quorum change", "#clean")
+        page.click("text=Request this reshare")
+        yield from self._decide_and_watch("move", "Review this reshare", "#clean")
         self._note_public_key()
         self._sign(api_key, public_key, joiner)
 

@@ -116,7 +116,7 @@ class Walk:
 
     def _print_report(self, page: Page) -> None:
         """Look at the report for auditors, which must print without the menu and the form."""
-        page.click("nav#menu >> text=Quorum changes")
+        page.click("nav#menu >> text=Reshares")
         page.click("text=Report for auditors")
         page.click("text=Show the report")
         expect(page.locator(".verdict")).to_be_visible()

@@ -74,7 +74,7 @@ def tutorial(page: Page, cluster: Cluster, shell: Shell) -> None:
             approve(page, vertex)
         print(*moving.result(), sep="\n\n")
     page.goto(f"{cluster.vertex('a').url}/console/")
-    for link in ("Quorum changes", "Old shares"):
+    for link in ("Reshares", "Old shares"):
         page.get_by_role("link", name=link, exact=True).first.click()
         page.wait_for_load_state()
     reload_until(page, "#result_list .vx-badge:text-is('erased')", 3)

@@ -153,11 +153,11 @@ def test_menu_opens_on_a_phone_with_the_keyboard_and_without_scripts(browser: Br
     expect(page).to_have_url(re.compile("/keys/stop/$"))
     for selector in (
         ".vx-top button",
-        "#menu >> text=Quorum changes",
+        "#menu >> text=Reshares",
         ".vx-tabs summary",
         ".vx-tabs >> text=by request",
     ):
         expect(page.locator(selector)).to_be_visible()
         page.press(selector, "Enter")
-    expect(page.locator("h1")).to_have_text("Changes by request")
+    expect(page.locator("h1")).to_have_text("Reshares by request")
     page.close()

@@ -1,4 +1,4 @@
-"""Tests of the list of quorum changes."""
+"""Tests of the list of reshares."""
 
 from copy import copy
 from secrets import token_bytes
@@ -59,7 +59,7 @@ def reshare(key, state="complete", params=None, **fields):
 def test_move_has_one_line_and_is_done_only_after_the_last_erasure(operator, scene, in_rooms):
     key = scene.key(name="Treasury", generation=2)
     plan = scene.asked(scene.content("move", "abc", "abd", [key]))
-    heading = "Quorum change of the key “Treasury”: c leaves and d joins."
+    heading = "Reshare of the key “Treasury”: c leaves and d joins."
     assert listed(operator) == [f"{heading} [deciding] Missing: the approval of a (this vertex), b, c and d."]
     scene.approve(plan)
     for state in ("aborted", "complete"):
@@ -69,7 +69,7 @@ def test_move_has_one_line_and_is_done_only_after_the_last_erasure(operator, sce
     if in_rooms:
         plan.delete()
     [line] = listed(operator)
-    assert line.startswith("Quorum change of the key “Treasury”: c leaves")
+    assert line.startswith("Reshare of the key “Treasury”: c leaves")
     assert line.endswith("[old shares remain] Missing: the deletion of old shares at c.")
     Deletion.objects.update(state="erased", erased_at=timezone.now())
     Reshare.objects.filter(state="complete").update(state="clean")
@@ -94,7 +94,7 @@ def test_refresh_stands_for_its_attempts_but_not_for_a_reshare_in_a_room(operato
     reshare(key, "waiting", new_parties=[each for each in key.share.parties if each != key.parties["c"].public.hex()])
     refresh = f"Refresh of the key “Treasury” {QUORUM}"
     lines = [
-        "Quorum change of the key “Treasury”: c leaves. [waiting] Missing: the other holders must join the room.",
+        "Reshare of the key “Treasury”: c leaves. [waiting] Missing: the other holders must join the room.",
         f"{refresh} [old shares remain] Missing: the deletion of the old share at c.",
     ]
     assert listed(operator) == lines
@@ -115,7 +115,7 @@ def test_change_with_several_parties_at_this_vertex_has_one_line(vertex, operato
     old_quorum()
     Attempt("abd").run_until_stored()
     vertex.party("unused")
-    assert [line.split()[0] for line in listed(client_of("viewer"))] == ["Quorum", "New"]
+    assert [line.split()[0] for line in listed(client_of("viewer"))] == ["Reshare", "New"]
 
 
 def test_search_finds_changes_also_of_keys_that_this_vertex_lacks(operator, scene, monkeypatch):

@@ -16,7 +16,7 @@ pytestmark = pytest.mark.check
 
 __all__ = ["operator", "scene"]
 WHY, RULE = f"Reason given by b (not checked) {REASON}", "Rule Ten ETH a day"
-ABC, TOTAL = "2 of a (this vertex), b, c", "15 ETH 15 ETH, but 20 ETH on the day of the change"
+ABC, TOTAL = "2 of a (this vertex), b, c", "15 ETH 15 ETH, but 20 ETH on the day of the reshare"
 # For each page: the texts in sight, in their order, and those that are folded away or on another tab.
 TEXTS = {
     "move_staying": (

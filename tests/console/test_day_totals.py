@@ -1,4 +1,4 @@
-"""Tests that the daily totals on a quorum change's page are what the holders could really pay."""
+"""Tests that the daily totals on a reshare's page are what the holders could really pay."""
 
 import random
 import re

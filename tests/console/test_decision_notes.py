@@ -26,7 +26,7 @@ from tests.peers.plans.scene import JUDGING, Scene, scene
 pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
-OVER, OLD_SHARES, LEFT_OUT = "Nothing is left to decide", "old shares are then deleted", "is left out of"
+OVER, OLD_SHARES, LEFT_OUT = "Nothing is left to decide", "vertex's old shares are then erased", "is left out of"
 
 
 def test_outcome_of_an_answer_stands_above_the_page(operator: Client, scene: Scene) -> None:
@@ -36,7 +36,7 @@ def test_outcome_of_an_answer_stands_above_the_page(operator: Client, scene: Sce
         above, _, page = visible(operator.post(decision_page(plan), answer | {lacking: ""}), "body").partition(" asks ")
         assert f"Nothing was decided. {cause}" in above
         assert "Your reason (required)" in page
-    assert "quorum change is approved" in confirm(operator, plan).partition(" asked ")[0]
+    assert "reshare is approved" in confirm(operator, plan).partition(" asked ")[0]
     later = visible(operator.get(decision_page(plan)))
     assert f"{OVER}: this vertex has approved it." in later.partition("Facts")[0]
     assert OLD_SHARES not in later

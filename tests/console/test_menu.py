@@ -106,7 +106,7 @@ def test_sign_in_page_has_no_menu(client, db):
 
 def test_each_list_has_its_place_in_the_menu(operator):
     assert {model._meta.label for model in admin.site._registry} <= TITLES.keys()
-    assert entries(operator.get("/console/audit/deletion/"))[1] == ["Quorum changes"]
+    assert entries(operator.get("/console/audit/deletion/"))[1] == ["Reshares"]
     Operator.objects.create_user(username="new", password=PASSWORD, is_staff=True)
     assert entries(client_of("new").get("/console/"))[0] == ["Overview"]
 

@@ -22,7 +22,7 @@ pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
 RULE, NO_RULES = "Rule ask", "No rule limits what is signed"
-CLOSED, UNLIMITED = "won't accept signing requests from any peer", "limits what the owner can"
+CLOSED, UNLIMITED = "won't accept signing requests from any peer", "limits what your API user can"
 QUORUM = "with the quorum 2 of a (this vertex), b, c"
 
 
@@ -144,7 +144,7 @@ def test_terms_with_a_problem_have_no_button_until_they_are_changed(operator: Cl
     assert "These settings can't be approved: this vertex can't use a rule that is passed on" in visible(answer)
     assert buttons(answer) == {"reject"}
     assert buttons(set_terms(operator, plan, policy_id=limits.pk, take_rules="")) == {"confirm", "reject"}
-    assert "quorum change is approved" in confirm(operator, plan)
+    assert "reshare is approved" in confirm(operator, plan)
 
 
 def test_page_with_the_form_for_terms_can_not_approve(operator: Client, scene: Scene) -> None:

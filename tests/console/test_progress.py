@@ -28,7 +28,7 @@ from tests.peers.plans.scene import Scene, scene
 pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
-TAKE_OVER, CANCEL, PAUSE = "Continue from this vertex", "Cancel this request", "Pause the quorum change"
+TAKE_OVER, CANCEL, PAUSE = "Continue from this vertex", "Cancel this request", "Pause the reshare"
 
 
 def order(client: Client, plan: Plan, change: str, **fields: str) -> str:
@@ -40,14 +40,14 @@ def test_driver_names_whose_approval_is_missing(operator: Client, scene: Scene) 
     scene.report(plan, "b", "ready")
     scene.report(plan, "cd", "approval")
     text = progress_text(operator, plan)
-    assert text.startswith("Quorum change. This vertex stays Quorum change of 2 keys: c leaves and d joins.")
+    assert text.startswith("Reshare. This vertex stays Reshare of 2 keys: c leaves and d joins.")
     assert "2 of a (this vertex), b, c → 2 of a (this vertex), b, d" in text
     missing = "Missing: the approval of a (this vertex), c and d."
-    assert f"{missing} Decide about this quorum change" in text
-    assert "b stays approved c leaves operators must decide" in text
+    assert f"{missing} Review this reshare" in text
+    assert "b stays approved c leaves operators must approve" in text
     assert "report" not in text
     assert f'href="{decision_page(plan)}"' in operator.get(progress_url(plan)).content.decode()
-    assert f"Requests under way Quorum change of 2 keys: c leaves and d joins. {missing}" in visible(
+    assert f"Requests under way Reshare of 2 keys: c leaves and d joins. {missing}" in visible(
         operator.get("/console/")
     )
     assert "2 keys: c leaves and d joins" in visible(operator.get("/console/reshare/move/"))
@@ -58,7 +58,7 @@ def test_joiner_marks_reports_and_links_no_key(operator: Client, scene: Scene) -
     assert Move.objects.get().user is None
     text = progress_text(operator, plan)
     assert "as reported by b" in text
-    assert "b stays operators must decide c stays operators must decide reported by b" in text
+    assert "b stays operators must approve c stays operators must approve reported by b" in text
     assert "wallet 1 waiting" in text
     assert "/change/" not in operator.get(progress_url(plan), headers={"X-Vertex-Refresh": "1"}).content.decode()
 
@@ -90,7 +90,7 @@ def test_open_request_offers_the_orders_that_can_work(
     scene.step(plan)
     answer = operator.get(progress_url(plan))
     assert "It has ended: it was cancelled by the operator operator." in visible(answer)
-    assert not any(each in visible(answer) for each in (*orders, "Missing", "Decide about"))
+    assert not any(each in visible(answer) for each in (*orders, "Missing", "Review this"))
     assert "data-refresh" not in answer.content.decode()
     assert "already ended" in order(operator, plan, "cancel")
 
@@ -99,7 +99,7 @@ def test_operator_goes_on_without_the_leaver(operator: Client, scene: Scene) -> 
     plan = scene.waiting("move", "staying")
     assert "Nothing was changed: b is in the new quorum" in order(operator, plan, "continue", absent="b")
     text = order(operator, plan, "continue", absent="c")
-    assert "quorum change, without c." in text
+    assert "reshare, without c." in text
     assert "Absent: c." in text
     assert (scene.state(plan).drives, plan.absent) == (True, [scene.ids["c"]])
 
@@ -109,8 +109,8 @@ def test_paused_move_leads_to_the_decision_that_continues_it(operator: Client, s
     scene.approve(plan)
     assert PAUSE in progress_text(operator, plan)
     assert "stop at a (this vertex)" in order(operator, plan, "pause")
-    assert "Continue this paused quorum change" in progress_text(operator, plan)
-    assert "continue the paused quorum change" in visible(operator.get(decision_page(plan)))
+    assert "Continue this paused reshare" in progress_text(operator, plan)
+    assert "continue the paused reshare" in visible(operator.get(decision_page(plan)))
 
 
 def reshared(moved: MovedKey, state: str, ledger: dict[str, str]) -> None:
@@ -162,7 +162,7 @@ def test_new_keys_and_refreshes_are_listed_with_a_fixed_number_of_queries(operat
     text, queries = listed()
     assert "New ECDSA key “new wallet” with the quorum 2 of a (this vertex), b, c. failed the peer b" in text
     assert "Refresh of the key “wallet 1” with the quorum 2 of a (this vertex), b, c. waits" in text
-    assert ("Quorum change of" in text, queries) == (False, before)
+    assert ("Reshare of" in text, queries) == (False, before)
 
 
 def test_cancelled_request_is_called_cancelled(operator: Client, scene: Scene) -> None:

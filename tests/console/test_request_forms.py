@@ -53,9 +53,9 @@ def suspend(name: str) -> None:
     ("form", "heading"),
     [
         ("key", "New Ed25519 key “Hot <b>wallet” with the quorum 2 of a (this vertex), b, c."),
-        ("quorum", "Quorum change of the key “wallet 1”: c leaves and d joins."),
+        ("quorum", "Reshare of the key “wallet 1”: c leaves and d joins."),
         ("refresh", "Refresh of the key “wallet 1” with the quorum 2 of a (this vertex), b, c."),
-        ("replace", "Quorum change of the key “wallet 1”: c leaves and d joins."),
+        ("replace", "Reshare of the key “wallet 1”: c leaves and d joins."),
     ],
 )
 def test_form_sent_twice_makes_one_request_and_leads_to_its_progress(
@@ -189,8 +189,8 @@ def test_replacement_lists_its_moves_and_the_keys_left_out(operator: Client, sce
     form = operator.get(url)
     assert "4 keys first 2 of 3 second" in visible(form)
     text = visible(operator.post(url, filled(form) | typed, follow=True))
-    assert "Quorum change of 2 keys: c leaves and d joins. Missing: this vertex's request to b, c and d." in text
-    assert "Quorum change of the key “other quorum”" in text
+    assert "Reshare of 2 keys: c leaves and d joins. Missing: this vertex's request to b, c and d." in text
+    assert "Reshare of the key “other quorum”" in text
     assert text.endswith("Keys that are left out has d d already holds a share of this key")
     assert operator.get(url, {"sent": "0" * 64}).status_code == 404
 

@@ -99,12 +99,12 @@ STATED: dict[str, tuple[str, dict[str, Any], list[str]]] = {
     "actions": (
         "allowed_actions",
         {"actions": ["sign", "refresh"]},
-        ["Only signatures and refreshes are allowed. It refuses quorum changes, exports, backups and deletions."],
+        ["Only signatures and refreshes are allowed. It refuses reshares, exports, backups and deletions."],
     ),
     "server": (
         "external",
         SERVER,
-        ["must approve each signature, quorum change", SERVER["url"], pem(OURS).split("\n")[1]],
+        ["must approve each signature, reshare", SERVER["url"], pem(OURS).split("\n")[1]],
     ),
 }
 
@@ -213,10 +213,10 @@ POLICIES: dict[str, tuple[dict[str, Any], str, str]] = {
     "received": ({"rules": [RATE]}, "so API users can't request them, unless the policy allows them.", "old share"),
     "grants": (
         {"rules": [RATE], "allows": ["export", "reshare"]},
-        "Quorum changes and exports may bypass",
-        "Quorum changes could",
+        "Reshares and exports may bypass",
+        "Reshares could",
     ),
-    "deletion": ({"rules": [], "allows": [], "confirms_deletion": True}, "deleted without an operator", "confirm"),
+    "deletion": ({"rules": [], "allows": [], "confirms_deletion": True}, "erased without an operator", "confirm"),
     "empty": ({"rules": [], "allows": []}, "refuses nothing", "bypass"),
     "rules missing": ({"rules": [], "missing": "too large"}, "unknown: too large.", "refuses nothing"),
     "rules not sent": ({"rules": []}, "have not arrived", "refuses nothing"),

@@ -214,15 +214,15 @@ VARIANTS: dict[str, tuple[Callable[[KeyShare], Decision], str, list[str]]] = {
         f"gamma leaves and {NO_PEER} (it calls itself “delta”) joins.",
         ["00000", "compare the digits"],
     ),
-    "the quorum change of a quorum change has the names of its holder lists": (
+    "the reshare of a move has the names of its holder lists": (
         in_move,
         f"gamma leaves and {NO_PEER} (it calls itself “delta”) joins.",
         [DIGITS],
     ),
     "a peer leaves without a holder list": (lambda key: cases.move([key], listed="bd"), f"{CHANGE}.", QUORUMS),
-    "a paused quorum change": (
+    "a paused reshare": (
         lambda key: paused(cases.move([key])),
-        f"continue the paused quorum change of 1 key: {CHANGE}.",
+        f"continue the paused reshare of 1 key: {CHANGE}.",
         [],
     ),
     "this vertex leaves": (lambda key: cases.deletion(key, "bgd"), "alpha (this vertex) leaves and delta joins.", []),

@@ -84,7 +84,9 @@ def test_decision_names_the_new_caller_and_the_days_total(scene, operator):
     text = unfolded(operator, scene.waiting("move", "initiator", policy=ten_a_day()))
     assert "Afterwards b could get payments signed without you" in text
     assert "not known whose requests d" in text
-    assert "if each signs up to 10 ETH on Ethereum (chain 1) 15 ETH 15 ETH, but 20 ETH on the day of the change" in text
+    assert (
+        "if each signs up to 10 ETH on Ethereum (chain 1) 15 ETH 15 ETH, but 20 ETH on the day of the reshare" in text
+    )
 
 
 def test_initiator_reads_before_any_erasure_that_the_joiner_will_not_sign(scene, operator):

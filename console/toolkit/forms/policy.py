@@ -36,7 +36,7 @@ class _Days(Text):
 
 def _confirms_refresh() -> Tick:
     hint = "Otherwise each refresh waits for operators. This permission applies only in a key's own policy."
-    return Tick("Delete old shares without an operator, but only in a refresh", hint)
+    return Tick("Erase old shares without an operator, but only in a refresh", hint)
 
 
 class ScheduleForm(ServiceForm):
@@ -59,8 +59,8 @@ class PolicyForm(ServiceForm):
         help_text="These actions give the key to a holder that can sign without the rules.",
     )
     confirms_deletion = Tick(
-        "Delete old shares without an operator",
-        "This also covers quorum changes. It applies only in a key's own policy.",
+        "Erase old shares without an operator",
+        "This also covers reshares. It applies only in a key's own policy.",
     )
     confirms_refresh = _confirms_refresh()
     refresh_every_days = _Days()

@@ -20,7 +20,7 @@ from peers.plans.terms import Terms
 from reshare.ledger.selectors import ledgers_of
 
 _THRESHOLD = "The number of vertices needed to sign. At least 2."
-_ABSENT = "The change continues without an absent vertex. Its share is not erased, but can't sign with the new shares."
+_ABSENT = "The reshare continues without an absent vertex. Its share is not erased, but can't sign with the new shares."
 
 
 class RequestedPlans(NamedTuple):

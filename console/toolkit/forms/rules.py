@@ -247,9 +247,7 @@ class HashAlgorithmsForm(RuleForm):
 class RuleServerForm(RuleForm):
     kind = Rule.EXTERNAL
     title = "A rule server"
-    purpose = (
-        "Have your own server approve each request. The server itself must refuse quorum changes, exports and backups."
-    )
+    purpose = "Have your own server approve each request. The server itself must refuse reshares, exports and backups."
 
     url = Text(label="The server's URL", max_length=MAX_URL)
     pubkey = forms.CharField(

@@ -1,4 +1,4 @@
-"""The rows behind the list of quorum changes, merged from four tables. One row stands for each change.
+"""The rows behind the list of reshares, merged from four tables. One row stands for each change.
 
 A move stands for its plan and its reshares, and any other plan for its attempts. A reshare or a key's first share is
 listed only without these: it was made in a room, or its old plan has been deleted.
@@ -21,7 +21,12 @@ from reshare.models import Move, MovedKey, Reshare
 
 Change = Move | Plan | Reshare | KeyShare
 Position = tuple[datetime, UUID]
-KINDS = {"move": "quorum changes", "refresh": "refreshes and single changes", "key": "new keys", "kit": "recovery kits"}
+KINDS = {
+    "move": "reshare requests",
+    "refresh": "refreshes and single reshares",
+    "key": "new keys",
+    "kit": "recovery kits",
+}
 
 
 @dataclass(frozen=True, slots=True)

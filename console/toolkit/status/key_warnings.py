@@ -47,7 +47,7 @@ def operating_warnings(share: KeyShare, holders: Collection[str]) -> Iterator[Ri
         Reshare.objects.filter(identity=share.identity_id).exclude(alarms=[]).values_list("id", flat=True)
     ):
         advice = link(reverse("admin:reshare_reshare_change", args=[reshare_id]), "See what it needs")
-        yield danger("A quorum change or refresh of this key has an alarm.", advice)
+        yield danger("A reshare or refresh of this key has an alarm.", advice)
     senders = Account.objects.filter(user=share.user_id, public_key=share.public_key or b"").values_list(
         "address", flat=True
     )

@@ -56,7 +56,7 @@ def totals_of_move(
             label += f" for each of {counters} {'shared limits' if limit.is_shared else 'keys'}"
         elif limit.is_shared:
             label += " for all keys that share this limit"
-        yield Change(label, old, new if first_day == new else f"{new}, but {first_day} on the day of the change")
+        yield Change(label, old, new if first_day == new else f"{new}, but {first_day} on the day of the reshare")
     if len(limits) > _LISTED:
         label = f"{counted(len(limits) - _LISTED, 'more daily limit')}, which may be higher"
         yield Change(label, "see the rules below", "changed in the same proportion")

@@ -71,7 +71,7 @@ SENTENCES: dict[str, str] = {
     "decision.password_refused": "{actor} entered the wrong password for a decision about {subject}",
     "decision.proposed": "{actor} proposed: “{kind}”, {subject}",
     "decision.rejected": "{actor} rejected: “{kind}”, {subject}",
-    "decision.taken": "{actor} decided: “{kind}”, {subject}",
+    "decision.taken": "{actor} approved: “{kind}”, {subject}",
     "decision.used": "{actor} made the call that the operators had approved: “{kind}”, {subject}",
     "erasure.memory_cleared": "Erased secrets are gone from the memory of the workers (erasures: {erasures})",
     "erasure.memory_uncleared": "A worker that may still hold erased secrets has reconnected (erasures: {erasures})",
@@ -116,9 +116,7 @@ SENTENCES: dict[str, str] = {
     "plan.cancelled": "{actor} cancelled {subject}",
     "plan.ended": "This vertex ended {subject}: {done} with new shares, {left_out} left out",
     "plan.refused": "This vertex refused {refused} messages from {actor} about new keys or quorums ({cause})",
-    "policy.callers_replaced": (
-        "{actor} approved a quorum change, which changed who may ask for signatures with {subject}"
-    ),
+    "policy.callers_replaced": ("{actor} approved a reshare, which changed who may ask for signatures with {subject}"),
     "policy.attached": "{actor} gave {subject} the policy {policy}",
     "policy.caller_removed": "{actor} removed the peer “{name}” from the policy {subject}",
     "policy.created": "{actor} created the policy {subject}",
@@ -149,7 +147,7 @@ SENTENCES: dict[str, str] = {
     "holder.share_found": "{holder} reported that it has its share of {subject} again",
     "share.found": "The keystore has the share of {subject} again, which stays suspended until operators decide",
     "share.key_missing": "The keystore no longer has the share of {subject}",
-    "share.key_returned": "A data key of the deleted share of {subject} is back in the keystore, and is destroyed now",
+    "share.key_returned": "A data key of the erased share of {subject} is back in the keystore, and is destroyed now",
     "share.not_restored": "The keystore has a share that could not be restored to the database: {subject}",
     "share.quarantined": "The share of {subject} is stored and waiting for the other holders",
     "share.restored": "{actor} restored the share of {subject} from a backup",
@@ -178,7 +176,7 @@ _KITS_ENDED = "This vertex ended {subject}: {done} with a kit, {left_out} left o
 _ERASURE_CAUSES = {
     "outvoted": ". It had voted against, and was outvoted",
     "ordered": ". It had voted against, but its operators then ordered the erasure",
-    "followed": ". It followed the other holders without confirming",
+    "followed": ". It had not voted, but enough other holders had confirmed",
 }
 # Steps that explain a vote better than the sentence of its receipt does.
 _VOTING_STEPS = ("confirm_gone", "abort", "abort_failed", "abort_late")

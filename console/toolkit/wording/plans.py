@@ -33,7 +33,7 @@ _OUTCOMES = {
     "unreachable": _Outcome("can't be reached", "bad", "an answer from {}"),
     "suspended": _Outcome("suspended here", "bad", "the end of the suspension of {}"),
     "checked": _Outcome("has checked it", "busy"),
-    "approval": _Outcome("operators must decide", "warn", "the approval of {}"),
+    "approval": _Outcome("operators must approve", "warn", "the approval of {}"),
     "paused": _Outcome("paused or stopped", "warn", "the end of the pause or stop at {}"),
     "ready": _Outcome("approved", "good"),
     "refused": _Outcome("refused", "bad"),
@@ -139,7 +139,7 @@ def heading_of(state: PlanState) -> SafeString:
     about, keys = with_reported_names(facts.quorums_of(state), state.content), state.content.keys
     titles = facts.titles_of(state.content)
     if state.plan.kind == "move":
-        return format_html("Quorum change of {}.", move_text(about, titles))
+        return format_html("Reshare of {}.", move_text(about, titles))
     if state.plan.kind == "kit":
         plan = state.content
         return format_html("Recovery kit {}.", kit_text(titles, plan.kit_threshold, len(plan.custodians)))

@@ -78,10 +78,10 @@ def change_warnings(now: Content | None, then: Content | None, *, of_key: bool) 
         text = f"New permission: {actions_text(granted)} may bypass the rules about signatures."
         yield danger(text, "Grant it only if you trust the key's API user with all funds.")
     if of_key and then["confirms_deletion"] and not now["confirms_deletion"]:
-        text = "New permission: old shares are deleted without an operator."
+        text = "New permission: old shares are erased without an operator."
         yield caution(text, "Grant it only if nobody needs to check a new quorum first.")
     elif of_key and then.get("confirms_refresh") and not (now.get("confirms_refresh") or now["confirms_deletion"]):
-        text = "New permission: in a refresh, old shares are deleted without an operator."
+        text = "New permission: in a refresh, old shares are erased without an operator."
         yield note(text, "Grant it if refreshes should run unattended.")
     days_now, days = now.get("refresh_every_days"), then.get("refresh_every_days")
     if shortest(days_now, days) != days:
@@ -104,7 +104,7 @@ def move_advice(now: Content | None, then: Content | None, *, holder: UUID, of_k
     is_change = _as_a_move_saw_it(now or _NO_POLICY) != _as_a_move_saw_it(then or _NO_POLICY)
     if is_change and (moving := _keys_in_open_moves(holder)):
         keys = "this key" if of_key else f"{counted(moving, 'key')} of this user"
-        text = f"An open quorum change includes {keys}. A key whose policy changes is left out of it."
+        text = f"An open reshare includes {keys}. A key whose policy changes is left out of it."
         yield caution(text, "Wait until it ends, or request it again afterwards.")
 
 

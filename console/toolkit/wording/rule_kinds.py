@@ -13,7 +13,7 @@ from transactions.ethereum import checksum_address
 Parameters = Mapping[str, Any]
 NOUNS = {
     "sign": ("signature", "signatures"),
-    "reshare": ("quorum change", "quorum changes"),
+    "reshare": ("reshare", "reshares"),
     "refresh": ("refresh", "refreshes"),
     "export": ("export", "exports"),
     "backup": ("backup", "backups"),

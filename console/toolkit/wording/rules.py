@@ -169,7 +169,7 @@ def _bypass_sentences(actions: Collection[str], rules: str, *, grants_known: boo
     if refused := set(actions) - {"reshare"}:
         yield f"{actions_text(refused).capitalize()} could bypass {rules}, so API users can't request them{unless}."
     if "reshare" in actions:
-        yield f"Quorum changes could bypass {rules}, so operators must approve them{unless}."
+        yield f"Reshares could bypass {rules}, so operators must approve them{unless}."
 
 
 def _without_rules(content: Mapping[str, Any]) -> Iterator[str]:
@@ -190,7 +190,7 @@ def _grant_sentences(content: Mapping[str, Any], *, judged: bool) -> Iterator[st
         granted = actions_text(allows).capitalize()
         yield f"{granted} may bypass its rules about signatures: the key's next holder can sign without them."
     if content.get("confirms_deletion"):
-        yield "As a key's own policy, it lets old shares be deleted without an operator."
+        yield "As a key's own policy, it lets old shares be erased without an operator."
     elif content.get("confirms_refresh"):
         yield (
             "As a key's own policy, it requires operators to confirm the deletion of an old share, except in a refresh."

@@ -29,8 +29,8 @@ log = structlog.get_logger()
 _IDS = {
     "key_id": "key id",
     "gid": "id of the shares (gid)",
-    "rid": "id of the change (rid)",
-    "reshare": "id of the change here",
+    "rid": "id of the reshare (rid)",
+    "reshare": "id of the reshare here",
     "k": "ballot",
     "digest": "digest",
     "all_facts": "hash of the facts about all keys",

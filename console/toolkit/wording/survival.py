@@ -35,7 +35,7 @@ _WORDS = {
     ),
 }
 # The state and the advice that replace those of `Condition.LOST`, which counts only the current shares.
-_WITH_NEW_SHARES = ("can't sign now, and depends on the new shares of a quorum change", "Keep those shares.")
+_WITH_NEW_SHARES = ("can't sign now, and depends on the new shares of a reshare", "Keep those shares.")
 
 
 def survival_note(ledger: KeyLedger, *, has_new_shares: bool) -> tuple[str, str] | None:
@@ -112,8 +112,8 @@ def _without_losses(found: Survival, *, has_kits: bool) -> tuple[str, str]:
         return f"{text} With its drilled recovery kit, it survives the loss of all of them.", "good"
     if found.lost_vertices == found.parties:
         return (
-            f"{text} With the backups of {found.backups} shares it survives losing them all, until the next quorum "
-            "change or refresh.",
+            f"{text} With the backups of {found.backups} shares it survives losing them all, until the next "
+            "reshare or refresh.",
             "busy",
         )
     lost = f"{found.by_shares + 1} {pluralize(found.by_shares + 1, 'vertex,vertices')}"

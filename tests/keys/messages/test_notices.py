@@ -152,7 +152,7 @@ def test_short_fault_raises_no_alarm_and_a_restart_repeats_none(monkeypatch):
         pytest.param(3, abort, ["was aborted, because “alpha” rejected it, or ran out of time."]),
         pytest.param(2, confirm, []),
     ],
-    ids=["complete", "aborted", "a refresh is no quorum change"],
+    ids=["complete", "aborted", "a refresh is no reshare"],
 )
 def test_reshare_reports_its_deletions_its_end_and_its_alarm(vertex, threshold, vote, outcomes):
     ann = person("ann", "approver")
@@ -176,10 +176,10 @@ def test_move_of_several_keys_has_one_message_for_its_decision_and_one_for_its_e
     plan = scene.waiting("move", "initiator", keys=2)
     [(_, sentence)] = queued()
     about = "(“wallet 1”, “wallet 2”, “c” leaves, “d” joins)"
-    assert sentence == f"A decision is pending: Approve this quorum change {about}."
+    assert sentence == f"A decision is pending: Approve this reshare {about}."
     scene.report(plan, "d", "rejected", cause=scene.cause("d", "rejected"))
     scene.step(plan)
-    failed = f"A quorum change has failed {about}, because the operators of d rejected the request."
+    failed = f"A reshare has failed {about}, because the operators of d rejected the request."
     assert (queued(), queued()) == ([("ann", failed)], [])
     assert_links_open(ann)
 
@@ -194,7 +194,7 @@ def test_leavers_message_does_not_call_a_move_failed_that_others_may_have_finish
     queued()
     scene.deliver("b", End(plan.id, plan.turn, scene.cause("b", code)))
     [(_, sentence)] = queued()
-    assert sentence.startswith("A quorum change has ended without a result at this vertex")
+    assert sentence.startswith("A reshare has ended without a result at this vertex")
     assert words in sentence
 
 

@@ -164,7 +164,7 @@ def test_console_says_why_an_approved_kit_waits(scene, here, at_c, waits):
     scene.report(plan, "c", "ready", busy=at_c)
     [line] = lines_of(Plan.objects.all())
     [key] = _live_kits(scene.state(plan))["keys"]
-    assert ["no open quorum change" in text for text in (line["detail"], key["reason"])] == [waits, waits]
+    assert ["no open reshare" in text for text in (line["detail"], key["reason"])] == [waits, waits]
 
 
 @pytest.mark.parametrize("change", [{"threshold": 3}, {"parties": ["00" * 32] * 3}], ids=["threshold", "parties"])

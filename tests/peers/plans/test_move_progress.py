@@ -94,14 +94,14 @@ def test_pages_show_the_whole_request_and_polling_loads_no_keys(scene, alice, op
     for plan in plans[1:]:
         approve_everywhere(scene, plan)
     page = visible(operator.get(progress_url(plans[1])))
-    assert "Keys moved 2 of 7 Failed or left out 1 Remaining 4 Time left about 1 min" in page
+    assert "Keys reshared 2 of 7 Failed or left out 1 Remaining 4 Time left about 1 min" in page
     assert "applies to part 2" in page
     monkeypatch.setattr(queries, "keys_with_attempts", Mock(side_effect=AssertionError))
     with CaptureQueriesContext(connection) as captured:
         assert alice.call(f"GET /operations/{plans[0].operation_id}").json()["progress"]["seconds_left"] == 80
     assert not any('"peers_plan"."text"' in query["sql"] for query in captured)
     overview = visible(operator.get("/console/"))
-    assert overview.count("7 keys, in 3 parts. 2 moved, 1 failed, 4 remaining. Time left: about 1 min.") == 1
+    assert overview.count("7 keys, in 3 parts. 2 reshared, 1 failed, 4 remaining. Time left: about 1 min.") == 1
 
 
 @pytest.mark.long
@@ -113,7 +113,7 @@ def test_replacing_a_peer_in_the_console_leads_to_the_progress_of_all_parts(scen
     page = visible(operator.post(url, filled(operator.get(url)) | {"joining": ["d"]}, follow=True))
     assert "asked for 5 moves" in page
     for text in (page, visible(operator.get(progress_url(Plan.objects.first())))):
-        assert "Keys moved 0 of 5 Failed or left out 0 Remaining 5 Time left unknown" in text
+        assert "Keys reshared 0 of 5 Failed or left out 0 Remaining 5 Time left unknown" in text
 
 
 def test_peer_groups_the_plans_of_one_request(scene):
