@@ -22,7 +22,7 @@ unexport PYTHONDONTWRITEBYTECODE
 WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=redis://localhost \
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0 VERTEX_DOTENV=
 
-.PHONY: help dev servers install demo test check test-and-check check-long release-check image image-test drill model simulate cluster bench coverage mutants faults soak fuzz load \
+.PHONY: help dev servers install demo test check test-and-check check-long release-check image image-test drill model prove simulate cluster bench coverage mutants faults soak fuzz load \
 	fuzz-readers screenshots upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-generators lock-chains lock-cloud clean
 
 PRINT_PYTHON = python="$(PYTHON)"; "$$python" -I -c "" 2>/dev/null \
@@ -108,6 +108,10 @@ wheel: $(INSTALLED)
 ## Model-check the commit rule, with sizes too slow for `make check`. WORDS="2-of-3 liar" selects some.
 model: $(INSTALLED)
 	$(PY) -m tests.reshare.model $(WORDS)
+
+## Prove with Z3 that the commit rule's specification is safe for every quorum size. `make check` includes this.
+prove: servers
+	@exec $(PY) -m pytest -q $(ARGS) --suite check tests/reshare/induction
 
 ## Play random histories of reshares and faults for MINUTES, from a new seed or from SEED.
 simulate: servers

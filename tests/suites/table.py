@@ -28,6 +28,7 @@ FOLDER_MARKERS = {
     "network": LONG,
     "outside_calls": CHECK,
     "package": CHECK,
+    "reshare/induction": CHECK,
     "reshare/model": CHECK,
     "reshare/simulator": CHECK,
     "spreadsheet": LONG,

@@ -7,6 +7,7 @@ arguments, only the sizes whose names contain all these words are checked.
 import sys
 import time
 
+from tests.reshare.induction.refinement import Refinement
 from tests.reshare.model.search import search
 from tests.reshare.model.sizes import LARGE, SMALL
 
@@ -18,13 +19,16 @@ def main(wanted: list[str]) -> int:
             continue
         started = time.process_time()
         found = search(run.size, check_i4=run.check_i4)
+        deviation = Refinement(found.world).deviation()
         seconds = time.process_time() - started
         missing = found.violated is None and run.expected_moves - found.possible_moves
-        failed += bool(found.violated or missing)
+        failed += bool(found.violated or missing or deviation)
         verdict = found.violated or (f"never possible: {', '.join(sorted(missing))}" if missing else "holds")
         print(f"{name}: {found.states} states, {seconds:.0f} s CPU, {verdict}", flush=True)
         if found.violated is not None:
             print("  " + " > ".join(found.trace))
+        if deviation is not None:
+            print(f"  outside the specification in tests/reshare/induction: {deviation}")
     return 1 if failed else 0
 
 

@@ -26,6 +26,7 @@ class Found(NamedTuple):
     violated: str | None
     trace: tuple[str, ...]
     possible_moves: frozenset[str]  # labels of all moves that were possible
+    world: World  # has every move that the search has tried
 
 
 class Level(NamedTuple):
@@ -65,10 +66,10 @@ def search(
         if violation is not None:
             row, name = violation
             trace = (*first_moves, *_trace(lattice, levels, row))
-            return Found(len(seen), name, trace, frozenset(lattice.possible_moves))
+            return Found(len(seen), name, trace, frozenset(lattice.possible_moves), world)
         if len(seen) > limit:
             raise RuntimeError(f"more than {limit} states: raise the limit, or choose a smaller size")
-    return Found(len(seen), None, (), frozenset(lattice.possible_moves))
+    return Found(len(seen), None, (), frozenset(lattice.possible_moves), world)
 
 
 def states_after(world: World, first_moves: tuple[str, ...]) -> list[State]:

@@ -71,6 +71,9 @@ SMALL: dict[str, Run] = {
     "2-of-3, two attempts": Run(Size(2, 3, 0, 1, TWO, 2), False, _FORWARD | {"supersede b", "activate b"}),
     "refresh of 3-of-3, carried": Run(Size(3, 0, 3, 0, ONE, 2), False, _CARRIED),
     "2-of-3 with d one higher, always finishes": Run(Size(2, 3, 0, 1, ONE, 2, extra=1), True, _CARRIED),
+    "2-of-3 with d one higher, guards overridden": Run(
+        Size(2, 3, 0, 1, ONE, 2, extra=1, deletions=1, overrides=True), False, _CARRIED | {"discard parked a"}
+    ),
     "2-of-3, one liar, d one higher, three ballots": Run(
         Size(2, 2, 0, 1, TWO, 3, extra=1, liar=True), False, _FORWARD | {"answer a", "propose b", "activate b"}
     ),

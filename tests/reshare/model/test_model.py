@@ -15,6 +15,7 @@ from reshare.rule import facts as reading
 from reshare.rule.steps import Journal, Send
 from reshare.rule.types import Acceptor, Kind
 from tests.mpc.simulator import identities, key, reshare_config
+from tests.reshare.induction.refinement import Refinement
 from tests.reshare.model.diagram import diagrams
 from tests.reshare.model.invariants import Judge
 from tests.reshare.model.knowledge import Knowledge
@@ -37,6 +38,7 @@ def test_invariants_hold_in_every_state(name: str) -> None:
     found = search(run.size, check_i4=run.check_i4)
     assert (found.violated, found.trace) == (None, ())
     assert run.expected_moves <= found.possible_moves
+    assert Refinement(found.world).deviation() is None
     # Only a restored keystore needs the move `adopt`. These searches restore databases, but no keystore.
     assert "adopt" not in found.possible_moves
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.reshare.induction.refinement import Refinement
 from tests.reshare.model import mutants
 from tests.reshare.model.mutants import MUTANTS, Mutant, mutated
 from tests.reshare.model.search import search
@@ -13,7 +14,9 @@ pytestmark = pytest.mark.long
 def test_search_finds_the_mistake(mutant: Mutant) -> None:
     with mutated(mutant) as table:
         found = search(mutant.size, table, check_i4=mutant.check_i4, check_blame=False, first_moves=mutant.first_moves)
-    assert found.violated == mutant.expected, found.trace
+        assert found.violated == mutant.expected, found.trace
+        if mutant.expected != "I4":
+            assert Refinement(found.world).deviation(), "the specification allows a rule that breaks a proved invariant"
 
 
 CONTROLS = {

@@ -94,6 +94,7 @@ class Size(NamedTuple):
     losses: int = 0  # maximum number of new shares that their holders may lose
     unchecking: int = 0  # leaving parties of an older release, which never check the new holders
     old_losses: int = 0  # maximum number of old shares that their holders may lose
+    overrides: bool = False  # whether operators override the guards that protect the old quorum
 
     @property
     def new_t(self) -> int:
@@ -182,8 +183,9 @@ class World:
         self.part_receipts: list[frozenset[Receipt]] = []
         self._part_numbers: dict[frozenset[Receipt], int] = {}
         self._moves: dict[tuple[int, Knowledge], tuple[tuple[str, int], ...]] = {}
-        self._reach: dict[tuple[int, int], tuple[tuple[str, int], ...]] = {}
-        self._known: dict[tuple[tuple[int, ...], ...], int] = {}
+        # `tests/reshare/induction/refinement.py` compares the next two with the specification.
+        self.reached: dict[tuple[int, int], tuple[tuple[str, int], ...]] = {}
+        self.knowledge_by_parts: dict[tuple[tuple[int, ...], ...], int] = {}
         self._numbers: dict[tuple[Knowledge, ...], int] = {}
         self.knowledges: list[tuple[Knowledge, ...]] = []
         self.lies = frozenset(self._lies()) if size.liar else frozenset()
@@ -199,8 +201,7 @@ class World:
         self.start: State = tuple(map(self.intern, fresh))
         self.groups = (0, size.leaving, size.leaving + size.staying, len(roles))
         every = [OrderKind.CONFIRM, OrderKind.ABORT, OrderKind.ERASE, OrderKind.SUPERSEDE, OrderKind.CARRY]
-        # With a dishonest party, it is unsafe to destroy an aborted attempt's new shares, so leave out the order DROP.
-        every += [] if size.liar else [OrderKind.DROP]
+        every += [OrderKind.DROP, OrderKind.OVERRIDE] if size.overrides else [OrderKind.DROP]
         whole = {Order(OrderKind.AGREE)} | ({Order(OrderKind.DELETE)} if size.deletions else set())
         self.orders = frozenset({Order(kind, rid) for kind in every for rid in self.rids} | whole)
         self.overdue = frozenset((deadline, rid) for deadline in Deadline for rid in self.rids)
@@ -268,10 +269,10 @@ class World:
     def knowledge(self, state: State) -> int:
         """Return the index in `knowledges` of the knowledge that parties may have in this state."""
         key = self.parts(state)
-        found = self._known.get(key)
+        found = self.knowledge_by_parts.get(key)
         if found is None:
             subsets = self.possible.subsets(tuple(tuple(self.part_receipts[number] for number in part) for part in key))
-            found = self._known[key] = self._numbers.setdefault(subsets, len(self.knowledges))
+            found = self.knowledge_by_parts[key] = self._numbers.setdefault(subsets, len(self.knowledges))
             if found == len(self.knowledges):
                 self.knowledges.append(subsets)
         return found
@@ -433,13 +434,13 @@ class World:
         A move has a label, and the number of the party's state after the move.
         """
         key = (identifier, known)
-        found = self._reach.get(key)
+        found = self.reached.get(key)
         if found is None:
             after: dict[int, str] = {}
             for subset in self.knowledges[known]:
                 for name, result in self.moves(identifier, subset):
                     after.setdefault(result, name)
-            found = self._reach[key] = tuple((name, result) for result, name in after.items())
+            found = self.reached[key] = tuple((name, result) for result, name in after.items())
         return found
 
     def successors(self, state: State) -> Iterator[tuple[str, State]]:
