@@ -24,9 +24,9 @@ from keys.models import KeyShare, Message, Stop
 from mpc.identity import encode_keygen_id
 from node.health import readiness
 from node.notices.notice import Notice, quoted
-from node.notices.subjects import companies, holders_concerned, key_of_payment, listed
+from node.notices.subjects import companies, holders_concerned, key_of_payment, listed, situation_in_words
 from peers.alarms import downgraded_signers
-from reshare.engine.alarms import missing_shares, suspended_shares
+from reshare.engine.alarms import HOLDING_ALARMS, missing_shares, suspended_shares
 from reshare.ledger.kits import lapsing_kits
 from reshare.ledger.selectors import ledgers_with_missing_shares
 from reshare.models import Reshare
@@ -67,14 +67,13 @@ ALARMS = {
 
 
 _ABOUT_SILENCE = ("hung", "deletions_overdue", "holder_silent", "old_quorum")  # news from other holders would end these
+_ABOUT_WAITING = ("hung", "deletions_overdue", *HOLDING_ALARMS.values())  # the situation says for whom
 _ADVICE = {
     "root_key_lost": f" {RESCUE}",
     "unrecoverable": f" {ADD_RECOVERY}",
     "deletions_overdue": " Ask the holders to start their vertices, or record the shares as lost.",
-    "share_missing": " Keep the old shares' backups. Ask the holder to repair its keystore, or reject the change.",
-    "holder_silent": " Ask the holder to start its vertex. The change then continues by itself.",
-    "pair_state_missing": " Waive that, and have the holder repair it once the change is complete, or reject it.",
-    "old_shares_lost": " Keep the new shares. The change's page says who reports each loss, and what you can do.",
+    "share_missing": " Keep the old shares' backups.",
+    "old_shares_lost": " Keep the new shares. The reshare's page says who reports each loss, and what you can do.",
     "own_missing": " Repair the keystore, or ask the other holders to reshare these keys.",
 }
 
@@ -87,14 +86,17 @@ class AlarmNotice(Notice):
     about: str
 
     def text(self) -> str:
-        advice = _ADVICE.get(self.alarm, "")
-        if self.alarm in _ABOUT_SILENCE and (clause := cut_off_clause()):
+        advice, situation = _ADVICE.get(self.alarm, ""), ""
+        if clause := self.alarm in _ABOUT_SILENCE and cut_off_clause():
             advice = f" This may be out of date, because {clause}."
         try:
             if self.alarm == "current_missing":
                 keys, holders, advice = _loss(UUID(self.about.partition(":")[0]))
             else:
                 keys, holders = _concerned(self.alarm, self.about)
+            if self.alarm in _ABOUT_WAITING:
+                words = situation_in_words(Reshare.objects.get(id=self.about))
+                situation = f" {words.headline} {'' if clause else words.advice}".rstrip()
             if self.alarm == "old_quorum" and any(shares.new_gid.hex() == self.about for shares in needed_shares()):
                 advice = " Keep them: too few old shares are left, so the key depends on these unused shares."
         except Exception:  # an alarm without names is better than none
@@ -102,7 +104,7 @@ class AlarmNotice(Notice):
             keys = holders = ""
         names = ", ".join(filter(None, (keys and f"key {keys}", holders and f"at {holders}")))
         sentence = f"{self.sentence} ({names})" if names else self.sentence
-        return f"{sentence}.{advice}"
+        return f"{sentence}.{situation}{advice}"
 
 
 def _loss(key_id: UUID) -> tuple[str, str, str]:

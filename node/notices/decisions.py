@@ -21,7 +21,7 @@ from keys.effects import effects_to_sign
 from keys.messages.formats import without_links
 from keys.models import Message, Operator, Recipient
 from node.notices.notice import Notice, quoted
-from node.notices.subjects import dangers_of, key_of_payment, listed, move_in_words, names_in
+from node.notices.subjects import dangers_of, key_of_payment, listed, move_in_words, names_in, wait_of_deletion
 from reshare.models import Reshare
 from reshare.orders import bulk_deletions, kept_backups
 from vertex.errors import ApiError
@@ -68,9 +68,9 @@ class DecisionNotice(Notice):
         if self.decision_kind == kept_backups.KIND:
             warning = f"Destroy them only when the page has checked the new shares. {warning}"
         dangers = dangers_of(self.decision_kind, self.subject, proposal.statement if proposal else {})
-        return " ".join(
-            filter(None, [f"{self.sentence}: {title}{about}{asker}{self._effects()}.", dangers, warning.strip()])
-        )
+        wait = wait_of_deletion(self.subject) if self.decision_kind == DeleteShare.name else ""
+        request = f"{self.sentence}: {title}{about}{asker}{self._effects()}."
+        return " ".join(filter(None, [request, dangers, warning.strip(), wait]))
 
     def _effects(self) -> str:
         proposal = self._proposal() if settings.VERTEX_MESSAGE_DETAILS else None

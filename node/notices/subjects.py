@@ -11,8 +11,10 @@ from audit.names import uuids_in
 from audit.risks import Rank
 from audit.services import DeleteShare
 from audit.statement import DeletionStatement
+from keys import clock
 from keys.messages.formats import without_links
-from keys.names import unverified_label, verified_names
+from keys.names import plain_names, unverified_label, verified_names
+from mpc.identity import encode_keygen_id
 from node.notices.notice import quoted
 from peers.models import Plan
 from peers.plans.causes import PlanRefusal, worded
@@ -21,9 +23,10 @@ from peers.plans.members import Members
 from peers.plans.progress import is_uncertain, refusal_of, report_of
 from peers.plans.quorums import planned_risks
 from peers.plans.state import read
-from reshare.engine.alarms import HOLDING_ALARMS
+from reshare.history.observing import situation_of
 from reshare.history.risks import PartyChange, attendances, risks_of
 from reshare.history.selectors import account_of
+from reshare.history.situation import PlainWords
 from reshare.models import BulkDeletionItem, MovedKey, Reshare
 from reshare.orders import bulk_deletions
 from reshare.possession.selectors import open_holders, open_old_quorum
@@ -50,28 +53,27 @@ def companies(parties: Iterable[str]) -> str:
     return " and ".join(filter(None, [listed(sorted(set(names.values()))), *unnamed]))
 
 
+def situation_in_words(reshare: Reshare) -> PlainWords:
+    """Return where a reshare stands, as its pages say it."""
+    situation = situation_of(reshare)
+    parties = (encode_keygen_id(bytes.fromhex(party)) for party in (*reshare.old_parties, *reshare.new_parties))
+    names = {party: quoted(name) for party, name in verified_names(set(parties)).items()}
+    return situation.plain(lambda some, word: plain_names(some, names, word), clock.now())
+
+
 def holders_concerned(reshare: Reshare, trouble: str) -> str:
     """Return the companies that have caused a reshare's alarm, have `failed`, or have `aborted`. May be empty."""
-    parties = progress(account_of(reshare))["parties"]
-    unerased = [party for party in parties if party["deleted"] is False]
-    unstored = [party["keygen_id"] for party in parties if party["stored"] is False]
-    blocking = [holder for holder in open_holders(reshare) if holder.is_blocking]
-    by_trouble = {
-        "failed": [party["keygen_id"] for party in parties if party["failed"]],
-        "aborted": [party["keygen_id"] for party in parties if party["vote"] == "aborted"],
-        "deletions_overdue": [party["keygen_id"] for party in unerased],
-        "hung": unstored or [party["keygen_id"] for party in unerased if not party["vote"]],
-        "two_faces": [party for party, *_ in reshare.conflicts],
-        "unsigned_receipt": reshare.unsigned,
-        **{
-            str(alarm): [holder.keygen_id for holder in blocking if holder.concern == concern]
-            for concern, alarm in HOLDING_ALARMS.items()
-        },
-    }
     if trouble == "old_shares_lost":
         old = open_old_quorum(reshare)
         silent = [holder.keygen_id for holder in old.missed_among(open_holders(reshare))]
         return companies([loss.keygen_id for loss in old.losses] + silent)
+    parties = progress(account_of(reshare))["parties"]
+    by_trouble = {
+        "failed": [party["keygen_id"] for party in parties if party["failed"]],
+        "aborted": [party["keygen_id"] for party in parties if party["vote"] == "aborted"],
+        "two_faces": [party for party, *_ in reshare.conflicts],
+        "unsigned_receipt": reshare.unsigned,
+    }
     return companies(by_trouble.get(trouble, ()))
 
 
@@ -99,6 +101,15 @@ def dangers_of(kind: str, subject: str, statement: Mapping[str, Any]) -> str:
         risks = risks_of(change, attended[deletion.attempt], names)
         texts += [f"Danger: {risk.text(companies)}" for risk in risks if risk.rank_for(role) == Rank.DANGER]
     return " ".join(dict.fromkeys(texts))
+
+
+def wait_of_deletion(deletion_id: str) -> str:
+    """Return whom the reshare of a deletion waits for, in a sentence. May be empty."""
+    deletion = Deletion.objects.filter(id=deletion_id).only("attempt", "party").first()
+    if deletion is None:
+        return ""
+    reshare = Reshare.objects.filter(rid=bytes.fromhex(deletion.attempt), identity__public=deletion.party).first()
+    return situation_in_words(reshare).headline if reshare else ""
 
 
 def key_of_payment(payment: Payment) -> list[str]:

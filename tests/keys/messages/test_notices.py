@@ -158,7 +158,9 @@ def test_reshare_reports_its_deletions_its_end_and_its_alarm(vertex, threshold, 
     ann = person("ann", "approver")
     rows = reshare(vertex, vertex.keygen("abc", 2), [], threshold)
     Deletion.objects.update(ready_at=ago(1))
-    assert [text.partition(" (")[0] for _, text in queued()] == ["A decision is pending: Confirm deletion"] * 3
+    texts = [text for _, text in queued()]
+    assert [text.partition(" (")[0] for text in texts] == ["A decision is pending: Confirm deletion"] * 3
+    assert all("Waiting for 2 of " in text and text.endswith(" to confirm.") for text in texts), texts
     for row in rows[:2]:
         vote(row)
         vertex.run()

@@ -2,6 +2,7 @@
 
 import io
 import json
+import re
 from dataclasses import replace
 from datetime import timedelta
 
@@ -116,7 +117,7 @@ def test_client_says_who_must_still_reject_a_reshare_with_a_lost_share(sites, he
 
 
 def test_notification_names_the_silent_holder(held):
-    assert "at “d”" in alarm_texts()["holder_silent"]
+    assert re.search("Waiting for “d”, silent since .* Nothing has been erased", alarm_texts()["holder_silent"])
 
 
 def test_waiver_needs_its_statement_and_stays_in_the_report(sites, held, admin):  # noqa: F811
