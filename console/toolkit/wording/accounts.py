@@ -40,7 +40,7 @@ VOTES = {
     Vote.CONFIRMED: ("confirmed", "busy"),
     Vote.REJECTED: ("rejected", "bad"),
     Vote.ABORTED: ("voted to abort", "bad"),
-    Vote.FOLLOWED: ("followed", "gone"),
+    Vote.FOLLOWED: ("no confirmation", "gone"),
     Vote.DISPUTED: ("disputed", "bad"),
 }
 OLD_SHARES = {
@@ -56,7 +56,7 @@ OLD_SHARES = {
 _WAITING = {Vote.CONFIRMED: "confirmation waits", Vote.REJECTED: "rejection waits"}
 _VOTE_NOTES = {
     Vote.ABORTED: "no decision on record, for example after a timeout or a failure",
-    Vote.FOLLOWED: "the other holders, with no confirmation on record",
+    Vote.FOLLOWED: "the others' confirmations sufficed",
     Vote.DISPUTED: "its receipts conflict or may be forged",
 }
 _SHARE_NOTES = {
@@ -103,11 +103,9 @@ class HolderRow(NamedTuple):
             is_missing = self.party.old_share in ERASED and not self.party.here
             return f"Memory and snapshots: {NO_STATEMENT}." if is_missing else ""
         memory, snapshots = claim.facts.memory, claim.facts.snapshots
-        text = "This share may still be in memory." if memory.state == "not_covered" else f"Memory cleared: {memory}."
-        if snapshots.state == "not_covered":
-            text += " Old disk snapshots may still contain this share."
-        else:
-            text += f" Snapshots unreadable: {snapshots}."
+        in_memory = f"Gone from memory: {memory}." if memory.time else "It may still be in a worker's memory."
+        on_disks = f"Gone from disk snapshots: {snapshots}." if snapshots.time else "Old disk snapshots may contain it."
+        text = f"{in_memory} {on_disks}"
         return f"{text} This is the holder's claim." if claim.signature else text
 
 

@@ -90,7 +90,7 @@ def test_silent_holder_is_not_counted_as_a_confirmation(sites):
     decide(sites, "a", "confirm")
     decide(sites, "c", "confirm")
     agreed = ("confirmed", "erased")
-    check_every_page(sites, (2, 0, 3), {"a": agreed, "b": ("followed", "erased"), "c": agreed})
+    check_every_page(sites, (2, 0, 3), {"a": agreed, "b": ("no confirmation", "erased"), "c": agreed})
     row = Reshare.objects.get()
     detail = reshare_detail(row)
     assert detail["confirmed"] == 3, "the released field counts receipts"

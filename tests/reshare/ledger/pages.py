@@ -112,7 +112,7 @@ def possible_votes(visit, attempt, name):
     if not signed.exists():
         return {"no vote received", "undecided"}
     real = attempt.votes.get(name)
-    undecided = "voted to abort" if real == REJECTED else "followed"
+    undecided = "voted to abort" if real == REJECTED else "no confirmation"
     if real is None:
         return {undecided}
     # A restored database can lose the decision, so that the vote is signed again without it.

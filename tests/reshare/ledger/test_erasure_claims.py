@@ -89,7 +89,7 @@ def test_decommissioned_leaver_tells_a_joiner_that_was_down(sites):
     assert decommission(key_id=sites.at("c").key_id, actor="admin", abandon=True)
     Erasure.objects.update(has_snapshot_protection=True)
     page = sites.visitor("c").get(reshare_url(Reshare.objects.get()))
-    assert element(page, 'id="pending"', "p").startswith("Memory cleared: pending. Snapshots unreadable: pending.")
+    assert element(page, 'id="pending"', "p").startswith("It may still be in a worker's memory. Old disk snapshots")
     assert ('data-refresh="30"' in page.text, page.text.count("no statement received")) == (True, 2)
     gid, sites.down = sites.at("c").share.gid, {"d"}
     before = report_about(proof_at(sites, "d")), GenerationEvidence(sites.key_ids["d"], gid).digest
@@ -108,7 +108,7 @@ def test_decommissioned_leaver_tells_a_joiner_that_was_down(sites):
     holders = map(read(OldHolder), msgspec.to_builtins(reshare_detail(Reshare.objects.get())["old_holders"]))
     assert [holder.erasure.snapshots.time for holder in holders if holder.erasure] == [THEN]
     for url in (reshare_url(Reshare.objects.get()), deletion_url(Deletion.objects.first())):
-        assert f"unreadable: {SHOWN}. This is the holder" in sites.visitor("d").get(url).text
+        assert f"disk snapshots: {SHOWN}. This is the holder" in sites.visitor("d").get(url).text
     assert GenerationEvidence(sites.key_ids["d"], gid).digest == before[1]
     assert with_fields(report_about(proof_at(sites, "d")), sections=(), sentences=()) == with_fields(
         before[0], sections=(), sentences=()
