@@ -7,11 +7,13 @@ from datetime import timedelta
 
 from django.conf import settings
 from django.db import transaction
+from django.db.models import F
 
 from audit.models import Deletion
 from console.pages.decisions import decision_url
 from keys.models import KeyShare
 from peers.models import Peer
+from reshare.models import Reshare
 from reshare.orders import bulk_deletions
 from tests.decided import abort, decide
 from tests.reshare.history.pages import deletion_url
@@ -90,7 +92,8 @@ def lost_new_share(sites):
 def _select_three_keys(sites):
     for name in ("Payroll", "Treasury", "Refunds"):
         sites.vote(deal(sites, name=name), "c")
-    sites.become("a")
+        sites.become("a")
+        Reshare.objects.update(began_at=F("began_at") - timedelta(minutes=1))  # so that their deadlines differ
     return bulk_deletions.select(Deletion.objects.filter(own=True))
 
 

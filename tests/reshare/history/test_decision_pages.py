@@ -32,7 +32,7 @@ TEXTS = {
     ),
     scenes.lost_new_share: (["new share at d is lost", "lost share missing; blocks", "will be held for now"], []),
     scenes.bulk: (["Waiting for a or b", "Payroll", LAST], []),
-    scenes.held_bulk: ([SILENT, "Nothing has been erased", "Payroll", "held"], ["Cancelling"]),
+    scenes.held_bulk: ([SILENT, "Nothing has been erased", "Payroll", "held"], ["Cancelling", "1 key:"]),
     scenes.file_to_carry: (["can't complete until a file", "Not told yet: unverified holder", "Download the file"], []),
 }
 
