@@ -15,7 +15,7 @@ from tests.programs import once
 
 LOCKS = Path(__file__).resolve().parent / "locks"
 # Folded parts are opened, because axe-core skips what is hidden. Open filters would hide the rows below them.
-_RUN = """async dark => {
+_RUN = """async ([dark, isStrict]) => {
     const root = document.documentElement, was = root.classList.contains("dark");
     const folded = [...document.querySelectorAll("details:not([open], .vx-filter)")];
     const show = (isDark, open) => {
@@ -26,7 +26,8 @@ _RUN = """async dark => {
     show(dark, true);
     const {violations} = await axe.run({preload: false, resultTypes: ["violations"]});
     show(was, false);
-    return violations.flatMap(rule => rule.nodes.filter(node => ["serious", "critical"].includes(node.impact))
+    const counts = node => isStrict || ["serious", "critical"].includes(node.impact);
+    return violations.flatMap(rule => rule.nodes.filter(counts)
         .map(node => `${rule.id} at ${node.html.slice(0, 120)}: ${node.failureSummary}`));
 }"""
 
@@ -38,11 +39,15 @@ def _source() -> str:
     return (folder / "node_modules/axe-core/axe.min.js").read_text()
 
 
-def violations(page: Page, themes: tuple[str, str] = ("light", "dark")) -> Iterator[str]:
-    """Yield a page's serious and critical violations. `themes` has the colours on a phone and on a wide screen."""
+def violations(page: Page, themes: tuple[str, str] = ("light", "dark"), *, is_strict: bool = False) -> Iterator[str]:
+    """Yield a page's serious and critical violations, or all of them if `is_strict`.
+
+    `themes` has the colours on a phone and on a wide screen.
+    """
     page.evaluate(f"() => {{ {_source()}\n}}")  # the page's security policy would refuse a script element
     page.evaluate(ALL_PANELS, True)
     for width, theme in zip(WIDTHS, themes, strict=True):
         page.set_viewport_size({"width": width, "height": 900})
-        yield from (f"{theme}, {width}: {' '.join(each.split())}" for each in page.evaluate(_RUN, theme == "dark"))
+        found = page.evaluate(_RUN, [theme == "dark", is_strict])
+        yield from (f"{theme}, {width}: {' '.join(each.split())}" for each in found)
     page.evaluate(ALL_PANELS, False)
