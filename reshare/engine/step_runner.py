@@ -32,7 +32,7 @@ from mpc.reshare import ReshareResult
 from reshare import webhook_events
 from reshare.engine import deletions, queries
 from reshare.engine.snapshot import Snapshot
-from reshare.evidence import acceptor_record, certificates
+from reshare.evidence import acceptor_record, certificates, erasure_record
 from reshare.evidence.certificates import CertificateKind
 from reshare.history.events import record_causes
 from reshare.history.holders import AUTOMATIC
@@ -40,6 +40,7 @@ from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.possession.messages import ANNOUNCEMENT
 from reshare.proofs import outcomes
+from reshare.proofs.erasure_evidence import ErasureEvidence, SeenHolder
 from reshare.rule.steps import NEW_FROM, OLD_FROM, Database, Drop, Erase, Journal, Prove, Seal, Send, Verify
 from reshare.rule.table import NEEDS_PROOFS, EnabledTransition
 from reshare.rule.types import Deadline, DeletionState, Kind, New, Old, OrderKind, Receipt
@@ -149,7 +150,16 @@ class StepRunner:
         accepted = step.record.accepted
         if accepted is not None and accepted != view.acceptor.accepted:
             certificates.write(CertificateKind.COMMIT, identity=view.me, gid=view.gid, rid=accepted.rid)
+            is_first = view.acceptor.accepted is None or view.acceptor.accepted.rid != accepted.rid
+            if is_first and self._move.transition.name != "adopt":
+                erasure_record.write(view.me, accepted.rid, self._erasure_evidence())
         acceptor_record.replace(view.me, view.gid, expected=view.acceptor, record=step.record)
+
+    def _erasure_evidence(self) -> ErasureEvidence:
+        if self._move.transition.name not in NEEDS_PROOFS:
+            return ErasureEvidence(after_completion=True)
+        holders = self._snapshot.holders[self._rid]
+        return ErasureEvidence(holders={each.party.hex(): SeenHolder(each.status, each.is_waived) for each in holders})
 
     def _database(self, step: Database) -> None:
         changed: dict[str, Any] = {}
@@ -357,7 +367,9 @@ class StepRunner:
             case Kind.DELETED if row is not None:
                 share = self._snapshot.old_share
                 checks, store = share.erasure if share else {}, keystore()
-                return deletions.attestation(row, share, checks, kind=store.kind, method=store.method)
+                body = deletions.attestation(row, share, checks, kind=store.kind, method=store.method)
+                evidence = erasure_record.read(receipt.party, receipt.rid)
+                return body if evidence is None else body | evidence.as_field()
         return {}
 
 

@@ -1,6 +1,6 @@
 """The part of a report about new holders, waivers and missing shares.
 
-It has only the writer's claims. No signature could show that a proof is recent, or that a share is still missing.
+It has only the writer's claims about the present. `evidence_report` has what each holder signed at its erasure.
 """
 
 from collections.abc import Iterator

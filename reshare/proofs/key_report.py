@@ -10,6 +10,7 @@ from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
 from reshare.history.holders import Vote, conduct_of
 from reshare.proofs import outcomes
 from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
+from reshare.proofs.evidence_report import EvidenceReport
 from reshare.proofs.findings import Remnant, open_quorums, remnants_of
 from reshare.proofs.forgeries import Signers
 from reshare.proofs.gaps import advice_about, gaps_in
@@ -85,6 +86,7 @@ class KeyReport:
             yield f"Several reshares of generation {short(gid)} are complete, so several quorums can sign."
         for attempt in self.key.attempts.values():
             yield from self._faults(attempt)
+            yield from EvidenceReport(attempt, self.names).problems()
         if gaps := [gap for gap in self._gaps if not gap.is_out_of_scope]:
             yield advice_about(gaps, self.names)
 
@@ -97,6 +99,7 @@ class KeyReport:
             if share.doubt is not None:
                 yield f"Old share {short(share.gid)} at {self.names.of(share.party)}: {_DOUBTS[share.doubt]}."
         for attempt in self.key.attempts.values():
+            yield from EvidenceReport(attempt, self.names).remarks()
             for party in self.names.in_order(attempt.parties):
                 if cause := self._unsigned(attempt, party):
                     who = f"In reshare {short(attempt.statement.rid)}, a receipt in the name of {self.names.of(party)}"
@@ -161,9 +164,9 @@ class KeyReport:
 
     def proven(self) -> Section:
         """Return what signatures prove about the key."""
-        blocks = [
-            self._attempt(attempt) for attempt in sorted(self.key.attempts.values(), key=lambda attempt: attempt.time)
-        ]
+        blocks = []
+        for attempt in sorted(self.key.attempts.values(), key=lambda attempt: attempt.time):
+            blocks += [self._attempt(attempt), *EvidenceReport(attempt, self.names).blocks()]
         # The statement about an absent share has the kind `restored`. The table of its reshare shows it.
         absent = {(share.party, share.gid, "restored") for share in self._in_order if share.doubt == "absent"}
         ended = [each for each in self._in_order if not (each.exists or each.kind == "share" or each.place in absent)]

@@ -22,6 +22,7 @@ RELEASED = [
     ("moves-2-held", "cards-2-held", 1, "[not responding since 2027-01-04 15:05:29]"),
     ("moves-2-waived-missing", "cards-2-held", 0, "waived the proof of d"),
     ("moves-2-waived-missing", "cards-2-held", 0, "MISSING, and not erased, at d"),
+    ("moves-2-evidence", "cards-2-evidence", 0, "b: proved; d: UNPROVED, silent, WAIVED by its operators"),
 ]
 
 
