@@ -15,17 +15,9 @@ from keys.models import Operation
 from keys.selectors import READERS, seen_by, share_seen_by, with_share_ids
 from keys.tasks import party_list_task
 from keys.validation.fields import PageSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import (
-    ApiView,
-    OperatorDecision,
-    UserView,
-    operator_answer,
-    paged,
-    perform_call,
-    run_call_now,
-    valid,
-)
+from keys.views.base import ApiView, OperatorDecision, UserView, operator_answer, paged, perform_call, run_call_now
 from reshare.models import Move
 from reshare.orders import moves
 from reshare.orders.move_decision import MoveKeys

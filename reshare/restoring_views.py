@@ -9,8 +9,9 @@ from keys.models import Operation
 from keys.selectors import share_id_of
 from keys.serializers.exports import AgreedAnswer, BackupImportSerializer, RestoredAnswer
 from keys.serializers.people import DecisionSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import OperatorDecision, UserView, operator_answer, parse_key_id, perform_call, valid
+from keys.views.base import OperatorDecision, UserView, operator_answer, parse_key_id, perform_call
 from reshare.services import restore_backup
 from vertex.openapi import protocol_call
 

@@ -20,6 +20,7 @@ from keys.serializers.people import DecisionSerializer
 from keys.sessions.rooms import Room
 from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
 from keys.views.base import (
     ApiView,
@@ -31,7 +32,6 @@ from keys.views.base import (
     paged,
     parse_key_id,
     perform_call,
-    valid,
 )
 from keys.views.decisions import check_exports_destroyed
 from reshare import selectors

@@ -6,7 +6,7 @@ Each handler declares its own error types with `refuses`. `refusals` adds those 
 
 from collections.abc import Callable, Sequence
 from functools import cache
-from typing import Any, TypeVar
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from drf_spectacular.utils import (
     OpenApiParameter,
@@ -16,11 +16,13 @@ from drf_spectacular.utils import (
     inline_serializer,
 )
 from rest_framework import serializers
-from rest_framework.views import APIView
 
 from vertex.auth import IsAdmin
 from vertex.error_codes import ErrorCode
 from vertex.error_types import ERROR_STATUS
+
+if TYPE_CHECKING:  # the import would load the API's authentication into workers
+    from rest_framework.views import APIView
 
 F = TypeVar("F", bound=Callable[..., Any])
 S = TypeVar("S", bound=type)
@@ -216,7 +218,7 @@ def protocol_call(request: Any, answer: Any, *err_types: str, query: Sequence[An
     return described
 
 
-def refusals(view: APIView, method: str) -> frozenset[str]:
+def refusals(view: "APIView", method: str) -> frozenset[str]:
     """Return all error types that an operation can return: those declared with `refuses`, and those of its view."""
     found = {"bad_request_params", "internal_problem", *getattr(getattr(view, method.lower()), "refusals", ())}
     if view.authentication_classes:

@@ -12,8 +12,9 @@ from keys.models import NamedAddress
 from keys.selectors import fields_of
 from keys.serializers.addresses import NamedAddressAnswer, NamedAddressListAnswer, NamedAddressSerializer
 from keys.validation.fields import PageSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import AdminView, ReaderView, paged, run_call_now, valid
+from keys.views.base import AdminView, ReaderView, paged, run_call_now
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, refuses
 

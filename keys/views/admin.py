@@ -32,8 +32,9 @@ from keys.serializers.people import (
     UserSerializer,
 )
 from keys.validation.fields import PageSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import AdminView, ReaderView, body_or_query, paged, run_call_now, valid
+from keys.views.base import AdminView, ReaderView, body_or_query, paged, run_call_now
 from vertex.errors import get_or_refuse
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, refuses
 

@@ -8,9 +8,10 @@ from keys import users
 from keys.serializers.answers import ApiKeyListAnswer, IssuedKeyAnswer
 from keys.serializers.people import OwnKeySerializer, RevokeSerializer
 from keys.validation.fields import PageSerializer
+from keys.validation.requests import valid
 from keys.views.admin import api_key_shown, make_api_key
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, paged, valid
+from keys.views.base import ApiView, paged
 from vertex.auth import IsUser
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, refuses
 

@@ -21,8 +21,9 @@ from keys.serializers import help_texts
 from keys.serializers.answer_fields import Hex, PartyNames
 from keys.serializers.people import DecisionSerializer
 from keys.validation.fields import PageSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import AdminView, ApiView, paged, valid
+from keys.views.base import AdminView, ApiView, paged
 from vertex.errors import ApiError
 from vertex.openapi import refuses, with_values
 

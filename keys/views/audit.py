@@ -20,7 +20,8 @@ from keys.selectors import fields_of
 from keys.serializers.answers import EventListAnswer, HeadAnswer
 from keys.serializers.people import EventsSerializer
 from keys.tasks import head_task
-from keys.views.base import ApiView, ReaderView, perform_call, valid
+from keys.validation.requests import valid
+from keys.views.base import ApiView, ReaderView, perform_call
 from vertex.errors import ApiError
 from vertex.openapi import PREFER, Accepted, refuses
 

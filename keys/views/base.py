@@ -4,7 +4,6 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime
-from functools import cache
 from typing import Any, TypeVar, cast
 from urllib.parse import urlencode
 from uuid import UUID
@@ -29,6 +28,7 @@ from keys.sessions.services import report_refusal
 from keys.sessions.start import Participant
 from keys.validation.fields import PageSerializer, stray_in_uuid
 from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
 from keys.views.invalid_calls import report_invalid_call
 from keys.views.refusals import RecordingView
@@ -208,20 +208,6 @@ def _response(answer: Answer | Pending) -> CallResponse:
         response = CallResponse({"operation_id": str(answer.operation_id)}, status=202, headers=headers)
     response.operation_id = answer.operation_id
     return response
-
-
-def valid(serializer: type[Serializer[Any]], data: Any) -> dict[str, Any]:
-    """Return the validated fields of a request.
-
-    Raise ValidationError if they are invalid, which is answered as `bad_request_params`.
-    """
-    return dict(_made(serializer).run_validation(data))
-
-
-@cache
-def _made(serializer: type[Serializer[Any]]) -> Serializer[Any]:
-    """Return the same serializer for all requests, because it is slow to create. Validation doesn't change it."""
-    return serializer()
 
 
 def body_or_query(request: Request) -> dict[str, Any]:

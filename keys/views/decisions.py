@@ -31,9 +31,10 @@ from keys.serializers.decisions import (
     StopAnswer,
 )
 from keys.serializers.people import ConfirmationSerializer, DecisionSerializer
+from keys.validation.requests import valid
 from keys.views.approvals import ApprovalAnswer
 from keys.views.authentication import principal_in
-from keys.views.base import ApiView, OperatorDecision, ReaderView, operator_answer, paged, valid
+from keys.views.base import ApiView, OperatorDecision, ReaderView, operator_answer, paged
 from vertex.errors import ApiError
 from vertex.openapi import refuses
 

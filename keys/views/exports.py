@@ -24,8 +24,9 @@ from keys.serializers.people import DecisionSerializer
 from keys.sessions.rooms import Room
 from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import OperatorDecision, RoomCall, UserView, operator_answer, parse_key_id, perform_call, valid
+from keys.views.base import OperatorDecision, RoomCall, UserView, operator_answer, parse_key_id, perform_call
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, protocol_call, refuses
 
 _IMPORT_REFUSALS = (

@@ -31,8 +31,9 @@ from keys.shares import bans
 from keys.shares.permissions import possible_errors, require
 from keys.shares.wallet_facts import wallet_facts
 from keys.validation.fields import PageSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, OperatorDecision, UserView, operator_answer, paged, parse_key_id, valid
+from keys.views.base import ApiView, OperatorDecision, UserView, operator_answer, paged, parse_key_id
 from mpc.frost.keys import signing_key
 from mpc.schemes import scheme_of
 from vertex.auth import IsUser

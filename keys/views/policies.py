@@ -41,8 +41,9 @@ from keys.serializers.policies import (
     ScheduleSerializer,
 )
 from keys.validation.key_ids import parse_public_key
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import AdminView, ApiView, ReaderView, body_or_query, run_call_now, valid
+from keys.views.base import AdminView, ApiView, ReaderView, body_or_query, run_call_now
 from transactions.effects import Unreadable
 from vertex.door import waiting_places
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, Waiting, refuses

@@ -31,8 +31,9 @@ from keys.shares.permissions import possible_errors
 from keys.signing.batch import start_batch
 from keys.signing.start import signing_cancel, signing_unfinished_error, start_signing
 from keys.tasks import key_create_task
+from keys.validation.requests import valid
 from keys.views.authentication import user_in
-from keys.views.base import RoomCall, UserView, perform_call, valid
+from keys.views.base import RoomCall, UserView, perform_call
 from vertex.openapi import protocol_call
 
 SIGN_REFUSALS = (

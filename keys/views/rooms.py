@@ -10,7 +10,8 @@ from rest_framework.response import Response
 from keys.serializers.answers import RoomAnswer
 from keys.serializers.calls import CreateRoomSerializer
 from keys.sessions.relays import relay, resolve
-from keys.views.base import ApiView, run_call_now, valid
+from keys.validation.requests import valid
+from keys.views.base import ApiView, run_call_now
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, refuses

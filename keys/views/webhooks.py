@@ -18,8 +18,9 @@ from keys.serializers.webhooks import (
     WebhookSerializer,
 )
 from keys.validation.fields import PageSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import ApiView, paged, run_call_now, valid
+from keys.views.base import ApiView, paged, run_call_now
 from keys.webhooks import endpoints
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, Text, refuses

@@ -8,7 +8,7 @@ from keys.models import KeyShare
 from keys.serializers.bitcoin import PsbtSerializer
 from keys.serializers.calls import SIGNED
 from keys.sessions.params import SigningItem
-from keys.views.base import valid
+from keys.validation.requests import valid
 from vertex.errors import ApiError, as_api_error
 
 SIGNATURES = "request_signatures"

@@ -9,9 +9,10 @@ from rest_framework.response import Response
 
 from audit import services as audit
 from audit.services.decisions import renewing
+from keys.validation.requests import valid
 from keys.views import decisions
 from keys.views.authentication import principal_in
-from keys.views.base import OperatorDecision, ReaderView, valid
+from keys.views.base import OperatorDecision, ReaderView
 from peers.kits.decision import FEW_OWNERS, MakeKit
 from peers.plans import standing
 from peers.plans.decisions import NewKey, PlannedMove, terms_set

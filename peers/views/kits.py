@@ -13,8 +13,9 @@ from audit.models import Decision
 from keys.kits.custodians import public_text
 from keys.models import Operation
 from keys.selectors import fields_of, share_seen_by
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import ApiView, OperatorDecision, UserView, paged, valid
+from keys.views.base import ApiView, OperatorDecision, UserView, paged
 from peers.kits import custodians, files
 from peers.kits.requests import kit_request
 from peers.models import Custodian, KitFile

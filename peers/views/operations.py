@@ -11,9 +11,10 @@ from keys.models import Operation
 from keys.serializers.answers import OperationAnswer
 from keys.serializers.decisions import ReasonSerializer
 from keys.sessions.cancelling import cancel_room_request
+from keys.validation.requests import valid
 from keys.views import operations
 from keys.views.authentication import principal_in
-from keys.views.base import ApiView, OperatorDecision, valid
+from keys.views.base import ApiView, OperatorDecision
 from peers.plans import progress as plans
 from peers.plans.move_progress import request_progress
 from peers.plans.orders import plan_cancel

@@ -9,8 +9,9 @@ from rest_framework.response import Response
 from audit.models import Decision
 from keys.selectors import READERS
 from keys.serializers.decisions import ReasonSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import ApiView, OperatorDecision, valid
+from keys.views.base import ApiView, OperatorDecision
 from peers.cards import own_card, read_card
 from peers.models import Peer
 from peers.selectors import all_peers, former_cards, get_peer

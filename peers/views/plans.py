@@ -16,8 +16,9 @@ from keys.serializers.calls import KeygenSerializer
 from keys.sessions.rooms import Room
 from keys.sessions.services import session_cancel
 from keys.shares.permissions import possible_errors
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, RoomCall, UserView, perform_call, preference_in, valid
+from keys.views.base import ApiView, RoomCall, UserView, perform_call, preference_in
 from peers.models import Plan
 from peers.plans import orders, progress, requests
 from peers.plans.content import LIFE

@@ -16,8 +16,9 @@ from keys.serializers.decisions import DecisionDetailAnswer
 from keys.serializers.people import DecisionSerializer
 from keys.shares.generations import share_standing_for
 from keys.validation.fields import PageSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import ApiView, OperatorDecision, operator_answer, paged, parse_key_id, valid
+from keys.views.base import ApiView, OperatorDecision, operator_answer, paged, parse_key_id
 from keys.views.decisions import decision_answer
 from reshare.ledger import files, selectors
 from reshare.ledger.decisions import DESTROYED, HOLDER

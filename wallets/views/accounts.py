@@ -12,9 +12,10 @@ from keys.models import KeyShare
 from keys.serializers import help_texts
 from keys.shares.permissions import possible_errors, require
 from keys.validation.fields import Paged, PathField, QueryIntegerField
+from keys.validation.requests import valid
 from keys.validation.unknown_fields import RequestSerializer
 from keys.views.authentication import user_in
-from keys.views.base import UserView, paged, parse_key_id, valid
+from keys.views.base import UserView, paged, parse_key_id
 from vertex.errors import ApiError
 from vertex.openapi import refuses
 from wallets.ethereum import accounts

@@ -10,8 +10,9 @@ from keys.models import Scheme
 from keys.selectors import share_of_user
 from keys.serializers.answer_fields import Hex
 from keys.serializers.bitcoin import PsbtSerializer
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import UserView, perform_call, preference_in, valid
+from keys.views.base import UserView, perform_call, preference_in
 from keys.views.protocols import SIGN_REFUSALS
 from peers.signing.calls import SigningCall
 from peers.signing.cancelling import end_overdue_call, unfinished_error

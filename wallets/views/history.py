@@ -14,8 +14,9 @@ from keys.serializers import help_texts
 from keys.serializers.decisions import LostPeriodAnswer
 from keys.serializers.effects import EffectAnswer
 from keys.validation.fields import Paged, StrictCharField
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in
-from keys.views.base import ApiView, valid
+from keys.views.base import ApiView
 from vertex.openapi import with_values
 from wallets.history import selectors
 from wallets.history.described import DescribedPayment, described

@@ -9,8 +9,9 @@ from rest_framework.response import Response
 
 from keys.calls.call import check_idempotency_key
 from keys.selectors import seen_by
+from keys.validation.requests import valid
 from keys.views.authentication import principal_in, user_in
-from keys.views.base import ApiView, UserView, paged, preference_in, valid
+from keys.views.base import ApiView, UserView, paged, preference_in
 from vertex.door import waiting_places
 from vertex.errors import ApiError, get_or_refuse
 from vertex.openapi import IDEMPOTENCY_KEY, refuses

@@ -10,8 +10,9 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.shares.permissions import possible_errors
+from keys.validation.requests import valid
 from keys.views.authentication import TokenAuthentication, principal_in, user_in
-from keys.views.base import UserView, valid
+from keys.views.base import UserView
 from keys.views.protocols import SIGN_REFUSALS
 from vertex.door import waiting_places
 from vertex.errors import ApiError, with_err_type

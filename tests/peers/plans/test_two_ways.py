@@ -7,7 +7,7 @@ import pytest
 from rest_framework.exceptions import ValidationError
 
 from keys.serializers import calls
-from keys.views.base import valid
+from keys.validation.requests import valid
 from mpc.identity import encode_keygen_id
 from peers.views.plan_serializers import KeygenSerializer, MoveSerializer, RefreshSerializer
 from reshare.serializers import moves, start
