@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from importlib import import_module
 from itertools import starmap
 
 import httpx
@@ -33,6 +34,7 @@ from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
 from reshare.engine.alarms import missing_shares
 from reshare.services.reconcile import NotDurable, check_durability
+from transactions import libraries
 from vertex import contacts, liveness
 from vertex.postgres.prepared import ReadOnly
 from vertex.version import VERSION
@@ -263,6 +265,18 @@ def _chains() -> Iterator[Fault]:
     yield from starmap(Fault, nodes_without_finality())
 
 
+def _libraries() -> Iterator[Fault]:
+    """Import the libraries that workers load late, so that a broken one doesn't first fail during a payment."""
+    for chain, module in libraries.MODULES.items():
+        try:
+            import_module(module)
+        except (ImportError, OSError) as error:
+            yield Fault(
+                f"{chain} messages can't be checked, because {module} can't be loaded: {error}",
+                "install the version in requirements.lock",
+            )
+
+
 def _siem() -> Iterator[Fault]:
     yield from starmap(Fault, siem_faults())
 
@@ -342,6 +356,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "people": _people,
     "peers": _peers,
     "multiplication": _multiplication,
+    "libraries": _libraries,
     "keystore": _keystore,
 }
 # The condition under which a check finds no fault only because it can't look, and the reason that is then shown.

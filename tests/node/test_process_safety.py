@@ -38,3 +38,11 @@ def test_wrong_arithmetic_stops_a_worker_and_is_named_by_doctor(monkeypatch, ste
     with pytest.raises(SystemExit, match="multiplication self-test"):
         worker._worker_init()
     assert arithmetic_check.FAULT in str(next(doctor.CHECKS["multiplication"]()))
+
+
+@pytest.mark.parametrize(("module", "chain"), [("wallycore", "Bitcoin"), ("solders", "Solana")])
+def test_doctor_names_a_chain_whose_library_does_not_load(monkeypatch, module, chain):
+    assert not list(doctor.CHECKS["libraries"]())
+    monkeypatch.setitem(sys.modules, module, None)
+    [fault] = doctor.CHECKS["libraries"]()
+    assert all(word in str(fault) for word in (module, chain))

@@ -3,16 +3,15 @@
 import re
 from typing import NamedTuple
 
-import wallycore as wally
-
 from transactions.effects import Unreadable
+from transactions.libraries import wally
 
 
 class Network(NamedTuple):
     """The prefixes of a network's addresses and keys."""
 
     segwit: str
-    base58: int  # wallycore's number of the network
+    is_main: bool
     xpub: bytes
     zpub: bytes  # SLIP-132
     xprv: bytes
@@ -22,12 +21,12 @@ class Network(NamedTuple):
 
 _MAIN = Network(
     "bc",
-    wally.WALLY_NETWORK_BITCOIN_MAINNET,
+    True,
     *map(bytes.fromhex, ("0488b21e", "04b24746", "0488ade4", "80", "04b2430c")),
 )
 _TEST = Network(
     "tb",
-    wally.WALLY_NETWORK_BITCOIN_TESTNET,
+    False,
     *map(bytes.fromhex, ("043587cf", "045f1cf6", "04358394", "ef", "045f18bc")),
 )
 NETWORKS = {"main": _MAIN, "test": _TEST, "signet": _TEST, "regtest": _TEST._replace(segwit="bcrt")}
@@ -37,7 +36,7 @@ _SEGWIT_SCRIPT = re.compile(rb"\x00\x14.{20}|[\x00\x51]\x20.{32}", re.DOTALL)
 _BASE58_SCRIPT = re.compile(rb"\x76\xa9\x14.{20}\x88\xac|\xa9\x14.{20}\x87", re.DOTALL)
 _SEGWIT_TEXT = re.compile("(bc|tb|bcrt)1[0-9a-z]{6,87}", re.IGNORECASE | re.ASCII)
 _BASE58_TEXT = re.compile("[123mn][0-9A-Za-z]{25,34}")
-_BASE58_VERSIONS = {0x00: _MAIN.base58, 0x05: _MAIN.base58, 0x6F: _TEST.base58, 0xC4: _TEST.base58}
+_BASE58_VERSIONS = {0x00: _MAIN, 0x05: _MAIN, 0x6F: _TEST, 0xC4: _TEST}
 _BASE58_BYTES = 21  # a version and a hash
 _TYPING_ERROR = "the Bitcoin address has a wrong checksum, character or length: check it for a typing error"
 
@@ -47,7 +46,8 @@ def address_of(script: bytes, network: str) -> str:
     if _SEGWIT_SCRIPT.fullmatch(script):
         return wally.addr_segwit_from_bytes(script, NETWORKS[network].segwit, 0)
     if _BASE58_SCRIPT.fullmatch(script):
-        return wally.scriptpubkey_to_address(script, NETWORKS[network].base58)
+        main, test = wally.WALLY_NETWORK_BITCOIN_MAINNET, wally.WALLY_NETWORK_BITCOIN_TESTNET
+        return wally.scriptpubkey_to_address(script, main if NETWORKS[network].is_main else test)
     if script.startswith(OP_RETURN):
         raise Unreadable("the script is OP_RETURN, which has no address")
     if 4 <= len(script) <= 42 and 0x51 <= script[0] <= 0x60 and script[1] == len(script) - 2:
@@ -71,8 +71,8 @@ def _parse(text: object) -> tuple[str, frozenset[str]]:
         _check_segwit(text, prefix)
         return text.lower(), frozenset(name for name, network in NETWORKS.items() if network.segwit == prefix)
     if isinstance(text, str) and _BASE58_TEXT.fullmatch(text):
-        number = _base58_network(text)
-        return text, frozenset(name for name, network in NETWORKS.items() if network.base58 == number)
+        is_main = _base58_network(text).is_main
+        return text, frozenset(name for name, network in NETWORKS.items() if network.is_main == is_main)
     raise Unreadable("a Bitcoin address must begin with bc1, 1 or 3, or on a test network with tb1, bcrt1, m, n or 2")
 
 
@@ -87,7 +87,7 @@ def _check_segwit(text: str, prefix: str) -> None:
         raise Unreadable("the Bitcoin address has an unknown witness program: use a P2WPKH, P2WSH or P2TR address")
 
 
-def _base58_network(text: str) -> int:
+def _base58_network(text: str) -> Network:
     try:
         payload = wally.base58_to_bytes(text, wally.BASE58_FLAG_CHECKSUM)
     except ValueError:

@@ -2,11 +2,10 @@
 
 from typing import NamedTuple
 
-import wallycore as wally
-
 from transactions.bitcoin.fields import AGAIN, Fields, In, key
 from transactions.bitcoin.psbt import MAX_MONEY, Psbt, Tx, at, transaction
 from transactions.effects import Unreadable
+from transactions.libraries import wally
 
 
 class Coin(NamedTuple):

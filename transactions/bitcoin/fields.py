@@ -7,9 +7,8 @@ access to taproot's derivations, and drops or reorders data when it writes a PSB
 from collections.abc import Sequence
 from enum import IntEnum
 
-import wallycore as wally
-
 from transactions.effects import Unreadable
+from transactions.libraries import wally
 
 MAGIC = b"psbt\xff"
 MAX_PSBT = 500_000  # bytes
@@ -31,6 +30,14 @@ class Global(IntEnum):
     OUTPUT_COUNT = 0x05
     TX_MODIFIABLE = 0x06
     VERSION = 0xFB
+
+
+class Modifiable(IntEnum):
+    """The bits of the field `TX_MODIFIABLE` (BIP370)."""
+
+    INPUTS = 0x01
+    OUTPUTS = 0x02
+    HAS_SIGHASH_SINGLE = 0x04
 
 
 class In(IntEnum):

@@ -4,8 +4,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Any, NamedTuple
 
-import wallycore as wally
-
 from transactions.bitcoin.fields import (
     AGAIN,
     MAX_INPUTS,
@@ -22,6 +20,7 @@ from transactions.bitcoin.fields import (
 )
 from transactions.bitcoin.validation import validated
 from transactions.effects import Unreadable
+from transactions.libraries import wally
 
 Tx = Any  # a transaction of wallycore. Each call makes its own, so that threads share none
 

@@ -3,8 +3,6 @@
 from dataclasses import dataclass
 from functools import lru_cache
 
-import wallycore as wally
-
 from transactions.bitcoin.addresses import address_of
 from transactions.bitcoin.coins import Coin, coins_of, output_of, txid_of
 from transactions.bitcoin.derivations import SCRIPT_TREE, Path, check_fields, proven_path, refuse_claim
@@ -14,6 +12,7 @@ from transactions.bitcoin.sighashes import ALL, DEFAULT, Sighashes
 from transactions.bitcoin.wallet import CHANGE, RECEIVE, Wallet, path_text
 from transactions.chains import BITCOIN
 from transactions.effects import Effect, Reading, Unreadable
+from transactions.libraries import wally
 
 MAX_RECIPIENTS = 100
 MAX_CHANGE_INDEX = 100_000  # exclusive. Change at any index would be the key's, but no wallet would find it

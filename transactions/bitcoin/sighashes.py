@@ -3,9 +3,8 @@
 import sys
 from collections.abc import Sequence
 
-import wallycore as wally
-
 from transactions.bitcoin.psbt import Tx
+from transactions.libraries import wally
 
 DEFAULT, ALL = 0, 1
 _NO_CODESEPARATOR = 0xFFFFFFFF

@@ -2,16 +2,15 @@
 
 from collections.abc import Sequence
 
-import wallycore as wally
-
-from transactions.bitcoin.fields import Global, In, join, key, split
+from transactions.bitcoin.fields import Global, In, Modifiable, join, key, split
 from transactions.bitcoin.psbt import at
 from transactions.bitcoin.reading import Input, read
 from transactions.bitcoin.sighashes import DEFAULT
 from transactions.bitcoin.wallet import Wallet
 from transactions.effects import Unreadable
+from transactions.libraries import wally
 
-_MODIFIABLE = wally.WALLY_PSBT_TXMOD_INPUTS | wally.WALLY_PSBT_TXMOD_OUTPUTS
+_MODIFIABLE = Modifiable.INPUTS | Modifiable.OUTPUTS
 
 
 def with_signatures(psbt: bytes, wallet: Wallet, signatures: Sequence[bytes]) -> bytes:

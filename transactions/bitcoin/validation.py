@@ -4,12 +4,11 @@ from bisect import bisect_left
 from collections.abc import Container
 from typing import Any
 
-import wallycore as wally
-
-from transactions.bitcoin.fields import AGAIN, Fields, Global, In, Out, join, key, version_of
+from transactions.bitcoin.fields import AGAIN, Fields, Global, In, Modifiable, Out, join, key, version_of
 from transactions.effects import Unreadable
+from transactions.libraries import wally
 
-_KNOWN_FLAGS = wally.WALLY_PSBT_TXMOD_INPUTS | wally.WALLY_PSBT_TXMOD_OUTPUTS | wally.WALLY_PSBT_TXMOD_SINGLE
+_KNOWN_FLAGS = Modifiable.INPUTS | Modifiable.OUTPUTS | Modifiable.HAS_SIGHASH_SINGLE
 # The fields that the global map, each input and each output must have, by the PSBT's version.
 _REQUIRED: dict[int, tuple[tuple[Global | In | Out, ...], ...]] = {
     0: ((Global.UNSIGNED_TX,), (), ()),

@@ -4,10 +4,9 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import lru_cache
 
-import wallycore as wally
-
 from transactions.bitcoin.addresses import NETWORKS, address_of
 from transactions.effects import Unreadable
+from transactions.libraries import wally
 
 HARDENED = 2**31
 RECEIVE, CHANGE = 0, 1  # the first step of a path

@@ -4,9 +4,6 @@ import re
 from contextlib import suppress
 from functools import lru_cache
 
-from solders.pubkey import Pubkey
-from solders.token.associated import get_associated_token_address
-
 from transactions.effects import Unreadable
 
 ADDRESS = 32  # bytes
@@ -15,6 +12,8 @@ _TEXT = re.compile("[1-9A-HJ-NP-Za-km-z]{32,44}")
 
 def address_of(public_key: bytes) -> str:
     """Return the address of an Ed25519 key (32 bytes). Raise Unreadable for another length."""
+    from solders.pubkey import Pubkey
+
     if len(public_key) != ADDRESS:
         raise Unreadable(f"the public key has {len(public_key)} bytes, but a Solana public key must have {ADDRESS}")
     return str(Pubkey(bytes(public_key)))
@@ -22,6 +21,8 @@ def address_of(public_key: bytes) -> str:
 
 def parse_address(text: object) -> bytes:
     """Return the 32 bytes of an address. Raise Unreadable for anything else."""
+    from solders.pubkey import Pubkey
+
     if isinstance(text, str) and _TEXT.fullmatch(text):
         with suppress(ValueError):
             return bytes(Pubkey.from_string(text))
@@ -36,4 +37,7 @@ def canonical_address(text: object) -> str:
 @lru_cache(maxsize=16384)  # because a rule compares a transfer with the token account of each of its recipients
 def token_account(owner: str, mint: str, program: str) -> str:
     """Return the associated token account of an owner, for a mint of this token program. Raise only Unreadable."""
+    from solders.pubkey import Pubkey
+    from solders.token.associated import get_associated_token_address
+
     return str(get_associated_token_address(*(Pubkey(parse_address(each)) for each in (owner, mint, program))))

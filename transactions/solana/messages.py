@@ -6,14 +6,13 @@ checks that a validator makes before it runs a transaction.
 
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import NamedTuple
-
-from solders.message import MessageV1, VersionedMessage, from_bytes_versioned, to_bytes_versioned
-from solders.signature import Signature
-from solders.transaction import VersionedTransaction
+from typing import TYPE_CHECKING, NamedTuple
 
 from transactions.effects import Unreadable
 from transactions.solana.programs import KNOWN_PROGRAMS
+
+if TYPE_CHECKING:
+    from solders.message import VersionedMessage
 
 MAX_INSTRUCTIONS = 64  # the runtime executes no more
 _V1 = 0x81  # the first byte of a message in format v1
@@ -60,11 +59,15 @@ class Message(NamedTuple):
 
 def transaction_id(raw: bytes, signer: str, signature: bytes) -> str:
     """Return a transaction's id, which is its fee payer's signature (64 bytes). Empty text for any other signer."""
+    from solders.signature import Signature
+
     return str(Signature(signature)) if decode(raw).signers[0] == signer else ""
 
 
 def decode(raw: bytes) -> Message:
     """Return the message of a transaction, from the bytes that are signed. Raise only Unreadable."""
+    from solders.message import MessageV1
+
     message = _sanitized(raw)
     keys = [str(key) for key in message.account_keys]
     if len(set(keys)) < len(keys):
@@ -81,7 +84,11 @@ def decode(raw: bytes) -> Message:
     return Message(tuple(keys[: message.header.num_required_signatures]), instructions, priority_fee or 0)
 
 
-def _sanitized(raw: bytes) -> VersionedMessage:
+def _sanitized(raw: bytes) -> "VersionedMessage":
+    from solders.message import from_bytes_versioned, to_bytes_versioned
+    from solders.signature import Signature
+    from solders.transaction import VersionedTransaction
+
     with _refused_as("the message is neither a Solana transaction (legacy, v0 or v1) nor a readable text"):
         message = from_bytes_versioned(raw)
         encoded = to_bytes_versioned(message)

@@ -39,7 +39,8 @@ def script_of(recipient: str | bytes) -> bytes:
         return recipient
     if recipient.startswith(("bc1", "tb1", "bcrt1")):
         return bytes(wally.addr_segwit_to_bytes(recipient, recipient.rpartition("1")[0], 0))
-    return bytes(wally.address_to_scriptpubkey(recipient, NETWORKS["main" if recipient[0] in "13" else "test"].base58))
+    network = wally.WALLY_NETWORK_BITCOIN_MAINNET if recipient[0] in "13" else wally.WALLY_NETWORK_BITCOIN_TESTNET
+    return bytes(wally.address_to_scriptpubkey(recipient, network))
 
 
 def size(number: int) -> bytes:

@@ -245,7 +245,7 @@ def test_panic_of_solders_is_a_refusal(monkeypatch: pytest.MonkeyPatch) -> None:
     with pytest.raises(BaseException, match="program address") as raised:
         panic(LEGACY)
     assert not isinstance(raised.value, Exception)
-    monkeypatch.setattr(messages, "from_bytes_versioned", panic)
+    monkeypatch.setattr("solders.message.from_bytes_versioned", panic)
     with pytest.raises(Unreadable, match=NEITHER):
         messages.decode(LEGACY)
 
