@@ -3,7 +3,6 @@
 from django.contrib import admin
 from django.contrib.auth.models import Group
 
-from audit import names
 from audit.services import DeleteShare
 from console.pages.addresses import NamedAddressAdmin
 from console.pages.backups import BackupPage, RescuePage
@@ -29,7 +28,6 @@ from console.pages.stopping import StopAdmin
 from console.pages.terms import TermsPage
 from console.pages.webhooks import WebhookDeliveryAdmin, WebhookEndpointAdmin
 from console.summaries import register_summarisers
-from console.toolkit.wording.events import generation_names
 from keys.exports.backup_decision import ShareBackup
 from peers.kits.decision import MakeKit
 from peers.plans.decisions import NewKey, PlannedMove
@@ -63,7 +61,6 @@ __all__ = [
 ]
 
 register_summarisers()
-names.register(generation_names)
 PAGES.update({NewKey.name: TermsPage, PlannedMove.name: TermsPage, MakeKit.name: KitPage, ShareBackup.name: BackupPage})
 PAGES.update(
     {DeleteShare.name: DeletionPage, DeleteShares.name: BulkDeletionPage, BackupsDestroyed.name: OldBackupsPage}

@@ -1,5 +1,6 @@
 """Names of keys, users, policies, rules, webhooks and parties, and the function that names a party."""
 
+import re
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from contextlib import suppress
 from typing import Any
@@ -15,6 +16,7 @@ from keys.cards.signed import grouped_digits
 from keys.models import ApiUser, KeyShare, PartyName, Policy, Rule, WebhookEndpoint
 from mpc.identity import PUBLIC_BYTES, decode_keygen_id
 
+_GID = re.compile("[0-9a-f]{64}")
 _NAMED = ((ApiUser, "name"), (Policy, "name"), (Rule, "name"), (WebhookEndpoint, "url"))
 
 
@@ -32,6 +34,13 @@ def names(ids: Collection[str]) -> dict[str, str]:
         typed = {bytes(party): ReportedName.of(name, by) if by else TypedName(name) for party, name, by in rows}
         found |= {keygen_id: typed[public] for keygen_id, public in parties.items() if public in typed}
     return found | verified_names(parties)
+
+
+def generation_names(ids: Collection[str]) -> dict[str, str]:
+    """Return the key's name for those ids that are the `gid` of a share here."""
+    gids = [bytes.fromhex(text) for text in ids if _GID.fullmatch(text)]
+    shares = KeyShare.objects.filter(gid__in=gids).only("gid", "name", "scheme", "created_at")
+    return {bytes(share.gid or b"").hex(): share.title for share in shares}
 
 
 def verified_names(parties: Collection[str]) -> dict[str, str]:

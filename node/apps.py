@@ -91,6 +91,7 @@ def _bind_questions() -> None:
     """Register the functions from which a lower layer gets facts, names and warnings."""
     from audit import names, peer_names, prospects, selectors
     from keys import users
+    from keys.names import generation_names
     from keys.names import names as key_names
     from keys.policies import callers, changes, statements
     from peers import as_callers, revived
@@ -122,6 +123,7 @@ def _bind_questions() -> None:
     names.register(custodians.subject_names)
     names.register(progress.plan_names)
     names.register(states.names)
+    names.register(generation_names)
 
     prospects.register("deletion", of_deletions)
     prospects.register("move", of_moves)

@@ -12,6 +12,8 @@ from node.metrics import Metrics
 from node.openapi_views import Docs, Schema
 from node.startup import Started
 
+admin.autodiscover()
+
 handler400 = "vertex.errors.bad_request"
 handler404 = "vertex.errors.not_found"
 handler500 = "vertex.errors.server_error"

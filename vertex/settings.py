@@ -185,7 +185,7 @@ SILENCED_SYSTEM_CHECKS = [
 
 INSTALLED_APPS = [
     "unfold",
-    "django.contrib.admin",
+    "django.contrib.admin.apps.SimpleAdminConfig",  # node.urls loads the console, so that workers never do
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.messages",

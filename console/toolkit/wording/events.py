@@ -5,7 +5,7 @@ All other names in braces stand for values in the event's `data`.
 """
 
 import re
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Iterable, Mapping
 from string import Formatter
 from typing import Any
 
@@ -24,7 +24,6 @@ from console.toolkit.wording.parties import change_of, quorum_text
 from keys.address_book.vocabulary import Vocabulary, vocabularies
 from keys.address_book.wording import Wording
 from keys.effects import effects_in
-from keys.models import KeyShare
 
 _REQUESTED = {
     "keygen": "{actor} asked to generate {subject}, {threshold} of {parties}",
@@ -181,7 +180,6 @@ _ERASURE_CAUSES = {
 # Steps that explain a vote better than the sentence of its receipt does.
 _VOTING_STEPS = ("confirm_gone", "abort", "abort_failed", "abort_late")
 _EXPLAINED = ("decision.proposed", "decision.taken", "decision.rejected", "deletion.", "plan.asked")  # show a reason
-_GID = re.compile("[0-9a-f]{64}")
 _TAG = re.compile("<[^>]*>")
 _WAITS = "The rule “{rule}” required approval for a call ({action}) by {actor} with {subject}"
 _WAITS_BY_NO_RULE = "This vertex required approval for a call ({action}) by {actor} with {subject}"
@@ -191,13 +189,6 @@ def ids_of(event: Event) -> set[str]:
     """Return all texts in an event that could be ids, so that their names can be looked up."""
     texts = (value for value in event.data.values() if isinstance(value, str))
     return {event.subject, event.actor, *texts, *parties_in(event.subject, event.data)}
-
-
-def generation_names(ids: Collection[str]) -> dict[str, str]:
-    """Return the key's name for those ids that are the `gid` of a share here."""
-    gids = [bytes.fromhex(text) for text in ids if _GID.fullmatch(text)]
-    shares = KeyShare.objects.filter(gid__in=gids).only("gid", "name", "scheme", "created_at")
-    return {bytes(share.gid or b"").hex(): share.title for share in shares}
 
 
 def names_for(events: Iterable[Event]) -> dict[str, str]:
