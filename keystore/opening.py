@@ -5,6 +5,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from functools import lru_cache
 from pathlib import Path
+from threading import Event
 from typing import Any
 
 from django.conf import settings
@@ -21,6 +22,8 @@ from keystore.sealing import MasterKeys
 from keystore.token import Token, TokenAccess
 from keystore.vault import VaultKeystore, VaultPlaces
 from keystore.vault_http import VaultAccess, VaultClient
+
+_kept_closed = Event()
 
 
 @receiver(setting_changed)
@@ -56,6 +59,11 @@ def keystore() -> Keystore:
     """
     # The process id is part of the cache key because locks, connections and logins don't survive a fork.
     return _open(_read_settings(), os.getpid())
+
+
+def keep_closed() -> None:
+    """Make this process unable to open the keystore, even if its environment has the master key."""
+    _kept_closed.set()
 
 
 def fetch_master_keys() -> None:
@@ -104,6 +112,8 @@ def _open(config: Config, process: int) -> Keystore:
 
 
 def _masters(config: Config) -> MasterKeys:
+    if _kept_closed.is_set():
+        raise KeystoreClosed("this worker serves only the webhooks queue, so it doesn't open the keystore")
     current, other = config.master_key, config.other_master_key
     if config.master_key_command:
         current = printed_key("VERTEX_MASTER_KEY_COMMAND", config.master_key_command)

@@ -7,6 +7,7 @@ from django.db import connections
 from keys.sessions import relays
 from node import queries
 from vertex import contacts
+from vertex.celery import holds_shares
 
 
 def watch_parts(process: str, **_: Any) -> None:
@@ -19,7 +20,8 @@ def watch_parts(process: str, **_: Any) -> None:
 
 def start_in_worker(sender: Any, **_: Any) -> None:
     """Begin a worker's checks and reports. This receives Celery's `worker_ready` signal."""
-    contacts.start("worker", list(sender.app.amqp.queues.consume_from))
+    if holds_shares():
+        contacts.start("worker", list(sender.app.amqp.queues.consume_from))
 
 
 def _ping_database() -> None:

@@ -23,8 +23,7 @@ class Replacement:
     """The threads that advance the clearing of memory, and ask for a successor when this worker is outdated."""
 
     def __init__(self) -> None:
-        descriptor = os.environ.pop(supervisor.CHANNEL, None)
-        self._channel = socket.socket(fileno=int(descriptor)) if descriptor else None
+        self._channel = supervisor_channel()
         # Replicas take turns, so that only one of them needs a second set of database connections at a time.
         self._turn = liveness.connection().lock(f"{settings.VERTEX_NAME}:replacement", TURN, thread_local=False)
         self._ended = Event()
@@ -33,8 +32,7 @@ class Replacement:
     def start(self) -> None:
         """Report that this worker is ready."""
         self._thread.start()
-        if self._channel is not None:
-            Thread(target=_follow_supervisor, args=[self._channel], name="supervisor", daemon=True).start()
+        report_ready(self._channel)
 
     def end(self) -> None:
         """Let the next replica take its turn."""
@@ -68,8 +66,19 @@ class Replacement:
                 connections.close_all()
 
 
-def _follow_supervisor(channel: socket.socket) -> None:
+def supervisor_channel() -> socket.socket | None:
+    """Take over the socket to this worker's supervisor. Return None if Celery runs without one."""
+    descriptor = os.environ.pop(supervisor.CHANNEL, None)
+    return socket.socket(fileno=int(descriptor)) if descriptor else None
+
+
+def report_ready(channel: socket.socket | None) -> None:
     """Tell the supervisor that this worker is ready, and shut down if the supervisor is killed."""
+    if channel is not None:
+        Thread(target=_follow_supervisor, args=[channel], name="supervisor", daemon=True).start()
+
+
+def _follow_supervisor(channel: socket.socket) -> None:
     with suppress(OSError):
         channel.sendall(supervisor.READY)
         channel.recv(1)

@@ -19,14 +19,15 @@ from keys.safeguards.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
 from keystore import KeystoreError, keystore
 from keystore.base import RootKeyError
-from keystore.opening import fetch_master_keys
+from keystore.opening import fetch_master_keys, keep_closed
 from keystore.root_keys import DONT_RESTART
 from node import arithmetic_check
-from node.replacement import Replacement
+from node.replacement import Replacement, report_ready, supervisor_channel
 from node.root_key import RootKeyWatch
 from peers.own_keys import ensure_card
 from server.tuning import tune_process
 from vertex import liveness, metrics, probe, shutdown
+from vertex.celery import holds_shares
 from vertex.outages import despite_outages
 from vertex.postgres.pool import Pool
 
@@ -41,6 +42,9 @@ def _worker_init(**kwargs: Any) -> None:
     Wait while PostgreSQL or Redis is down.
     """
     tune_process()
+    if not holds_shares():
+        keep_closed()  # nothing would replace this worker after an erasure, so no share may ever enter its memory
+        return
     if not arithmetic_check.multiplies_correctly():
         raise SystemExit(f"this worker can't start, because {arithmetic_check.FAULT}: {arithmetic_check.REMEDY}")
     # Celery sets its handler later, and a container's first process ignores a signal without one.
@@ -95,8 +99,28 @@ def _prepare() -> None:
 @worker_ready.connect
 def _worker_ready(sender: Any, **kwargs: Any) -> None:
     queues = [name for name in settings.CELERY_TASK_QUEUES if name in sender.app.amqp.queues.consume_from]
-    liveness.start_heartbeat("worker", queues)
     metrics.counts.start("worker")
+    if holds_shares():
+        _start_with_keystore(queues)
+    else:
+        _start_without_keystore(queues)
+
+
+def _start_without_keystore(queues: list[str]) -> None:
+    liveness.start_heartbeat("sender", queues)  # it must not pass for a worker that can take calls
+    report_ready(supervisor_channel())
+    probe.mark_started()
+
+    def end(**_: Any) -> None:
+        shutdown.finish()
+        with suppress(redis.RedisError):
+            metrics.counts.share()
+
+    worker_shutdown.connect(end, weak=False)
+
+
+def _start_with_keystore(queues: list[str]) -> None:
+    liveness.start_heartbeat("worker", queues)
     keeper = MarkKeeper()
     Thread(target=keeper.run, name="mark", daemon=True).start()
     Thread(target=RootKeyWatch().run, name="root-key", daemon=True).start()

@@ -30,6 +30,7 @@ from vertex import celery_command, contacts, shutdown
 
 celery_command.prepare()
 os.environ.setdefault("DJANGO_SETTINGS_MODULE", "vertex.settings")
+os.environ.setdefault("CELERY_SKIP_CHECKS", "1")  # Django's checks would import every view and page
 
 RECONNECT_AFTER = 1.0  # seconds
 Args = TypeVarTuple("Args")
@@ -141,6 +142,11 @@ app.steps["consumer"].add(Yielding)
 app.config_from_object("django.conf:settings", namespace="CELERY")
 app.autodiscover_tasks()
 app.set_default()  # or else Celery makes a second application for the threads of `web`
+
+
+def holds_shares() -> bool:
+    """Return whether this worker needs the keystore. One that serves only `webhooks` just sends messages."""
+    return set(app.amqp.queues.consume_from) != {"webhooks"}
 
 
 class Task(Protocol[*Args]):

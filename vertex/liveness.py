@@ -53,13 +53,13 @@ def _name(what: str) -> str:
 
 
 def send_heartbeat(process: str, queues: Collection[str] = ()) -> None:
-    """Record that a process (`worker` or `listen`) is alive, and that it serves these queues."""
+    """Record that a process is alive, and serves these queues. A `sender` is a worker that only sends messages."""
     beats = [("SET", _name(f"heartbeat:{name}"), _BEAT, "EX", ALIVE_FOR) for name in (process, *queues)]
     name = _name(f"heartbeat:{process}")
     left, last, *_ = redis_commands.send(("PTTL", name), ("GET", name), *beats)
     if process == "worker" and last not in (None, _BEAT):
         record_old_worker()
-    if _is_late(left):
+    if process != "sender" and _is_late(left):
         record_interruption()
 
 

@@ -16,6 +16,7 @@ from keystore import keystore
 from keystore.vault import VaultKeystore
 from vertex import contacts, liveness, shutdown
 from vertex.background_check import BackgroundCheck
+from vertex.celery import holds_shares
 
 log = structlog.get_logger()
 CHECK_EVERY = 10.0  # seconds
@@ -66,6 +67,8 @@ def _check(kind: liveness.KeystoreFault, event: str, *, failed_before: bool) -> 
 @worker_ready.connect
 def watch_keystore(**kwargs: Any) -> None:
     """Start a daemon thread that checks the keystore until the worker ends."""
+    if not holds_shares():
+        return
     ended = threading.Event()
 
     def run() -> None:

@@ -12,8 +12,7 @@ from cluster.peers import VertexShare, call
 from cluster.vertex import WORKER, Vertex
 from tests.monitoring.calls import sign_with
 from tests.monitoring.prometheus import Prometheus
-from tests.vertices.outside import keygen, new_party, reshared, until
-from tests.vertices.test_outcomes import vote
+from tests.vertices.outside import keygen, new_party, reshared, until, vote
 
 
 @contextmanager

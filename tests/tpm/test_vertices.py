@@ -19,8 +19,7 @@ from keystore.root_keys import ROTATION_LOCK, STATE
 from mpc.shares import Share
 from tests.bench import root_rotation
 from tests.tpm.swtpm import open_keystore, switch
-from tests.vertices.outside import call_with_approval, keygen, new_party, reshared, sign, until
-from tests.vertices.test_outcomes import key_state, vote
+from tests.vertices.outside import call_with_approval, key_state, keygen, new_party, reshared, sign, until, vote
 
 PATIENCE = 240
 

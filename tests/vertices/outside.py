@@ -206,3 +206,24 @@ def reshare_of(party: Party) -> dict[str, Any]:
     [line] = [line for line in lines if line["old_key_id"] == party.key_id]
     found: dict[str, Any] = party.user.ok(f"GET /reshares/{line['reshare_id']}")
     return found
+
+
+def key_state(party: Party, key_id: str) -> str:
+    state: str = party.user.ok(f"GET /keys/{key_id}")["state"]
+    return state
+
+
+def vote(party: Party, word: str, *, new: Party | None = None) -> None:
+    """Vote as the operator of the party's vertex, as soon as the vertex accepts a vote.
+
+    `new`: the party with its new share. This is needed only if the old share has several reshares, to select one.
+    """
+    lines = party.user.ok("GET /reshares")["results"]
+    [line] = [
+        each for each in lines if each["old_key_id"] == party.key_id and (not new or each["key_id"] == new.key_id)
+    ]
+    deadline = time.monotonic() + PATIENCE
+    while (answer := party.admin.call(f"POST /reshares/{line['reshare_id']}/{word}", {})).status != 200:
+        assert answer.error[1] == "deletion_not_ready", answer.body
+        assert time.monotonic() < deadline, answer.body
+        time.sleep(0.1)

@@ -7,6 +7,7 @@ import time
 from cluster.cluster import Cluster
 from tests.vertices.outside import (
     Party,
+    key_state,
     keygen,
     parallel_map,
     renewed,
@@ -15,8 +16,9 @@ from tests.vertices.outside import (
     room,
     sign,
     until,
+    vote,
 )
-from tests.vertices.test_outcomes import key_state, states, vote
+from tests.vertices.test_outcomes import states
 
 
 def operation(party: Party, path: str) -> str:

@@ -12,8 +12,8 @@ import pytest
 
 from cluster.cluster import Cluster
 from tests.vertices.malice import false_receipts
-from tests.vertices.outside import Party, keygen, reshare_body, reshared, room, sign, until
-from tests.vertices.test_outcomes import key_state, refused, vote
+from tests.vertices.outside import Party, key_state, keygen, reshare_body, reshared, room, sign, until, vote
+from tests.vertices.test_outcomes import refused
 
 pytestmark = pytest.mark.long
 

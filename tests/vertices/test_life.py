@@ -2,8 +2,8 @@
 
 import pytest
 
-from tests.vertices.outside import Party, keygen, sign, until
-from tests.vertices.test_outcomes import key_state, refused, reshared, vote
+from tests.vertices.outside import Party, key_state, keygen, sign, until, vote
+from tests.vertices.test_outcomes import refused, reshared
 
 pytestmark = pytest.mark.long  # test_reshare_contract.py has the same steps
 

@@ -2,14 +2,13 @@
 part.
 """
 
-import time
 from collections.abc import Callable
 
 import pytest
 
 from tests.vertices.outside import (
-    PATIENCE,
     Party,
+    key_state,
     keygen,
     parallel_map,
     renewed,
@@ -19,6 +18,7 @@ from tests.vertices.outside import (
     room,
     sign,
     until,
+    vote,
 )
 
 pytestmark = pytest.mark.long
@@ -31,27 +31,6 @@ def parties(new_parties: Callable[..., list[Party]]) -> list[Party]:
 
 def states(parties: list[Party]) -> list[str]:
     return [reshare_of(party)["state"] for party in parties]
-
-
-def key_state(party: Party, key_id: str) -> str:
-    state: str = party.user.ok(f"GET /keys/{key_id}")["state"]
-    return state
-
-
-def vote(party: Party, word: str, *, new: Party | None = None) -> None:
-    """Vote as the operator of the party's vertex, as soon as the vertex accepts a vote.
-
-    `new`: the party with its new share. This is needed only if the old share has several reshares, to select one.
-    """
-    lines = party.user.ok("GET /reshares")["results"]
-    [line] = [
-        each for each in lines if each["old_key_id"] == party.key_id and (not new or each["key_id"] == new.key_id)
-    ]
-    deadline = time.monotonic() + PATIENCE
-    while (answer := party.admin.call(f"POST /reshares/{line['reshare_id']}/{word}", {})).status != 200:
-        assert answer.error[1] == "deletion_not_ready", answer.body
-        assert time.monotonic() < deadline, answer.body
-        time.sleep(0.1)
 
 
 def refused(party: Party) -> str:

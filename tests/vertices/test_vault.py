@@ -11,8 +11,8 @@ from cluster.process import python
 from cluster.vault import Vault
 from cluster.vertex import WORKER, Vertex
 from tests.vaults import need_vault
-from tests.vertices.outside import keygen, new_party, reshared, sign, until
-from tests.vertices.test_outcomes import key_state, states, vote
+from tests.vertices.outside import key_state, keygen, new_party, reshared, sign, until, vote
+from tests.vertices.test_outcomes import states
 
 pytestmark = pytest.mark.long
 

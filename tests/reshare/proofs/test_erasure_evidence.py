@@ -1,6 +1,5 @@
 """Each DELETED receipt states what its vertex had seen of the new holders, and the report shows that offline."""
 
-
 import msgspec
 import pytest
 
