@@ -239,7 +239,8 @@ SETTINGS = {
     "VERTEX_RULE_TIMEOUT": Setting(Duration(), 5.0),
     #: How often `listen` looks for interrupted work, and workers record the latest event in the journal.
     "VERTEX_SWEEP": Setting(Duration(), 2.0),
-    #: The time after which another worker takes over from a dead one.
+    #: The time after which another worker takes over from a dead one. If a worker is alive but makes no progress with
+    #: a key generation or reshare, it takes up to four times as long.
     "VERTEX_LEASE": Setting(Duration(), 15.0),
     #: How long a reshare waits for all new shares, from its first round. Then the vertex votes to abort.
     "VERTEX_STORE_BY": Setting(_RESHARE_TIME, 120),

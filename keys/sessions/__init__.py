@@ -10,6 +10,7 @@
 | `signature_queue` | passes signatures to workers without Celery |
 | `turns` | shares a worker's threads between sessions and users |
 | `lease` | ensures that only one worker works on a session |
+| `workload` | counts a worker's sessions, and renews their leases when it is overloaded |
 | `worker` | runs a session until it ends or has to wait |
 | `runner` | exchanges messages between the protocol and the relay |
 | `replay` | does that for sessions that survive a crash |

@@ -13,7 +13,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from contextvars import ContextVar
 from dataclasses import dataclass, field
 from queue import Empty, SimpleQueue
-from threading import Lock
+from threading import Lock, get_ident
 from typing import Any, TypeVar
 from uuid import UUID
 from weakref import WeakValueDictionary
@@ -31,7 +31,9 @@ log = structlog.get_logger()
 S = TypeVar("S")
 T = TypeVar("T")
 Step = Callable[[list[Any]], Sequence[Any]]
-PATIENCE = 3.0  # seconds after which a session no longer waits for its turn, because another one may hang
+# Seconds after which a session no longer waits for its turn, because another one may hang. While that one uses the CPU,
+# the worker is only slow, and would get slower without its batch. The second limit applies then.
+PATIENCE, MAX_PATIENCE = 3.0, 30.0
 LOCK_WAIT = 500  # milliseconds that a shared step waits for a lock of the database
 _ALONE = object()  # the result of a step that a session must perform by itself
 _OWN_WORK, _LOCAL_STEP, _REMOTE_STEP = range(3)  # the order of turns, in which most sessions reach the same step
@@ -48,6 +50,7 @@ class _Member:
     item: Any = None
     result: Any = None
     has_turn: SimpleQueue[None] = field(default_factory=SimpleQueue)
+    cpu_clock: int = field(default_factory=lambda: time.pthread_getcpuclockid(get_ident()))
 
 
 class _Batch:
@@ -58,6 +61,7 @@ class _Batch:
         self._working: _Member | None = None
         self._queue: dict[_Member, tuple[bool, int, float]] = {}  # with the rank, which ends with the time of arrival
         self._steps: dict[tuple[Step, bool], list[_Member]] = {}
+        self._cpu_time, self._worked_at = 0.0, 0.0  # of the thread with the turn, and when that was last seen to change
 
     def pass_turn(self, member: _Member, waiting: Sequence[_Member] = (), work: int = _OWN_WORK) -> None:
         """Queue the members in `waiting` with the rank of `work`. Let the next thread run if `member` has the turn."""
@@ -77,8 +81,14 @@ class _Batch:
             with suppress(Empty):
                 return member.has_turn.get(timeout=PATIENCE / 3)
             with self._lock:
-                if member in self._queue and time.monotonic() >= self._queue[member][-1] + PATIENCE:
+                if member in self._queue and self._is_overdue(queued_at=self._queue[member][-1]):
                     self._give_turn(member)
+
+    def _is_overdue(self, *, queued_at: float) -> bool:
+        now = time.monotonic()
+        if self._working is not None and (cpu_time := time.clock_gettime(self._working.cpu_clock)) != self._cpu_time:
+            self._cpu_time, self._worked_at = cpu_time, now
+        return now >= min(max(queued_at, self._worked_at) + PATIENCE, queued_at + MAX_PATIENCE)
 
     def take_part(self, member: _Member, step: Step, *, remote: bool) -> None:
         """Return when the step has ended. The member that reaches a step first performs it."""

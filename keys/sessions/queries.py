@@ -86,6 +86,19 @@ def claim(kinds: list[str], session_id: UUID | None, *, seconds: float, limit: i
     return _load(claimed, given)
 
 
+def renew_leases(leases: Sequence[tuple[UUID, int]], *, seconds: float) -> None:
+    """Let these leases, each given by its session and fence, last for another `seconds`.
+
+    Skip those that were released or taken over. Also skip locked rows, so that one session can't hold up the others.
+    """
+    query = f"""
+        UPDATE keys_protocolsession SET lease_until = now() + %s * interval '1 second'
+         WHERE id = (SELECT id FROM keys_protocolsession WHERE {_HELD} AND lease_until IS NOT NULL
+                        FOR NO KEY UPDATE SKIP LOCKED)
+    """  # noqa: S608 - the condition is a constant
+    fetch_each(query, [[seconds, *lease] for lease in leases])
+
+
 def load(session_id: UUID) -> ProtocolSession | None:
     """Return a session with its share, the share's identity and the call."""
     return _load("WITH claimed AS (SELECT * FROM keys_protocolsession WHERE id = %s)", [session_id])

@@ -1,11 +1,12 @@
 """The runner of key generations, imports and reshares, which survive the crash of a worker and the loss of a relay."""
 
+import math
 from collections import Counter
 from typing import Any
 
 from keys import clock
 from keys.models import ProtocolSession
-from keys.sessions import failover
+from keys.sessions import failover, workload
 from keys.sessions.attendance import describe
 from keys.sessions.failure_notices import PartyFailed, read_notices
 from keys.sessions.faults import HellosDiffer
@@ -25,9 +26,9 @@ from mpc.protocol import Frame, SeededRng, Step
 from relay.client import Exchanged, Message, RelayRefused, RelayUnavailable
 from vertex import shutdown
 
-# Seconds without new messages after which a worker parks a replayed session. Other parties may compute for seconds if
-# many keys are generated or moved at once, and the replay of a released session costs more than a waiting thread.
+# Seconds without new messages after which a worker parks a replayed session, unless it is busy (`_longest_wait`).
 PARK_AFTER = 6.0
+MAX_STRETCH = 5  # how many times as long a busy worker waits at most
 MAX_HELLO_BYTES = 1 << 20  # larger rejected hellos are dropped; honest parties never send one
 
 
@@ -128,7 +129,9 @@ class ReplayedRunner(Runner):
         super()._check_evidence(evidence)
 
     def _park_or_time_out(self, step: Step, inbound: list[Frame], *, waited: float) -> None:
-        """Raise Parked, unless the round's last messages have just arrived."""
+        """Raise Parked, unless the round's last messages have just arrived or the session may wait longer."""
+        if waited < self._longest_wait() and not shutdown.has_begun():
+            return
         # Clear the flag `woken`, because the messages that set it have been read. If it stayed set, the worker would
         # replay the session at once instead of parking it.
         self._lease.update(woken=False)
@@ -138,6 +141,15 @@ class ReplayedRunner(Runner):
             if waited > SLOW and not self._session.params.get("batch"):
                 self._note_awaited(step, inbound, waited)
             raise Parked
+
+    def _longest_wait(self) -> float:
+        """Return the seconds for which the session keeps its thread while a round is incomplete.
+
+        If this worker runs many sessions, the other parties probably do too, and are slow rather than absent. A replay
+        then costs much more than a waiting thread. But only a replay posts lost messages again, so leave time for some.
+        """
+        stretched = PARK_AFTER * min(math.ceil(workload.rivals() / 2), MAX_STRETCH)
+        return min(stretched, self._handler.time_limit.total_seconds() / 4)
 
     def _complete_elsewhere(self, step: Step, inbound: list[Frame]) -> bool:
         """Collect the round's messages at further relays, and move to one that has some. Return whether all are in."""

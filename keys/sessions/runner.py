@@ -102,7 +102,7 @@ class Runner(ABC):
 
     @abstractmethod
     def _park_or_time_out(self, step: Step, inbound: list[Frame], *, waited: float) -> None:
-        """End the wait for a round whose messages have not come within `_patience`."""
+        """Raise an error to end the wait for messages that have not come within `_patience`, or return to wait on."""
 
     def _run_with(self, rng: Rng) -> Any:
         generator: Protocol[Any] = self._handler.protocol(self._session, rng)
@@ -146,7 +146,8 @@ class Runner(ABC):
                     punctual = len(inbound)
                 if not outgoing and now >= quiet_until:
                     self._park_or_time_out(step, inbound, waited=now - begun)
-                    break
+                    quiet_until = time.monotonic() + self._patience(step.round)
+                    continue
                 until = min(quiet_until, begun + SLOW) if punctual is None else quiet_until
                 until = min(until, now + settings.VERTEX_LEASE / 3)  # the lease must be renewed during a long wait
                 is_joining = self._session.state == ProtocolSession.State.JOINING

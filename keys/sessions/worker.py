@@ -1,7 +1,7 @@
 """The functions by which a worker claims a session and runs it until the session ends or has to wait."""
 
 from collections import defaultdict
-from contextlib import suppress
+from contextlib import nullcontext, suppress
 from datetime import timedelta
 from threading import get_ident
 from typing import Any
@@ -18,7 +18,7 @@ from keys.calls import operations
 from keys.erasures.queries import record_erasure
 from keys.models import Erasure, ProtocolSession
 from keys.safeguards.stopping import check_running
-from keys.sessions import queries
+from keys.sessions import queries, signature_queue, workload
 from keys.sessions.attendance import refusal_error
 from keys.sessions.failure_notices import FailureNotice
 from keys.sessions.handler import Handler, OneShotHandler, ReplayedHandler, handler_of, kinds_of
@@ -68,7 +68,9 @@ def run_next_session(queue: str, session_id: UUID | None = None, *, threads: int
     try:
         claimed = claim(kinds_of(queue), session_id, limit=half if 0 < half < len(busy) else None)
         if claimed is not None:
-            _run_claimed(*claimed)
+            session, lease = claimed
+            with nullcontext() if queue == signature_queue.NAME else workload.running(lease):
+                _run_claimed(session, lease)
         return claimed is not None
     finally:
         busy.discard(get_ident())

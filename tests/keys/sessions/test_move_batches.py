@@ -4,6 +4,7 @@ import os
 import stat
 import threading
 from functools import partial
+from queue import Empty
 from unittest.mock import Mock
 from uuid import uuid4
 
@@ -43,6 +44,25 @@ def test_session_that_hangs_stops_no_other(monkeypatch: pytest.MonkeyPatch) -> N
     monkeypatch.setattr(move_batches, "PATIENCE", 0.2)
     ended = threading.Event()
     assert in_batch(partial(ended.wait, 10), lambda: (together(list, 1), ended.set())) == [True, (1, None)]
+
+
+@pytest.mark.parametrize(("computes_for", "waits"), [(0, 4), (10, 13), (100, 30)])
+def test_session_waits_longer_for_one_that_computes(monkeypatch, computes_for, waits):
+    clock = Mock(now=0, monotonic=lambda: clock.now, clock_gettime=lambda _: 1 + min(clock.now, computes_for))
+    monkeypatch.setattr(move_batches, "time", clock)
+
+    def wait_a_second(timeout):
+        if waiting.has_turn.put.called:
+            return
+        clock.now += 1
+        raise Empty
+
+    batch = move_batches._Batch()
+    working, waiting = (move_batches._Member(batch, uuid4(), has_turn=Mock(get=wait_a_second)) for _ in range(2))
+    for member in (working, waiting):
+        batch.pass_turn(member, [member])
+    batch.wait_for_turn(waiting)
+    assert clock.now == waits
 
 
 def test_session_that_hurries_goes_first() -> None:
