@@ -59,6 +59,17 @@ def test_setting_limits_the_running_keys_of_all_plans(scene, settings, limit, ex
     assert running(scene, *(approved(scene, 3) for _ in range(3))) == expected
 
 
+@pytest.mark.parametrize(("failed", "expected"), [(0, 4), (1, 2), (2, 1), (4, 1)])
+def test_each_retry_of_a_batch_has_half_as_many_keys(scene, settings, monkeypatch, failed, expected):
+    settings.VERTEX_MOVE_CONCURRENCY = 4
+    monkeypatch.setattr(pacing, "BATCH", 4)
+    plan = scene.waiting("move", "initiator", keys=4)
+    plan.keys.update(attempts=failed)
+    scene.approve(plan)
+    scene.report(plan, "bcd", "ready")
+    assert running(scene, plan) == [expected]
+
+
 def test_no_slot_is_taken_while_another_worker_counts_them(scene):
     with closing(connection.copy()) as other, try_database_lock(queries._SLOTS_LOCK, other):
         plan = approved(scene)
