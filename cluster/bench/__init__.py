@@ -5,7 +5,7 @@
 * ``delay`` counts the network trips of vertices that are far from the relay.
 * ``peers`` compares signatures through one vertex with those in a room. It signs ``payments``.
 * ``burst`` measures an overloaded vertex.
-* ``plans`` and ``large_move`` measure ``bulk_moves``. ``processes`` reads CPU time and memory.
+* ``plans``, ``large_move`` and ``throttled`` measure ``bulk_moves``. ``processes`` reads CPU time and memory.
 * ``queries`` reads and fills the databases of vertices.
 * ``figures`` prints the results.
 """

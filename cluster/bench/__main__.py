@@ -24,6 +24,7 @@ from cluster.bench import (
     rest,
     schnorr,
     service,
+    throttled,
     vault_start,
 )
 from cluster.bench.figures import say
@@ -41,6 +42,7 @@ BY_NAME: dict[str, Any] = {
     "move": move,
     "plans": plans,
     "reasons": reasons,
+    "throttled": throttled,
     "vault": vault_start,
 }
 

@@ -16,6 +16,7 @@ from cluster.bench import (
     rest,
     service,
     sustained,
+    throttled,
     vault_start,
 )
 from cluster.bench.queries import Size
@@ -152,8 +153,15 @@ def test_vertex_with_a_filled_vault_signs_after_each_start(cluster: Cluster) -> 
 
 def test_several_plans_are_compared_with_one(cluster):
     with patch.multiple(plans, ROUNDS=2, ONE_PLAN=1, PLANS=2, EACH_PLAN=1), patch.object(service, "idle_load", dict):
-        [figure] = plans.measure(cluster)
-    assert 0 < figure.more["min"] <= figure.value <= figure.more["max"]
+        steps, cpu = plans.measure(cluster)
+    assert all(0 < figure.more["min"] <= figure.value <= figure.more["max"] for figure in (steps, cpu))
+
+
+def test_move_on_throttled_workers_is_compared_with_moves_at_full_speed(cluster):
+    with patch.multiple(throttled, KEYS=1, STOPPED=0.1):
+        runs, cpu = throttled.measure(cluster)
+    assert runs.value >= 1
+    assert 0 < cpu.more["min"] <= cpu.value <= cpu.more["max"]
 
 
 def test_large_move_is_compared_with_a_small_one_while_another_key_signs(cluster):
