@@ -2,5 +2,6 @@
 
 A history is a list of steps (`steps`), which are requests (`requests`), operators' actions (`operators`) and faults
 (`faults`). `generator` draws them from a seed, and `world` runs the vertices after each one. `runner` plays and shrinks
-histories. The oracles are in `destruction`, `votes`, `claims` and `recovery`, and get their facts from `truth`.
+histories. The oracles are in `destruction`, `votes`, `claims`, `consequences`, `recovery` and `endings`, and get their
+facts from `truth`.
 """

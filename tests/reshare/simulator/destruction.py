@@ -14,7 +14,6 @@ from tests.reshare.simulator.truth import FRESH
 LOST_AFTER_PROOF = "a new share was lost after a fresh proof"
 PROLONGED = "a clock was set back before the proof was seen expired"
 WAIVED = "operators waived a silent holder whose share was lost"
-NOT_CHECKED = "a party outside the room did not check"
 LOST_AFTER_ABORT = "an old share was lost unnoticed after its holder voted to abort"
 OVERRIDDEN = "operators overrode the guards of an abort"
 
@@ -58,7 +57,6 @@ def judge_accept(truth, attempt, party):
         (LOST_AFTER_PROOF, lambda share: _has_fresh_proof(truth, share, party)),
         (WAIVED, lambda share: truth.is_waived(settings.VERTEX_NAME, share)),
         (PROLONGED, lambda share: _has_prolonged_proof(truth, share, attempt, party)),
-        (NOT_CHECKED, lambda share: party not in attempt.in_room),
     ):
         passing |= {share.party for share in new if passes(share)}
         if new and len(passing) >= new[0].threshold:

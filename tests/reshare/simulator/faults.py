@@ -62,6 +62,7 @@ def lose_disk(world, *, at):
 def bring_back(world, *, at):
     """Put back a vertex's lost disk, and the lost or damaged files that the product has not destroyed."""
     truth = world.truth
+    truth.has_repairs = True
     for file in [file for file in truth.originals if file.is_relative_to(Path(world.sites.keystores[at]))]:
         write_private(file, truth.originals.pop(file))
     if at in truth.lost_disks:

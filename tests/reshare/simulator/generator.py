@@ -14,6 +14,9 @@ from tests.reshare.simulator.steps import step
 SEEDS_PER_OPENING = 8  # consecutive seeds share their first steps, which are the slowest
 OLD_QUORUMS = [("ab", 2)] * 6 + [("abc", 2)] * 5 + [("abc", 3), ("aab", 2), ("abcd", 2), ("abcd", 3)]
 NEW_QUORUMS = [("ad", 2)] * 4 + [("ab", 2), ("cd", 2), ("abd", 2), ("abd", 2), ("abd", 3), ("bcd", 2), ("add", 2)]
+# Reshares with old holders outside the room, or a company that joins again: old quorum, new quorum and absent vertices.
+ABSENCES = [("abcd", 2, "ab", "cd")] * 3 + [("abc", 2, "abC", "c")] * 2 + [("abc", 2, "abC", ""), ("abc", 2, "ad", "c")]
+ABSENCES += [("abcd", 2, "abC", "cd"), ("abcd", 2, "bD", "cd"), ("abcd", 2, "ad", "bc"), ("abcd", 3, "abd", "c")]
 WAITS = [3, 20, 20, 20, 70, 130, 130, 130, 1_800, 7_200, 2 * 86_400, 8 * 86_400, 40 * 86_400]
 # The weight with which a seed chooses each kind of fault.
 FAULTS = {"files": 4, "outages": 5, "clocks": 3, "disks": 1, "databases": 1.5, "crashes": 1.5, "messages": 1.5}
@@ -30,6 +33,8 @@ def opening(seed):
     scheme = "ecdsa" if draw.random() < 0.22 else "ed25519"
     if scheme == "ecdsa" and draw.random() < 0.5:
         return _half_erased(draw)
+    if (chance := draw.random()) < 0.4:
+        return _with_absences(draw, scheme) if chance < 0.3 else _with_late_party(draw, holders, threshold, scheme)
     keys = draw.choice([1, 1, 1, 2] if way == "reshare" else [1, 2, 2, 3]) if scheme == "ed25519" else 1
     steps = [step("create_keys", holders=holders, threshold=threshold, scheme=scheme, keys=keys)]
     if draw.random() < 0.1:
@@ -38,6 +43,24 @@ def opening(seed):
         steps.append(step("set_places", at=NAMES, places=0))  # or the move would be complete at once
     request = _request(draw, way, holders, threshold, keys, NAMES)
     return [*steps, request, *_head_start(draw, holders, threshold, **dict(request.arguments))]
+
+
+def _with_absences(draw, scheme):
+    holders, threshold, to, absent = draw.choice(ABSENCES)
+    strangers = draw.choice(["", "", "", absent[:1], absent, "a", NAMES])
+    steps = [step("create_keys", holders=holders, threshold=threshold, scheme=scheme, strangers=strangers)]
+    if (away := sorted(set(absent) - set(to.lower()))) and draw.random() < 0.3:
+        steps.append(step("go_offline", at=away[0]))
+    steps.append(step("reshare", to=to, absent=absent))
+    if voters := draw.choice(["", "a", "".join(sorted(set(holders) - set(absent)))]):
+        steps.append(step("approve", at=voters, what="deletion"))
+    return [*steps, step("wait", seconds=draw.choice([20, 130]))]
+
+
+def _with_late_party(draw, holders, threshold, scheme):
+    to, new_threshold = draw.choice(NEW_QUORUMS)
+    request = step("reshare", to=to, threshold=new_threshold, late=draw.choice(holders + to))
+    return [step("create_keys", holders=holders, threshold=threshold, scheme=scheme), request]
 
 
 def _half_erased(draw):
@@ -63,7 +86,7 @@ def _head_start(draw, holders, old_threshold, *, to, absent="", **_):
         votes = [step("approve", at=name, what="deletion") for name in (first, second)]
         return [*steps, votes[0], step("go_offline", at=first), votes[1]]
     if draw.random() < 0.5:
-        silent = draw.choice(to)
+        silent = draw.choice(to.lower())
         asker = draw.choice([name for name in present if name != silent] or present)
         return [*steps, *_outage(silent, asker)]
     return steps
@@ -83,7 +106,7 @@ def _request(draw, way, holders, old_threshold, keys, online):
     absent = "".join(sorted(set(holders) - set(online)))
     leavers = sorted(set(holders) - set(to))
     if leavers and not absent and len(holders) > old_threshold and draw.random() < 0.6:
-        absent = draw.choice(leavers)
+        absent = "".join(sorted(draw.sample(leavers, draw.randint(1, min(len(leavers), len(holders) - old_threshold)))))
     quorum = {"to": to, "threshold": threshold, "absent": absent}
     if way == "supersede":
         return step(way, **quorum, key=draw.randint(1, keys))
@@ -92,6 +115,8 @@ def _request(draw, way, holders, old_threshold, keys, online):
         return step(way, at=draw.choice([name for name in holders if name not in absent] or holders), **quorum)
     if way == "reshare" and len(holders) > old_threshold and draw.random() < 0.1:
         quorum["deletions"] = len(holders) - old_threshold + 2
+    if way == "reshare" and draw.random() < 0.15:
+        quorum["to"] = to[:-1] + to[-1].upper()
     return step(way, **quorum)
 
 
@@ -116,6 +141,7 @@ class Generator:
         self.actions |= {kind: 8 for kind in RARE_OFFERS if draw.random() < 0.85}
         self.actions |= {"deletion": draw.choice([0.02, 0.02, 0.5, 2, 3]), "start": 1, "move": 1}
         self.actions |= {kind: 0.4 for kind in ("look", "pass_receipts", "vertex_lost") if kind in self.actions}
+        self.actions["carry_file"] = draw.choice([0.02, 2, 4])
         self.halves = draw.choice([0, 0.2, 0.9])  # the probability that only one operator approves
         self.waits = WAITS if draw.random() < 0.4 else [seconds for seconds in WAITS if seconds < 86_400]
         # Most seeds have one vertex with most faults, and another one whose operators do most.
@@ -138,6 +164,8 @@ class Generator:
             is_open = any(map(_is_open, truth.attempts.values()))
             if not is_open and self.draw.random() < (0.1 if truth.attempts else 0.6):
                 kind = "requests"
+            if self.world.machines.late and self.draw.random() < 0.5:
+                kind = "late_party"
             for chosen in getattr(self, f"_{kind}")():
                 yield chosen
                 self.moments.append(truth.time)
@@ -177,6 +205,16 @@ class Generator:
         else:
             names = "".join(sorted(each.vertex for each in world.truth.generation(bytes(share.gid))))
             yield _request(draw, way, names, share.threshold, len(world.truth.keys), world.online)
+
+    def _late_party(self):
+        """Cancel a waiting request, let the last party arrive, or both. A delay hides from a vertex which was first."""
+        world, draw = self.world, self.draw
+        members = world.network.traffic.members[world.machines.late[0].room]
+        at = draw.choice(sorted(members.values()) or NAMES)
+        cancel, arrive = step("cancel", at=at), step("arrive")
+        delay, deliver = step("delay", at=at, messages=draw.choice(["incoming", "outgoing"])), step("deliver", at=at)
+        race = [step("delay", at=at, messages="incoming"), arrive, cancel, deliver]
+        yield from draw.choice([[arrive], [cancel], [cancel, arrive], race, race, [delay, cancel, arrive]])
 
     def _operators(self):
         world, draw = self.world, self.draw

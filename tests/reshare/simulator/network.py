@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from django.conf import settings
 
-from relay.client import Exchanged, News
+from relay.client import Exchanged, News, RelayUnavailable
 from tests.life import MemoryRelay
 
 
@@ -27,7 +27,7 @@ class Traffic:
 class Network(MemoryRelay):
     """The relay of a simulation. It never waits, because only one vertex runs at a time.
 
-    `on_post` and `on_read` get each message that the current vertex posts or reads.
+    `on_post` and `on_read` get the body of each message that the current vertex posts or reads.
     """
 
     def __init__(self, letterboxes, on_post, on_read):
@@ -45,7 +45,7 @@ class Network(MemoryRelay):
     def exchange(self, room, *, party, after="", wait=0, want=1, messages=()):
         name, traffic = settings.VERTEX_NAME, self.traffic
         for message in messages:
-            self._on_post(message)
+            self._on_post(message.body)
             if name in traffic.mute:
                 traffic.unposted[name].append((room, message))
             else:
@@ -57,13 +57,18 @@ class Network(MemoryRelay):
             after = ""
         answer = super().exchange(room, party=party, after=after)
         for message in answer.messages:
-            self._on_read(message)
+            self._on_read(message.body)
         return Exchanged(answer.messages[:: -1 if name in traffic.reversed else 1], answer.cursor, answer.refused)
 
     def refuse(self, room, *, party, err_type, **terms):
         super().refuse(room, party=party, err_type=err_type, **terms)
         if self.rooms[room].refused:
             self._notify(party, News(event="refused", room=room, err_type=err_type, refused_by=party))
+
+    def parties(self, room, *, party):
+        if settings.VERTEX_NAME in self.traffic.deaf:
+            raise RelayUnavailable("its response is delayed")
+        return super().parties(room, party=party)
 
     def put_letterboxes(self, inbox, letterboxes):
         """Do nothing, because the letterboxes are known from the start."""

@@ -17,8 +17,13 @@ from keys.safeguards import stopping
 from keys.shares.bans import open_bans
 from keys.shares.identities import identity_open
 from keys.shares.storage import ShareUnusable
+from mpc.identity import decode_keygen_id
 from peers.models import Plan
 from peers.plans.orders import plan_cancel
+from reshare.history.observing import situation_of
+from reshare.ledger import files
+from reshare.ledger.entries import accounts_of
+from reshare.ledger.intake import take
 from reshare.models import BulkDeletion, Reshare
 from reshare.orders import bulk_deletions, moves
 from reshare.orders.decisions import CHOICES
@@ -26,6 +31,7 @@ from reshare.possession.selectors import open_holders
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.simulator.claims import check_pages
+from tests.reshare.simulator.consequences import Promise, check_promise, read_promise
 from tests.reshare.simulator.steps import action, reshare_of, reshares_of, step
 from tests.reshare.simulator.truth import Waiver
 from tests.reshare.simulator.world import OPERATORS
@@ -58,7 +64,7 @@ SUBJECTS = dict.fromkeys(CHOICES, lambda row: row.id) | {
     "lift_bans": _share_with_ban,
 }
 OTHER_ACTIONS = ("reject", "stop", "start", "pause", "cancel_move", "bulk_deletion", "cancel_bulk_deletion")
-OFFERS = (*SUBJECTS, *OTHER_ACTIONS, "vertex_lost", "vertex_found", "look", "pass_receipts")
+OFFERS = (*SUBJECTS, *OTHER_ACTIONS, "vertex_lost", "vertex_found", "look", "pass_receipts", "carry_file")
 if "rescue" in DECISION_KINDS:  # the simulator also runs on 0.6.0, to show that it finds that release's faults
     from tests.reshare import rescue as rescuing
 
@@ -93,12 +99,18 @@ def approve_subject(world, kind, subject, operators=2):
 
 
 def _at_each(world, names, do):
-    """Call `do` at each of these vertices that is online. The vertex may refuse it."""
+    """Call `do` at each of these vertices that is online. The vertex may refuse it.
+
+    If `do` returns the `Promise` of a page, compare that with what has happened once the vertices are at rest.
+    """
     for name in names:
         if name in world.online:
+            result = None
             with world.process(name), suppress(ApiError):
-                do()
+                result = do()
             world.settle()
+            if isinstance(result, Promise):
+                check_promise(world, result)
 
 
 def _with_row(world, at, key, row, do):
@@ -111,10 +123,13 @@ def approve(world, *, at, what, key=1, row=0, operators=2):
 
     def decide(reshare):
         if what not in SUBJECTS or not _is_responsible(world.truth, what, reshare):
-            return
+            return None
         silent = _silent_vertices(world.truth, reshare) if what == "waive" else ()
+        promise = read_promise(world, reshare, "confirm" if what == "deletion" else what)
         if (decision := approve_subject(world, what, SUBJECTS[what](reshare), operators)) is None:
-            return
+            if promise is not None and operators == 2:
+                world.truth.violate(f"a page offers {what}, but the vertex doesn't", promise.effect)
+            return None
         rids, times = (
             None if reshare.moved_id else {bytes(reshare.rid)},
             (world.truth.proposed[decision.id], world.truth.time),
@@ -122,6 +137,7 @@ def approve(world, *, at, what, key=1, row=0, operators=2):
         world.truth.waivers += [Waiver(settings.VERTEX_NAME, holder, rids, *times) for holder in silent]
         if what == "override" and bytes(reshare.rid) in world.truth.attempts:
             world.truth.attempts[bytes(reshare.rid)].is_overridden = True
+        return promise
 
     _with_row(world, at, key, row, decide)
 
@@ -151,7 +167,17 @@ def _reject(world, kind, subject, name):
 
 @action
 def reject(world, *, at, key=1, row=0):
-    _with_row(world, at, key, row, lambda reshare: _reject(world, "deletion", _deletion(reshare), "reject"))
+    def decide(reshare):
+        promise = read_promise(world, reshare, "reject")
+        try:
+            _reject(world, "deletion", _deletion(reshare), "reject")
+        except ApiError as error:
+            if promise is not None:
+                world.truth.violate("a page offers reject, but the vertex doesn't", error.message)
+            return None
+        return promise
+
+    _with_row(world, at, key, row, decide)
 
 
 @action
@@ -163,11 +189,45 @@ def look(world, *, at, key=1, row=0):
 @action
 def pass_receipts(world, *, at, to, key=1, row=0):
     """Take a file with a reshare's receipts to other vertices."""
-    files = []
-    _with_row(world, at, key, row, lambda reshare: files.append((bytes(reshare.rid), bundle_of(bytes(reshare.rid)))))
-    for rid, bundle in files:
+    taken = []
+    _with_row(world, at, key, row, lambda reshare: taken.append((bytes(reshare.rid), bundle_of(bytes(reshare.rid)))))
+    for rid, bundle in taken:
         _at_each(world, to, lambda rid=rid, bundle=bundle: receive(rid=rid, bundle=bundle, actor=ANN))
         world.reached["pass_receipts"] += 1
+
+
+@action
+def carry_file(world, *, at, to, key=1, row=0):
+    """Carry a key's file of receipts to another vertex, and its answer back."""
+    carried = []
+
+    def add_and_answer():
+        entries = files.entries_in(carried.pop())
+        take(entries, actor=ANN)
+        world.settle()  # people are slower than workers
+        world.enter(to)
+        gids = dict.fromkeys(entry.gid for entry in entries)
+        carried.append(files.write(account for gid in gids for account in accounts_of(gid)))
+        world.reached["carry_file"] += 1
+
+    def download(reshare):
+        carried.append(files.write(files.accounts_to_carry([reshare.identity_id])))
+
+    if to in world.online:
+        _with_row(world, at, key, row, download)
+    if carried:
+        _at_each(world, to, add_and_answer)
+    if carried:
+        _at_each(world, at, lambda: take(files.entries_in(carried.pop()), actor=ANN))
+
+
+def _recipients(truth, row):
+    """Return the vertices to which a reshare's page tells operators to carry a file."""
+    attempt = truth.attempts.get(bytes(row.rid))
+    if attempt is None or attempt.in_room.issuperset(attempt.old):
+        return []
+    delivery = situation_of(row).observed.delivery
+    return sorted({truth.vertex_of(decode_keygen_id(party)) for party in delivery.recipients}) if delivery else []
 
 
 @action
@@ -176,9 +236,13 @@ def rescue(world, *, at, key=1, row=0):
 
     def download(reshare):
         place = bytes(reshare.new_gid or b""), bytes(reshare.identity.public)
-        if place not in world.machines.rescued and _is_rescue_offered(world, reshare):
-            world.machines.rescued[place] = rescuing.rescue(world.sites, settings.VERTEX_NAME, reshare.id)
-            world.reached["rescue"] += 1
+        if place in world.machines.rescued or not _is_rescue_offered(world, reshare):
+            return None
+        with rescuing.with_backups(world.sites, settings.VERTEX_NAME):
+            promise = read_promise(world, reshare, "rescue")
+        world.machines.rescued[place] = rescuing.rescue(world.sites, settings.VERTEX_NAME, reshare.id)
+        world.reached["rescue"] += 1
+        return promise
 
     _with_row(world, at, key, row, download)
 
@@ -294,6 +358,8 @@ def _offers_about(world, reshare, wanted, **where):
         yield "reject", step("reject", **where)
     if "rescue" in wanted and _is_rescue_offered(world, reshare):
         yield "rescue", step("rescue", **where)
+    for name in _recipients(world.truth, reshare) if "carry_file" in wanted else ():
+        yield "carry_file", step("carry_file", to=name, **where)
     if reshare.ended_at is None:
         yield "look", step("look", **where)
         yield "pass_receipts", step("pass_receipts", to=NAMES.replace(where["at"], ""), **where)

@@ -17,7 +17,18 @@ from tests.reshare.simulator import faults, operators, requests
 
 ROUNDS = 8  # each waiver, the completion, a repair and its confirmation can need a round of their own
 # What operators do to get a key back, in this order.
-_REMEDIES = ("start", "agree", "let_act", "pass_receipts", "move", "deletion", "waive", "carry", "lift_bans")
+_REMEDIES = (
+    "start",
+    "agree",
+    "let_act",
+    "carry_file",
+    "pass_receipts",
+    "move",
+    "deletion",
+    "waive",
+    "carry",
+    "lift_bans",
+)
 
 
 def end_faults(world):

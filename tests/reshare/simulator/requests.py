@@ -1,17 +1,23 @@
 """The steps by which API users and operators ask for keys, reshares, refreshes and moves.
 
-A quorum has one letter for each party, so `aab` has two parties at the vertex a.
+A quorum has one letter for each party, so `aab` has two parties at the vertex a. A capital letter is a new party even
+if its vertex holds an old share, so with `abC` the company c leaves and joins again.
 """
 
+from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
-from keys.models import KeyShare
+from django.db import transaction
+
+from keys.models import KeyShare, ProtocolSession
 from keys.party_lists import sign_list
+from keys.sessions.cancelling import cancel_room_request
+from keys.sessions.services import UNSTARTED
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError
 from mpc.identity import encode_keygen_id
-from peers.models import Plan
+from peers.models import Peer, Plan
 from peers.plans import requests as plans
 from reshare.models import Reshare
 from reshare.services.move_keys import move_request
@@ -43,9 +49,25 @@ class Change(NamedTuple):
         return [*self.old, *(party for party in self.new if party not in self.old)]
 
 
+class RoomCall(NamedTuple):
+    """One party's request for a reshare. `ask` is the function for its role, and `fields` are the other arguments."""
+
+    party: Party
+    room: str
+    ask: Callable
+    fields: dict
+
+    def send(self, world):
+        with world.process(self.party.name), suppress(*REFUSALS):
+            if KeyShare.objects.filter(id=self.party.key_id).exists():  # a restored database may lack it
+                self.ask(**request_fields(world.sites.vertex, self.party, self.room), **self.fields)
+
+
 @action
-def create_keys(world, *, holders, threshold=2, scheme="ed25519", keys=1):
+def create_keys(world, *, holders, threshold=2, scheme="ed25519", keys=1, strangers=""):
+    """Generate keys. The vertices in `strangers` have no peers, so only rooms and files reach them."""
     vertex = world.sites.vertex
+    _end_peerings(world, set(strangers))
     for _ in range(keys):
         parties, room = [_new_party(world, name, scheme) for name in holders], vertex.room(len(holders))
         for party in parties:
@@ -61,6 +83,16 @@ def create_keys(world, *, holders, threshold=2, scheme="ed25519", keys=1):
     world.wait(2)
     for name in world.online:
         world.machines.backups[name] = world.sites.copy_database(name)
+
+
+def _end_peerings(world, strangers):
+    world.truth.strangers |= strangers
+    for name in world.online if strangers else ():
+        world.enter(name)
+        with transaction.atomic():
+            for peer in Peer.objects.select_for_update():
+                if strangers & {name, peer.name}:
+                    peer.delete()
 
 
 def _new_party(world, name, scheme):
@@ -84,12 +116,12 @@ def holders_of(world, key):
 
 def _change(world, key, to, absent):
     share, holders = holders_of(world, key) if key <= len(world.truth.keys) else (None, [])
-    if share is None or not set(to) <= set(world.online):
+    if share is None or not set(to.lower()) <= set(world.online):
         return None
     new = []
     for name in to:
         staying = next((party for party in holders if party.name == name and party not in new), None)
-        new.append(staying or _new_party(world, name, share.scheme))
+        new.append(staying or _new_party(world, name.lower(), share.scheme))
     return Change(share, [party for party in holders if party in new or party.name not in absent], new)
 
 
@@ -98,24 +130,53 @@ def _numbers(keys):
 
 
 @action
-def reshare(world, *, to, threshold=2, keys=1, absent="", deletions=0):
-    """Reshare keys in rooms. `keys` has one digit for each key, and `deletions` is `deletions_required`."""
+def reshare(world, *, to, threshold=2, keys=1, absent="", deletions=0, late=""):
+    """Reshare keys in rooms. `keys` has one digit for each key, and `deletions` is `deletions_required`.
+
+    The users of the vertices in `late` send their requests only at the step `arrive`.
+    """
     for key in _numbers(keys):
         if (change := _change(world, key, to, absent)) is not None:
-            _call(world, change, threshold, deletions)
+            _call(world, change, threshold, deletions, late)
 
 
-def _call(world, change, threshold, deletions=0):
-    vertex = world.sites.vertex
-    room, quorum = vertex.room(len(change.parties)), new_quorum(change.new, threshold)
+def _call(world, change, threshold, deletions=0, late=""):
+    room, quorum = world.sites.vertex.room(len(change.parties)), new_quorum(change.new, threshold)
     for party in change.parties:
-        with world.process(party.name), suppress(*REFUSALS):
-            fields = request_fields(vertex, party, room) | quorum
-            if party not in change.old:
-                joining_request(**fields, expected_pubkey=bytes(change.share.public_key))
-            else:
-                ask = existing_request if party in change.new else departing_request
-                ask(**fields, deletions_required=deletions or None)
+        if party not in change.old:
+            call = RoomCall(party, room, joining_request, quorum | {"expected_pubkey": bytes(change.share.public_key)})
+        else:
+            ask = existing_request if party in change.new else departing_request
+            call = RoomCall(party, room, ask, quorum | {"deletions_required": deletions or None})
+        if party.name in late:
+            world.machines.late.append(call)
+        else:
+            call.send(world)
+
+
+@action
+def arrive(world):
+    """Send the late requests of the vertices that are online."""
+    for call in [call for call in world.machines.late if call.party.name in world.online]:
+        world.machines.late.remove(call)
+        call.send(world)
+
+
+@action
+def cancel(world, *, at):
+    """Try to cancel each request of a vertex whose protocol has not begun there."""
+    if at not in world.online:
+        return
+    with world.process(at):
+        unstarted = ProtocolSession.objects.filter(kind="reshare", state__in=UNSTARTED).exclude(operation=None)
+        for session in unstarted.order_by("created_at"):
+            try:
+                if cancel_room_request(session.operation, actor="operator:ann"):
+                    world.truth.cancelled[session.room] = at
+                    world.reached["cancel"] += 1
+            except ApiError as error:
+                if world.network.rooms[session.room].filled is None:
+                    world.truth.violate("a request whose room isn't full can't be cancelled", error.message)
 
 
 @action

@@ -5,9 +5,10 @@ from collections import Counter
 from dataclasses import dataclass, field
 from itertools import pairwise
 
+from reshare.history.phases import Effect
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
-from tests.reshare.simulator import claims, recovery
+from tests.reshare.simulator import claims, endings, recovery
 from tests.reshare.simulator.generator import Generator, opening
 from tests.reshare.simulator.operators import OFFERS
 from tests.reshare.simulator.steps import ACTIONS, step
@@ -106,12 +107,14 @@ class Simulator:
         world = self.world
         world.random.seed("the end")
         recovery.end_faults(world)
+        endings.check_absent_holders(world)
         recovery.check_recovery(world)
         self._check(world.online)
         for name in world.online:
             with world.process(name):
                 claims.check_returned_keys(world.truth)
                 claims.check_report(world.truth)
+                endings.check_cancellations(world.truth)
 
     def shrink(self, steps, signature, seconds=90):
         """Return a short history with the same violation, by removing steps and arguments for at most `seconds`."""
@@ -159,6 +162,8 @@ class Summary:
         yield from (f"Excused {number} times: {excuse}" for excuse, number in self.excuses.most_common())
         unreached = [transition.name for transition in TABLE if not world.transitions[transition.name]]
         yield f"Transitions never reached: {', '.join(unreached) or 'none'}"
-        yield f"Actions never reached: {', '.join(kind for kind in OFFERS if not world.reached[kind]) or 'none'}"
+        unused = [kind for kind in (*OFFERS, "cancel") if not world.reached[kind]]
+        yield f"Actions never reached: {', '.join(unused) or 'none'}"
+        yield f"Effects never checked: {', '.join(each for each in Effect if not world.effects[each]) or 'none'}"
         for signature, seeds in self.seeds.items():
             yield f"VIOLATION in {len(seeds)} histories: {signature} (seeds {', '.join(map(str, seeds[:8]))})"

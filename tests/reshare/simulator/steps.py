@@ -53,7 +53,7 @@ def reshares_of(world, key):
     rows = Reshare.objects.filter(public_key=world.truth.keys[key - 1], rid__isnull=False).order_by("identity__public")
     rows = rows.select_related("identity").defer("hellos")
     age = {rid: -number for number, rid in enumerate(world.truth.attempts)}
-    return sorted(rows, key=lambda row: age.get(bytes(row.rid), -len(age)))
+    return sorted(rows, key=lambda row: (age.get(bytes(row.rid), -len(age)), row.old_share_id is None))
 
 
 def reshare_of(world, key, row):

@@ -1,10 +1,11 @@
 """The seeds that CI plays, and the properties of the simulator that make its findings usable."""
 
+from reshare.history.phases import Effect
 from reshare.rule import guards
-from tests.reshare.simulator.generator import SEEDS_PER_OPENING
 from tests.reshare.simulator.steps import parse
 
-SEEDS = [opening * SEEDS_PER_OPENING + number for opening in range(4) for number in range(2)]
+SEEDS = [1, 25, 33, 113, 145]  # the last three begin with a late party, absent peers and absent strangers
+REJOINING_SEED = 193
 
 
 def test_fixed_seeds_have_no_violation(simulator):
@@ -18,9 +19,9 @@ def test_a_history_replays_from_its_seed_and_from_its_text(simulator):
         attempts = simulator.world.truth.attempts
         return outcome.steps, [(rid, attempt.votes, attempt.accepts) for rid, attempt in attempts.items()]
 
-    steps, attempts = result(simulator.run_seed(SEEDS[0]))
+    steps, attempts = result(simulator.run_seed(REJOINING_SEED))
     assert attempts
-    assert result(simulator.run_seed(SEEDS[0])) == (steps, attempts)
+    assert result(simulator.run_seed(REJOINING_SEED)) == (steps, attempts)
     assert result(simulator.play(parse("\n".join(map(str, steps))))) == (steps, attempts)
 
 
@@ -31,6 +32,24 @@ def test_a_missing_guard_is_found_and_its_history_shrinks(simulator, monkeypatch
     steps, loss = parse("\n".join([*needed[:3], "repeat at=b", needed[3]])), "an erasure destroyed the last quorum"
     assert loss in simulator.play(steps).violations
     assert simulator.shrink(steps, loss)[:3] == parse("\n".join(needed[:3]))
+
+
+def test_a_cancellation_wins_against_a_full_room_whose_news_is_late(simulator):
+    race = ["reshare to=ad late=d", "delay at=a messages=incoming", "arrive", "cancel at=a"]
+    assert simulator.play(parse("\n".join(["create_keys holders=ab", *race]))).violations == {}
+    assert (list(simulator.world.truth.cancelled.values()), simulator.world.truth.attempts) == (["a"], {})
+
+
+def test_without_peers_the_pages_lead_to_the_end(simulator):
+    assert simulator.play(parse("create_keys holders=abcd strangers=abcd\nreshare to=ab absent=cd")).violations == {}
+    [attempt] = simulator.world.truth.attempts.values()
+    assert (len(attempt.accepts), simulator.world.reached.keys() >= {"carry_file", "waive"}) == (4, True)
+
+
+def test_a_page_that_states_a_wrong_effect_is_found(simulator, monkeypatch):
+    monkeypatch.setattr("reshare.history.situation._confirming", lambda seen: Effect.COUNTS)
+    violations = simulator.play(parse("create_keys holders=ab\nreshare to=ad\napprove at=a what=deletion")).violations
+    assert list(violations) == ["a page promised `counts`, but it is false that further confirmations are needed"]
 
 
 def test_an_error_that_a_worker_only_logs_is_a_violation(simulator, monkeypatch):

@@ -130,6 +130,17 @@ HISTORIES = {
         damage at=a share=new what=pair_state
         lose at=a share=new what=pair_state
     """,
+    # Seed 113 on 0.6.0
+    "absent_peers_are_told_and_the_reshare_ends": """
+        create_keys holders=abcd
+        reshare to=ab absent=cd
+    """,
+    # Seed 193 on 0.6.0
+    "a_company_that_joins_again_erases_its_old_share": """
+        create_keys holders=abc
+        reshare to=abC absent=c
+        approve at=ab what=deletion
+    """,
 }
 
 

@@ -60,7 +60,16 @@ class Attempt:
     votes: dict = field(default_factory=dict)
     intact_at_abort: set = field(default_factory=set)  # the parties that had their old shares when they voted to abort
     accepts: dict = field(default_factory=dict)  # by party: the excuse for a loss that its accept causes, or None
+    carriers: set = field(default_factory=set)  # the parties that have proposed it again, or answered that
     is_overridden: bool = False
+
+    @property
+    def is_committed(self):
+        return self.count("CONFIRMED") >= self.needed
+
+    @property
+    def is_aborted(self):
+        return len(self.old) - self.count("ABORTED") < self.needed
 
     def count(self, kind):
         return sum(1 for vote in self.votes.values() if vote == kind)
@@ -88,6 +97,9 @@ class Truth:
     originals: dict = field(default_factory=dict)  # the content of each lost or damaged file that can come back
     lost_disks: set = field(default_factory=set)
     damaged: set = field(default_factory=set)  # the vertices that have had a storage fault
+    has_repairs: bool = False  # a lost file or disk has come back
+    strangers: set = field(default_factory=set)  # the vertices without peers
+    cancelled: dict = field(default_factory=dict)  # by room, the vertex that has cancelled its request
     restored: set = field(default_factory=set)  # the vertices whose database was restored
     set_back: dict = field(default_factory=lambda: defaultdict(list))  # by vertex, when its clock was set back
     challenged: dict = field(default_factory=lambda: defaultdict(list))  # by party and digest, when it asked for proofs
@@ -157,22 +169,22 @@ class Truth:
                 proved_at=self.time,
             )
 
-    def see_posted(self, message):
-        """Record a challenge or report that the current vertex posts to a room."""
-        if b"possession" in message.body[:16] and message.body not in self.posted:
-            self.posted[message.body] = self.time
-            if isinstance(parsed := messages.parse(message.body), messages.Challenge):
+    def see_posted(self, body):
+        """Record a challenge or report that the current vertex sends, in a room or in a letter."""
+        if b"possession" in body[:16] and body not in self.posted:
+            self.posted[body] = self.time
+            if isinstance(parsed := messages.parse(body), messages.Challenge):
                 self.challenged[parsed.party, parsed.digest].append(self.time)
             elif parsed is not None and parsed.proof:
                 self.shares[parsed.party, parsed.gid].proved_at = self.time
 
-    def see_read(self, message):
+    def see_read(self, body):
         """Record a response to a challenge of the current vertex."""
-        report = messages.parse(message.body) if message.body in self.posted else None
+        report = messages.parse(body) if body in self.posted else None
         challenge = messages.parse(report.challenge) if isinstance(report, messages.Report) else None
         if challenge is not None and self.vertex_of(challenge.party) == settings.VERTEX_NAME:
             pair = settings.VERTEX_NAME, self.vertex_of(report.party)
-            self.responded[pair] = max(self.posted[message.body], self.responded.get(pair, 0.0))
+            self.responded[pair] = max(self.posted[body], self.responded.get(pair, 0.0))
 
     def is_waived(self, at, share):
         """Return whether two operators have waived a share's vertex during its present outage, and recently."""

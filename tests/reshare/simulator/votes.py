@@ -23,6 +23,8 @@ def see_journal(truth, party, gid):
             continue
         if receipt.kind == "STORED" or receipt.mode == "dealing":
             attempt.in_room.add(party)
+        if receipt.mode == "carrying":
+            attempt.carriers.add(party)
         if receipt.kind in ("CONFIRMED", "ABORTED") and party not in attempt.votes:
             if receipt.kind == "ABORTED" and truth.is_intact(truth.shares[party, gid]):
                 attempt.intact_at_abort.add(party)

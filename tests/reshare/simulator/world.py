@@ -25,7 +25,7 @@ from keystore import KeystoreError
 from keystore.files import FileKeys
 from node import jobs
 from node.news import handle_news
-from peers.delivery import deliver
+from peers import delivery, ledger
 from peers.letters import sending
 from peers.models import Peer
 from reshare.engine.step_runner import StepRunner
@@ -71,6 +71,7 @@ class Machines:
     offsets: dict = field(default_factory=lambda: dict.fromkeys(NAMES, 0.0))  # of the clocks, in seconds
     places: dict = field(default_factory=dict)  # how many keys a move or bulk deletion confirms at once
     tasks: dict = field(default_factory=lambda: defaultdict(list))  # each is (due time, name, arguments)
+    late: list = field(default_factory=list)  # the requests for a reshare that users have yet to send
     rescued: dict = field(default_factory=dict)  # the files of rescue backups, by gid and party
     backups: dict = field(default_factory=dict)  # of the databases
 
@@ -95,15 +96,15 @@ class SeededBytes:
 
 
 class World:
-    """The simulated vertices. `transitions` and `reached` count all histories' transitions and actions."""
+    """The simulated vertices. `transitions`, `reached` (actions) and `effects` count over all histories."""
 
     def __init__(self, sites, monkeypatch):
         self.sites, self.machines, self.truth, self.clock = sites, Machines(), Truth(), Clock()
         self.random, self.touched = SeededBytes(), set()
-        self.transitions, self.reached = Counter(), Counter()
+        self.transitions, self.reached, self.effects = Counter(), Counter(), Counter()
         self._usual_places, letterboxes = moves.AT_ONCE, {}
         self.network = sites.vertex.relay = Network(
-            letterboxes, lambda message: self.truth.see_posted(message), lambda message: self.truth.see_read(message)
+            letterboxes, lambda body: self.truth.see_posted(body), lambda body: self.truth.see_read(body)
         )
         self._patch(monkeypatch)
         for name in NAMES:
@@ -118,6 +119,7 @@ class World:
 
     def _patch(self, monkeypatch):
         destroy, run_step = FileKeys.destroy, StepRunner.run_step
+        send_letter, handle_letter = ledger.send_if_possible, delivery._handle
 
         def judged_destroy(keys, ref):
             with judging_destruction(self.truth, ref):
@@ -133,6 +135,16 @@ class World:
                 votes.see_journal(self.truth, view.me, view.gid)
             self._count_down_to_crash()
 
+        def watched_send(name, content, **options):
+            for body in getattr(content, "possession", ()):
+                self.truth.see_posted(body)
+            return send_letter(name, content, **options)
+
+        def watched_handle(received):
+            for body in getattr(received.content, "possession", ()):
+                self.truth.see_read(body)
+            handle_letter(received)
+
         def send_task(name, args=(), countdown=0, **options):
             task = (self.truth.time + countdown if countdown else 0, name, list(args))
             if task not in (queued := self.machines.tasks[settings.VERTEX_NAME]):
@@ -140,6 +152,8 @@ class World:
 
         monkeypatch.setattr(FileKeys, "destroy", judged_destroy)
         monkeypatch.setattr(StepRunner, "run_step", watched_step)
+        monkeypatch.setattr(ledger, "send_if_possible", watched_send)
+        monkeypatch.setattr(delivery, "_handle", watched_handle)
         monkeypatch.setattr(app, "send_task", send_task)
         monkeypatch.setattr(moves, "AT_ONCE", moves.AT_ONCE)
         monkeypatch.setattr("os.urandom", self.random.read)
@@ -220,7 +234,7 @@ class World:
             traffic.delivered[name].append(letter)
             if name in self.online:
                 with self.process(name):
-                    deliver(RELAY, letter.letterbox, letter.body)
+                    delivery.deliver(RELAY, letter.letterbox, letter.body)
         due = sorted(task for task in self.machines.tasks[name] if task[0] <= self.truth.time)
         for task in due:
             if name in self.online:

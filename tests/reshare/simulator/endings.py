@@ -1,0 +1,87 @@
+"""The oracles for how requests and reshares end once the faults have ended.
+
+A cancelled request leaves nothing behind. Absent peers learn of a reshare without any help. And if no storage has
+failed, operators who follow the pages bring a reshare with absent holders to its end, which leaves no old share.
+"""
+
+from django.conf import settings
+
+from audit.holdings import LONGEST_PAUSE
+from keys.models import ProtocolSession
+from reshare.models import Reshare
+from tests.reshare.simulator import operators
+
+ROUNDS = 6  # a file there and back, a vote, a waiver and the file for the erasure can each need a round of their own
+_DUTIES = ("start", "move", "carry_file", "deletion", "look", "waive", "carry")
+
+
+def check_cancellations(truth):
+    """Check that no party at the current vertex has dealt or still waits in the room of a cancelled request."""
+    if settings.VERTEX_NAME in truth.restored:
+        return
+    rooms = [room for room, name in truth.cancelled.items() if name not in truth.restored]
+    if Reshare.objects.filter(session__room__in=rooms).exclude(rid=None).exists():
+        truth.violate("a reshare began although a party had cancelled its request", rooms)
+    if ProtocolSession.objects.filter(room__in=rooms, finished_at=None).exists():
+        truth.violate("a request still waits although another party has cancelled", rooms)
+
+
+def check_absent_holders(world):
+    truth = world.truth
+    attempts = [each for each in truth.attempts.values() if not each.in_room.issuperset(each.old)]
+    if not attempts or truth.damaged or truth.restored or truth.lost_disks:
+        return
+    for pause in (61, LONGEST_PAUSE + 1):
+        if any(_untold_peers(world, attempt) for attempt in attempts):
+            world.wait(pause)
+    for attempt in attempts:
+        if untold := _untold_peers(world, attempt):
+            truth.violate("an absent peer is never told of a reshare", untold)
+    for _ in range(ROUNDS):
+        if not any(_loose_ends(world, attempts)):
+            return
+        _follow_pages(world)
+    for signature, details in _loose_ends(world, attempts):
+        truth.violate(signature, details)
+
+
+def _untold_peers(world, attempt):
+    """Return the vertices of the absent holders that a letter could tell of a pending attempt, but that don't know."""
+    truth, new = world.truth, world.truth.new_shares(attempt.rid)
+    is_pending = not attempt.is_aborted and not _is_replaced(truth, attempt.gid)
+    if not (is_pending and new and len(new) == len(new[0].parties)):
+        return []
+    tellers = {truth.vertex_of(party) for party in attempt.in_room.intersection(attempt.old)} - truth.strangers
+    untold = []
+    for party in sorted(set(attempt.old) - attempt.in_room):
+        if tellers and (name := truth.vertex_of(party)) not in truth.strangers:
+            world.enter(name)
+            untold += [] if Reshare.objects.filter(rid=attempt.rid, identity__public=party).exists() else [name]
+    return untold
+
+
+def _is_replaced(truth, gid):
+    return any(each.gid == gid and len(each.accepts) >= each.needed for each in truth.attempts.values())
+
+
+def _loose_ends(world, attempts):
+    """Yield the signature and the details of each thing that these attempts have left unfinished."""
+    truth = world.truth
+    for gid in dict.fromkeys(attempt.gid for attempt in attempts):
+        if _is_replaced(truth, gid) and (left := [x.vertex for x in truth.generation(gid) if x.is_readable]):
+            yield "an old share outlives its reshare although operators follow the pages", f"the shares of {left}"
+    for name in world.online:
+        world.enter(name)
+        rows = Reshare.objects.filter(rid__in=[attempt.rid for attempt in attempts], state__in=Reshare.OPEN)
+        if states := list(rows.values_list("state", flat=True)):
+            yield "a reshare never ends although operators follow the pages", states
+
+
+def _follow_pages(world):
+    for duty in _DUTIES:
+        for name in world.online:
+            for offered in operators.offers(world, name, [duty], rows=20).get(duty, ()):
+                offered.run(world)
+        if duty == "look":
+            world.wait(20)  # until a silent holder can be waived
+    world.wait(61)
