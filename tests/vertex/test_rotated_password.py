@@ -10,6 +10,7 @@ from tests.vertex.servers import application_role, using_database, with_password
 from vertex import queries
 from vertex.locks import ProcessLock
 from vertex.outages import cause_of_outage
+from vertex.postgres import watch
 
 __all__ = ["application_role"]
 
@@ -38,6 +39,15 @@ def test_new_password_is_used_after_a_refusal_and_then_kept(rotate, file, connec
     file.unlink()
     with closing(ProcessLock(1)) as lock:
         assert lock.try_take()
+
+
+def test_watch_for_silent_connections_logs_in_with_the_new_password(rotate, file):
+    with closing(ProcessLock(1)) as lock:
+        server = lock._connection._watch.server
+        rotate("new")
+        file.write_text(with_password(file.read_text(), "new"))
+        with closing(watch.connect_briefly(server)) as connection:
+            assert connection.info.password == "new"
 
 
 def test_wrong_password_in_the_file_does_not_replace_one_that_works(rotate, file):

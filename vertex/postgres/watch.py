@@ -10,15 +10,16 @@ import socket
 import threading
 from collections.abc import Iterator, Mapping
 from contextlib import closing, suppress
+from functools import partial
 from math import ceil
 from typing import Any
 from weakref import WeakSet
 
 import psycopg
 import structlog
-from psycopg.conninfo import make_conninfo
+from psycopg.conninfo import conninfo_to_dict, make_conninfo
 
-from vertex.postgres import queries
+from vertex.postgres import logins, queries
 
 log = structlog.get_logger()
 
@@ -158,5 +159,14 @@ class _Brief(psycopg.Connection[Any]):
 
 
 def connect_briefly(server: str) -> psycopg.Connection[Any]:
-    """Return a connection for short statements, without the setup of a session. `server` is a connection string."""
-    return _Brief.connect(server, autocommit=True, connect_timeout=ceil(EVERY))
+    """Return a connection for short statements, without the setup of a session. `server` is a connection string.
+
+    Its password is the one with which the watched connection began, and may have been rotated since.
+    """
+    connect = partial(_Brief.connect, server, autocommit=True, connect_timeout=ceil(EVERY))
+    try:
+        return connect()
+    except psycopg.OperationalError as error:
+        if not is_refusal(error) or (login := logins.rotated_login(conninfo_to_dict(server))) is None:
+            raise
+    return connect(user=login["user"], password=login["password"])
