@@ -29,25 +29,28 @@ def touch() -> None:
 
 def mark_started() -> None:
     """Record that this worker or `listen` has reached its servers."""
-    STARTED.touch()
+    STARTED.write_text(str(_boot_clock()))  # not the file's time, which a step of the wall clock would age
 
 
 def works(process: str) -> bool:
     """Return whether this container's process answers, or has updated its file within `LONGEST_SILENCE` seconds."""
-    return _answers(process, "/health/live") if process in PORTS else _is_recent(FILE, LONGEST_SILENCE)
+    return _answers(process, "/health/live") if process in PORTS else _is_updated()
 
 
 def has_started(process: str) -> bool:
     """Return whether this container's process works, and has reached its servers."""
     if process in PORTS:
         return _answers(process, STARTED_PATHS[process])
-    return works(process) and _is_recent(STARTED, math.inf)
+    try:
+        return works(process) and 0 <= _boot_clock() - float(STARTED.read_text()) < _container_age()
+    except (OSError, ValueError):
+        return False
 
 
-def _is_recent(file: Path, seconds: float) -> bool:
+def _is_updated() -> bool:
     try:
         # Kubernetes keeps /tmp when it restarts a container, so the file may be from a process that has crashed.
-        return time.time() - file.stat().st_mtime < min(seconds, _container_age())
+        return time.time() - FILE.stat().st_mtime < min(LONGEST_SILENCE, _container_age())
     except OSError:
         return False
 
@@ -67,7 +70,11 @@ def _container_age() -> float:
         ticks = int(INIT_STAT.read_bytes().rpartition(b")")[2].split()[19])  # `starttime` in proc_pid_stat(5)
     except OSError:
         return math.inf
-    return time.clock_gettime(time.CLOCK_BOOTTIME) - ticks / os.sysconf("SC_CLK_TCK")
+    return _boot_clock() - ticks / os.sysconf("SC_CLK_TCK")
+
+
+def _boot_clock() -> float:
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
 if __name__ == "__main__":

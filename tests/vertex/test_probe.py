@@ -71,7 +71,16 @@ def test_start_counts_for_the_whole_life_of_its_container_and_no_longer(monkeypa
     probe.touch()
     assert not probe.has_started("worker")
     probe.mark_started()
-    os.utime(probe.STARTED, (time.time() - 600,) * 2)
-    for container_age, has_started in ((601, True), (599, False)):
+    boot_clock = time.clock_gettime(time.CLOCK_BOOTTIME)
+    monkeypatch.setattr(time, "clock_gettime", lambda _: boot_clock + 600)
+    for container_age, has_started in ((660, True), (599, False)):
         monkeypatch.setattr(probe, "_container_age", lambda age=container_age: age)
         assert (probe.works("worker"), probe.has_started("worker")) == (True, has_started)
+
+
+def test_start_still_counts_after_the_clock_has_stepped_forward(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(probe, "_container_age", lambda: 60)
+    probe.mark_started()
+    os.utime(probe.STARTED, (time.time() - 3600,) * 2)
+    probe.touch()
+    assert probe.has_started("worker")
