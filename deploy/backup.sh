@@ -2,7 +2,7 @@
 # Backup of a vertex's database (docs/run/recovery.md).
 #   backup.sh keep             receive all changes, and copy the whole database once a day
 #   backup.sh check            fail unless a copy was made in the last two days and since the last restore
-#   backup.sh restore [TIME]   restore the newest state, or the state at TIME ("2026-12-17 12:00:00+00")
+#   backup.sh restore [TIME]   restore the newest state, or the state at TIME ("2026-12-17 12:00:00+00" or "newest")
 #
 # /backup/<timeline>-<start>/ contains copies of the database (whole/) and all changes since the first of them (wal/). Each
 # restore begins a new timeline of PostgreSQL, so the changes after it are in a new folder.
@@ -80,6 +80,10 @@ check() {
 
 restore() { # [TIME]
     local data=${PGDATA:?} new=${PGDATA:?}.new answer=0 time timeline whole
+    # Some Compose versions ignore profiles, and start this service with every `up`. Only `run` attaches standard input.
+    [[ ${1:-} || -t 0 || -p /dev/stdin || -S /dev/stdin ]] ||
+        fail "nothing was restored. To restore the database, use: docker compose --profile restore run --rm restore newest"
+    [[ ${1:-} != newest ]] || shift
     pg_isready -q -h postgres || answer=$?
     ((answer == 2)) || fail "postgres is running: stop it first" # 2: no answer
     time=$(date -u -d "${1:-now}" +$STAMP)

@@ -151,10 +151,14 @@ class Backup:
         self.stop()
         shutil.rmtree(self.data.parent)
 
-    def restore(self, *time: str) -> None:
-        """Restore the database, start PostgreSQL, and wait for the end of its recovery."""
+    def run_restore(self, *time: str, stdin: int = subprocess.PIPE) -> subprocess.CompletedProcess[str]:
+        """Run the service `restore`. `compose run` gives it a pipe or a terminal, and `compose up` /dev/null."""
         command = ["bash", self._folder / "backup.sh", "restore", *time]
-        done = subprocess.run(command, env=self._env, capture_output=True, text=True, check=False)
+        return subprocess.run(command, env=self._env, stdin=stdin, capture_output=True, text=True, check=False)
+
+    def restore(self, *time: str, stdin: int = subprocess.PIPE) -> None:
+        """Restore the database, start PostgreSQL, and wait for the end of its recovery."""
+        done = self.run_restore(*time, stdin=stdin)
         assert done.returncode == 0, done.stderr
         self.postgres.start()
         until(lambda: ask(self.postgres, "SELECT pg_is_in_recovery()"), False)

@@ -2,6 +2,7 @@
 
 import shutil
 import signal
+import subprocess
 import tarfile
 from collections.abc import Iterator
 from contextlib import ExitStack
@@ -49,6 +50,15 @@ def test_copy_that_outlasts_checkpoints_restores_without_any_other_file(backup: 
     for received in backup.volume.glob("*/wal/*"):
         received.unlink()
     backup.restore()
+    assert numbers(backup) == [1]
+
+
+def test_restore_that_compose_up_has_started_changes_nothing(backup: Backup) -> None:
+    backup.start_and_copy_across_checkpoints()
+    backup.lose_database()
+    refused = backup.run_restore(stdin=subprocess.DEVNULL)
+    assert (refused.returncode, "restore newest" in refused.stderr, backup.data.exists()) == (1, True, False)
+    backup.restore("newest", stdin=subprocess.DEVNULL)
     assert numbers(backup) == [1]
 
 
