@@ -43,7 +43,14 @@ jobs:
         with:
           suite: ${{ matrix.suite }}
           vectors: ${{ vars.VECTORS_REPOSITORY }}
-      - run: make check-long
+      - name: Run the suite. Only root can create the network namespaces of `network`
+        run: |
+          if [ "$SUITES" = network ]; then
+            trap 'sudo chown -R "$USER" . /tmp/vertex-logs-* 2>/dev/null || true' EXIT
+            sudo --preserve-env env "PATH=$PATH" make check-long
+          else
+            make check-long
+          fi
         env:
           SUITES: ${{ matrix.suite }}
       - if: matrix.suite == 'check'
