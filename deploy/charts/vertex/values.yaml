@@ -56,7 +56,8 @@ keystore:
   # The workers' own service account, RELEASE-worker, which your cloud can allow to decrypt the master key.
   serviceAccount:
     enabled: false
-    annotations: {} # such as eks.amazonaws.com/role-arn. Azure also needs azure.workload.identity/use in podLabels
+    annotations: {} # such as eks.amazonaws.com/role-arn
+    podLabels: {} # of workers only, such as { azure.workload.identity/use: "true" }
   # For files and pkcs11. Choose a block device that is never copied, snapshotted or backed up, and never NFS.
   volume:
     existingClaim: "" # by default the chart makes a claim, which outlives the release
@@ -77,7 +78,8 @@ worker:
   tolerations: []
   # Under SELinux, workers that share a volume need a common label, such as { level: "s0:c123,c456" }.
   seLinuxOptions: {}
-  # With a distant relay, use [{ name: net.ipv4.tcp_slow_start_after_idle, value: "0" }] if your kubelets allow it.
+  # With a distant relay, use [{ name: net.ipv4.tcp_slow_start_after_idle, value: "0" }]. Before Kubernetes 1.37,
+  # kubelets must allow it, and the Pod Security levels `baseline` and `restricted` refuse it.
   sysctls: []
 listen:
   replicas: 2 # one is active
@@ -94,6 +96,7 @@ keepAlive: 0
 
 podLabels: {}
 podAnnotations: {}
+serviceAnnotations: {} # such as cloud.google.com/backend-config, which raises the timeout of GKE's Ingress
 
 # true: no process or migration runs. Pause before an upgrade, because the old release must not use the migrated tables.
 paused: false

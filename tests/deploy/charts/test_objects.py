@@ -263,3 +263,23 @@ def test_keep_alive_reaches_only_the_server(name, server):
     arguments = {process: release.container(process).get("args") for process in release.pods}
     assert arguments == dict.fromkeys(release.pods) | {server: ["--keep-alive", "620"]}
     assert "args" not in render(name).container(server)
+
+
+def test_cloud_can_mount_its_token_beside_the_secrets_of_a_worker_with_a_service_account():
+    """EKS and AKS mount it below /var/run/secrets, which a read-only volume at /run/secrets prevents."""
+    label = "azure.workload.identity/use"
+    release = render("kms", f"keystore: {{serviceAccount: {{podLabels: {{{label}: 'true'}}}}}}")
+    mounts = {each["mountPath"]: each.get("subPath") for each in release.container("worker")["volumeMounts"]}
+    assert "/run/secrets" not in mounts
+    assert {f"/run/secrets/{name}": name for name in release.files("worker")}.items() <= mounts.items()
+    # Kubernetes never updates a file that is mounted alone, so a rotated password must be read from the whole volume.
+    folder, name = release.environment("worker")["DATABASE_URL_FILE"].rsplit("/", 1)
+    assert (mounts[folder], name) == (None, "database_url")
+    assert [process for process, pod in release.pods.items() if label in pod["metadata"]["labels"]] == ["worker"]
+
+
+@pytest.mark.parametrize(("name", "process"), [("least", "web"), ("relay", "relay")])
+def test_service_takes_the_annotations_of_a_load_balancer(name, process):
+    release = render(name, "serviceAnnotations: {cloud.google.com/backend-config: slow}")
+    annotations = release.by_process("Service")[process]["metadata"]["annotations"]
+    assert annotations == {"cloud.google.com/backend-config": "slow"}

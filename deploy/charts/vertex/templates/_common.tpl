@@ -69,24 +69,28 @@ labels:
 The template of a pod. It also takes `command`, `settings`, and `grace` (seconds from SIGTERM to SIGKILL).
 A server has a `port`, a `job` has no probes, and the owner of a keystore's volume has its `claim`.
 `prepare` is a command that runs first, with that volume and without secrets. `hasAccount` gives the pod the
-service account of the same name.
+service account of the same name, and the `accountLabels`.
+
+EKS and AKS mount that account's token below /run/secrets, which must then be no read-only volume. So such a pod has the
+volume elsewhere, and each file once more in /run/secrets, where URLs and commands name it. Those copies are not updated.
 */}}
 {{- define "mpc.pod" -}}
 {{- $values := .root.Values }}
 {{- $own := get $values .process }}
 {{- $variables := deepCopy .settings }}
 {{- $files := list }}
+{{- $folder := .hasAccount | default false | ternary "/run/vertex-secrets" "/run/secrets" }}
 {{- range $file, $use := .root.Files.Get "files.yaml" | fromYaml }}
   {{- if and (get $values.files $file) (has $.process $use.processes) }}
     {{- $files = append $files $file }}
-    {{- with $use.variable }}{{ $_ := set $variables . (print "/run/secrets/" $file) }}{{ end }}
+    {{- with $use.variable }}{{ $_ := set $variables . (print $folder "/" $file) }}{{ end }}
   {{- end }}
 {{- end }}
 {{- $annotations := deepCopy $values.podAnnotations }}
 {{- if .claim }}{{ $_ := set $annotations "backup.velero.io/backup-volumes-excludes" "keystore" }}{{ end -}}
 metadata:
   labels:
-    {{- include "mpc.labels" (dict "root" .root "process" .process "labels" $values.podLabels) | nindent 4 }}
+    {{- include "mpc.labels" (dict "root" .root "process" .process "labels" (merge dict (.accountLabels | default dict) $values.podLabels)) | nindent 4 }}
   annotations: {{ toJson $annotations }}
 spec:
   {{- if .hasAccount }}
@@ -164,7 +168,12 @@ spec:
       {{- include "mpc.heartbeat" . | nindent 6 }}
       {{- end }}
       volumeMounts:
-        - { name: secrets, mountPath: /run/secrets, readOnly: true }
+        - { name: secrets, mountPath: {{ $folder }}, readOnly: true }
+        {{- if .hasAccount }}
+        {{- range $files }}
+        - { name: secrets, mountPath: /run/secrets/{{ . }}, subPath: {{ . }}, readOnly: true }
+        {{- end }}
+        {{- end }}
         - { name: tmp, mountPath: /tmp }
         {{- if .claim }}
         - { name: keystore, mountPath: /keystore }
@@ -291,6 +300,9 @@ apiVersion: v1
 kind: Service
 metadata:
   {{- include "mpc.metadata" . | nindent 2 }}
+  {{- with .root.Values.serviceAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   selector:
     {{- include "mpc.selector" . | nindent 4 }}

@@ -21,6 +21,7 @@
 {{- end }}
 {{- if $keystore.serviceAccount.enabled }}
   {{- $_ := set $worker "hasAccount" true }}
+  {{- $_ := set $worker "accountLabels" $keystore.serviceAccount.podLabels }}
 apiVersion: v1
 kind: ServiceAccount
 metadata:
