@@ -1,6 +1,8 @@
 # The image for all processes of a vertex (deploy/compose.yaml), for the relay (relay/compose.yaml), and for `vertex init`.
 # Its context is a checkout, or the folder with a wheel that `vertex image` writes.
-FROM python:3.12-slim AS dependencies
+# To build the same image again later, pin this by its digest.
+ARG BASE_IMAGE=python:3.12-slim
+FROM $BASE_IMAGE AS dependencies
 COPY requirements.lock .
 RUN python -m venv /venv && /venv/bin/pip install --no-cache-dir --require-hashes -r requirements.lock
 
@@ -15,7 +17,7 @@ RUN if [ -e pyproject.toml ]; then /tools/bin/hatchling build --target wheel --d
     && mkdir /app && chmod 0755 manage.py && chmod 0644 LICENSE requirements.lock \
     && mv ./*.whl sbom.json manage.py LICENSE requirements.lock /app
 
-FROM python:3.12-slim
+FROM $BASE_IMAGE
 # For the optional root key in a TPM (docs/run/keystore.md).
 RUN apt-get update -q && apt-get install -y -q --no-install-recommends tpm2-tools && rm -rf /var/lib/apt/lists/*
 # User and group have fixed ids, because orchestrators refer to them.

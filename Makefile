@@ -165,15 +165,15 @@ load: $(INSTALLED)
 # Docker if it runs, else Podman.
 ENGINE = $(firstword $(foreach each,docker podman,$(shell $(each) info >/dev/null 2>&1 && echo $(each))))
 VERSION = $(shell sed -n 's/^VERSION = "\(.*\)"/\1/p' vertex/version.py)
-BASE_IMAGE = $(lastword $(shell grep ^FROM Dockerfile))
+BASE_IMAGE = $(shell sed -n 's/^ARG BASE_IMAGE=//p' Dockerfile)
 
-## Build the container image. PULL=0 uses the local base image without updating it.
+## Build the container image. PULL=0 uses the local base image without updating it, and BASE_IMAGE=… pins it.
 image:
 	@test -n "$(ENGINE)" || { echo "neither Docker nor Podman is running: install or start one" >&2; exit 1; }
 	@test "$(PULL)" = 0 || $(ENGINE) pull $(BASE_IMAGE) \
 		|| echo "could not pull $(BASE_IMAGE), so the image may lack security updates" >&2
 	$(ENGINE) build --network host --tag vertex:$(VERSION) --tag vertex --build-arg VERSION=$(VERSION) \
-		--build-arg REVISION="$$(git describe --always --dirty)" .
+		--build-arg BASE_IMAGE=$(BASE_IMAGE) --build-arg REVISION="$$(git describe --always --dirty)" .
 
 ## Test four vertices and a relay from the image, behind TLS.
 image-test:

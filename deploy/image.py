@@ -28,6 +28,7 @@ def main(arguments: list[str], prog: str = "vertex image") -> int:
     parser = argparse.ArgumentParser(prog=prog, description=__doc__)
     parser.add_argument("--engine", choices=ENGINES, help="container engine (default: the first one that is running)")
     parser.add_argument("--no-pull", action="store_true", help="use the local base image without updating it")
+    parser.add_argument("--base", metavar="IMAGE", help="base image, such as python:3.12-slim@sha256:… to pin it")
     given = parser.parse_args(arguments)
     candidates = [given.engine] if given.engine else ENGINES
     engine = next(filter(_runs, candidates), None)
@@ -37,7 +38,8 @@ def main(arguments: list[str], prog: str = "vertex image") -> int:
     with tempfile.TemporaryDirectory(prefix="vertex-image-") as temporary:
         context = write_context(Path(temporary)) if CONTEXT.is_dir() else PACKAGES
         options = ["--network", "host", "--tag", IMAGE, "--tag", "vertex", "--build-arg", f"VERSION={VERSION}"]
-        base = re.findall(r"(?m)^FROM (\S+)", (context / "Dockerfile").read_text("utf-8"))[-1]
+        base = given.base or re.findall(r"(?m)^ARG BASE_IMAGE=(\S+)", (context / "Dockerfile").read_text("utf-8"))[0]
+        options += ["--build-arg", f"BASE_IMAGE={base}"]
         # `build --pull` would fail on a host that reaches no registry.
         pull_failed = not given.no_pull and subprocess.run([engine, "pull", base], check=False).returncode != 0
         status = subprocess.run([engine, "build", *options, context], check=False).returncode

@@ -135,7 +135,7 @@ def test_download_needs_no_package_but_rattler():
 def test_locks_have_the_python_of_the_images_and_the_tested_rattler():
     files = [each["file"] for each in json.loads((programs.LOCKS / "python-linux-64.json").read_text())]
     images = (CHECKOUT / "Dockerfile").read_text() + (CHECKOUT / ".devcontainer/Dockerfile").read_text()
-    [version] = set(re.findall(r"FROM python:([\d.]+)", images))
+    [version] = set(re.findall(r"(?:FROM |BASE_IMAGE=)python:([\d.]+)", images))
     assert any(file.startswith(f"python-{version}.") for file in files)
     [pin] = [word for word in (CHECKOUT / "requirements/demo.txt").read_text().split() if "rattler==" in word]
     assert pin in bootstrap.RATTLER.read_text().split()

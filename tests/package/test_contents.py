@@ -1,11 +1,14 @@
 """Tests of what the wheel and the sdist contain, and of the dependencies that they declare."""
 
 import ast
+import os
 import re
+import shutil
 import subprocess
 import sys
 import tarfile
 import tomllib
+from hashlib import sha256
 from importlib.metadata import Distribution, packages_distributions
 from itertools import chain
 from pathlib import Path
@@ -124,3 +127,13 @@ def test_packages_whose_internals_are_used_allow_only_tested_minor_versions(decl
         oldest, newest = tested[0], tested[-1]
         untested = [f"{newest.major}.{newest.minor + 1}", f"{oldest.major}.{max(oldest.minor - 1, 0)}.dev0"]
         assert list(declared[name].specifier.filter(untested, prereleases=True)) == [], name
+
+
+def test_wheel_is_the_same_from_another_directory_and_date(wheel: ZipFile, tmp_path: Path) -> None:
+    listed = subprocess.check_output(["git", "ls-files", "-z", "-co", "--exclude-standard"], cwd=CHECKOUT, text=True)
+    for name in filter(lambda name: (CHECKOUT / name).is_file(), listed.split("\0")):
+        (copy := tmp_path / "elsewhere" / name).parent.mkdir(parents=True, exist_ok=True)
+        shutil.copy(CHECKOUT / name, copy, follow_symlinks=False)
+        os.utime(copy, (1e9, 1e9), follow_symlinks=False)
+    again = build(tmp_path / "elsewhere", "wheel", tmp_path)
+    assert sha256(again.read_bytes()).hexdigest() == sha256(Path(wheel.filename).read_bytes()).hexdigest()
