@@ -189,6 +189,7 @@ INSTALLED_APPS = [
     "django.contrib.auth",
     "django.contrib.contenttypes",
     "django.contrib.messages",
+    "django.contrib.postgres",  # Django 6 requires it for PostgreSQL's fields and indexes
     "django.contrib.staticfiles",
     "rest_framework",
     "drf_spectacular",
