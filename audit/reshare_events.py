@@ -6,7 +6,7 @@ like the session of any other protocol.
 """
 
 from collections.abc import Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 # The operators' decisions about this vertex's old share. The subject is the `Deletion` or `BulkDeletion`.
 DECISIONS = {
@@ -90,11 +90,44 @@ STEPS = {
 }
 SENTENCES = {**DECISIONS, **STATES, **HOLDERS, **RECEIPTS, **STEPS}
 
-# The types that only repeat another event, or track the protocol. Pages can leave them out.
-BOOKKEEPING = (
-    *("deletion.password_refused", "deletion.proposed"),  # each repeats a `decision.*` event
-    *("reshare.book", "reshare.completed", "reshare.deleted", "reshare.promised", "reshare.stored", "reshare.voting"),
-)
+
+class Repeat(NamedTuple):
+    """The events of one type that add nothing for a reader. They must have all items of `data`."""
+
+    action: str
+    data: Mapping[str, str] = {}
+
+
+# The events that the console's list hides by default, by the fact that another event states. Never add a failure, or
+# a step that is unusual.
+REPEATS = {
+    "an operator entered a wrong password": [Repeat("deletion.password_refused")],
+    "an operator proposed the deletion": [Repeat("deletion.proposed")],
+    "an operator confirmed the deletion": [Repeat("decision.taken", {"kind": "deletion"})],
+    "the reshare began": [
+        Repeat("reshare.running"),
+        Repeat("reshare.retire"),
+        Repeat("reshare.promised", {"step": "deal"}),
+        Repeat("reshare.deal"),
+    ],
+    "this vertex stored its new share": [Repeat("reshare.stored", {"step": "store"})],
+    "the old holders are voting": [Repeat("holder.pending")],
+    "this vertex voted": [
+        Repeat("reshare.confirmed", {"step": "confirm"}),
+        Repeat("reshare.confirm"),
+        Repeat("reshare.voted_abort", {"step": "abort"}),
+        Repeat("reshare.abort"),
+    ],
+    "this vertex erased its old share": [
+        Repeat("reshare.accept_confirmed"),
+        Repeat("reshare.accept_following"),
+        Repeat("reshare.accept_completed"),
+        Repeat("reshare.deleted", {"step": "attest"}),
+        Repeat("reshare.attest"),
+        Repeat("reshare.book"),
+    ],
+    "the reshare is complete": [Repeat("reshare.activate"), Repeat("reshare.completed"), Repeat("reshare.announce")],
+}
 
 _RECEIPT_TYPES = {"ABORTED": "reshare.voted_abort", "FAILED": "reshare.reported_failure"}
 

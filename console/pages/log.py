@@ -2,7 +2,9 @@
 
 import json
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from functools import reduce
+from operator import or_
 from typing import Any
 
 from django.contrib import admin
@@ -10,6 +12,7 @@ from django.contrib.admin.views.main import ChangeList
 from django.contrib.auth import get_user_model
 from django.db.models import Q, QuerySet, Subquery
 from django.http import HttpRequest, HttpResponse
+from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
@@ -17,7 +20,7 @@ from unfold.decorators import display
 from audit import selectors
 from audit.models import AuditHead, Event, Segment
 from audit.models.events import BY_PEOPLE
-from audit.reshare_events import BOOKKEEPING
+from audit.reshare_events import REPEATS
 from audit.searching import bytes_of, cleaned, spellings, whole_pattern
 from audit.services.people import OPERATOR
 from console.toolkit.lists.admins import BadList, KnownValuesFilter, ReadOnlyAdmin, names_on
@@ -30,20 +33,44 @@ from peers.names import events_of
 from reshare.models import Reshare
 
 _ARCHIVED = "Some events of this reshare were archived, so search the segment files for its rid."
+_NUMBER = re.compile("[0-9]{1,15}")
 
 
 class DetailFilter(admin.SimpleListFilter):
-    """A filter that leaves out the events which only repeat others."""
+    """The choice between one row per fact (`main`) and the raw events (`all`)."""
 
     title, parameter_name = "detail", "detail"
+    template = "console/parts/event_detail.html"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> Iterable[tuple[str, str]]:
-        return [("main", "without bookkeeping")]
+        return [("main", "Show one row per fact"), ("all", "Show raw events")]
 
     def queryset(self, request: HttpRequest, queryset: QuerySet[Event]) -> QuerySet[Event]:
-        if self.value() not in (None, "", "main"):
-            raise BadList("The filter “detail” must be “main”.")
-        return queryset.exclude(action__in=BOOKKEEPING) if self.value() else queryset
+        if self.value() not in (None, "", "main", "all"):
+            raise BadList("The filter “detail” must be “main” or “all”.")
+        self.is_raw = self.value() == "all" if self.value() else _wants_raw_events(request)
+        return queryset if self.is_raw else queryset.exclude(_repeats())
+
+    def choices(self, changelist: Any) -> Iterator[Any]:
+        """Yield the link to the view that is not shown."""
+        other = "main" if self.is_raw else "all"
+        yield {"url": changelist.get_query_string({"detail": other}), "title": dict(self.lookup_choices)[other]}
+
+
+def _repeats() -> Q:
+    """Return the condition for the events that repeat another. A missing data key is always shown."""
+    repeats = (repeat for of_fact in REPEATS.values() for repeat in of_fact)
+    listed = reduce(or_, (Q(action=repeat.action, data__contains=repeat.data) for repeat in repeats))
+    return listed & ~Q(data__contains={"key_absent": True})
+
+
+def _wants_raw_events(request: HttpRequest) -> bool:
+    """Return whether a request is an export, or names events by their type, number or hash."""
+    text = cleaned(request.GET.get("q", ""))
+    is_export = request.path == reverse("admin:audit_event_csv")
+    if is_export or "action" in request.GET or text.lower() in SENTENCES or _NUMBER.fullmatch(text):
+        return True
+    return (digest := bytes_of(text)) is not None and len(digest) == 32 and Event.objects.filter(hash=digest).exists()
 
 
 def _is_archived(text: str) -> bool:
@@ -57,7 +84,7 @@ def _is_archived(text: str) -> bool:
 @admin.register(Event)
 class EventAdmin(ExportingAdmin):
     list_display = ["seq", "what", "time_utc", "hash_short"]
-    list_filter = [("action", KnownValuesFilter), DetailFilter, PeriodFilter]
+    list_filter = [("action", KnownValuesFilter), PeriodFilter, DetailFilter]
     known_values = {"action": sorted(SENTENCES)}
     list_display_links = ["seq"]
     search_fields = ["action", "subject", "actor"]
@@ -108,7 +135,7 @@ class EventAdmin(ExportingAdmin):
 
     def get_search_results(self, request: HttpRequest, queryset: QuerySet[Any], search_term: str) -> Any:
         """Take a number for an event and those before it, unless it is in a reason, as a ticket's number would be."""
-        if not re.fullmatch(r"[0-9]{1,15}", number := cleaned(search_term)):
+        if not _NUMBER.fullmatch(number := cleaned(search_term)):
             return super().get_search_results(request, queryset, search_term)
         tickets = events_with_reason(number)
         return queryset.filter(Q(seq__in=[*tickets, int(number)]) if tickets else Q(seq__lte=int(number))), False

@@ -7,7 +7,7 @@ import pytest
 from django.db import OperationalError
 
 from audit.models import Event
-from audit.reshare_events import BOOKKEEPING, receipt_type
+from audit.reshare_events import REPEATS, receipt_type
 from audit.services import events as appending
 from console.toolkit.wording.events import SENTENCES, names_for, sentence
 from reshare.history.events import HOLDER_STEPS
@@ -50,7 +50,7 @@ def test_every_event_has_a_sentence() -> None:
     recorded = {*CALLS, *WORKER_EVENTS, *TESTED_ELSEWHERE, *composed}
     assert recorded - SENTENCES.keys() == set()
     assert SENTENCES.keys() - recorded == {"reshare.drop_row"}, "only earlier releases record this kind"
-    assert set(BOOKKEEPING) <= recorded
+    assert {repeat.action for repeats in REPEATS.values() for repeat in repeats} <= recorded
 
 
 @pytest.mark.parametrize(

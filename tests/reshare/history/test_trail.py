@@ -1,7 +1,9 @@
 """Tests of what an auditor finds in the exported files, the lists, the API and the report, with two operators."""
 
 import json
+import re
 from datetime import timedelta
+from html import unescape
 from uuid import uuid4
 
 import pytest
@@ -10,7 +12,6 @@ from django.db.models import F, Q
 
 from audit import log
 from audit.models import Decision, Deletion, Event
-from audit.reshare_events import BOOKKEEPING
 from audit.selectors import events
 from audit.services import record
 from keys.models import KeyShare
@@ -179,16 +180,52 @@ def test_rid_finds_all_events_of_its_attempt_and_no_others(sites):
         # The second attempt has ended the first one's row of old shares, and discarded its new shares.
         late = about.filter(Q(data__rid=first.attempt) | Q(data__what="parked")).values_list("seq", flat=True)
         expected = sorted({*expected, *late}) if row is first else sorted({*expected} - {*late})
-        assert sorted(found(client, Event, row.attempt)) == expected
+        assert sorted(found(client, Event, row.attempt, detail="all")) == expected
         for query in ({"rid": f"0x{row.attempt.upper()}"}, {"subject": row.attempt}):
             assert [event.seq for event in events(**query)] == expected
-    main = found(client, Event, second.attempt, detail="main")
-    left_out = Event.objects.filter(seq__in=set(expected) - main).values_list("action", flat=True)
-    assert {"reshare.book", "deletion.proposed"} <= set(left_out) <= set(BOOKKEEPING)
 
     sites._learn_parties()
-    of_leaver = Event.objects.filter(seq__in=found(client, Event, "c"), data__rid=second.attempt)
+    of_leaver = Event.objects.filter(seq__in=found(client, Event, "c", detail="all"), data__rid=second.attempt)
     assert sorted(event.action for event in of_leaver) == ["holder.confirmed", "holder.erased", "holder.pending"]
+
+
+@pytest.mark.check
+def test_event_list_has_one_row_per_fact_and_links_to_the_raw_events(sites):
+    outvote_b(sites)
+    client, rid = sites.visitor("a"), Reshare.objects.get().attempt
+    page = client.get(list_of(Event), {"q": rid})
+    assert [event.action for event in reversed(page.context["cl"].result_list)] == [
+        *("reshare.requested", "reshare.began", "reshare.store", "reshare.voting"),
+        *("holder.confirmed", "holder.rejected", "decision.proposed", "deletion.confirmed", "holder.confirmed"),
+        *("reshare.committed", "reshare.erase", "holder.erased", "holder.erased", "holder.erased", "reshare.clean"),
+    ]
+    [link] = re.findall('href="([^"]+)">Show raw events', page.text)
+    raw = client.get(list_of(Event) + unescape(link))
+    assert {event.seq for event in raw.context["cl"].result_list} == {event.seq for event in events(rid=rid)}
+    assert "Show one row per fact" in visible(raw)
+
+    hidden = Event.objects.get(action="reshare.book")
+    for query in ({"q": hidden.action}, {"q": hidden.seq}, {"q": bytes(hidden.hash).hex()}, {"action": hidden.action}):
+        assert hidden in client.get(list_of(Event), query).context["cl"].result_list, query
+    assert hidden.action in client.get(f"{list_of(Event)}csv/").getvalue().decode()
+
+
+@pytest.mark.check
+@pytest.mark.parametrize(
+    ("action", "data"),
+    [
+        ("decision.taken", {"kind": "move"}),
+        ("reshare.confirmed", {"step": "confirm_gone"}),
+        ("reshare.confirmed", {}),
+        ("reshare.voted_abort", {"step": "abort_late"}),
+        ("reshare.deleted", {"step": "attest", "key_absent": True}),
+    ],
+)
+def test_event_list_never_hides_an_unusual_step(sites, action, data):
+    client = sites.visitor("a")
+    with transaction.atomic():
+        record(action=action, actor="system", subject="unusual", data=data)
+    assert len(found(client, Event, "unusual")) == 1
 
 
 @pytest.mark.long
