@@ -2,9 +2,10 @@
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any, NamedTuple, TypeVar
+from uuid import UUID
 
 from django.db.models import Count, F, Min, Model, OuterRef, Q, QuerySet, Subquery, TextField
 from django.db.models.functions import Cast, TruncHour
@@ -15,13 +16,14 @@ from django.utils.html import format_html
 from django.utils.text import capfirst
 
 from audit.models import Decision, Deletion, Event
-from audit.names import names_of
+from audit.names import uuids_in
 from audit.risks import Risk, caution, ranked
 from audit.services import DeleteShare, revived
 from audit.services.decisions import DECISION_KINDS
 from audit.services.people import OPERATOR, PROPOSE
-from console.pages import ledger
+from console.pages import ledger, overview_keys
 from console.pages.decisions import agreement_on, current_question, decision_url
+from console.pages.overview_keys import Status
 from console.pages.people import ROTATE, seen_keys_url
 from console.pages.plans import open_request_lines
 from console.toolkit.drawings import Chart, bar_chart
@@ -29,7 +31,6 @@ from console.toolkit.forms.decision import actor_of
 from console.toolkit.status import skipped
 from console.toolkit.status.first_steps import first_steps
 from console.toolkit.status.trouble import Health, Trouble, siem_health
-from console.toolkit.wording.accounts import AccountTexts
 from console.toolkit.wording.decision_notes import missing, next_step
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text, counted
@@ -41,7 +42,6 @@ from keys.safeguards import lost_periods
 from keys.selectors import public_key_hex
 from node.health import readiness
 from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
-from reshare.history.selectors import account_of
 from reshare.models import Reshare, ShareReport
 from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
@@ -65,26 +65,7 @@ PARTS = {
     "worker": ("Workers", "none is running, so nothing can be signed"),
     "listen": ("Listener", "is not running: start vertex listen"),
 }
-ALARMS = {
-    "hung": "is stuck without a result",
-    "deletions_overdue": (
-        "old shares should have been erased by now: ask for their vertices to be started, or record them as lost here"
-    ),
-    "two_faces": "a holder signed statements that contradict each other",
-    "restored": (
-        "this vertex's keystore was restored from an older copy, or someone with a backup is signing in its name"
-    ),
-    "unsigned_receipt": "a receipt was not signed by its holder's vertex",
-    "share_missing": "a new holder has lost its share, so keep the old shares and their backups",
-    "holder_silent": "a new holder is not responding, so the old shares are not erased yet",
-    "pair_state_missing": "a new holder lacks a pair state, so confirmations wait until operators waive that",
-    "old_shares_lost": "the old shares may not be enough to sign, so keep the new ones",
-}
-_HELD_FOR: dict[str, str] = {
-    Deletion.Held.CONFIRMATION: "This vertex has not voted yet",
-    Deletion.Held.ERASURE: "Waiting for the new holders to prove their shares",
-    Deletion.Held.REJECTION: "This vertex has not voted, because old shares are lost",
-}
+_LARGE = ("hellos", "old_share__sealed_share", "new_share__sealed_share")  # fields of a reshare
 SHOWN_FOR = timedelta(days=30)  # the other holders need not ever let this vertex join again
 
 
@@ -101,6 +82,9 @@ class Item:
     stakes: Text = ""  # sentences about what can't be undone, and until when operators can decide
     warnings: Sequence[Risk] = ()
     missing: str = ""  # a sentence about the people whose answer is still needed
+    subject: str = ""  # of the decision
+    statuses: Sequence[Status] = ()  # of the reshares of the key that the decision is about
+    progress: Text = ""  # a sentence about what the request still waits for, at all vertices
 
 
 class Rest(NamedTuple):
@@ -137,16 +121,13 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     """Add the page's content to the template's context. Django's admin calls this for its first page."""
     if not request.user.has_perm("audit.view_decision"):  # the operator is in no group, so has no rights
         return context | {"title": "Overview", "outsider": True}
-    requests, downgraded = open_request_lines(_SHOWN + 1), downgraded_signers()
+    work, downgraded = _work(request), downgraded_signers()
     stop, trouble = Stop.objects.first(), Trouble.read()
     return context | {
         "title": "Overview",
         "steps": first_steps(),
-        "decisions": _decisions(request),
+        **work,
         "late": _late(),
-        "requests": requests[:_SHOWN],
-        "more_requests": len(requests) > _SHOWN,
-        "reshares": _running(),
         "outvoted": _outvoted(),
         "root_key_loss": root_key_loss(),
         "stopped": stop,
@@ -160,7 +141,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "losses": ledger.losses(),
         "lost_keys": lost_keys(),
         "outdated": skipped.warnings_of(),
-        "health": [*trouble.health(stopped=stop is not None), *_own_health(), *siem_health()],
+        "health": [*trouble.health(stopped=stop is not None, silent=work["silent"]), *_own_health(), *siem_health()],
         "signed": _signed(),
         "keys": KeyShare.objects.filter(state__in=KeyShare.SIGNING)[: _COUNTED + 1].count(),
         "counted": _COUNTED,
@@ -219,6 +200,7 @@ def _proposals(proposals: list[Decision], request: HttpRequest) -> Iterator[Item
             stakes=reading.stakes,
             warnings=ranked([*revival, *reading.warnings]),
             missing=missing(agreement, actor_of(request)) if question else f"It can only be rejected: {closed}.",
+            subject=proposal.subject,
         )
 
 
@@ -234,12 +216,17 @@ def _old_shares(section: Section, proposals: QuerySet[Decision], may_propose: bo
     section.offers_bulk_deletion = may_propose and len(deletions) > 1
     readings = readings_of([Case(DeleteShare.name, str(deletion.pk), deletion.statement) for deletion in deletions])
     for deletion, reading in zip(deletions, readings, strict=True):
-        detail, since, url = (
-            "Waiting for a confirmation",
-            deletion.ready_at or deletion.created_at,
-            _deletion_url(deletion.pk),
+        yield Item(
+            title=reading.heading,
+            about="",
+            detail="Not confirmed here",
+            since=deletion.ready_at or deletion.created_at,
+            url=_deletion_url(deletion.pk),
+            mine=may_propose,
+            stakes=reading.stakes,
+            warnings=reading.warnings,
+            subject=str(deletion.pk),
         )
-        yield Item(reading.heading, "", detail, since, url, may_propose, reading.stakes, reading.warnings)
 
 
 def _suspended_shares(section: Section, may_propose: bool) -> Iterator[Item]:
@@ -279,35 +266,11 @@ def _leavers() -> Iterator[Item]:
             yield Item(title, "", ROTATE, disabled_at[name], seen_keys_url(name))
 
 
-def _held(section: Section) -> Iterator[Item]:
-    """Yield this vertex's votes and erasures that wait for evidence that the key survives them."""
-    unerased = Deletion.objects.filter(own=True).exclude(state=Deletion.State.ERASED)
-    deletions = section.first(unerased.exclude(held="").order_by("created_at"), "held deletion", "?own__exact=1")
-    names = names_of(str(deletion.key_id) for deletion in deletions) if deletions else {}
-    for deletion in deletions:
-        title, key = f"An old share's {deletion.held} is held:", names.get(str(deletion.key_id), "")
-        since = deletion.confirmed_at or deletion.created_at
-        yield Item(title, key, _HELD_FOR[deletion.held], since, _deletion_url(deletion.pk))
-
-
 def _late() -> Section:
-    """Return alarms, held deletions, and calls that have waited for other parties for longer than `_PATIENCE`."""
+    """Return the alarms about no single reshare, and calls that have waited for longer than `_PATIENCE`."""
     section = Section([*_ledger_alarms(), *_leavers()])
-    section.items += _held(section)
-    rows = section.first(Reshare.objects.exclude(alarms=[]).order_by("created_at"), "reshare alarm")
-    names = names_of(str(row.pk) for row in rows)
-    section.items += [
-        Item(
-            capfirst(names[str(row.pk)]),
-            "",
-            capfirst("; ".join(ALARMS.get(alarm, alarm) for alarm in row.alarms)),
-            row.created_at,
-            reverse("admin:reshare_reshare_change", args=[row.pk]),
-        )
-        for row in rows
-    ]
     waiting = ProtocolSession.objects.filter(
-        finished_at=None, state__in=("joining", "waiting"), created_at__lt=timezone.now() - _PATIENCE
+        finished_at=None, state__in=("joining", "waiting"), reshare=None, created_at__lt=timezone.now() - _PATIENCE
     )
     for session in section.first(waiting.select_related("share").order_by("created_at"), "waiting session"):
         url = reverse("admin:keys_protocolsession_change", args=[session.pk])
@@ -318,10 +281,41 @@ def _late() -> Section:
     return section
 
 
-def _running() -> Section:
-    """Return the reshares that have no result yet."""
-    rows = Reshare.objects.filter(state__in=[*Reshare.OPEN, Reshare.State.WAITING, Reshare.State.COMPLETE])
-    return _with_accounts(rows.filter(lost_at=None), "reshare")
+def _work(request: HttpRequest) -> dict[str, Any]:
+    """Return the decisions, keys and requests to show. A key or request that needs a decision has only that row."""
+    decisions, keys = _decisions(request), Section()
+    unfinished = overview_keys.needing_attention().select_related("old_share", "new_share").defer(*_LARGE)
+    asked = _keys_by_subject([item.subject for item in decisions.items])
+    rows = [
+        *unfinished.filter(identity__in=asked.values()),
+        *keys.first(unfinished.exclude(identity__in=asked.values()), "reshare"),
+    ]
+    statuses = overview_keys.statuses_of(rows)
+    of_keys, lines = dict(overview_keys.by_key(statuses)), open_request_lines(_SHOWN + 1)
+    of_requests = {line["subject"]: line["detail"] for line in lines}
+    decisions.items = [
+        replace(item, statuses=of_keys.pop(asked.get(item.subject), ()), progress=of_requests.pop(item.subject, ""))
+        for item in decisions.items
+    ]
+    keys.items = list(of_keys.values())
+    shown = {row.pk for row in rows}
+    requests = [line for line in lines[:_SHOWN] if line["subject"] in of_requests and line["reshare"] not in shown]
+    return {
+        "decisions": decisions,
+        "reshares": keys,
+        "requests": requests,
+        "more_requests": len(lines) > _SHOWN,
+        "silent": overview_keys.silent_holders(statuses),
+    }
+
+
+def _keys_by_subject(subjects: Sequence[str]) -> dict[str, UUID]:
+    """Return the key of each decision's subject that is a reshare, or the deletion of an old share."""
+    ids = uuids_in(subjects)
+    shares = KeyShare.objects.filter(id=OuterRef("key_id"))
+    deletions = Deletion.objects.filter(id__in=ids).annotate(key=Subquery(shares.values("identity")))
+    pairs = (*deletions.values_list("id", "key"), *Reshare.objects.filter(id__in=ids).values_list("id", "identity"))
+    return {str(subject): key for subject, key in pairs if key is not None}
 
 
 def _outvoted() -> Section:
@@ -329,19 +323,9 @@ def _outvoted() -> Section:
     erased = Deletion.objects.filter(own=True, state=Deletion.State.ERASED, created_at__gt=timezone.now() - SHOWN_FOR)
     rejected = erased.filter(aborted_at=F("decided_at")).values_list("attempt", flat=True)
     reshares = Reshare.objects.filter(rid__in=list(map(bytes.fromhex, rejected)))
-    return _with_accounts(reshares.exclude(completed_at=None), "outvoted rejection")
-
-
-def _with_accounts(reshares: QuerySet[Reshare], noun: str) -> Section:
     section = Section()
-    rows = reshares.select_related("identity", "old_share").defer("hellos", "old_share__sealed_share")
-    accounts = list(map(account_of, section.first(rows.order_by("-created_at"), noun)))
-    parties = [party.keygen_id for account in accounts for party in account.participants]
-    names = names_of([*parties, *(str(account.reshare.pk) for account in accounts)])
-    section.items = [
-        {"row": account.reshare, "name": names[str(account.reshare.pk)], "texts": AccountTexts(account, names)}
-        for account in accounts
-    ]
+    rows = reshares.exclude(completed_at=None).select_related("old_share", "new_share").defer(*_LARGE)
+    section.items = section.first(rows.order_by("-created_at"), "outvoted rejection")
     return section
 
 

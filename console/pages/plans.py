@@ -20,6 +20,7 @@ from audit.models import Decision
 from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
+from console.pages.overview_keys import Status, needing_attention, statuses_of
 from console.pages.policy_pages import page_url, render
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, names_on
@@ -68,28 +69,32 @@ def states_of(plans: Iterable[Plan]) -> list[PlanState]:
 def lines_of(plans: QuerySet[Plan]) -> list[dict[str, Any]]:
     """Return the variables for `console/parts/request_line.html`: what each plan changes, and what it waits for."""
     lines = []
-    voting = Reshare.objects.filter(state__in=(Reshare.State.VOTING, Reshare.State.COMMITTED))
     for summary in progress.summaries_of(plans, with_texts=True):
         state, plan = summary.state, summary.plan
-        missing = plan_words.missing_text(plan_words.missing_answers(summary.outcomes))
-        if (
-            not missing
-            and plan.move is not None
-            and plan.ended_at is None
-            and voting.filter(moved__move=plan.move).exists()
-        ):
-            missing = (
-                "The new shares are waiting for the old holders to confirm and for the new holders' proofs. See "
-                "“Shares being replaced” on the overview."
-            )
+        missing, status = plan_words.missing_text(plan_words.missing_answers(summary.outcomes)), None
+        if not missing and plan.move_id is not None and plan.ended_at is None and (status := _blocking(plan.move_id)):
+            missing = status.now.headline
         if not missing and waiting_keys(state):
             missing = _KIT_WAITS
         detail = (
             "It has ended." if plan.ended_at or plan.stop else missing or "All responses and approvals have arrived."
         )
         heading = plan_words.heading_of(state)
-        lines.append({"heading": heading, "detail": detail, "since": plan.created_at, "url": progress_url(plan)})
+        only = status.reshare.pk if status and len(state.content.keys) == 1 else None
+        lines.append(_line(plan, heading, detail, subject=str(plan.id), reshare=only))
     return lines
+
+
+def _blocking(move_id: UUID) -> Status | None:
+    """Return the status of a move's most urgent reshare that waits for votes or erasures."""
+    voting = needing_attention().filter(moved__move=move_id, state__in=(Reshare.State.VOTING, Reshare.State.COMMITTED))
+    return next(iter(statuses_of(list(voting.defer("hellos")[:1]))), None)
+
+
+def _line(plan: Plan, heading: Text, detail: Text, *, subject: str, reshare: UUID | None = None) -> dict[str, Any]:
+    """Return a request's line. The overview omits it if it has a row for the decision `subject` or for `reshare`."""
+    shown = {"heading": heading, "detail": detail, "since": plan.created_at, "url": progress_url(plan)}
+    return shown | {"subject": subject, "reshare": reshare}
 
 
 def open_request_lines(limit: int) -> list[dict[str, Any]]:
@@ -113,7 +118,7 @@ def open_request_lines(limit: int) -> list[dict[str, Any]]:
         note = plan_words.missing_text(plan_words.missing_answers(outcomes)) or f"Time left: {_time_left(whole)}."
         heading = f"Reshare of {whole.total:,} keys, in {len(whole.parts)} parts."
         detail = format_html("{} {}", counts, note)
-        lines.append({"heading": heading, "detail": detail, "since": plan.created_at, "url": progress_url(plan)})
+        lines.append(_line(plan, heading, detail, subject=f"all parts of {plan.id}"))
     return sorted([*lines, *lines_of(Plan.objects.filter(id__in=single))], key=lambda line: line["since"])
 
 

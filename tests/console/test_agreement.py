@@ -200,7 +200,7 @@ def test_page_names_who_is_missing_and_has_only_buttons_that_work() -> None:
             assert bool(re.search("disabled [^>]+>Approve<", page.text)) == (name not in able)
             assert buttons(page) == ({"confirm", "reject"} if name in able else {"reject"})
             assert missing in overview
-            assert (" Decide " in overview) == (name in able)
+            assert (" Review " in overview) == (name in able)
 
 
 def test_consequence_beside_the_button_is_what_the_click_does(settings: Any) -> None:

@@ -52,7 +52,7 @@ TEXTS = {
         ["vtx1", RULE],
     ),
     "key_with_a_lost_holder": (["Danger: Recorded as lost: c.", "lost forever. Replace", "c lost"], []),
-    "overview": (["c leaves and d joins", "without you", "Decide"], []),
+    "overview": (["c leaves and d joins", "without you", "Review"], []),
     "old_shares": (["c: 1 × old share", "too few to sign", "Record as lost"], []),
 }
 

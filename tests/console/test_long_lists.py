@@ -25,7 +25,7 @@ def short_lists(monkeypatch):
 def offered(who):
     """Return the overview's text, and the pages on which it asks this operator to decide."""
     page = client_of(who).get("/console/")
-    return visible(page), re.findall(r'href="([^"]+)" aria-label="Decide', page.text)
+    return visible(page), re.findall(r'href="([^"]+)" aria-label="Review', page.text)
 
 
 def propose(deletions, who):
@@ -51,14 +51,3 @@ def test_overview_counts_all_decisions_and_offers_the_unanswered_ones():
     assert "1 more proposal is not shown here. 4 decisions needed" in text
     page = client_of("operator").get("/console/")
     assert urls[3] in page.text, "the operator's own older proposals hid another operator's"
-
-
-def test_overview_links_to_the_held_deletions_that_it_leaves_out():
-    for number in range(4):
-        ready_deletion(party=bytes([number]) * 32)
-    Deletion.objects.update(held=Deletion.Held.CONFIRMATION)
-    client = client_of("operator")
-    page = client.get("/console/")
-    assert "1 more held deletion is not shown here" in visible(page)
-    for rest in (*page.context["late"].rests, *page.context["decisions"].rests):
-        assert client.get(rest.url).context["cl"].result_count == 4

@@ -12,10 +12,12 @@ from django.utils import timezone
 from pytest_django import Settings
 
 from audit.models import Deletion
+from console.pages.overview_keys import ALARMS
 from keys.models import ApiUser, KeyShare, Operation
 from keys.safeguards import stopping
 from node import health
 from node.notices.alarms import AlarmNotice
+from reshare.engine.alarms import Alarm
 from reshare.models import Reshare
 from tests.audit.console import PASSWORD, client_of
 from tests.decided import decide
@@ -69,16 +71,35 @@ def test_first_page_shows_nothing_to_an_operator_without_a_group() -> None:
 
 def test_first_page_shows_what_is_late_stopped_or_broken(attempt: Attempt) -> None:
     before = page("operator")
-    assert section(before, "late") == ""
+    assert "stuck" not in before
     assert "none is running" in section(before, "health")
     assert "This vertex is stopped" not in before
     row = attempt.row("a")
     Reshare.objects.filter(id=row.id).update(alarms=["hung"])
     stopping.stop(actor="operator:operator", reason="test")
     after = page("operator")
-    assert "stuck without a result" in section(after, "late")
-    assert reverse("admin:reshare_reshare_change", args=[row.id]) in section(after, "late")
+    assert after.count("stuck without a result") == 1
+    assert reverse("admin:reshare_reshare_change", args=[row.id]) in after
     assert "This vertex is stopped" in after
+
+
+def test_reshare_with_an_alarm_or_a_hold_is_never_left_out(attempt: Attempt, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("console.pages.overview._SHOWN", 1)
+    Deletion.objects.update(ready_at=None)
+    newest = Reshare.objects.latest("created_at")
+    Reshare.objects.filter(id=newest.id).update(alarms=["unsigned_receipt"])
+    shown = section(page("operator"), "reshares")
+    assert "A receipt was not signed" in shown
+    assert f"{Reshare.objects.count() - 1} more reshares</a> are not shown" in shown
+
+    Reshare.objects.update(alarms=[], state="superseded")
+    assert section(page("operator"), "reshares") == ""
+    Deletion.objects.filter(own=True).update(held=Deletion.Held.ERASURE)
+    assert reverse("admin:reshare_reshare_changelist") in section(page("operator"), "reshares")
+
+
+def test_every_alarm_has_a_sentence() -> None:
+    assert set(ALARMS) == set(Alarm)
 
 
 def test_first_page_counts_the_signature_calls_of_a_day() -> None:

@@ -47,9 +47,8 @@ def test_driver_names_whose_approval_is_missing(operator: Client, scene: Scene) 
     assert "b stays approved c leaves operators must approve" in text
     assert "report" not in text
     assert f'href="{decision_page(plan)}"' in operator.get(progress_url(plan)).content.decode()
-    assert f"Requests under way Reshare of 2 keys: c leaves and d joins. {missing}" in visible(
-        operator.get("/console/")
-    )
+    overview = visible(operator.get("/console/"))
+    assert (overview.count("c leaves and d joins"), overview.count(missing)) == (1, 1)
     assert "2 keys: c leaves and d joins" in visible(operator.get("/console/reshare/move/"))
 
 

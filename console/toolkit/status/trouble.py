@@ -7,9 +7,11 @@ from typing import Any
 
 import redis
 from django.template.defaultfilters import pluralize
+from django.utils.html import format_html
 
 from audit import siem
 from audit.names import TypedName
+from console.toolkit.wording.labels import Text
 from keys.sessions import lateness
 from keys.sessions.lateness import Late
 from keys.signing.outcomes import FAILURES_KEPT, Failure, recent_failures
@@ -74,8 +76,8 @@ class Trouble:
         number = len(self.failures)
         return f"{number}{' or more' if number >= FAILURES_KEPT else ''} signature{pluralize(number)} failed"
 
-    def health(self, *, stopped: bool) -> list[Health]:
-        """Return the states of signing and of the other parties."""
+    def health(self, *, stopped: bool, silent: Text = "") -> list[Health]:
+        """Return the states of signing and of the other holders. Those that are `silent` now precede earlier delays."""
         unknown = ("unknown without Redis", "warn")
         if stopped:
             signing = ("stopped: this vertex signs nothing", "bad")
@@ -83,7 +85,11 @@ class Trouble:
             signing = (f"{self.failed} in the last hour", "bad")
         else:
             signing = ("none failed in the last hour", "good") if self.known else unknown
-        return [("Signatures", *signing), ("Other holders", *(self._parties() if self.known else unknown))]
+        if silent:
+            holders: tuple[str, str] = (format_html("not responding: {}", silent), "bad")
+        else:
+            holders = self._parties() if self.known else unknown
+        return [("Signatures", *signing), ("Other holders", *holders)]
 
     def _parties(self) -> tuple[str, str]:
         for how, tone in (("missing", "bad"), ("slow", "warn")):

@@ -97,7 +97,7 @@ def test_held_confirmation_is_no_vote_and_can_be_rejected(sites, rows):
     assert buttons(page) == {"reject"}
     assert re.search("Waive.*supersede.*rejecting withdraws it", element(page, 'id="options"', "details"))
     overview = visible(page.client.get("/console/"))
-    assert ("confirmation is held" in overview, "new holder is not responding" in overview) == (True, True)
+    assert "Waiting for d, silent since" in overview
 
     submit_decision(page.client, url(), decision="reject")
     sites.down.clear()

@@ -209,7 +209,7 @@ def test_reshare_ends_with_a_lost_share_until_its_vertex_returns(sites, settings
         record(sites, "a", "c", kind)
         assert ending_at(sites, "b") == ("complete", "polled", overdue)
         assert ending_at(sites, "a") == (("complete", "lost", []) if is_lost else ("complete", "polled", overdue))
-        assert ("Shares being replaced" in visible(viewer.get("/console/"))) != is_lost
+        assert ("Unfinished reshares" in visible(viewer.get("/console/"))) != is_lost
         text = visible(shown := viewer.get(page))
         assert (b"old share to be erased</title>" in shown.content) != is_lost
         assert ("old share lost" in text, "Waiting for" in text, "record its share" in text) == (
