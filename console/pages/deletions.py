@@ -46,19 +46,22 @@ from reshare.history.holders import OldShare, Vote
 from reshare.models import Reshare
 from reshare.orders.bulk_deletions import MAX_DELETIONS
 
+_TWO_LINES = '{} <small class="vx-second">{}</small>'
+
 
 @admin.register(Deletion)
 class DeletionAdmin(ExportingAdmin):
     """The console's list of old shares to delete. Operators decide only about this vertex's shares."""
 
     empty_text = "When a reshare or a refresh replaces shares, the old ones appear here until they are erased."
-    list_display = ["key", "generation", "state_badge", "whose", "asked_by", "decided", "listed_since", "erased"]
+    list_display = ["key_and_generation", "whose", "state_badge", "decided", "requested", "erased"]
     list_filter = [CompanyFilter, ("state", StateFilter), RemainingFilter, "own", CreationFilter]
     search_fields = ["id", "attempt", "key_id"]
     search_help_text = "Key, company, id or part of a reason"
     ordering = ["-own", "-created_at"]
     order_text = "This vertex's shares first, then other holders', both newest first"
-    list_before_template = "console/parts/whole_ledger.html"
+    list_before_template = "console/parts/ledger_alarms.html"
+    list_after_template = "console/parts/whole_ledger.html"
     actions = ["confirm_selected"]
     csv_name = "old-shares"
     csv_times = ("created_at", "confirmed_at", "erased_at")
@@ -128,20 +131,20 @@ class DeletionAdmin(ExportingAdmin):
         number = query.pop(ledger.PAGE, [None])[0]  # Django would take it for a filter
         vars(request)["GET"] = query
         shown = SimpleLazyObject(lambda: ledger.whole_ledger(request, number))
-        return super().changelist_view(request, {**(extra_context or {}), "ledger": shown})
+        alarms = SimpleLazyObject(ledger.all_alarms)
+        return super().changelist_view(request, {**(extra_context or {}), "ledger": shown, "alarms": alarms})
 
     def ids_in(self, deletion: Deletion) -> Iterable[str]:
         people = deletion.requested_by, deletion.decided_by or ""
         return str(deletion.key_id or ""), bytes(deletion.gid).hex(), deletion.keygen_id, *people
 
-    @display(description="old share of")
     def key(self, deletion: Deletion) -> str:
         names, public_key = names_on(deletion), str(deletion.statement["key"]["public_key"])
         return names.get(str(deletion.key_id)) or names.get(bytes(deletion.gid).hex()) or f"key {public_key[:10]}…"
 
-    @display(description="generation")
-    def generation(self, deletion: Deletion) -> str:
-        return str(deletion.statement["key"]["generation"])
+    @display(description="old share of")
+    def key_and_generation(self, deletion: Deletion) -> SafeString:
+        return format_html(_TWO_LINES, self.key(deletion), f"generation {deletion.statement['key']['generation']}")
 
     @display(description="held by")
     def whose(self, deletion: Any) -> SafeString | str:
@@ -160,17 +163,14 @@ class DeletionAdmin(ExportingAdmin):
         quoted = format_html_join("", '<small class="vx-stakes">“{}”</small>', texts)
         return format_html('<span class="vx-summary">{}: {}{}</span>', people, shown.decision, quoted)
 
-    @display(description="asked by")
-    def asked_by(self, deletion: Any) -> SafeString | str:
-        return actor_name(deletion.shown.asked_by, names_on(deletion))
+    @display(description="requested (UTC)", ordering="created_at")
+    def requested(self, deletion: Any) -> SafeString:
+        asked_by = format_html("by {}", actor_name(deletion.shown.asked_by, names_on(deletion)))
+        return format_html(_TWO_LINES, _minute(deletion.created_at), asked_by)
 
-    @display(description="erased at")
-    def erased(self, deletion: Any) -> datetime | str:
-        return deletion.shown.erased_at or "–"
-
-    @display(description="deletion requested", ordering="created_at")
-    def listed_since(self, deletion: Deletion) -> datetime:
-        return deletion.created_at
+    @display(description="erased (UTC)")
+    def erased(self, deletion: Any) -> SafeString | str:
+        return _minute(deletion.shown.erased_at) if deletion.shown.erased_at else "–"
 
     def change_view(
         self, request: HttpRequest, object_id: str, form_url: str = "", extra_context: dict[str, Any] | None = None
@@ -189,3 +189,7 @@ def _holders(rows: Sequence[Deletion]) -> dict[str, str]:
     reshares = Reshare.objects.filter(rid__in={bytes.fromhex(row.attempt) for row in rows})
     names = party_names((row.keygen_id for row in rows), reshares)
     return {row.keygen_id: name_of(row.keygen_id, names) for row in rows}
+
+
+def _minute(time: datetime) -> SafeString:
+    return format_html('<span class="vx-one-line">{}</span>', f"{time:%Y-%m-%d %H:%M}")

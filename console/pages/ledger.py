@@ -54,6 +54,15 @@ class Action(NamedTuple):
     url: str
 
 
+class LedgerAlarm(NamedTuple):
+    """Something abnormal, with the page that has its details. Neither text ends with a full stop."""
+
+    title: str
+    advice: str
+    since: datetime
+    url: str
+
+
 class Loss(NamedTuple):
     """Keys that have each lost so many `vertices`, with the words of `wording.survival` about the first."""
 
@@ -113,19 +122,28 @@ def verdict_of(ledger: KeyLedger, needed: Sequence[NeededShares]) -> tuple[str, 
             if ledger.kits
             else "The backups of the current shares could sign together, so keep them apart."
         )
+    tone = "warn" if sentences else "busy"  # every reshare has pending new shares for a while
     if (waiting := quorums.get("waiting")) is not None:
         sentences.append(
             "New shares are waiting for the old holders to confirm. The vertices refuse to sign with them, but a "
             f"thief with any {waiting.threshold} of them could."
         )
     if sentences:
-        return " ".join(sentences), "warn"
+        return " ".join(sentences), tone
     if any(row.is_old and row.lost_at is None for row in exposure.holdings):
         advice = "Ask their holders to erase them. If a company's vertex is gone for good, record it as lost."
         return f"Old shares or backups remain, but too few to sign. {advice}", "busy"
     if exposure.generations:
         return "Other shares or backups exist, but too few to sign.", "busy"
     return "Only the current shares. This vertex knows of no other shares or copies of this key.", "good"
+
+
+def _is_routine(ledger: KeyLedger) -> bool:
+    """Return whether a key's only entries are the pending new shares of a reshare."""
+    rows = ledger.exposure.holdings
+    is_pending = all(generation.state == "waiting" for generation in ledger.exposure.generations)
+    are_plain = all(row.kind == Holding.Kind.PARKED and not (row.lost_at or row.dispute) for row in rows)
+    return is_pending and are_plain and not ledger.kits
 
 
 def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str, Any]]:
@@ -146,6 +164,7 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
         {
             "share": ledger.share,
             "verdict": verdict_of(ledger, _needed_by(ledger, needed)),
+            "is_routine": _is_routine(ledger) and not _needed_by(ledger, needed),
             "needed_url": _reshare_url(_saving(ledger, needed) or _needed_by(ledger, needed)),
             "survival": survival_note(ledger, has_new_shares=bool(_saving(ledger, needed))),
             "has_new_shares": bool(_saving(ledger, needed)),
@@ -259,12 +278,18 @@ def _what(kind: str, state: str) -> str:
     return "current share" if state == "present_lost" else Holding(kind=kind, is_old=True).label
 
 
-def needed_alarms(needed: Sequence[NeededShares]) -> Iterator[tuple[str, str, datetime, str]]:
-    """Yield the title, the advice, the start and the URL of the overview's alarm about keys that need new shares."""
+def all_alarms() -> list[LedgerAlarm]:
+    """Return what is abnormal about the shares and copies that remain."""
+    needed, url = needed_shares(), reverse("admin:audit_deletion_changelist") + "#ledger"
+    return [*_needed_alarms(needed), *(LedgerAlarm(*alarm, url) for alarm in alarms(needed))]
+
+
+def _needed_alarms(needed: Sequence[NeededShares]) -> Iterator[LedgerAlarm]:
+    """Yield the alarm about keys that need new shares."""
     if keys := len({shares.old_gid for shares in needed}):
         title = f"{keys} {pluralize(keys, 'key depends,keys depend')} on the new shares of a reshare"
-        url = _reshare_url(needed) if keys == 1 else reverse("admin:audit_deletion_changelist")
-        yield title, "Keep those shares and their backups", needed[-1].since, url
+        url = _reshare_url(needed) if keys == 1 else reverse("admin:audit_deletion_changelist") + "#ledger"
+        yield LedgerAlarm(title, "Keep those shares and their backups", needed[-1].since, url)
 
 
 def alarms(needed: Iterable[NeededShares]) -> Iterator[tuple[str, str, datetime]]:

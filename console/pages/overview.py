@@ -45,7 +45,6 @@ from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
 from reshare.models import Reshare, ShareReport
 from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
-from reshare.possession.needed_shares import needed_shares
 from wallets.ethereum.payments.states import unmined
 
 M = TypeVar("M", bound=Model)
@@ -251,8 +250,7 @@ def _deletion_url(deletion: Any) -> str:
 def _ledger_alarms() -> list[Item]:
     url = reverse("admin:audit_deletion_changelist")
     erasures = [(capfirst(notice.problem), notice.remedy.removesuffix("."), notice.since) for notice in notices()]
-    needed = needed_shares()
-    alarms = [*ledger.needed_alarms(needed), *((*alarm, url) for alarm in (*ledger.alarms(needed), *erasures))]
+    alarms = [*ledger.all_alarms(), *((*alarm, url) for alarm in erasures)]
     return [Item(title, "", advice, since, page) for title, advice, since, page in alarms]
 
 

@@ -97,7 +97,7 @@ class StateFilter(admin.ChoicesFieldListFilter):
 class RemainingFilter(admin.SimpleListFilter):
     """A filter that separates overdue shares from those that may still exist."""
 
-    title, parameter_name = "not erased", "remaining"
+    title, parameter_name = "erasure", "remaining"
 
     def lookups(self, request: HttpRequest, model_admin: Any) -> Iterable[tuple[str, str]]:
         return [(reason, words) for reason, (words, _) in REMAINING.items()]

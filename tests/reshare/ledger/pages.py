@@ -47,7 +47,7 @@ def holders_of(shares):
 
 def check_ledger_page(visit):
     page = visit.browser.get(reverse("admin:audit_deletion_changelist"))
-    text = visible(page).partition("All old shares")[0]
+    text = visible(page).partition("What could still sign?")[2]
     shown = re.findall(r"at (\d+) holders?, and signing takes (\d+)( enough to sign)?", text)
     for generation in visit.ledger["generations"]:
         parties, threshold = generation["parties"], generation["threshold"]

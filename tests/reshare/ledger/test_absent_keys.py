@@ -360,7 +360,7 @@ def test_missing_share_that_its_user_deletes_counts_also_after_the_next_reshare(
     party = sites.at("c")
     assert (party.state, sites.ledgers("c")) == ("erased", ["c share"])
     assert "record their destruction first" in why_kept(party.share.identity)
-    text = visible(sites.console("c").get("/console/audit/deletion/")).partition("All old shares")[0]
+    text = visible(sites.console("c").get("/console/audit/deletion/")).partition("What could still sign?")[2]
     assert ("its data key was missing" in text, "lost with its vertex" in text) == (True, False), text
     for kind in ("vertex_lost", "vertex_found"):
         assert decide(kind, sites.holding("c", "c", "share").id, "admin", acknowledged=True)

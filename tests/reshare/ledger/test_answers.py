@@ -55,6 +55,8 @@ def test_pages_api_and_metrics_agree(operators, admin, bob, case):
         assert not held or (
             "<i>Hot</i>" in text and f"gamma: {Holding(kind=held[0][1], is_old=True).label} since" in text
         )
+    above_table = visible(viewer.get("/console/audit/deletion/")).partition("Export CSV")[0]
+    assert ("1 old quorum could still sign" in above_table) == (verdict == QUORUM)
     overview = visible(viewer.get("/console/"))
     assert ("1 old quorum could still sign" in overview) == (verdict == QUORUM)
     assert ("unused shares of an aborted reshare" in overview) == (case == "parked shares")

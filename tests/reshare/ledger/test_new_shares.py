@@ -1,5 +1,6 @@
 """Tests of new shares in the ledger: they count from the end of round 1 until their attempt completes."""
 
+import re
 from datetime import timedelta
 
 import pytest
@@ -18,6 +19,7 @@ from reshare.protocol.handler import ReshareHandler
 from reshare.services.proof_scopes import Scope
 from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.write_proof import proof_of, report_about
+from tests.console.pages import in_sight
 from tests.decided import abort, decide
 from tests.reshare.ledger.test_answers import samples
 
@@ -64,8 +66,11 @@ def test_waiting_shares_could_sign_but_raise_no_alarm(sites):
         assert report_says_quorum(sites, name)
         assert (Reshare.objects.get().alarms, old_quorums(), mails()) == ([], [], set())
         assert not Holding.objects.exclude(due_at=None).exists(), "peers have nothing to compare yet"
-    page = sites.console("a").get(reverse("admin:audit_deletion_changelist")).content.decode()
+    shown = sites.console("a").get(reverse("admin:audit_deletion_changelist"))
+    page = shown.content.decode()
     assert "a thief with any 2 of them could" in page
+    assert re.search("Old share of .* What could still sign", in_sight(shown))
+    assert ("thief" in in_sight(shown), re.findall("vx-note vx-(?:warn|bad)", page)) == (False, [])
     assert "Only the current shares" not in page
     assert sum(value for labels, value in samples("vertex_holdings").items() if "waiting" in str(labels)) == 3
     sites.vote(rows, "abc")
