@@ -86,9 +86,9 @@ def lines_of(plans: QuerySet[Plan]) -> list[dict[str, Any]]:
 
 
 def _blocking(move_id: UUID) -> Status | None:
-    """Return the status of a move's most urgent reshare that waits for votes or erasures."""
-    voting = needing_attention().filter(moved__move=move_id, state__in=(Reshare.State.VOTING, Reshare.State.COMMITTED))
-    return next(iter(statuses_of(list(voting.defer("hellos")[:1]))), None)
+    """Return the status of a move's most urgent reshare that is not complete yet."""
+    running = needing_attention().filter(moved__move=move_id, state__in=(Reshare.State.WAITING, *Reshare.OPEN))
+    return next(iter(statuses_of(list(running.defer("hellos")[:1]))), None)
 
 
 def _line(plan: Plan, heading: Text, detail: Text, *, subject: str, reshare: UUID | None = None) -> dict[str, Any]:

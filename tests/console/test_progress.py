@@ -147,6 +147,17 @@ def test_move_shows_the_ledger_of_each_key(operator: Client, scene: Scene) -> No
     assert [key["lost"] for key in move_detail(plan.move)["keys"]] == [False, True]
 
 
+@pytest.mark.parametrize("keys", [1, 2])
+def test_overview_names_whom_a_request_waits_for_and_lists_a_single_key_once(operator, scene, keys) -> None:
+    plan = scene.waiting("move", "initiator", keys=keys)
+    scene.approve(plan)
+    scene.report(plan, "bcd", "ready")
+    reshared(MovedKey.objects.order_by("id")[0], "committed", dict.fromkeys("abc", "pending"))
+    text = visible(operator.get("/console/"))
+    assert "Unfinished reshares" in text
+    assert (text.count("to erase the old share"), "Requests in progress" in text) == (keys, keys > 1), text
+
+
 def test_new_keys_and_refreshes_are_listed_with_a_fixed_number_of_queries(operator: Client, scene: Scene) -> None:
     def listed() -> tuple[str, int]:
         with CaptureQueriesContext(connection) as queries:
