@@ -3,7 +3,8 @@
 An Idempotency-Key identifies its payments by their content, whatever their places in a batch. It accepts a new payment
 only from a request that also has all its earlier ones, such as a corrected batch. Any other is stored as refused, so
 that it can't pay under this key after its caller has moved it to another. Identical items are told apart by their
-labels (JSON-RPC id and fees), and then by their order.
+labels (JSON-RPC id and fees), and then by their order. An item that adds a payment's nonce is that payment's speed-up,
+and never makes room for a new identical payment.
 
 Without an Idempotency-Key or nonce, a request continues the oldest open one with the same user, chain, sender,
 recipient, value and data. A request stays open after an error or a disconnect. It closes when it returns a hash or
@@ -118,6 +119,7 @@ class Payer:
         stored = list(Payment.objects.filter(~others, user=self.asker.user, idempotency_key=key).order_by("occurrence"))
         found = {at: row for at, request in self._requests.items() for row in stored if _adds_its_nonce(request, row)}
         unnamed = [row for row in stored if row not in found.values()]
+        exact = {row.id for at, row in found.items() if row.label == self._labels[at]}
         groups: dict[bytes, dict[int, str]] = defaultdict(dict)
         for at in sorted(self._requests.keys() - found.keys()):
             groups[self._requests[at].fingerprint][at] = self._labels[at]
@@ -127,7 +129,12 @@ class Payer:
         is_whole = is_whole and all(row.label for row in stored)
         for fingerprint, labels in groups.items():
             equal = [row for row in stored if row.fingerprint == fingerprint]
-            twins = _candidates([row for row in equal if row in unnamed], Counter(labels.values()))
+            spare = Counter(labels.values()) - Counter(row.label for row in equal if row in unnamed)
+            # These rows belong to items that add their nonces, unless only another item has the row's label.
+            taken = [row for row in equal if row not in unnamed and (row.label not in spare or row.id in exact)]
+            twins = _candidates([row for row in equal if row not in taken], Counter(labels.values()))
+            if taken and len(twins) < len(labels):  # an item may be the retry of a taken payment, or a new twin
+                continue
             if Counter(row.label for row in twins) <= Counter(labels.values()):
                 refusal = {} if is_whole and not any(row.is_refusal_final for row in equal) else _NOT_ACCEPTED
                 missing = Counter(labels.values()) - Counter(row.label for row in twins)
@@ -142,6 +149,7 @@ class Payer:
             elif len(twins) == len(labels) and len({row.is_refusal_final for row in twins}) == 1:  # by order alone
                 found.update(zip(labels, sorted(twins, key=lambda row: row.position), strict=True))
                 self.guessed.update(row.id for row in twins if len(twins) > 1 and not row.is_refusal_final)
+                self.guessed.update(row.id for row in twins if taken)
         return found
 
     def _without_key(self, request: TransactionRequest) -> Payment:
