@@ -72,9 +72,12 @@ def test_refused_item_of_a_batch_never_pays_under_its_key(scene, settings):
     delete_old_payments()
     assert batch(scene, TOO_MUCH, B) == ["new_key", scene.mined[0].hash]
     assert (scene.pay("K", **TOO_MUCH), scene.advice, len(scene.signed)) == ("executor_result", "new_key", 1)
-    Payment.objects.update(asked_at=Now() - timedelta(seconds=settings.VERTEX_OPERATION_LIFE + 1))
-    delete_old_payments()
-    assert not Payment.objects.filter(is_refusal_final=True).exists()
+    scene.finalize()
+    for left in (2, 0):  # the key lasts as long as its mined payment does
+        scene.work(later=timedelta(seconds=settings.VERTEX_OPERATION_LIFE + 1))
+        Payment.objects.update(used_at=F("used_at") + timedelta(days=1 if left else 0))
+        delete_old_payments()
+        assert Payment.objects.count() == left
 
 
 def test_batch_item_can_be_retried_after_a_passing_failure_or_an_approval(scene):

@@ -117,6 +117,8 @@ class Payer:
         others = Q(is_refusal_final=True, settled_refusal__err_code=ErrorCode.IDEMPOTENCY_KEY_REUSED)
         others &= ~Q(fingerprint__in=[request.fingerprint for request in self._requests.values()])
         stored = list(Payment.objects.filter(~others, user=self.asker.user, idempotency_key=key).order_by("occurrence"))
+        if stored:  # even a request that matches nothing keeps the key alive
+            Payment.objects.filter(id=stored[0].id).update(asked_at=Now())
         found = {at: row for at, request in self._requests.items() for row in stored if _adds_its_nonce(request, row)}
         unnamed = [row for row in stored if row not in found.values()]
         exact = {row.id for at, row in found.items() if row.label == self._labels[at]}
