@@ -48,7 +48,7 @@ class EthereumRule(BuiltIn):
             return str(error)
         except NotATransaction as error:
             return f"the message is not an Ethereum transaction: {error}"
-        return next(_against(transaction, parameters), None)
+        return next(_against(transaction, parameters, call), None)
 
     def claims(self, call: GuardedCall, parameters: dict[str, Any]) -> list[Claim]:
         limit = parameters.get("max_value_per_day")
@@ -66,13 +66,13 @@ class EthereumRule(BuiltIn):
         return True
 
 
-def _against(transaction: Transaction, parameters: dict[str, Any]) -> Any:
+def _against(transaction: Transaction, parameters: dict[str, Any], call: GuardedCall) -> Any:
     """Yield a description of each limit that the transaction breaks."""
     if transaction.chain_id not in parameters["chain_ids"]:
         yield f"chain {transaction.chain_id} is not among the allowed chains"
     if transaction.to is None and not parameters["contract_creation"]:
         yield "the transaction creates a contract"
-    allowed = parameters.get("recipients")
+    allowed = None if _is_cancellation(transaction, call) else parameters.get("recipients")
     if allowed is not None and transaction.to is not None and transaction.to.hex() not in allowed:
         yield f"0x{transaction.to.hex()} is not among the allowed recipients"
     if transaction.data and transaction.to is not None and not parameters["calldata"]:
@@ -82,6 +82,12 @@ def _against(transaction: Transaction, parameters: dict[str, Any]) -> Any:
         yield f"value plus maximum fee is {above}"
     if "max_fee" in parameters and transaction.max_fee > int(parameters["max_fee"]):
         yield f"the fee could reach {_above(transaction.max_fee, int(parameters['max_fee']), transaction.chain_id)}"
+
+
+def _is_cancellation(transaction: Transaction, call: GuardedCall) -> bool:
+    """Return whether a transaction only uses up a nonce: it sends no value and no data to the signing address."""
+    is_empty = not transaction.value and not transaction.data
+    return is_empty and transaction.to is not None and f"0x{transaction.to.hex()}" == call.sender.lower()
 
 
 def _above(wei: int, limit: int, chain: int | None) -> str:
