@@ -67,10 +67,11 @@ class Versions:
         """Return whether another version has precedence, so that the vertex no longer sends this one.
 
         A cancellation has it at once, and a speed-up while the node takes it. A gap's filler never displaces a version
-        that the node has taken.
+        that the node has taken, unless that version is itself cancelled or replaced.
         """
         if version.fills_gap:
-            return any(other.is_accepted for other in self.rows if other != version)
+            taken = (other for other in self.rows if other.is_accepted and other != version)
+            return any(other.fills_gap or not self.is_superseded(other) for other in taken)
         later = [other for other in self.rows[self.rows.index(version) + 1 :] if other.is_fixed and not other.is_void]
         return any(
             (other.is_accepted and not version.is_accepted)

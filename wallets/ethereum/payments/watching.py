@@ -176,7 +176,8 @@ def _fill(chain: ChainClient, gap: Payment, *, is_used: bool) -> Steps[Payment]:
     """Sign a transfer of nothing to the account itself with a gap's nonce. Delete a gap that needs none."""
     with nonces.locked(gap) as stored:
         signed = nonces.holders(gap.chain, gap.sender).filter(signed__isnull=False)
-        is_needless = not _holds_up_others(gap) or signed.filter(nonce=gap.nonce).exists()
+        is_covered = any(versions_of(row).may_send(row) for row in signed.filter(nonce=gap.nonce))
+        is_needless = is_covered or not _holds_up_others(gap)
         if stored.message is None and is_needless:
             nonces.delete_gap(stored)
         # A gap whose nonce seems used stays, because the node may be wrong.
