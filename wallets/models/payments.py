@@ -69,7 +69,7 @@ class Payment(models.Model):
     nonce = models.BigIntegerField(null=True)  # a named one is set from the start
     message = models.BinaryField(null=True)  # the unsigned transaction
     operation = models.UUIDField(null=True)  # the call that is signing it
-    error = models.JSONField(null=True)  # that of the last such call
+    error = models.JSONField(null=True)  # that of the last such call that has ended
     is_released = models.BooleanField(default=False)  # whether a peer may have a signature, or a response said so
     signed = models.BinaryField(null=True)
     is_accepted = models.BooleanField(default=False)  # whether the node has ever had it

@@ -24,7 +24,9 @@ from vertex.errors import ApiError
 from vertex.locks import queued
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import approvals, queries
+from wallets.ethereum.payments.failures import is_abandoned
 from wallets.ethereum.payments.rivals import means_to_replace
+from wallets.ethereum.payments.versions import versions_of
 from wallets.ethereum.proposals import Proposal
 from wallets.ethereum.refusals import NothingSigned
 from wallets.ethereum.requests import signed_bytes
@@ -111,14 +113,14 @@ def take_nonce(payment: Payment, proposal: Proposal, operation: Operation, earli
             raise _overtaken()
         if proposal.request.nonce is None:
             given = replace(given, nonce=next(nonce for nonce in count(given.nonce) if nonce not in held))
-        _check_funds(given, [held[nonce] for nonce in held if proposal.mined <= nonce < given.nonce], proposal)
+        _check_funds(stored, given, [held[nonce] for nonce in held if proposal.mined <= nonce < given.nonce], proposal)
         gaps = [pk for pk, nonce, message in others if (nonce, message) == (given.nonce, None) and pk != stored.id]
         for gap in Payment.objects.filter(id__in=gaps) if gaps else ():
             delete_gap(gap)
         stored.nonce, stored.message, stored.began_at = given.nonce, given.encode(), clock.now()
         stored.original = earlier[-1].payment_id if earlier else stored.original
         stored.is_replacement = bool(earlier) and not means_to_replace(proposal.request, earlier)
-        stored.named_fees = proposal.request.named_fees
+        stored.named_fees, stored.error = proposal.request.named_fees, None
         _begin_call(stored, operation, "nonce", "message", "began_at", "original", "is_replacement", "named_fees")
         return stored
 
@@ -152,19 +154,28 @@ def sign_again(payment: Payment, operation: Operation) -> Payment:
 def _begin_call(stored: Payment, operation: Operation, *changed: str) -> None:
     """Store the call with the payment, so that the call's row shows whether its work has ever begun."""
     calls.insert_operation_later(operation)
-    stored.operation, stored.error, stored.due_at = operation.id, None, Now() + _WHILE_SIGNING
+    stored.operation, stored.due_at = operation.id, Now() + _WHILE_SIGNING
     stored.save(update_fields=["operation", "error", "due_at", *changed])
 
 
-def _check_funds(given: Unsigned, earlier: list[bytes], proposal: Proposal) -> None:
+def _check_funds(payment: Payment, given: Unsigned, earlier: list[bytes], proposal: Proposal) -> None:
     """Raise ApiError if the account can't pay for a transaction after the unmined messages with lower nonces."""
     unmined = list(map(Unsigned.decode, earlier))
     cost = sum(unsigned.value + unsigned.max_fee + proposal.data_fee for unsigned in (given, *unmined))
+    if cost > proposal.balance:
+        # This payment makes a worker cancel the abandoned ones, which then cost only a fee.
+        abandoned = _abandoned_nonces(payment)
+        cost -= sum(unsigned.value for unsigned in unmined if unsigned.nonce in abandoned)
     if cost > proposal.balance:
         others = f" including earlier payments ({len(unmined)})" if unmined else ""
         needed, there = (amount(wei, [given.chain_id]) for wei in (cost, proposal.balance))
         text = f"the value and fee can total {needed}{others}, but the account has {there}"
         raise NothingSigned(f"insufficient funds: {text}")
+
+
+def _abandoned_nonces(payment: Payment) -> set[int | None]:
+    failed = holders(payment.chain, payment.sender).filter(signed=None, error__isnull=False)
+    return {version.nonce for version in failed if is_abandoned(versions_of(version), clock.now())}
 
 
 def collect(payment: Payment) -> Payment:
@@ -195,7 +206,7 @@ def _store_outcome(stored: Payment, state: str, result: Any) -> None:
     stored.operation, stored.due_at = None, Now() + SOON
     if state == Operation.State.DONE:
         stored.signed = stored.signed or signed_bytes(stored.unsigned, result)
-        stored.sent_hash = stored.hash
+        stored.sent_hash, stored.error = stored.hash, None
         approvals.withdraw(stored)
     else:
         _record_failure(stored, ApiError.from_body(result))

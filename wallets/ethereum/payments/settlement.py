@@ -14,8 +14,9 @@ from transactions.ethereum import keccak256
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.outages import cause_of_outage
-from vertex.retry_advice import add_sentence, lacks_advice
+from vertex.retry_advice import add_sentence
 from wallets.ethereum.payments import approvals, nonces
+from wallets.ethereum.payments.failures import leaves_open, needs_correction
 from wallets.ethereum.payments.states import STUCK_AFTER, status_of
 from wallets.ethereum.payments.versions import Versions, is_cancellation, pays_the_same, versions_of
 from wallets.ethereum.refusals import UNMATCHED, PaymentError, key_reused, reason_in
@@ -43,7 +44,7 @@ def settle(payment: Payment, error: Exception, *, in_batch: bool) -> Payment:
             stored.is_released = True
             note_versions([stored])
         elif stored.message is None and not stored.is_refusal_final:
-            if stored.settled_refusal is None and isinstance(error, ApiError) and not _leaves_open(error):
+            if stored.settled_refusal is None and isinstance(error, ApiError) and not leaves_open(error):
                 stored.settled_refusal = error.body | getattr(error, "facts", {})
             if _becomes_final(stored, in_batch=in_batch):
                 stored.is_refusal_final = True
@@ -66,15 +67,6 @@ def reopen(payment: Payment, *, in_batch: bool) -> None:
     rows = Payment.objects.filter(id=payment.id, is_refusal_final=False)
     if payment.settled_refusal and not _becomes_final(payment, in_batch=in_batch) and rows.update(settled_refusal=None):
         payment.settled_refusal = None
-
-
-def needs_correction(error: ApiError) -> bool:
-    """Return whether an error lasts until somebody changes the request, the account or the key's rules."""
-    return not (_leaves_open(error) or lacks_advice(error.body))
-
-
-def _leaves_open(error: ApiError) -> bool:
-    return error.err_type in ("not_ready", "internal_problem") or approvals.is_awaited(error)
 
 
 def _becomes_final(payment: Payment, *, in_batch: bool) -> bool:

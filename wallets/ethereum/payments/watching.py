@@ -22,7 +22,8 @@ from vertex.scheduling import age_backoff, claim_due
 from wallets.ethereum.chain import ChainClient
 from wallets.ethereum.node import NodeError, NodeUnavailable, PendingCall
 from wallets.ethereum.params import TransactionRequest
-from wallets.ethereum.payments import approvals, nonces, orders, outcomes, sending, settlement, signing
+from wallets.ethereum.payments import approvals, nonces, orders, outcomes, sending, signing
+from wallets.ethereum.payments.failures import is_hopeless
 from wallets.ethereum.payments.states import STUCK_AFTER
 from wallets.ethereum.payments.versions import versions_of
 from wallets.models import Payment
@@ -33,7 +34,6 @@ log = structlog.get_logger(__name__)
 CLOSES_AFTER = timedelta(hours=1)  # after its nonce was used, and after its last request
 LONGEST_WATCH = timedelta(days=30)  # of a mined payment whose block the node never finalizes
 LONGEST_PAUSE = timedelta(minutes=5)
-APPROVAL_PATIENCE = timedelta(minutes=10)  # for which a released payment that waits for operators holds up later ones
 _LEASE = 2 * PATIENCE  # a task first counts its accounts' transactions, and then advances their payments
 _AT_ONCE = 200
 
@@ -152,24 +152,12 @@ def _holds_up_others(payment: Payment) -> bool:
 
 def _sign_again(chain: ChainClient, payment: Payment, now: datetime) -> Steps[Payment]:
     """Sign a released payment again. If it can never be signed, and later payments wait, have its nonce filled."""
-    earlier, payment = payment, (yield from signing.sign_again(chain.asker, payment))
-    last_ended = earlier if payment.operation else payment
-    if payment.signed is None and _is_hopeless(last_ended, now) and _holds_up_others(payment):
+    payment = yield from signing.sign_again(chain.asker, payment)
+    if is_hopeless(payment, now) and _holds_up_others(payment):
         with nonces.locked(payment) as stored:
             if stored.signed is None:
                 nonces.add_gap(stored, stored.nonce)
     return payment
-
-
-def _is_hopeless(payment: Payment, now: datetime) -> bool:
-    """Return whether the last call has failed because of a refusal, or of operators who don't decide."""
-    if payment.error is None:
-        return False
-    error = ApiError.from_body(payment.error)
-    if approvals.is_awaited(error):
-        return now - (payment.began_at or now) > APPROVAL_PATIENCE
-    refusals = (peer.get("err_type") for peer in error.peers if peer["outcome"] == "refused")
-    return settlement.needs_correction(error) or "policy_validation_failed" in refusals
 
 
 def _fill(chain: ChainClient, gap: Payment, *, is_used: bool) -> Steps[Payment]:
