@@ -82,7 +82,7 @@ def mined_hash(chain: ChainClient, payment: Payment) -> Steps[str | None]:
     Raise ApiError if another transaction has its nonce.
     """
     try:
-        is_known = yield from settle(chain, versions_of(payment))
+        is_known = (yield from settle(chain, versions_of(payment))) if chain.has_node else payment.is_final
     except NodeError:
         is_known = payment.is_final
     payment.refresh_from_db()

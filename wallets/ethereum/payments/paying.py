@@ -28,7 +28,6 @@ def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, place: Pl
     chain, in_batch = replace(chain, asker=payer.asker), place.position is not None
     chain.asker.check_time()
     signer_of(chain.asker.user, request.sender)
-    chain.require_node("use eth_signTransaction")
     payment = yield from payer.find(request, place)
     until = time.monotonic() + chain.asker.left_to_sign
     try:
@@ -57,6 +56,8 @@ def _continue(chain: ChainClient, payer: Payer, payment: Payment, request: Trans
     payment = yield from signing.continue_earlier(chain.asker, payment)
     if payment.is_fixed:
         return (yield from _repeat(chain, payer, payment, request))
+    # The caller may resend a keyed request, and so must not sign its payment in another way.
+    chain.require_node("use eth_signTransaction" if payment.message is None and not payment.idempotency_key else "")
     if payment.message is None and (mined := (yield from outcomes.forgotten_hash(chain, payment, request))):
         return mined
     return (yield from replacing.sign_and_send(chain, payment, request))

@@ -131,6 +131,8 @@ def _advice(payment: Payment, versions: Versions, cause: ApiError) -> tuple[str,
     if payment.outcome == Payment.Outcome.UNKNOWN:
         why = f"this nonce was used by an identical transaction, {payment.mined_hash}, that this vertex did not send"
         return "check", f"{why}. That is either your own speed-up or an earlier payment"
+    if payment.outcome:  # it isn't final, and the node can't confirm it now
+        return "repeat", reason_in(cause)
     if payment.used_at is not None:
         is_lasting = not payment.outcome and clock.now() - payment.used_at >= STUCK_AFTER
         why = "the node reports this nonce as used without showing which transaction used it"
