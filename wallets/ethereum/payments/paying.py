@@ -31,7 +31,7 @@ def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, place: Pl
     payment = yield from payer.find(request, place)
     until = time.monotonic() + chain.asker.left_to_sign
     try:
-        settlement.reopen(payment, in_batch=in_batch)
+        settlement.reopen(payment)
         try:
             found = yield from _continue(chain, payer, payment, request)
         except Exception as error:

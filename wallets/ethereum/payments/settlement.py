@@ -62,10 +62,10 @@ def release_unbegun(payment: Payment, error: Exception) -> Payment:
     return nonces.collect(payment)
 
 
-def reopen(payment: Payment, *, in_batch: bool) -> None:
+def reopen(payment: Payment) -> None:
     """Forget a refusal that isn't final, so that a retry is checked again."""
     rows = Payment.objects.filter(id=payment.id, is_refusal_final=False)
-    if payment.settled_refusal and not _becomes_final(payment, in_batch=in_batch) and rows.update(settled_refusal=None):
+    if payment.settled_refusal and rows.update(settled_refusal=None):
         payment.settled_refusal = None
 
 
