@@ -75,7 +75,6 @@ def test_refused_item_of_a_batch_never_pays_under_its_key(scene, settings):
     scene.finalize()
     for left in (2, 0):  # the key lasts as long as its mined payment does
         scene.work(later=timedelta(seconds=settings.VERTEX_OPERATION_LIFE + 1))
-        Payment.objects.update(used_at=F("used_at") + timedelta(days=1 if left else 0))
         delete_old_payments()
         assert Payment.objects.count() == left
 
@@ -155,8 +154,9 @@ def test_twins_with_new_ids_are_paid_but_never_advised_to_pay_again(scene):
 
 def test_twin_that_names_its_nonce_does_not_stand_for_the_other(scene):
     batch(scene, A, MALFORMED)
-    for _ in range(2):
-        assert batch(scene, A | {"nonce": "0x0"}, A) == [scene.mined[0].hash, scene.mined[1].hash]
+    assert batch(scene, A | {"nonce": "0x0"}, A) == [scene.mined[0].hash, REUSED]
+    assert batch(scene, A, A) == [signed.hash for signed in scene.mined]
+    assert batch(scene, A | {"nonce": "0x0"}, A) == [scene.mined[0].hash, scene.mined[1].hash]
 
 
 @pytest.mark.parametrize("ids", [[1, 1], [1, 2]])
