@@ -10,6 +10,7 @@ from tests.keys.policed import bind, rule
 from tests.wallets.concurrent import Killed
 from tests.wallets.pool import ETHER, GWEI, SENDER
 from tests.wallets.scene import FRIEND, OTHER, Scene
+from transactions.ethereum import Unsigned
 from vertex.errors import ApiError
 from wallets import signing
 from wallets.ethereum.payments import settlement
@@ -21,6 +22,7 @@ REFUSED, UNSURE = "policy_validation_failed", "may_be_signed"
 BY_PEER = ApiError(REFUSED, "beta refused", peers=[{"name": "beta", "outcome": "refused", "err_type": REFUSED}])
 NO_QUORUM = ApiError("executor_result", "no quorum", peers=[{"name": "beta", "outcome": "silent"}])
 HOUR = timedelta(hours=1)
+DEAR = 2_000 * GWEI
 NAMED = {"nonce": "0x0", "gas": hex(21_000), "maxFeePerGas": hex(20 * GWEI), "maxPriorityFeePerGas": "0x1"}
 HIGHER = NAMED | {"maxFeePerGas": hex(30 * GWEI), "maxPriorityFeePerGas": "0x2"}
 
@@ -28,6 +30,11 @@ HIGHER = NAMED | {"maxFeePerGas": hex(30 * GWEI), "maxPriorityFeePerGas": "0x2"}
 def limit(scene: Scene, **limits: int) -> None:
     asset = {"chain": 1, "max_fee": str(ETHER)} | {name: str(wei) for name, wei in limits.items()}
     bind(scene.key, rule("transfers", assets=[asset]))
+
+
+def peer_limits(transaction: Unsigned) -> ApiError | None:
+    """Refuse a value above 5 ETH, and a price of `DEAR` or more."""
+    return BY_PEER if transaction.value > 5 * ETHER or transaction.max_fee_per_gas >= DEAR else None
 
 
 def pay_slowly(scene: Scene, monkeypatch: pytest.MonkeyPatch, **changed: str) -> None:

@@ -54,7 +54,7 @@ class Scene(Pool):
     """`lies` replace the node's answers to a method, or to "*". They get the true method.
 
     Each call to sign takes the first of `local_failures`: an error, "withheld" (a peer alone gets the signature),
-    "slow" (it ends at `finish_slow`), or None. Without one it is signed.
+    "slow" (it ends at `finish_slow`), or None. Without one it is signed, unless `peer_rule` returns an error.
     """
 
     api: Api
@@ -63,6 +63,7 @@ class Scene(Pool):
     lies: dict[str, Callable[[Callable[[], Any]], Any]] = field(default_factory=dict)
     local_failures: list[Any] = field(default_factory=list)
     slow: list[Request] = field(default_factory=list)
+    peer_rule: Callable[[Unsigned], ApiError | None] | None = None
 
     # --- the wallet ---
 
@@ -132,6 +133,8 @@ class Scene(Pool):
     def _sign(self, request: Request, local_failure: str | None) -> Json | ApiError:
         item = request.row.item
         permit = Permit.from_data(KeyShare.objects.get(id=self.key.id), item["permit"])
+        if self.peer_rule and (refusal := self.peer_rule(Unsigned.decode(permit.call.message))):
+            return refusal
         use_permits([permit])
         signature = signature_of(bytes.fromhex(item["digest"]))
         if permit.call.message[0] != 0x19:

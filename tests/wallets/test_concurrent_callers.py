@@ -1,11 +1,13 @@
 """Random histories in which two callers pay the same invoices, and follow any advice that either has ever received.
 
-They also resend any request under its old Idempotency-Key: whole, corrected, reordered, renumbered, in part, or behind
-another payment. They pay invoices that have a nonce without their key too, and hours pass. Each invoice must be paid at
-most once, and exactly once after the faults end. Some seeds leave out moved items or all batches, so that a frequent
-fault can't hide a rare one.
+They also resend any request under its old Idempotency-Key: whole, corrected, reordered, renumbered, in part, behind
+another payment, or beside its own speed-up or cancellation. They pay invoices that have a nonce without their key too,
+and send transactions that the peers refuse only after the response. Hours and weeks pass, and the node is removed.
 
-For a long run, set PAYMENT_SEEDS=100000 and pass `--session-timeout=1800`.
+Each invoice must be paid at most once, and exactly once after the faults end. Some seeds leave out moved items or all
+batches, so that a frequent fault can't hide a rare one. Odd seeds have an `ethereum` rule with `recipients`.
+
+For a long run, set PAYMENT_SEEDS=1000:20000 and pass `--session-timeout=1800`.
 """
 
 import os
@@ -18,16 +20,18 @@ from random import Random
 from uuid import uuid4
 
 import pytest
+from django.conf import settings
 from django.db.models import F
 from django.db.models.functions import Now
 
 from keys.models import Operation
 from peers.signing.calls import SigningCall
+from tests.keys.policed import bind, rule
 from tests.wallets import concurrent
-from tests.wallets.cases import BY_PEER, NO_QUORUM, REFUSED, SEND
+from tests.wallets.cases import BY_PEER, DEAR, NO_QUORUM, REFUSED, SEND, peer_limits
 from tests.wallets.concurrent import Killed, PausedRequest
 from tests.wallets.pool import ETHER, GWEI, SENDER
-from tests.wallets.scene import BUSY, SILENCE, refusing, scene
+from tests.wallets.scene import BUSY, OTHER, SILENCE, refusing, scene
 from vertex.errors import ApiError
 from wallets.ethereum.payments import nonces, sending
 from wallets.ethereum.payments.retention import delete_old_payments
@@ -35,9 +39,11 @@ from wallets.ethereum.payments.states import STUCK_AFTER, unmined
 from wallets.models import Payment
 
 __all__ = ["scene"]
-SEEDS, IN_CI, STEPS = int(os.environ.get("PAYMENT_SEEDS", "42")), 3, 60
+SEEDS, IN_CI, STEPS = range(*map(int, os.environ.get("PAYMENT_SEEDS", "42").split(":"))), 3, 60
 WEIGHTS = {"pay": 4, "follow_advice": 9, "resend": 4, "advance": 6, "disturb": 5, "heal": 2, "end_signing": 3}
 WEIGHTS |= {"work": 3, "kill": 1, "kill_worker": 1, "mine": 1, "finalize": 1, "reorganize": 1, "pass_time": 2}
+WEIGHTS |= {"resend_with_version": 3, "overpay": 1, "overbid": 2, "pass_weeks": 1, "remove_node": 1}
+RECIPIENTS = [f"0x{0x1000 + number:040}" for number in range(STEPS * 3 + 1)]
 NODE_FAULTS = [
     {"*": lambda truth: SILENCE},
     {SEND: lambda truth: BUSY},
@@ -64,6 +70,8 @@ class Invoice:
 
 @dataclass(frozen=True)
 class Item:
+    """One call. If it has `other_to`, it doesn't pay its invoice. The callers ignore its reply if it `is_aside`."""
+
     invoice: Invoice
     nonce: int | None = None
     value: int = ETHER
@@ -71,9 +79,11 @@ class Item:
     flaw: str = ""
     gas: int | None = None
     id_offset: int = 0
+    other_to: str | None = None
+    is_aside: bool = False
 
     def call(self):
-        payment = {"from": SENDER, "to": self.invoice.to, "value": self.value, "nonce": self.nonce}
+        payment = {"from": SENDER, "to": self.other_to or self.invoice.to, "value": self.value, "nonce": self.nonce}
         payment |= {"maxFeePerGas": self.price, "maxPriorityFeePerGas": self.price and self.price // 4}
         payment |= {"gas": "many" if self.flaw == "field" else self.gas}
         call_id = None if self.flaw == "id" else self.invoice.number + self.id_offset
@@ -106,6 +116,10 @@ class History:
     running: list[tuple[Request, PausedRequest]] = field(default_factory=list)
     numbers: count = field(default_factory=lambda: count(1))
     verdicts: dict = field(default_factory=dict)  # by key and invoice: whether it was paid, or needs a new key
+    nonces: dict = field(default_factory=dict)  # by key and invoice: the nonce that a response has shown
+    movable: set = field(default_factory=set)  # the invoices for which an error has advised a new key
+    expired: set = field(default_factory=set)  # the keys that callers no longer use
+    nodes: dict = field(default_factory=lambda: settings.VERTEX_ETHEREUM_NODES)
     is_calm: bool = False
 
     def chance(self, part=0.5):
@@ -114,7 +128,7 @@ class History:
     # --- the callers ---
 
     def new_item(self):
-        self.invoices.append(Invoice(f"0x{0x1000 + (number := next(self.numbers)):040}", number))
+        self.invoices.append(Invoice(RECIPIENTS[len({invoice.to for invoice in self.invoices})], next(self.numbers)))
         pending = int(self.scene.truth("eth_getTransactionCount", [SENDER, "pending"]), 16)
         return Item(self.invoices[-1], nonce=pending if self.chance(0.2) else None)
 
@@ -141,7 +155,7 @@ class History:
         request = self.random.choice(self.sent[-6:] if self.chance() else self.sent)
         item = replace(self.random.choice(request.items), flaw="")
         if item.nonce is not None and item.value == ETHER and self.chance():
-            self.send(Request(None, (item,), is_aside=True))
+            self.send_without_key(item)
         ways = ["whole", "alone", "behind another", "reordered", "renumbered"]
         match self.random.choice(ways) if self.moves_items else "whole":
             case "reordered":
@@ -157,9 +171,54 @@ class History:
             case _:
                 self.send(request)
 
+    def send_without_key(self, item):
+        """Pay with the nonce alone, unless the invoice may move to a new key, which would be a second payment."""
+        self.end_requests()
+        if item.invoice not in self.movable:
+            self.send(Request(None, (item,), is_aside=True))
+            self.end_requests()
+
+    def resend_with_version(self):
+        """Resend a request together with a speed-up or cancellation of one of its payments."""
+        pairs = [(sent, item) for sent in self.sent for item in sent.items if (sent.key, item.invoice) in self.nonces]
+        if not (pairs and self.has_batches):
+            return
+        request, item = self.random.choice(pairs[-6:])
+        nonce, price = self.nonces[request.key, item.invoice], self.random.choice([None, 40 * GWEI, 60 * GWEI])
+        offset = self.random.choice([0, 1000 * next(self.numbers)])
+        version = Item(item.invoice, nonce, price=price, id_offset=offset, is_aside=True)
+        items = list(request.items)
+        if self.moves_items and not any(each.invoice.has_twin for each in items) and self.chance(0.3):
+            items = [replace(each, id_offset=1000 * next(self.numbers)) for each in items]
+        version = replace(version, other_to=SENDER, value=0) if self.chance(0.3) else version
+        items.insert(self.random.randint(0, len(items)) if self.moves_items else len(items), version)
+        self.send(Request(request.key, tuple(items), is_array=True))
+
+    def overpay(self):
+        """Send nearly the whole balance, which is above the peers' limit."""
+        reserved = sum(row.unsigned.value for row in Payment.objects.filter(used_at=None).exclude(message=None))
+        if (value := self.scene.balance - reserved - ETHER // 2) > 5 * ETHER:
+            self.send_refused(Item(Invoice(OTHER, 0), value=value))
+
+    def overbid(self):
+        """Speed up, cancel or replace a payment that the node lacks, at a price above the peers' limit."""
+        if self.chance():
+            lies, self.scene.lies = self.scene.lies, {SEND: lambda truth: BUSY}
+            self.pay()
+            self.scene.lies = lies
+        if known := [(nonce, invoice) for (_, invoice), nonce in self.nonces.items() if nonce >= len(self.scene.mined)]:
+            nonce, invoice = known[-1]
+            self.scene.pool.pop(nonce, None)
+            changed = self.random.choice([{}, {"other_to": SENDER, "value": 0}, {"other_to": OTHER}])
+            self.send_refused(Item(invoice, nonce, price=DEAR, **changed))
+
+    def send_refused(self, item):
+        self.scene.local_failures.insert(0, "slow")
+        self.send(Request(f"key {next(self.numbers)}", (item,), is_aside=True))
+
     def was_sent(self, item):
         """Return whether the vertex knows an item's first id, with which its caller retries in the end."""
-        known = Payment.objects.filter(idempotency_key=item.invoice.request.key).count()
+        known = Payment.objects.filter(idempotency_key=item.invoice.request.key, names_nonce=False).count()
         return not item.invoice.has_twin or known >= len(item.invoice.request.items)
 
     def follow_advice(self):
@@ -167,13 +226,15 @@ class History:
             self.random.choice(self.advice[-5:] if self.chance(0.7) else self.advice)()
 
     def send(self, request):
+        if request.key in self.expired:
+            return
         if len(self.running) == 2:
             self.run(self.random.choice(self.running))
         calls = [item.call() for item in request.items]
         print("send", request.key, [(x.invoice.to[-4:], x.nonce, x.flaw) for x in request.items], request.is_array)
         paused = PausedRequest(self.scene.api.token, calls if request.is_array else calls[0], request.key)
         self.running.append((request, paused))
-        if not request.is_aside:
+        if not (request.is_aside or any(item.is_aside for item in request.items)):
             self.sent.append(request)
         self.run(self.running[-1], *([] if self.is_calm or self.chance(0.6) else [self.random.randint(1, 12)]))
 
@@ -195,11 +256,21 @@ class History:
             return
         for item, reply in zip(request.items, paused.response if request.is_array else [paused.response], strict=True):
             print("  got", request.key, item.invoice.to[-4:], reply.get("result") or reply["error"]["message"])
+            if item.is_aside:
+                continue
             self.check_verdict(request, item, reply)
+            self.note_nonce(request, item, reply)
             if "error" in reply:
                 self.read_error(request, item, reply["error"]["data"])
             elif item.invoice.request.key == request.key:
                 item.invoice.hash = reply["result"]
+
+    def note_nonce(self, request, item, reply):
+        if "result" in reply:
+            signed = next(signed for signed in self.scene.signed if signed.hash == reply["result"])
+            self.nonces[request.key, item.invoice] = signed.transaction.nonce
+        elif reply["error"]["data"]["err_type"] == "may_be_signed":
+            self.nonces[request.key, item.invoice] = reply["error"]["data"]["nonce"]
 
     def read_error(self, request, item, error):
         """Remember all that an error advises. When calm, follow the advice that leads to a new key at once."""
@@ -236,6 +307,8 @@ class History:
             decisive = use_new_key if error.get("advice") == "new_key" else None
         else:
             decisive = use_new_key if "new Idempotency-Key" in error["err_msg"] else None
+        if decisive is use_new_key:
+            self.movable.add(invoice)
         if decisive and self.is_calm:
             decisive()
         elif decisive:
@@ -261,8 +334,44 @@ class History:
             Payment.objects.update(asked_at=F("asked_at") - timedelta(hours=2))
             delete_old_payments()
 
+    def pass_weeks(self):
+        """Let more than a key's lifetime pass. Halfway, callers use the keys of unpaid invoices, and some others."""
+        self.end_requests()
+        self.scene.finalize()
+        self.scene.work()
+        final = {signed.hash for signed in self.scene.mined}
+        used = [invoice.request for invoice in self.invoices if invoice.hash not in final or self.chance(0.7)]
+        self.age()
+        self.expired |= {request.key for request in self.sent} - {request.key for request in used}
+        self.sent = [request for request in self.sent if request.key not in self.expired]
+        for request in {request.key: request for request in used}.values():
+            self.send(request)
+        self.end_requests()
+        self.age()
+        for request in {request.key: request for request in self.sent}.values():
+            self.send(request.corrected())
+        self.end_requests()
+
+    def age(self):
+        later = timedelta(seconds=0.6 * settings.VERTEX_OPERATION_LIFE)
+        Payment.objects.update(created_at=F("created_at") - later)
+        self.scene.work(later=later)
+        delete_old_payments()
+
+    def end_requests(self):
+        while self.running:
+            self.run(self.running[0])
+
+    def remove_node(self):
+        self.end_requests()
+        settings.VERTEX_ETHEREUM_NODES = {}
+        self.resend()
+        if self.chance(0.7):
+            self.end_requests()
+            settings.VERTEX_ETHEREUM_NODES = self.nodes
+
     def heal(self):
-        self.scene.lies = {}
+        self.scene.lies, settings.VERTEX_ETHEREUM_NODES = {}, self.nodes
 
     def end_signing(self):
         if self.scene.slow:
@@ -302,6 +411,8 @@ class History:
     def check_verdict(self, request, item, reply):
         """One key never gives an invoice both a hash and the advice to use a new key, even if nobody follows it."""
         is_paid = "result" in reply
+        if (request.key, item.invoice) in self.nonces:
+            assert "use eth_signTransaction" not in str(reply), "advice to sign a signed payment with another nonce"
         if (is_paid or reply["error"]["data"].get("advice") == "new_key") and item.nonce is None and not item.id_offset:
             assert self.verdicts.setdefault((request.key, item.invoice), is_paid) == is_paid, "contradictory advice"
 
@@ -316,11 +427,16 @@ class History:
             pytest.fail(f"invoice {to[-4:]} can be paid too often. Nonce, key, and whether it was named: {paid}")
 
     def come_to_rest(self):
-        """End the faults. The callers retry each invoice, and speed up what is stuck."""
+        """End the faults, except for the peers' limits, and pay one more invoice.
+
+        The callers retry each invoice, and speed up what is signed and stuck. The vertex must cancel the rest itself.
+        """
         scene, self.is_calm = self.scene, True
-        scene.lies, scene.local_failures = {}, []
-        while self.running:
-            self.run(self.running[0])
+        self.heal()
+        scene.local_failures = []
+        self.end_requests()
+        last = replace(self.new_item(), nonce=None)
+        self.begin(Request("last", (last,)), [last])
         for _ in range(20):
             while scene.slow:
                 scene.finish_slow()
@@ -336,16 +452,18 @@ class History:
             scene.work()
             Payment.objects.update(began_at=F("began_at") - STUCK_AFTER)
             for status in unmined():
-                if status.state == "stuck":
+                if status.state == "stuck" and status.versions.leader.signed:
                     scene.order("speed-up", str(status.id))
             self.check()
         pytest.fail(f"these invoices stay unpaid: {[invoice.to[-4:] for invoice in unpaid]}")
 
 
-@pytest.mark.parametrize("seed", [pytest.param(x, marks=() if x < IN_CI else pytest.mark.long) for x in range(SEEDS)])
+@pytest.mark.parametrize("seed", [pytest.param(x, marks=() if x < IN_CI else pytest.mark.long) for x in SEEDS])
 def test_each_invoice_is_paid_exactly_once(scene, monkeypatch, seed):
     concurrent.install(scene, monkeypatch)
-    scene.mines, scene.funds = False, 1_000 * ETHER
+    scene.mines, scene.funds, scene.peer_rule = False, 1_000 * ETHER, peer_limits
+    if seed % 2:
+        bind(scene.key, rule("ethereum", chain_ids=[1], recipients=[OTHER, *RECIPIENTS]))
     history = History(scene, monkeypatch, Random(seed), has_batches=seed % 3 != 1, moves_items=seed % 3 == 0)
     try:
         for step in history.random.choices([*WEIGHTS], [*WEIGHTS.values()], k=STEPS):
