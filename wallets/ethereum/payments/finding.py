@@ -131,6 +131,11 @@ class Payer:
         is_whole = is_whole and all(row.label for row in stored)
         for fingerprint, labels in groups.items():
             equal = [row for row in stored if row.fingerprint == fingerprint]
+            if equal and equal[0].names_nonce:  # identical items with one nonce are versions, not twins
+                found.update(
+                    dict.fromkeys(labels, min(equal, key=lambda row: (not row.is_fixed, row.is_refusal_final)))
+                )
+                continue
             spare = Counter(labels.values()) - Counter(row.label for row in equal if row in unnamed)
             # These rows belong to items that add their nonces, unless only another item has the row's label.
             taken = [row for row in equal if row not in unnamed and (row.label not in spare or row.id in exact)]
