@@ -39,7 +39,13 @@ VERSIONS: dict[str, tuple[str, Network, Sequence[Kind]]] = {
 # What people paste instead of a private key.
 REFUSED = {
     r"": f"the private key is empty: give {FORMS}",
-    r"(?s)\{.*": "this is a JSON object, such as an encrypted keystore: export the private key itself from the wallet",
+    r"(?s)(\[\s*)?\{.*": (
+        "this is a JSON object, such as an encrypted keystore: export the private key itself from the wallet"
+    ),
+    r"(?s)(w?sh|w?pkh?|(raw)?tr|combo)\(.*|\[[0-9a-fA-F]{8}(/\d+['hH]?)*\].+|[xyztuv]prv\w+/.*": (
+        "this is an output descriptor, or a key with its derivation path: give only the xprv or WIF in it"
+    ),
+    r"(?s)(.*\n)?(export +)?[A-Za-z_]\w* *= *[^=\s].*": "this is a NAME=value line: give only the value",
     r"(?s)-----BEGIN.*": f"this is a PEM file: give {FORMS}",
     r"[xyztuvYZUV]pub\w+": "this is an extended public key, which can't sign: export the private one (xprv)",
     r"6P\w{56}": "this is an encrypted key (BIP38): decrypt it in the wallet, and export the WIF",
@@ -67,13 +73,13 @@ def read_wallet_key(text: str, scheme: Scheme | None = None, key_format: KeyForm
 
 
 def _recognised(text: str, scheme: Scheme | None, key_format: KeyFormat | None) -> WalletKey:
-    if text.startswith("["):
-        return _of_bytes(_numbers(text), "JSON list", scheme, key_format)
     if text.startswith("{") and '"private_key"' in text:
         return _of_vertex(parse_json(text, "the private key"), scheme)
     for pattern, refusal in REFUSED.items():
         if re.fullmatch(pattern, text):
             raise InputError(refusal)
+    if text.startswith("["):
+        return _of_bytes(_numbers(text), "JSON list", scheme, key_format)
     if len(re.findall(r"[^\s\d,.)]{1,12}(?:[\s,]|$)", text)) >= SHORTEST_PHRASE:
         raise InputError(
             "this looks like a recovery phrase (mnemonic), which derives many keys: "
@@ -167,7 +173,11 @@ def _wif(payload: bytes, kind: Kind | None, scheme: Scheme | None) -> WalletKey:
         return key
     legacy = address("Bitcoin legacy", bytes.fromhex(key.other_forms["uncompressed"]), network)
     note = "This address belongs to the uncompressed public key. Use that form in transactions."
-    return replace(key, addresses={"Bitcoin legacy": legacy}, notes=(note,))
+    addresses: dict[str, str] = {"Bitcoin legacy": legacy}
+    if kind is not None and kind != "Bitcoin legacy":  # SegWit allows only compressed keys (BIP143)
+        addresses = {kind: address(kind, bytes.fromhex(key.public_key), network)} | addresses
+        note = "The SegWit address belongs to the compressed public key, and the legacy one to the uncompressed key."
+    return replace(key, addresses=addresses, notes=(note,))
 
 
 def _extended(payload: bytes, scheme: Scheme | None) -> WalletKey:
