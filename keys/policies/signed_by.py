@@ -48,6 +48,7 @@ CAUSES = {
     "bad_claims": "a request signature has missing, unknown or invalid claims: correct them",
     "malformed": "a request signature is not a compact JWS using EdDSA or ES256",
     "not_raw": "an ES256 request signature must be 64 bytes (r followed by s): convert it if your KMS returns DER",
+    "wrong_length": "an EdDSA request signature must be 64 bytes: use a detached signature, without the message",
     "foreign": "too few of the listed keys have signed, and a request signature is damaged or from an unlisted key",
     "too_few": "too few of the listed keys have signed the request: add their signatures",
     "unsigned": (
@@ -214,8 +215,8 @@ def _verified(signature: str, pems: tuple[str, ...]) -> tuple[str | None, bytes]
     algorithm, signed = parts["header"].get("alg"), signature.rpartition(".")[0].encode()
     if algorithm not in (*_EDDSA, "ES256"):
         raise _NotCounted("malformed")
-    if algorithm == "ES256" and len(parts["signature"]) != 64:  # RFC 7518, section 3.4
-        raise _NotCounted("not_raw")
+    if (length := len(parts["signature"])) != 64:  # RFC 7518, section 3.4, and RFC 8032, section 5.1.6
+        raise _NotCounted("not_raw" if algorithm == "ES256" else "wrong_length", f"it has {length} bytes")
     signers = (pem for pem in pems if _has_signed(_key_of(pem), algorithm, signed, parts["signature"]))
     return next(signers, None), parts["payload"]
 
