@@ -18,7 +18,7 @@ from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services import DecisionKind, Question
 from audit.services.people import OPERATOR, PROPOSE, check_permission
-from keys.messages.recipients import address_store
+from keys.messages.recipients import address_store, valid_address
 from keys.models import ApiKey, Operator, Passkey
 from keys.models.people import EMERGENCY
 from vertex.errors import ApiError
@@ -52,9 +52,9 @@ class OperatorEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_
     password: str = ""
     """The password, or its hash as Django stores it. It doesn't replace an existing one without `reset_password`."""
     account: str = ""
-    """The operator's account at the OpenID provider, in the form ``<issuer> <subject>``."""
+    """The operator's account at the OpenID provider, as ``<issuer> <subject>``. Replacing one needs `reset_account`."""
     email: str | None = None
-    """The address for messages. Empty: the operator has none. Absent: the operator keeps the present one."""
+    """The address for messages. Replacing the present one, or removing it with "", needs `reset_account`."""
 
     @property
     def hashed(self) -> bool:
@@ -81,11 +81,13 @@ def groups_ensure() -> None:
 
 
 @transaction.atomic
-def operator_ensure(*, entry: OperatorEntry, actor: str, enable: bool = False, reset_password: bool = False) -> bool:
+def operator_ensure(
+    *, entry: OperatorEntry, actor: str, enable: bool = False, reset_password: bool = False, reset_account: bool = False
+) -> bool:
     """Create the operator, or change an existing one to match `entry`. Return whether anything changed.
 
-    An entry may be older than the account's last change. So a disabled operator is enabled only with `enable`, and an
-    existing password is replaced only with `reset_password`.
+    An entry may be older than the account's last change. So a disabled operator is enabled only with `enable`, an
+    existing password is replaced only with `reset_password`, and an OpenID account or address with `reset_account`.
 
     Raises ValueError for an unknown group or a bad address, Django's ValidationError for a weak password.
     """
@@ -107,14 +109,15 @@ def operator_ensure(*, entry: OperatorEntry, actor: str, enable: bool = False, r
             validate_password(entry.password, operator)
             operator.set_password(entry.password)
         changes["password"] = True
-    if entry.account and operator.provider_id != entry.account:
+    if entry.account and operator.provider_id != entry.account and (reset_account or not operator.provider_id):
         operator.provider_id = entry.account
         changes["account"] = entry.account
     if operator.is_superuser or not operator.is_staff or (enable and not operator.is_active):
         operator.is_superuser, operator.is_staff, operator.is_active = False, True, operator.is_active or enable
         changes["enabled"] = True
     operator.save()
-    if entry.email is not None and address_store(operator, entry.email):
+    email = None if entry.email is None else valid_address(entry.email)
+    if email is not None and (reset_account or operator.email in ("", email)) and address_store(operator, email):
         changes["email"] = operator.email
     if set(operator.groups.values_list("name", flat=True)) != set(entry.groups):
         operator.groups.set(Group.objects.filter(name__in=entry.groups))

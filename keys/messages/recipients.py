@@ -22,13 +22,19 @@ MAX_CHANNELS = 20
 _BETWEEN_TESTS = timedelta(seconds=10)
 
 
+def valid_address(text: str) -> str:
+    """Return a mail address without surrounding spaces, or "" for none. Raise ValueError if it is invalid."""
+    if (address := text.strip()) and not is_address(address):
+        raise ValueError("email must be a single ASCII address without a display name, such as ann@example.org")
+    return address
+
+
 def address_store(operator: Operator, address: str) -> bool:
     """Store the address of a locked operator, or remove it if it is "". Return whether it has changed.
 
     Unsent messages go to the new address. Raise ValueError if it is invalid.
     """
-    if (address := address.strip()) and not is_address(address):
-        raise ValueError("email must be a single ASCII address without a display name, such as ann@example.org")
+    address = valid_address(address)
     mailbox = Recipient.objects.filter(operator=operator)
     if address == operator.email and mailbox.exists() == bool(address):
         return False

@@ -1,7 +1,8 @@
 """``vertex ensure_operators < operators.json`` creates or updates operators. It can be run again at any time.
 
 The file has the form ``[{"username", "password", "groups": [...]}]``. The command applies all of it or nothing.
-A file may be outdated, so it never enables an operator or replaces a password unless an option names that operator.
+A file may be outdated, so it never enables an operator, or replaces a password, OpenID account or mail address,
+unless an option names that operator.
 """
 
 import sys
@@ -37,9 +38,19 @@ class Command(BaseCommand):
         parser.add_argument(
             "--reset-password", help="replace this operator's password by the one in the file; repeatable", **named
         )
+        parser.add_argument(
+            "--reset-account", help="replace this operator's OpenID account and mail address; repeatable", **named
+        )
 
     def handle(
-        self, *args: Any, file: Path | None, first: bool, enable: list[str], reset_password: list[str], **options: Any
+        self,
+        *args: Any,
+        file: Path | None,
+        first: bool,
+        enable: list[str],
+        reset_password: list[str],
+        reset_account: list[str],
+        **options: Any,
     ) -> None:
         groups_ensure()
         if first and Operator.objects.exists():
@@ -52,13 +63,14 @@ class Command(BaseCommand):
             else:
                 entries = _entries(given)
             known = set(Operator.objects.values_list("username", "groups__name"))
-            changed = _apply(entries, enable, reset_password)
+            without_address = set(Operator.objects.filter(email="").values_list("username", flat=True))
+            changed = _apply(entries, enable, reset_password, reset_account)
         except (EOFError, KeyboardInterrupt):
             raise CommandError("cancelled") from None
         except ValueError as error:
             raise CommandError(f"nothing was changed; correct the input and try again: {error}") from error
         self.stdout.write(f"{len(entries)} operator{pluralize(entries)}, changed: {', '.join(changed) or 'none'}")
-        for note in _notes(entries, known, changed_passwords=reset_password):
+        for note in _notes(entries, known, without_address, changed_passwords=reset_password):
             self.stderr.write(note, style_func=self.style.WARNING)
 
 
@@ -66,13 +78,28 @@ def _username(text: str) -> str:
     return Operator.normalize_username(text.strip())
 
 
-def _notes(entries: list[OperatorEntry], known: set[tuple[str, str]], *, changed_passwords: list[str]) -> Iterator[str]:
-    """Yield what an outdated file would get wrong. `known` has the usernames and groups from before the change."""
+def _notes(
+    entries: list[OperatorEntry],
+    known: set[tuple[str, str]],
+    without_address: set[str],
+    *,
+    changed_passwords: list[str],
+) -> Iterator[str]:
+    """Yield what an outdated file would get wrong.
+
+    `known` (usernames and their groups) and `without_address` (usernames) describe the operators before the change.
+    """
     names = {name for name, _ in known}
     for entry in (entry for entry in entries if entry.username in names):
         name, operator = entry.username, Operator.objects.get(username=entry.username)
         if gained := [group for group in entry.groups if (name, group) not in known]:
             yield f"{name} was added to {', '.join(gained)}: if the file is outdated, correct it and load it again"
+        if name in without_address and operator.email:  # the operator may have removed it
+            yield f"{name} now gets mail at {operator.email}: if the file is outdated, {name} can remove the address"
+        if entry.account not in ("", operator.provider_id):
+            yield f"{name} keeps the current OpenID account: to use the file's, pass --reset-account {name}"
+        if entry.email is not None and entry.email.strip() != operator.email:
+            yield f"{name} keeps the current mail address: to use the file's, pass --reset-account {name}"
         if not operator.is_active:
             yield f"{name} stays disabled: remove the entry, or pass --enable {name}"
         elif name not in changed_passwords and entry.differs_from(operator):
@@ -143,10 +170,13 @@ def _entries(data: object) -> list[OperatorEntry]:
 
 @transaction.atomic
 @audit.recorded_last()  # hashing passwords is slow, and an event locks the log
-def _apply(entries: list[OperatorEntry], enable: list[str], reset_password: list[str]) -> list[str]:
+def _apply(
+    entries: list[OperatorEntry], enable: list[str], reset_password: list[str], reset_account: list[str]
+) -> list[str]:
     """Make the operators match the entries, and return the changed ones' names. A ValueError names the bad entry."""
-    if unknown := set(enable) - {entry.username for entry in entries}:
-        raise ValueError(f"--enable: the input has no entry for {', '.join(sorted(unknown))}")
+    for option, names in ("--enable", enable), ("--reset-account", reset_account):
+        if unknown := set(names) - {entry.username for entry in entries}:
+            raise ValueError(f"{option}: the input has no entry for {', '.join(sorted(unknown))}")
     if unknown := set(reset_password) - {entry.username for entry in entries if entry.password}:
         raise ValueError(f"--reset-password: the input has no password for {', '.join(sorted(unknown))}")
     changed = []
@@ -158,7 +188,11 @@ def _apply(entries: list[OperatorEntry], enable: list[str], reset_password: list
             _check_account(entry)
             name = entry.username
             if operator_ensure(
-                entry=entry, actor="system", enable=name in enable, reset_password=name in reset_password
+                entry=entry,
+                actor="system",
+                enable=name in enable,
+                reset_password=name in reset_password,
+                reset_account=name in reset_account,
             ):
                 changed.append(name)
         except (ValueError, ValidationError, DataError) as error:

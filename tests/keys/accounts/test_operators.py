@@ -12,8 +12,9 @@ from django.core.management import CommandError, call_command
 from django.test import Client
 
 from audit.models import Event
-from keys.accounts.operators import GROUPS, groups_ensure, operator_disable
+from keys.accounts.operators import GROUPS, account_connect, groups_ensure, operator_disable
 from keys.accounts.tokens import principal_of
+from keys.messages.recipients import address_store
 from keys.models import Operator
 from keys.users import operator_token_create
 
@@ -90,7 +91,34 @@ def test_loading_a_file_warns_about_each_added_group(monkeypatch, capsys) -> Non
     assert capsys.readouterr().err.startswith("anna was added to approver")
 
 
-@pytest.mark.parametrize("option", ["--enable ben", "--reset-password ben", "--reset-password anna"])
+LINKED = ENTRY | {"account": "https://id.test old", "email": "old@a.test"}
+
+
+def test_reloading_a_file_keeps_the_newer_account_and_address(monkeypatch, capsys) -> None:
+    ensure(monkeypatch, [LINKED])
+    account_connect(Operator.objects.get(), "https://id.test new")
+    address_store(Operator.objects.get(), "new@a.test")
+    stored = Operator.objects.values_list("provider_id", "email")
+
+    assert ensure(monkeypatch, [LINKED]) == "1 operator, changed: none\n"
+    assert stored.get() == ("https://id.test new", "new@a.test")
+    notes = capsys.readouterr().err.splitlines()
+    assert [note.rpartition("pass ")[2] for note in notes] == ["--reset-account anna"] * 2
+
+    assert ensure(monkeypatch, [LINKED], "--reset-account", "anna") == "1 operator, changed: anna\n"
+    assert (stored.get(), capsys.readouterr().err) == ((LINKED["account"], LINKED["email"]), "")
+
+
+def test_first_account_and_address_need_no_option(monkeypatch, capsys) -> None:
+    ensure(monkeypatch, [ENTRY])
+    ensure(monkeypatch, [LINKED])
+    assert Operator.objects.values_list("provider_id", "email").get() == (LINKED["account"], LINKED["email"])
+    assert capsys.readouterr().err.startswith("anna now gets mail at old@a.test")
+
+
+@pytest.mark.parametrize(
+    "option", ["--enable ben", "--reset-account ben", "--reset-password ben", "--reset-password anna"]
+)
 def test_option_for_a_missing_entry_or_password_changes_nothing(monkeypatch, option) -> None:
     with pytest.raises(CommandError, match=f"nothing was changed.*{option.replace(' ', '.*')}"):
         ensure(monkeypatch, [{"username": "anna", "groups": []}], *option.split())

@@ -83,9 +83,9 @@ def test_each_url_with_a_password_gets_advice_that_works(name):
 
 
 def test_ensure_operators_sets_keeps_and_removes_an_address(db, tmp_path, settings):
-    def ensure(**fields):
+    def ensure(*options, **fields):
         (file := tmp_path / "people").write_text(json.dumps([{"username": "ann", "groups": ["approver"], **fields}]))
-        call_command("ensure_operators", file)
+        call_command("ensure_operators", file, *options)
         return Operator.objects.get().email, Recipient.objects.count(), message_advice()
 
     settings.VERTEX_MAIL_URL = f"smtp://mail.test{FROM}"
@@ -93,7 +93,8 @@ def test_ensure_operators_sets_keeps_and_removes_an_address(db, tmp_path, settin
     for bad in ("ann", "Ann <ann@a.test>", "a@a.test,b@a.test", "a@a.test\nBcc: b@a.test", "a" * 250 + "@a.test"):
         with pytest.raises(CommandError, match="operator 1: email must"):
             ensure(email=bad)
-    assert ensure(email="") == ("", 0, "these approvers have no mail address: ann")
+    assert ensure(email="") == ("ann@a.test", 1, "")
+    assert ensure("--reset-account", "ann", email="") == ("", 0, "these approvers have no mail address: ann")
     events = Event.objects.filter(action="operator.ensured").order_by("seq")
     assert [each.data["email"] for each in events] == ["ann@a.test", ""]
 
