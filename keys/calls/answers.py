@@ -85,6 +85,29 @@ def answer_of(
     return Answer(result, operation.status or 200)
 
 
+def with_earlier_signature(error: operations.KeyReused, unfinished: Unfinished) -> ApiError:
+    """Return the error for a reused Idempotency-Key, with a warning if the key's call may have signed something.
+
+    The new request may be the same payment with other coins or a new blockhash, so a new key could pay it twice.
+    """
+    earlier = error.earlier
+    if not earlier.action.endswith((".sign", ".batch-sign")):
+        return error
+    body = answer_of(earlier, unfinished=unfinished).body
+    outcomes = [item.get("Error", item) for item in body] if isinstance(body, list) else [body]
+    has_failed = all(outcome.get("err_type") not in (None, "may_be_signed") for outcome in outcomes)
+    if has_failed and earlier.state != State.PENDING:
+        return error
+    signed = "its message"
+    if earlier.action == "bitcoin.sign" and (txid := body.get("txid") or "".join(body.get("digests", ()))):
+        signed = f"transaction {txid}"
+    advice = (
+        f", which may have signed {signed}: see /operations/{earlier.id}. A rebuilt payment could pay twice, so retry "
+        "that request unchanged. Only if this one is separate, choose a new key"
+    )
+    return operations.KeyReused(earlier, advice)
+
+
 def seal_answer(operation_id: UUID, secret: dict[str, str], *, public: bytes) -> dict[str, Any]:
     """Encrypt a secret for the view that waits for this call, and return it as the call's result. Called by workers."""
     return {SEALED: sealed_secrets.seal(public, msgspec.json.encode(secret), "answer", operation_id.bytes).hex()}

@@ -31,6 +31,15 @@ State = Operation.State
 MAX_AGAIN = 20  # maximum number of lost tasks that one periodic sweep sends again
 
 
+class KeyReused(ApiError):
+    """The refusal of a call whose Idempotency-Key belongs to the `earlier` one. `advice` ends the message."""
+
+    def __init__(self, earlier: Operation, advice: str = "; choose a new one") -> None:
+        text = f"this Idempotency-Key was already used for a different request{advice}"
+        super().__init__("bad_request_params", text, code=ErrorCode.IDEMPOTENCY_KEY_REUSED)
+        self.earlier = earlier
+
+
 def new_operation(call: Call) -> Operation:
     """Return the row for a call, without storing it."""
     operation = new(
@@ -61,11 +70,7 @@ def store_or_find(operation: Operation) -> Operation | None:
             return None
         found = Operation.objects.filter(caller=operation.caller, idempotency_key=operation.idempotency_key).first()
     if bytes(found.request_digest or b"") != operation.request_digest:
-        raise ApiError(
-            "bad_request_params",
-            "this Idempotency-Key was already used for a different request; choose a new one",
-            code=ErrorCode.IDEMPOTENCY_KEY_REUSED,
-        )
+        raise KeyReused(found)
     return found
 
 

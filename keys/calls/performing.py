@@ -61,7 +61,10 @@ def perform(
     # An async call doesn't wait, so it doesn't count towards the limit of waiting calls.
     with nullcontext() if wanted.respond_async else waiting_places.take(call.caller):
         own = operations.new_operation(call)
-        operation, outage = _start(call, own, start)
+        try:
+            operation, outage = _start(call, own, start)
+        except operations.KeyReused as error:
+            raise answers.with_earlier_signature(error, unfinished) from None
         until = time.monotonic() + seconds
         if outage:
             operation = _on_rows(lambda: abandoned.end_unless_begun(call, own.id, outage), own, until=until)

@@ -12,9 +12,10 @@ from keys.calls import operations
 from keys.models import KeyShare, Operation
 from keys.policies.check import Permit, use_permits
 from keys.sessions.psbts import signed_psbt
+from keys.sessions.signing_requests import may_be_signed
 from peers.models import PeerParty
 from peers.signing import calls
-from peers.signing.requests import Request
+from peers.signing.requests import Request, changing
 from tests.api import Api, error_of
 from tests.keys.policed import bind, decide_waiting_call, rule
 from tests.keys.views.test_keys import new_active_key, new_key
@@ -151,6 +152,26 @@ def test_idempotency_key_repeats_the_answer_and_binds_the_psbt(quorum: Quorum) -
     first, second = (quorum.call(idempotency_key="pay").json() for _ in range(2))
     assert (first, first["txid"], len(quorum.asked)) == (second, PAYMENT.txid, 1)
     assert quorum.call(draft(SEGWIT, seed=1), idempotency_key="pay").status_code == 400
+
+
+@pytest.mark.parametrize("earlier", ["signed", "being signed", "may be signed", "refused"])
+def test_rebuilt_payment_is_told_about_the_earlier_transaction(quorum: Quorum, earlier: str) -> None:
+    quorum.slow = True
+    quorum.call(idempotency_key="pay", prefer="respond-async")
+    [request] = quorum.asked
+    if earlier == "being signed":
+        with changing(quorum.key.id) as changes:
+            changes.keep(request)
+    elif earlier == "signed":
+        quorum.sign(request)
+    elif earlier == "may be signed":
+        operations.finish_each({request.id: may_be_signed([request.row.item["digest"]], "beta is silent")})
+    elif earlier == "refused":
+        operations.finish_each({request.id: ApiError(REFUSED[1], "beta refused")})
+    error = quorum.call(draft(SEGWIT, seed=1), idempotency_key="pay").json()
+    assert (error["err_code"], len(quorum.asked)) == ("idempotency_key_reused", 1)
+    warns = earlier != "refused"
+    assert (PAYMENT.txid in error["err_msg"], "choose a new one" in error["err_msg"]) == (warns, not warns)
 
 
 def test_asynchronous_call_has_its_answer_in_its_operation(quorum: Quorum) -> None:
