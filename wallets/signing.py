@@ -68,6 +68,11 @@ class Asker:
         """The database's time from which no further attempt to sign begins."""
         return self.time + timedelta(seconds=self.signs_for)
 
+    @property
+    def preference(self) -> Preference:
+        """The preference with which `performing.perform` waits no longer than `wait_for` does."""
+        return Preference(respond_async=False, seconds=self.left_to_sign, longest_block=_SLICE)
+
     def check_time(self) -> None:
         """Raise ApiError `not_ready` if it is too late to begin a signature."""
         if self.left <= _AFTER_SIGNING and not self.outlasts:

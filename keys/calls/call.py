@@ -22,6 +22,7 @@ class Preference:
     respond_async: bool
     seconds: float
     wait: int | None = None  # the seconds that the caller has stated, without the settings' limit
+    longest_block: float | None = None  # the seconds of one wait in Redis, for a caller that times out early
 
 
 NO_WAIT = Preference(respond_async=False, seconds=0)  # for calls that need no worker

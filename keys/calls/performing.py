@@ -70,7 +70,7 @@ def perform(
             operation = _on_rows(lambda: abandoned.end_unless_begun(call, own.id, outage), own, until=until)
         if operation.state == State.PENDING and wanted.respond_async:
             return Pending(operation.id)
-        wait_for_end(operation, until=until)
+        wait_for_end(operation, until=until, longest=wanted.longest_block)
         return conclude(
             operation,
             cancel=cancel if operation.deadline <= call.deadline else None,  # an earlier call may have more time

@@ -128,12 +128,13 @@ def perform_call(
     unfinished: Unfinished = answers.unfinished_error,
     answer_key: AnswerKey | None = None,
     at_once: bool = False,
+    preference: Preference | None = None,
 ) -> CallResponse:
     """Answer a request whose work a worker finishes. `performing.perform` describes the arguments.
 
-    With `at_once`, the call is asynchronous whatever its caller prefers.
+    With `at_once`, the call is asynchronous whatever its caller prefers. A `preference` replaces the `Prefer` header.
     """
-    preference = preference_in(request)
+    preference = preference or preference_in(request)
     call = _call_in(request, action, replace(preference, respond_async=True) if at_once else preference)
     try:
         answer = performing.perform(call, start=start, cancel=cancel, unfinished=unfinished, answer_key=answer_key)

@@ -5,6 +5,7 @@ from base64 import b64decode, b64encode
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import Any
+from unittest.mock import Mock
 from urllib.parse import quote
 
 import pytest
@@ -13,7 +14,7 @@ from solders.signature import Signature
 
 from audit.models import Decision
 from keys.calls import operations
-from keys.models import KeyShare
+from keys.models import KeyShare, Operation
 from keys.policies.check import Permit, use_permits
 from peers.models import PeerParty
 from peers.signing import calls
@@ -189,6 +190,41 @@ def test_rules_judge_the_input_and_their_refusal_reaches_the_client(vault: Vault
     decide_waiting_call(approve=True)
     assert is_signed(vault.sign(large), large)
     assert len(vault.shares) == 2
+
+
+def test_idempotency_key_replays_the_signature_and_refuses_a_rebuilt_message(vault: Vault) -> None:
+    for method in ("POST", "PUT"):
+        assert is_signed(vault.call(method, "sign/Payroll", body_for(PAYMENT), idempotency_key="pay"))
+    rebuilt = vault.call("POST", "sign/Payroll", body_for(s.message(s.transfer(s.BOB, 6))), idempotency_key="pay")
+    assert (refusal(rebuilt), rebuilt.json()["err_code"]) == (INVALID, "idempotency_key_reused")
+    assert f"may have signed its message: see /operations/{Operation.objects.get().id}" in rebuilt.json()["err_msg"]
+    assert len(vault.shares) == 1
+
+
+def test_error_says_which_idempotency_key_to_use(vault: Vault, monkeypatch: pytest.MonkeyPatch) -> None:
+    for err_type, retry_key in ("not_ready", "same"), ("executor_result", "new"):
+        monkeypatch.setattr(vault, "_outcome", Mock(return_value=ApiError(err_type, "no quorum signed")))
+        answer = vault.call("POST", "sign/Payroll", body_for(PAYMENT), idempotency_key="pay")
+        assert (refusal(answer)[1], answer.json()["retry_key"]) == (err_type, retry_key)
+
+
+@pytest.mark.parametrize("is_refused", [False, True])
+def test_rebuilt_batch_is_warned_unless_all_its_requests_failed(
+    vault: Vault, monkeypatch: pytest.MonkeyPatch, is_refused: bool
+) -> None:
+    def sign(*messages: str) -> Any:
+        body = {"key_id": str(vault.key.id), "sign_requests": [{"msg": message} for message in messages]}
+        return vault.owner.call("POST /ed25519/batch-sign", body, idempotency_key="pay")
+
+    failure = ApiError("executor_result", "no quorum signed")
+    outcomes = [failure, failure if is_refused else {"signature": "00" * 64}]
+    monkeypatch.setattr(vault, "_outcome", lambda key, request: outcomes.pop())
+    assert sign("01", "02").status_code == 200
+    assert ("choose a new one" in sign("01", "03").json()["err_msg"]) == is_refused
+
+
+def test_prefer_header_does_not_make_a_signature_asynchronous(vault: Vault) -> None:
+    assert is_signed(vault.call("POST", "sign/Payroll", body_for(PAYMENT), prefer="respond-async"))
 
 
 def test_login_returns_the_api_key_whatever_the_headers_have(alice: Api) -> None:

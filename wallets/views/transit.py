@@ -1,5 +1,6 @@
 """/wallets/transit: the part of Vault's API with which programs sign, such as those for Solana."""
 
+from http import HTTPStatus
 from typing import Any
 
 from django.http import HttpRequest, HttpResponse, JsonResponse
@@ -12,12 +13,12 @@ from rest_framework.response import Response
 from keys.shares.permissions import possible_errors
 from keys.validation.requests import valid
 from keys.views.authentication import TokenAuthentication, principal_in, user_in
-from keys.views.base import UserView
+from keys.views.base import UserView, perform_call
 from keys.views.protocols import SIGN_REFUSALS
-from vertex.door import waiting_places
+from peers.signing.cancelling import end_overdue_call, unfinished_error
 from vertex.errors import ApiError, with_err_type
 from vertex.http import OneRendererNegotiation
-from vertex.openapi import refuses
+from vertex.openapi import IDEMPOTENCY_KEY, refuses
 from vertex.requests import request_id
 from wallets.signing import Asker
 from wallets.transit import keys, signatures
@@ -31,7 +32,7 @@ from wallets.views.transit_serializers import (
     TransitSignSerializer,
 )
 
-_signs = extend_schema(request=TransitSignSerializer, responses={200: TransitSignAnswer})
+_signs = extend_schema(request=TransitSignSerializer, parameters=[IDEMPOTENCY_KEY], responses={200: TransitSignAnswer})
 _logs_in = extend_schema(request=TransitLoginSerializer, responses={200: TransitLoginAnswer})
 _NO_LEASE = {"lease_duration": 0, "renewable": False}
 
@@ -72,6 +73,10 @@ class TransitView(UserView):
         response.data = _with_errors(response.data)
         return response
 
+    def with_retry_advice(self, body: Any) -> Any:
+        """Put the advice into `errors` too."""
+        return _with_errors(super().with_retry_advice(body)) if "errors" in body else body
+
     @staticmethod
     def busy_answer(request: HttpRequest, error: ApiError) -> HttpResponse:
         """Return the door's refusal, with `errors`."""
@@ -101,8 +106,20 @@ class TransitSignView(TransitView):
             raise ApiError("bad_request_params", f"the path segment after the key must be one of {', '.join(HASHES)}")
         principal = principal_in(request)
         asker = Asker(user_in(request), principal.token_id or "", principal.time)
-        with waiting_places.take(principal.actor):
-            return _answer(data=signatures.sign(asker, keys.key_named(asker.user, key), message))
+        share = keys.key_named(asker.user, key)
+        asker.check_time()
+        response = perform_call(
+            request,
+            action=f"{share.scheme}.sign",
+            start=asker.call(share, {"msg": message.hex()}).start,
+            cancel=end_overdue_call,
+            unfinished=unfinished_error,
+            preference=asker.preference,
+        )
+        if response.status_code == HTTPStatus.OK:
+            return _answer(data=signatures.described(response.data))
+        response.data = _with_errors(response.data)
+        return response
 
     @refuses(*SIGN_REFUSALS)
     @_signs
