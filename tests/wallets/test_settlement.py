@@ -10,12 +10,24 @@ from django.db.migrations.executor import MigrationExecutor
 from django.db.models import F
 from django.db.models.functions import Now
 
-from tests.keys.policed import decide_waiting_call
+from tests.keys.policed import bind, decide_waiting_call, rule
 from tests.wallets import concurrent
-from tests.wallets.cases import BY_PEER, FILLED, NO_QUORUM, ONCE, REFUSED, SEND, limit, pay_slowly, pay_unanswered
+from tests.wallets.cases import (
+    BY_PEER,
+    DEAR,
+    FILLED,
+    NO_QUORUM,
+    ONCE,
+    REFUSED,
+    SEND,
+    limit,
+    pay_slowly,
+    pay_unanswered,
+    peer_limits,
+)
 from tests.wallets.concurrent import PausedRequest
-from tests.wallets.pool import ETHER, GWEI
-from tests.wallets.scene import BUSY, OTHER, PAYMENT, URL, refusing, scene
+from tests.wallets.pool import ETHER, GWEI, SENDER
+from tests.wallets.scene import BUSY, FRIEND, OTHER, PAYMENT, URL, refusing, scene
 from vertex.errors import ApiError
 from wallets.ethereum.payments.retention import delete_old_payments
 from wallets.models import Payment
@@ -159,6 +171,48 @@ def test_twin_that_names_its_nonce_does_not_stand_for_the_other(scene):
     assert batch(scene, A | {"nonce": "0x0"}, A) == [scene.mined[0].hash, scene.mined[1].hash]
 
 
+@pytest.mark.parametrize("order", [1, -1], ids=["speed-up last", "speed-up first"])
+@pytest.mark.parametrize("ids", [[1, 1], [1, 2]])
+@pytest.mark.parametrize("payment", [A, A | {"nonce": "0x0"}], ids=["without a nonce", "with a nonce"])
+def test_speed_up_beside_its_payment_is_no_second_payment(scene, payment, ids, order):
+    scene.mines = False
+    batch(scene, payment)
+    outcomes = batch(scene, *[payment, A | FASTER | {"nonce": "0x0"}][::order], ids=ids[::order])
+    assert set(outcomes) <= {signed.hash for signed in scene.signed}
+    assert [signed.transaction.nonce for signed in scene.signed] == [0, 0]
+    assert Payment.objects.filter(idempotency_key="K").count() == 1
+
+
+def test_key_in_use_keeps_its_mined_payments(scene, settings):
+    limit(scene, approve_above=ETHER)
+    for _ in range(4):
+        assert batch(scene, A, B | {"value": hex(2 * ETHER)}) == [scene.mined[0].hash, "approval_required"]
+        scene.finalize()
+        scene.work(later=timedelta(seconds=0.6 * settings.VERTEX_OPERATION_LIFE))
+        delete_old_payments()
+    assert scene.paid() == ONCE
+
+
+@pytest.mark.parametrize("is_final", [False, True])
+def test_retry_after_the_node_was_removed_reports_the_payment(scene, settings, is_final):
+    paid = scene.pay("K")
+    if is_final:
+        scene.finalize()
+        scene.work()
+    settings.VERTEX_ETHEREUM_NODES = {}
+    if is_final:
+        assert scene.pay("K") == paid
+    else:
+        assert (scene.pay("K"), scene.advice) == ("may_be_signed", "repeat")
+        assert (scene.error["data"]["transaction_hash"], scene.error["data"]["nonce"]) == (paid, 0)
+
+
+def test_refused_single_payment_is_checked_again_in_a_batch(scene):
+    assert scene.pay("K", **TOO_MUCH) == "executor_result"
+    scene.funds = 1_000 * ETHER
+    assert batch(scene, TOO_MUCH, reads=1) == [scene.mined[0].hash]
+
+
 @pytest.mark.parametrize("ids", [[1, 1], [1, 2]])
 def test_refused_twin_does_not_block_the_original_batch(scene, ids):
     leave_open(scene, A, B, ids=ids)
@@ -243,6 +297,41 @@ def test_abandoned_nonce_is_cancelled_for_a_later_payment(scene, monkeypatch, is
     scene.work(2)
     scene.finalize()
     assert (scene.paid(), scene.pay("K")) == (FILLED, "not_paid")
+
+
+def abandon(scene, monkeypatch, **payment):
+    """Ask for a transaction that the peers refuse, from the end of the response on."""
+    scene.peer_rule = peer_limits
+    pay_slowly(scene, monkeypatch, key="abandoned", **payment)
+    scene.finish_slow()
+    scene.work()
+
+
+def test_rule_with_recipients_lets_an_abandoned_nonce_be_cancelled(scene, monkeypatch):
+    bind(scene.key, rule("ethereum", chain_ids=[1], recipients=[FRIEND, OTHER]))
+    abandon(scene, monkeypatch, value=hex(6 * ETHER))
+    scene.pay(to=OTHER)
+    scene.work(3)
+    assert scene.paid() == FILLED
+
+
+def test_abandoned_payment_reserves_no_funds(scene, monkeypatch):
+    scene.funds = 10 * ETHER
+    abandon(scene, monkeypatch, value=hex(19 * ETHER // 2))
+    scene.pay(to=OTHER)
+    scene.work(3)
+    assert scene.paid() == FILLED
+
+
+@pytest.mark.parametrize("change", [{"to": SENDER, "value": "0x0"}, {"value": "0x5"}], ids=["cancelled", "replaced"])
+def test_nonce_is_cancelled_if_the_peers_refuse_the_version_that_supersedes_a_payment(scene, monkeypatch, change):
+    scene.lies[SEND] = lambda truth: BUSY
+    scene.pay("K")
+    scene.lies = {}
+    abandon(scene, monkeypatch, nonce="0x0", maxFeePerGas=hex(DEAR), maxPriorityFeePerGas=hex(DEAR // 4), **change)
+    scene.pay(to=OTHER)
+    scene.work(3)
+    assert scene.paid() == FILLED
 
 
 def test_retry_after_a_refusal_pays_while_earlier_requests_still_run(scene, monkeypatch):

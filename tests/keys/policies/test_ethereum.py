@@ -11,6 +11,8 @@ from keys.policies.claims import Count
 from keys.policies.request import GuardedCall
 from tests import vectors
 from tests.keys.policed import Fields, validated_parameters
+from tests.keys.views.test_keys import CHAIN, PUBLIC
+from tests.wallets.pool import SENDER
 from transactions.ethereum import MAX_ITEMS, MAX_SIZE, NotATransaction, checksum_address, parse_transaction
 
 TO = bytes.fromhex("35" * 20)
@@ -181,6 +183,27 @@ RULES: dict[str, tuple[dict[str, Any], bytes, str | None]] = {
 @pytest.mark.parametrize(("parameters", "message", "why"), RULES.values(), ids=RULES)
 def test_ethereum_rule_checks_each_parameter(parameters: dict[str, Any], message: bytes, why: str | None) -> None:
     reason = KINDS["ethereum"].refusal(signing_call(message), rule_parameters(**parameters), NOON)
+    assert reason is None if why is None else why in (reason or "")
+
+
+# For each case: the change to a cancellation's fields, the derivation path, and a part of the refusal.
+CANCELLATIONS = {
+    "cancellation": ({}, [], None),
+    "with a value": ({"value": 1}, [], "recipients"),
+    "with data": ({"data": b"\1"}, [], "recipients"),
+    "to another address": ({"to": TO}, [], "recipients"),
+    "from a derived key": ({}, [1], "recipients"),
+    "on another chain": ({"chain": 5}, [], "chain 5"),
+    "with too high a fee": ({"gas": 21_001}, [], "fee"),
+}
+
+
+@pytest.mark.parametrize(("changed", "path", "why"), CANCELLATIONS.values(), ids=CANCELLATIONS)
+def test_only_a_cancellation_is_exempt_and_only_from_recipients(changed, path, why) -> None:
+    share = KeyShare(scheme="ecdsa", public_key=bytes.fromhex(PUBLIC), chain_code=bytes.fromhex(CHAIN))
+    message = dynamic(**{"to": bytes.fromhex(SENDER[2:]), "value": 0} | changed)
+    call = GuardedCall.from_fields(share, "sign", {"msg": message, "hash_algo": "keccak256", "derivation_path": path})
+    reason = KINDS["ethereum"].refusal(call, rule_parameters(recipients=[], calldata=True, max_fee=str(FEE)), NOON)
     assert reason is None if why is None else why in (reason or "")
 
 
