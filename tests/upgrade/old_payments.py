@@ -1,4 +1,4 @@
-"""The states in which 2caa21e6 can leave a keyed payment, and the caller that takes it there.
+"""The states in which an earlier commit can leave a keyed payment, and the caller that takes it there.
 
 test_payments.py copies this file into that commit's source, and runs it with that commit's code and scene. Each state
 has its own chain, so that all share one database and one migration without sharing nonces.
@@ -40,28 +40,43 @@ AT_PEER = ApiError(REFUSED, "beta's operators must approve", code=ErrorCode.APPR
 class Caller:
     """A program that wants each of its `payments` made once.
 
-    `sent` has the arguments of each `send`, and `errors` has the item, key and data of each error.
+    `sent` has the arguments of each `send`, and `errors` has the item, key and data of each error. The caller has
+    recorded the `booked` items as paid, so it never moves them to a new key. It `moves_freely` if its release's manual
+    allows a new key after any refusal. Since 0.6.0, the error must advise one.
     """
 
     scene: Scene
     payments: list[dict] = field(default_factory=lambda: [A])
     sent: list[tuple[tuple, dict]] = field(default_factory=list)
     errors: list[tuple[int, str, dict]] = field(default_factory=list)
+    booked: set[int] = field(default_factory=set)
+    moves_freely: bool = False
 
     def send(self, *items, key="K", without_id=None, **changed):
         """Send these payments, or all, and return the responses. More than one make a batch."""
         self.sent.append((items, {"key": key, "without_id": without_id} | changed))
         items = items or range(len(self.payments))
-        calls = [{"id": at, "method": "eth_sendTransaction", "params": [self.payments[at] | changed]} for at in items]
+        calls = [self._call(at, **changed) for at in items]
         if without_id is not None:
             del calls[without_id]["id"]
-        route, headers = f"POST /wallets/ethereum/{self.scene.chain}", {"idempotency_key": f"{self.scene.chain} {key}"}
-        body = self.scene.api.call(route, calls if len(calls) > 1 else calls[0], **headers if key else {}).json()
-        replies = body if len(calls) > 1 else [body]
+        replies = self._post(calls, key)
         for item, reply in zip(items, replies, strict=True):
             if key and "error" in reply:
                 self.errors.append((item, key, reply["error"]["data"]))
         return replies
+
+    def send_with_speed_up(self, nonce=0):
+        """Resend all payments together with a speed-up of the first, and ignore the responses."""
+        calls = [*map(self._call, range(len(self.payments))), self._call(0, nonce=hex(nonce), **FASTER) | {"id": 9}]
+        self._post(calls, "K")
+
+    def _call(self, item, **changed):
+        return {"id": item, "method": "eth_sendTransaction", "params": [self.payments[item] | changed]}
+
+    def _post(self, calls, key):
+        route, headers = f"POST /wallets/ethereum/{self.scene.chain}", {"idempotency_key": f"{self.scene.chain} {key}"}
+        body = self.scene.api.call(route, calls if len(calls) > 1 else calls[0], **headers if key else {}).json()
+        return body if len(calls) > 1 else [body]
 
     def send_while(self, *items, signing=(), busy=None, **more):
         """Send payments while the quorum has these failures, or the node is too busy for a method."""
@@ -72,7 +87,8 @@ class Caller:
 
     def move(self, item, key="K"):
         """Send one payment with the key that replaces this one."""
-        self.send(item, key=f"{key}, then {item}")
+        if item not in self.booked:
+            self.send(item, key=f"{key}, then {item}")
 
     def speed_up(self, item=0, nonce=0, key=None):
         self.send(item, key=key, nonce=hex(nonce), **FASTER)
@@ -149,6 +165,8 @@ def refused(caller):
 
 def refused_and_moved(caller):
     refused(caller)
+    if not caller.moves_freely:
+        assert caller.send(value="0x5")[0]["error"]["data"]["advice"] == "new_key"
     caller.move(0)
 
 
@@ -186,6 +204,11 @@ def sped_up_with_a_new_key(caller):
     caller.speed_up(key="faster")
 
 
+def sped_up_beside_its_retry(caller):
+    caller.send()
+    caller.send_with_speed_up()
+
+
 def being_cancelled(caller):
     assert "err_type" not in caller.scene.order("cancel", caller.send()[0]["result"])
 
@@ -213,6 +236,20 @@ def batch_whose_moved_item_has_expired(caller):
     batch_with_a_moved_item(caller)
     Payment.objects.filter(chain=caller.scene.chain).update(asked_at=Now() - timedelta(minutes=61))
     delete_old_payments()
+
+
+def batch_whose_mined_item_has_expired(caller):
+    """Resend a batch for B's sake for so long that the old commit deletes A."""
+    caller.payments, caller.booked = [A, B], {0}
+    caller.send_while(signing=[None, AT_PEER])
+    caller.scene.finalize()
+    caller.work()
+    rows = Payment.objects.filter(chain=caller.scene.chain)
+    long_ago = Now() - timedelta(seconds=settings.VERTEX_OPERATION_LIFE + 1)
+    rows.update(created_at=long_ago)
+    rows.exclude(used_at=None).update(used_at=long_ago, due_at=None)
+    delete_old_payments()
+    assert rows.get().message is None
 
 
 def batch_whose_moved_item_paid_twice(caller):
@@ -291,11 +328,13 @@ STATES = {
     sped_up: (1, 0),
     sped_up_by_a_retry: (1, 0),
     sped_up_with_a_new_key: (1, 0),
+    sped_up_beside_its_retry: (1, 0),
     being_cancelled: (1, 0),
     cancelled: (1, 0),
     batch_with_a_refused_item: (0, 1),
     batch_with_a_moved_item: (1, 1),
     batch_whose_moved_item_has_expired: (1, 1),
+    batch_whose_mined_item_has_expired: (1, 0),
     batch_whose_moved_item_paid_twice: (2, 1),
     batch_with_an_item_without_id: (0, 1),
     batch_whose_shifted_item_paid_twice: (0, 2),
@@ -306,6 +345,20 @@ STATES = {
     named_nonce_paid_twice: (2, 0),
     named_nonce_given_back_for_approval: (0, 0),
     named_nonce_sped_up_during_approval: (1, 0),
+}
+# The commits, and the states in which their numbers differ from those above.
+COMMITS = {
+    "2caa21e6": {},  # the last one that didn't settle payments
+    "6f49ea23": {  # 0.6.0
+        nonce_given_back_leaving_a_gap: (1, 1),
+        sped_up_beside_its_retry: (2, 0),
+        batch_whose_moved_item_paid_twice: (1, 1),
+        batch_whose_shifted_item_paid_twice: (1, 1),
+        batch_whose_shifted_item_is_open_and_paid: (1, 1),
+        named_nonce_given_back: (1, 0),
+        named_nonce_paid_twice: (1, 0),
+        named_nonce_given_back_for_approval: (1, 0),
+    },
 }
 CHAINS = dict(enumerate(STATES, 1001))
 
@@ -320,15 +373,17 @@ def test_leave_payments_in_each_state(scene):
     assets = [{"chain": chain, "max_fee": str(ETHER), "approve_above": str(10 * ETHER)} for chain in CHAINS]
     bind(scene.key, rule("transfers", assets=assets))
     left = {}  # by chain: the node's state, the quorum's unfinished requests, and the caller's memory
+    commit = os.environ["OLD_COMMIT"]
+    expected = STATES | COMMITS[commit]
     for chain, steps in CHAINS.items():
         enter_chain(scene, chain)
-        steps(caller := Caller(scene))
+        steps(caller := Caller(scene, moves_freely=commit == "2caa21e6"))
         signed = {(f"0x{each.transaction.to.hex()}", each.transaction.nonce) for each in scene.signed}
         recipients = [recipient for recipient, _ in signed]
-        assert (recipients.count(FRIEND), recipients.count(OTHER)) == STATES[steps], steps.__name__
+        assert (recipients.count(FRIEND), recipients.count(OTHER)) == expected[steps], steps.__name__
         pool = {each.name: getattr(scene, each.name) for each in fields(Pool)}
         signing = [{"operation_id": request.id, "item": request.row.item} for request in scene.slow]
-        left[chain] = pool, signing, (caller.payments, caller.sent, caller.errors)
+        left[chain] = pool, signing, (caller.payments, caller.sent, caller.errors, caller.booked, caller.moves_freely)
     Path("callers.pickle").write_bytes(pickle.dumps((scene.api.token, scene.key.id, left)))
     url = make_conninfo(os.environ["DATABASE_URL"], dbname=connection.settings_dict["NAME"])
     Path("database.sql").write_text(_run("pg_dump", url, "--no-owner", "--no-privileges"))

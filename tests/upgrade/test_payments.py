@@ -1,6 +1,6 @@
-"""Keyed Ethereum payments across the upgrade from the last commit that didn't settle them.
+"""Keyed Ethereum payments across the upgrade from earlier commits.
 
-That commit's code writes the rows (old_payments.py), and today's `manage.py migrate` migrates them. Each test loads
+Each commit's code writes the rows (old_payments.py), and today's `manage.py migrate` migrates them. Each test loads
 the result, and retries every payment against the simulated node's pool and chain as that commit left them.
 """
 
@@ -30,13 +30,12 @@ from tests.servers import EMBEDDED_FLAG
 from tests.suites.scheduling import SHARED_FOLDER
 from tests.upgrade import old_payments
 from tests.upgrade.checkout import CHECKOUT, export, resolve
-from tests.upgrade.old_payments import CHAINS, STATES, Caller, enter_chain
+from tests.upgrade.old_payments import CHAINS, COMMITS, STATES, Caller, enter_chain
 from tests.wallets.cases import NO_QUORUM, REFUSED
 from tests.wallets.nodes import scripted_node
 from tests.wallets.scene import FRIEND, OTHER, Scene
 
 pytestmark = pytest.mark.long
-COMMIT = "2caa21e6"
 
 
 def psql(database, text):
@@ -49,13 +48,18 @@ def run(command, env):
     assert ended.returncode == 0, ended.stdout + ended.stderr
 
 
+@pytest.fixture(scope="module", params=COMMITS)
+def commit(request):
+    return request.param
+
+
 @pytest.fixture(scope="module")
-def old_source(tmp_path_factory):
+def old_source(commit, tmp_path_factory):
     """The old commit's folder, after its code has written database.sql and callers.pickle there."""
-    old = export(resolve(COMMIT), tmp_path_factory.mktemp("payments") / "source")
+    old = export(resolve(commit), tmp_path_factory.mktemp("payments") / "source")
     driver = shutil.copy(old_payments.__file__, old.source / "tests/wallets/test_old_payments.py")
     own = ("DATABASE_URL", "REDIS_URL", EMBEDDED_FLAG, SHARED_FOLDER, "PYTEST_")  # it starts its own servers
-    env = {name: value for name, value in os.environ.items() if not name.startswith(own)}
+    env = {name: value for name, value in os.environ.items() if not name.startswith(own)} | {"OLD_COMMIT": commit}
     run(old.command("-m", "pytest", "--tb=short", "--show-capture=no", "--basetemp=../tmp", driver), env)
     return old.source
 
@@ -101,9 +105,15 @@ def alone(caller):
         caller.send(item)
 
 
+def beside_a_speed_up(caller):
+    transactions = [signed.transaction for signed in caller.scene.signed]
+    if nonces := [each.nonce for each in transactions if f"0x{each.to.hex()}" == FRIEND]:
+        caller.send_with_speed_up(nonces[-1])
+
+
 def advised(caller):
     """Follow the advice of each error that the caller has ever received, before or after the upgrade."""
-    advice = {(item, key, action_for(error), error.get("nonce")): None for item, key, error in caller.errors}
+    advice = {(item, key, action_for(caller, error), error.get("nonce")): None for item, key, error in caller.errors}
     for item, key, action, nonce in advice:
         if action == "speed up":
             caller.speed_up(item, nonce)
@@ -111,17 +121,17 @@ def advised(caller):
             caller.move(item, key)
 
 
-def action_for(error):
+def action_for(caller, error):
     """Return the most that an error allows its caller, by its own words or by its release's manual."""
     advice, code = error.get("advice"), error.get("err_code")
     if error["err_type"] == "may_be_signed":
         return "speed up"
     if advice == "check" or "see GET /wallets/payments" in error["err_msg"]:
         return "look up"
-    if advice is None:  # the old manual allows a new key after any refusal
+    if advice is None and caller.moves_freely:
         is_refusal = error["err_type"] in ("executor_result", REFUSED) and code != "approval_required"
         return "move" if is_refusal or code == "idempotency_key_reused" else "retry"
-    return "retry" if advice == "repeat" else "move"
+    return "retry" if advice in ("repeat", None) else "move"
 
 
 def is_missing(caller, item):
@@ -137,7 +147,7 @@ RETRIES = [unchanged, alone, advised]
 
 @pytest.mark.parametrize("mines", [False, True], ids=["pending", "mined"])
 @pytest.mark.parametrize("first", RETRIES)
-def test_each_payment_is_mined_once_after_the_upgrade(upgraded, first, mines):
+def test_each_payment_is_mined_once_after_the_upgrade(commit, upgraded, first, mines):
     """Only the payments that the old commit has already signed with two nonces are mined twice."""
     scene, left = upgraded
     decide_waiting_call(approve=True)
@@ -152,7 +162,7 @@ def test_each_payment_is_mined_once_after_the_upgrade(upgraded, first, mines):
             caller.work()
         first(caller)
         for _ in range(3):
-            for retry in RETRIES:
+            for retry in [beside_a_speed_up, *RETRIES]:
                 retry(caller)
             caller.work()
             scene.finalize()
@@ -160,5 +170,5 @@ def test_each_payment_is_mined_once_after_the_upgrade(upgraded, first, mines):
         recipients = Counter(recipient for _, recipient, _ in scene.paid())
         wanted = Counter(payment["to"] for payment in caller.payments)
         paid[steps.__name__] = recipients[FRIEND], recipients[OTHER]
-        expected[steps.__name__] = tuple(map(max, (wanted[FRIEND], wanted[OTHER]), STATES[steps]))
+        expected[steps.__name__] = tuple(map(max, (wanted[FRIEND], wanted[OTHER]), (STATES | COMMITS[commit])[steps]))
     assert paid == expected
