@@ -165,6 +165,10 @@ class Situation:
             return fill("{} of {}", number, name(parties, "and"))
 
         def confirm(number: int) -> Text:
+            """Name the holders that are recorded as lost only if the others are too few. They may return."""
+            others = [party for party in seen.old if party not in {seen.me, *seen.confirmed, *seen.against}]
+            if len(present := [party for party in others if party not in seen.recorded_lost]) >= number:
+                others = present
             return fill("{} {}", some(number, others), "confirms" if number == 1 else "confirm")
 
         def recipients(delivery: FileDelivery) -> str:
@@ -172,7 +176,7 @@ class Situation:
             return "them" if is_repeated else some(delivery.needed, delivery.recipients)
 
         seen = self.observed
-        others, missing = [party for party in seen.undecided if party != seen.me], seen.required - len(seen.confirmed)
+        missing = seen.required - len(seen.confirmed)
         return {
             "who": some(self.needed, self.waits_for) if self.waits_for else "the other holders",
             "untold": name(seen.untold, "and"),
@@ -295,10 +299,10 @@ def _confirming(seen: Observation) -> Effect | None:
         return None
     is_blocked = any(holder.is_blocking for holder in seen.holders) or shares_left(seen.holders) < seen.new_threshold
     is_unproved = any(holder.evidence.holds_vote for holder in seen.holders)
-    if seen.brake or seen.is_disputed or is_blocked or (is_unproved and not seen.can_ask):
+    if seen.brake or is_blocked or (is_unproved and not seen.can_ask):
         return Effect.WAITS
     if len(seen.confirmed) + 1 < seen.required:
-        return Effect.COUNTS if seen.can_complete else Effect.WAITS
+        return Effect.COUNTS
     return Effect.ERASES_IF_PROVED if is_unproved else Effect.ERASES
 
 

@@ -90,6 +90,8 @@ EFFECT_CASES = {
     "a holder is silent": (seen(confirmed="c", d="silent"), Effect.WAITS, Effect.OPPOSES),
     "proofs can't be asked for": (seen(confirmed="c", d="aged", can_ask=False), Effect.WAITS, Effect.OPPOSES),
     "this vertex is stopped": (seen(confirmed="c", brake="stopped"), Effect.WAITS, Effect.OPPOSES),
+    "a needed holder is recorded as lost": (seen(recorded_lost="bc"), Effect.COUNTS, Effect.OPPOSES),
+    "an alarm holds erasures, not votes": (seen(confirmed="c", is_disputed=True), Effect.ERASES, Effect.OPPOSES),
     "old shares are lost": (seen(holds_abort=True), Effect.COUNTS, Effect.REJECTION_WAITS),
     "it is committed": (seen("committed", confirmed="bc"), Effect.FOLLOWS, Effect.TOO_LATE),
     "it has voted against": (seen(against="a"), Effect.ORDERS_ERASURE, Effect.WITHDRAWS_ORDER),
@@ -130,6 +132,8 @@ def test_consequence_names_the_shares_that_will_be_erased():
     assert words(seen(confirmed="c")).effects[Action.CONFIRM] == last
     assert "old shares of a and b will" in words(seen(confirmed="b", untold="c")).effects[Action.CONFIRM]
     assert "as soon as b or c confirms too" in words(seen()).effects[Action.CONFIRM]
+    assert "as soon as b or c confirms too" in words(seen(recorded_lost="bc")).effects[Action.CONFIRM]
+    assert "if b and c confirm, your old share" in words(seen(recorded_lost="c")).effects[Action.REJECT]
     assert "if b and c confirm, your old share" in words(seen()).effects[Action.REJECT]
 
 

@@ -141,6 +141,14 @@ HISTORIES = {
         reshare to=abC absent=c
         approve at=ab what=deletion
     """,
+    # No seed, on 0.7.0
+    "a_confirmation_that_is_cast_is_not_called_held": """
+        create_keys holders=abc
+        reshare to=ab
+        record at=a holder=b what=vertex_lost
+        record at=a holder=c what=vertex_lost
+        approve at=a what=deletion
+    """,
 }
 
 
