@@ -1,6 +1,7 @@
 """The directory of a vertex, with all files that its containers need."""
 
 import argparse
+import json
 
 import msgspec
 
@@ -12,6 +13,7 @@ from vertex_input.errors import InputError
 from vertex_input.kinds import key_command
 
 CERTIFICATE_DAYS = 800  # some browsers refuse certificates with a longer life
+CLIENT_CONFIG = "client.toml"
 COPIES = ("deploy/compose.yaml", "deploy/proxy.cfg", "deploy/backup.sh", "deploy/roles.sh")
 _NO_PASSKEYS = (
     "Browsers don't allow passkeys on an IP address. To use them, give the vertex a host name, such as localhost."
@@ -92,6 +94,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "secrets/mail_url": "",
         "secrets/siem_header": "",
     }
+    files |= client_config(name=name, url=url)
     files |= vertex_relays.secrets_of(relays) | server_files(name=name, url=url, redis_password=new_secret())
     write(directory, files, COPIES)
     return [
@@ -102,10 +105,24 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         f"Console: {url}/console/. Save the operators' passwords, which are stored nowhere else:",
         *(f"  {person}  {password}" for person, password in passwords.items()),
         *([_NO_PASSKEYS] if questions.is_address(host) else []),
-        f"Create API users with the token in {directory}/secrets/admin_token.",
+        f"Create API users with the token in {directory}/secrets/admin_token, which {CLIENT_CONFIG} names.",
         f"To email approvers, put the mail server's URL in {directory}/secrets/mail_url. See docs/run/console.md.",
         *about_certificate(directory, "the proxy and web"),
+        "Next, sign in to the console. Its first page lists the remaining steps: docs/run/install.md#in-production",
     ]
+
+
+def client_config(*, name: str, url: str) -> dict[str, str]:
+    """Return the name and text of the client's configuration. It names the tokens' files, but has no token."""
+    lines = [
+        "# For `vertex-client --config client.toml`. No update changes this file.",
+        f"[vertices.{json.dumps(name, ensure_ascii=False)}]",
+        f"url = {json.dumps(url)}",
+        'ca_file = "secrets/certificate" # remove this line if a public authority has signed the certificate',
+        'admin_token_file = "secrets/admin_token"',
+        'token_file = "secrets/api_key" # `vertex-client users create NAME` writes it',
+    ]
+    return {CLIENT_CONFIG: "\n".join(lines)}
 
 
 def _check_key_command(command: str) -> None:

@@ -13,6 +13,7 @@ import pytest
 import yaml
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import load_pem_private_key
+from vertex_client.config import load, token_files
 
 from deploy.credentials import self_signed
 from deploy.init import main
@@ -361,6 +362,19 @@ def test_update_of_a_damaged_directory_names_the_file_and_changes_nothing(tmp_pa
     assert read(tmp_path / "alpha") == before
 
 
+def test_client_configuration_names_the_tokens_and_is_never_overwritten(tmp_path, access):
+    assert make_vertex(tmp_path / "alpha", access) == 0
+    config, token = tmp_path / "alpha/client.toml", (tmp_path / "alpha/secrets/admin_token").read_text().strip()
+    [(name, client)] = load(config, new_tokens=True).items()
+    assert (name, client.access.admin_token, token in config.read_text()) == ("alpha", token, False)
+    assert token_files(config) == {"alpha": tmp_path / "alpha/secrets/api_key"}
+
+    config.write_text("# edited")
+    assert main(["update", str(tmp_path / "alpha")]) == 0
+    assert main(["vertex", str(tmp_path / "alpha"), "--default-relay", "relay.test"]) == 0
+    assert config.read_text() == "# edited"
+
+
 def test_existing_relay_refuses_another_address(tmp_path, access, capsys):
     before = read(tmp_path)
     assert main(["relay", str(access.parent.parent), "--vertex", "delta", "--url", "https://other.example"]) == 1
@@ -373,5 +387,5 @@ def test_git_adds_no_secret_of_a_new_or_a_converted_directory(tmp_path, access):
     assert main(["update", str(first_release.write(tmp_path / "old"))]) == 0
     subprocess.run(["git", "init", "--quiet"], check=True)
     added = subprocess.check_output(["git", "ls-files", "--others", "--exclude-standard"], text=True).split()
-    harmless = {".gitignore", "backup.sh", "compose.yaml", "format", "proxy.cfg", "roles.sh"}
+    harmless = {".gitignore", "backup.sh", "client.toml", "compose.yaml", "format", "proxy.cfg", "roles.sh"}
     assert {Path(name).name for name in added} == harmless
