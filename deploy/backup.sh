@@ -61,6 +61,7 @@ report() { # ok|failed
     local copy state
     copy=$(newest "$(date -u +$STAMP)" /backup/*/whole/*Z)
     state="copy=${copy##*/} attempt=$1"
+    [[ ${BACKUP_PLACE:-} != backup ]] || state+=" place=volume"
     [[ $state != "${reported:-}" ]] || return 0
     # A synchronous replica that is down must not hold up the copies.
     if psql "${server[@]}" -d postgres -q -c "SET synchronous_commit = local" \

@@ -113,6 +113,7 @@ services:
     image: ${POSTGRES_IMAGE:-postgres:18}
     entrypoint: [bash, /backup.sh]
     command: [keep]
+    environment: { BACKUP_PLACE: "${BACKUP:-backup}" } # so that the vertex can advise another host
     secrets: [backup_password]
     volumes: ["./backup.sh:/backup.sh:ro", "${BACKUP:-backup}:/backup"]
     healthcheck: { test: [CMD, bash, /backup.sh, check], interval: 60s, start_period: 600s }

@@ -15,6 +15,11 @@ def newest_copy(report: str) -> datetime | None:
     return datetime.fromisoformat(found["copy"]) if found and found["copy"] else None
 
 
+def is_on_this_host(report: str | None) -> bool:
+    """Return whether the copies go to the default volume. Any other place is the operators' own choice."""
+    return report is not None and " place=volume" in report
+
+
 def wrong_copies(report: str | None, now: datetime) -> Iterator[tuple[str, str]]:
     """Yield what is wrong with the copies, and its remedy. `report` is None if other means back up the database."""
     if report is None:

@@ -29,6 +29,7 @@ from keystore.vault import VaultKeystore
 from node import arithmetic_check, multiplication_check, queries, relay_check, server_checks
 from node.clock_check import has_unread_clocks, read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
+from node.remaining_steps import remaining_steps
 from node.server_checks import has_servers, nodes_without_finality, refused_certificates, wrong_nodes
 from node.siem_check import siem_faults
 from peers.alarms import UNFINISHED, alarming_peers
@@ -313,6 +314,15 @@ def _multiplication() -> Iterator[Fault]:
     yield from starmap(Fault, multiplication_check.faults())
 
 
+def _setup() -> Iterator[Fault]:
+    queries.check_tables()  # the steps are only advice, but they need the database
+    yield from ()
+
+
+def _setup_advice() -> str:
+    return "\n".join(f"{step.title}. {step.why} See {step.page}" for step in remaining_steps())
+
+
 def _is_quick() -> bool:
     """Return whether to leave out the keystore's records, because reading them all can take minutes in Vault."""
     return settings.VERTEX_KEYSTORE_KIND == "vault" and not has_other_master_key()
@@ -358,6 +368,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "multiplication": _multiplication,
     "libraries": _libraries,
     "keystore": _keystore,
+    "setup": _setup,
 }
 # The condition under which a check finds no fault only because it can't look, and the reason that is then shown.
 UNCHECKED: dict[str, tuple[Callable[[], bool], str]] = {
@@ -382,5 +393,7 @@ ADVICE: dict[str, Callable[[], str]] = {
     "peers": _peers_advice,
     "multiplication": multiplication_check.advice,
     "keystore": _keystore_advice,
+    "setup": _setup_advice,
 }
 WARNING = {"peers"}  # the checks whose advice names something that doesn't work, but is no fault of this vertex
+REMINDER = {"setup"}  # those whose advice is what is left to do

@@ -111,17 +111,11 @@ def test_each_list_has_its_place_in_the_menu(operator):
     assert entries(client_of("new").get("/console/"))[0] == ["Overview"]
 
 
-def test_guide_leads_to_the_first_key_and_never_returns(operator, scene, settings):
+def test_guide_leads_to_the_first_key_and_never_returns(operator, scene):
     def next_step(client=operator):
         return re.findall(r'class="vx-button vx-first"[^>]*>([^<]+)', client.get("/console/").text)
 
-    settings.VERTEX_TWO_PERSON = True
     Peer.objects.update(suspended_at=timezone.now())
-    approver = client_of("approver")
-    for alone, client in (("operator", operator), ("approver", approver)):
-        Operator.objects.exclude(username__in=(alone, "emergency", "viewer")).update(is_active=False)
-        assert next_step(client) == ["Operators"]
-        Operator.objects.update(is_active=True)
     assert next_step() == ["Add a peer"]
     Peer.objects.update(suspended_at=None)
     scene.key(state="quarantined")

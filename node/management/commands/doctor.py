@@ -10,7 +10,7 @@ from django.core.management.base import BaseCommand, CommandError
 from django.template.defaultfilters import pluralize
 
 from keys.erasures.alarms import RESCUE, ROOT_KEY_LOST, root_key_loss
-from node.doctor import ADVICE, UNCHECKED, WARNING, Fault, faults, notes
+from node.doctor import ADVICE, REMINDER, UNCHECKED, WARNING, Fault, faults, notes
 
 
 class Command(BaseCommand):
@@ -29,6 +29,8 @@ class Command(BaseCommand):
             if advice and name in WARNING:
                 has_warned = True
                 self.stdout.write(f"{name}: warning")
+            elif advice and name in REMINDER:
+                self.stdout.write(f"{name}: recommended steps remain")
             else:
                 self.stdout.write(f"{name}: not checked. {why}" if is_unchecked() else f"{name}: ok")
             for line in advice:
