@@ -37,6 +37,7 @@ from console.toolkit.wording.parties import change_of, digits_label, keygen_ids,
 from console.toolkit.wording.plans import LOST, phase_badge
 from keys.models import KeyShare
 from keys.receipts.receipts import MAX_RECEIPTS, Bundle
+from keys.sessions.cancelling import may_cancel
 from mpc.identity import encode_keygen_id
 from reshare import selectors
 from reshare.engine.alarms import Alarm
@@ -190,6 +191,7 @@ class ReshareAdmin(GrowingAdmin):
             **_headings(row, detail, names),
             **_rings(texts),
             "texts": texts,
+            "cancel_url": _cancel_url(row),
             "own_digits": digits_label(encode_keygen_id(bytes(row.identity.public))) if is_joining else "",
             "warnings": _warnings(row, names),
             "asked_by": asked_by_text(account.reasons, names),
@@ -231,6 +233,13 @@ class ReshareAdmin(GrowingAdmin):
             "may_carry": request.user.has_perm(PROPOSE) and row.rid is not None,
         }
         return TemplateResponse(request, "console/reshare.html", context)
+
+
+def _cancel_url(row: Reshare) -> str:
+    """Return the page on which operators can cancel a request whose room isn't full, or empty text."""
+    if row.session is None or not may_cancel(row.session):
+        return ""
+    return reverse("admin:keys_protocolsession_change", args=[row.session.pk])
 
 
 def _warnings(row: Reshare, names: Mapping[str, str]) -> list[Risk]:

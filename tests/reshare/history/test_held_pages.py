@@ -21,6 +21,7 @@ from tests.console.pages import buttons, visible
 from tests.reshare.console import submit_decision
 from tests.reshare.history.pages import counts, deletion_url, element, plain, reshare_url, situation
 from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
+from tests.reshare.requests import existing_request, new_quorum, request_fields
 
 pytestmark = pytest.mark.check
 
@@ -153,6 +154,15 @@ def test_held_erasure_has_no_deadline_and_cannot_be_rejected(sites):
     page = look(sites, "b")
     assert situation(page).startswith("Enough holders have confirmed, but erasing waits for d")
     assert ("votes to abort" in situation(page), buttons(page)) == (False, set())
+
+
+def test_page_of_a_reshare_whose_room_is_not_full_links_to_its_cancellation(sites):
+    sites.generate("ab")
+    parties = [sites.at("b"), sites.at("a")]
+    row = existing_request(**request_fields(sites.vertex, parties[1], sites.vertex.room(2)), **new_quorum(parties, 2))
+    page = look(sites, address=lambda: reshare_url(row))
+    assert situation(page).startswith("Waiting for the other holders to join the room")
+    assert 'value="cancel"' in page.client.get(re.search(r'href="([^"]+)">Cancel the request', page.text)[1]).text
 
 
 def test_key_page_names_the_holder_whose_present_share_is_missing(sites):
