@@ -1,8 +1,7 @@
 """The page on which operators confirm the deletions that they have selected in the list of old shares."""
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Sequence
-from datetime import UTC, datetime
 from functools import cached_property
 from typing import Any, NamedTuple
 from uuid import UUID
@@ -22,7 +21,7 @@ from console.pages.holds import ask_on_opening
 from console.summaries.words import key_text
 from console.toolkit.wording.labels import Text, counted
 from console.toolkit.wording.parties import keygen_ids, parties_text
-from console.toolkit.wording.situations import AFTER_SECOND_OPERATOR, SituationTexts
+from console.toolkit.wording.situations import AFTER_SECOND_OPERATOR, SituationTexts, counted_waits
 from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
 from reshare.history.observing import situations_of
 from reshare.history.phases import Action
@@ -31,7 +30,6 @@ from reshare.orders import bulk_deletions, moves
 from vertex.errors import ApiError
 
 State = BulkDeletionItem.State
-_NEVER = datetime.max.replace(tzinfo=UTC)
 _CANCELLING = "Cancelling casts no vote. Queued and held deletions become pending, unless enough others have confirmed."
 _WHY_LEFT_OUT: dict[str, str] = {
     State.NOT_PENDING: "It was decided separately, or its reshare no longer needs this vote.",
@@ -129,7 +127,7 @@ class BulkDeletionPage(DecisionPage):
             "is_approved": is_approved,
             "folds_form": is_approved and context["may_decide"] and context["may_reject"] and not self.form.is_bound,
             "number_waiting": len(waiting),
-            "waits": _counted_waits(self.situations),
+            "waits": counted_waits(self.situations),
             "warnings": _counted_warnings(waiting),
             "reject_warning": _CANCELLING if is_approved else "Cancelling casts no vote.",
         }
@@ -160,14 +158,6 @@ def _warnings(item: BulkDeletionItem, texts: DecisionTexts) -> list[Risk]:
         "There is a vote against this reshare, by {}.", parties_text(item.facts["against"], texts.case.names)
     )
     return ranked([*texts.warnings, caution(text, "Ask why before you outvote it, which erases its share too.")])
-
-
-def _counted_waits(situations: Sequence[SituationTexts]) -> list[tuple[SituationTexts, int]]:
-    """Return the most urgent of the keys that wait in the same phase for the same companies, and their number."""
-    groups = defaultdict[object, list[SituationTexts]](list)
-    for texts in sorted(situations, key=lambda texts: texts.situation.observed.deadline or _NEVER):
-        groups[texts.situation.phase, texts.fill("{who}")].append(texts)
-    return [(group[0], len(group)) for group in groups.values()]
 
 
 def _counted_texts(texts: Sequence[Text]) -> Text:

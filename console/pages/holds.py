@@ -13,11 +13,13 @@ from audit.services.decisions import DECISION_KINDS
 from console.pages.decisions import DecisionPage, decision_url
 from console.summaries.reshares import party_names, signed_names, with_signed
 from console.toolkit.wording.accounts import AccountTexts
-from console.toolkit.wording.labels import Text, joined
+from console.toolkit.wording.labels import Text
 from console.toolkit.wording.new_holders import may_destroy_backups
-from console.toolkit.wording.parties import vertex_labels
+from console.toolkit.wording.parties import keygen_ids
+from console.toolkit.wording.situations import SituationTexts, counted_waits
 from keys.accounts.sessions import REFRESH
 from reshare.engine.held_keys import SAMPLE, held_reshares
+from reshare.history.observing import situations_of
 from reshare.history.phases import Action, Phase
 from reshare.history.selectors import account_of
 from reshare.models import Move, Reshare
@@ -25,7 +27,6 @@ from reshare.orders.decisions import Waive
 from reshare.orders.waivers import request_proofs
 from reshare.possession.selectors import with_shares
 from reshare.possession.status import holders_now
-from reshare.rule.types import HolderStatus
 
 _REFRESHED = 200  # with more keys, the page about backups is too costly to update by itself
 
@@ -86,27 +87,18 @@ def old_losses_of(texts: AccountTexts, deletion: Deletion | None) -> dict[str, A
 
 
 def move_hold(move: Move) -> dict[str, Any] | None:
-    """Return the number of a move's keys that wait for new holders, and the vertices that the first ones wait for."""
+    """Return the number of a move's keys that wait for new holders, and the situations of the first ones."""
     held = held_reshares(move.id)
-    if not (rows := list(held[:SAMPLE])):
+    if not (ids := list(held.values_list("id", flat=True)[:SAMPLE])):
         return None
-    blocking = [holder for row in rows for holder in holders_now(row) if holder.is_blocking]
-    names = party_names(
-        (holder.keygen_id for holder in blocking), Reshare.objects.filter(id__in=[row.id for row in rows])
-    )
-
-    def vertices(concern: HolderStatus) -> str:
-        found = (names.get(holder.keygen_id) for holder in blocking if holder.concern == concern)
-        distinct = {(type(name), name) for name in found}  # a claimed name can equal a peer's
-        return joined(vertex_labels(name for _, name in distinct))
-
-    waivable = next((row for row in rows if Waive().refusal(row) is None), None)
+    first = Reshare.objects.filter(id__in=ids)
+    situations = situations_of(first.order_by("created_at"))
+    names = party_names({party for row in situations for party in keygen_ids(row.old_parties + row.new_parties)}, first)
+    waivable = next((row for row in situations if Waive().refusal(row) is None), None)
     return {
         "number": held.count(),
-        "lost": vertices(HolderStatus.LOST),
-        "silent": vertices(HolderStatus.SILENT),
-        "unpaired": vertices(HolderStatus.UNPAIRED),
-        "url": reverse("admin:reshare_reshare_change", args=[rows[0].pk]),
+        "waits": [wait for wait, _ in counted_waits([SituationTexts(each, names) for each in situations.values()])],
+        "url": reverse("admin:reshare_reshare_change", args=[ids[0]]),
         "waive_url": decision_url(Waive.name, str(waivable.id)) if waivable else "",
     }
 

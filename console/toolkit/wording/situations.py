@@ -1,7 +1,9 @@
 """A reshare's situation as HTML. `reshare.history.phases` has the words."""
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from datetime import UTC, datetime
 from functools import cached_property
 
 from django.utils.html import format_html, format_html_join
@@ -12,6 +14,7 @@ from keys import clock
 from reshare.history.phases import EFFECTS, Action
 from reshare.history.situation import Situation
 
+_NEVER = datetime.max.replace(tzinfo=UTC)
 AFTER_SECOND_OPERATOR = "The second operator can erase the old shares of {erased}."
 
 
@@ -51,3 +54,11 @@ class SituationTexts:
             return parties_text(parties, self.names, word)
 
         return self.situation.blanks(name, format_html, clock.now())
+
+
+def counted_waits(situations: Sequence[SituationTexts]) -> list[tuple[SituationTexts, int]]:
+    """Return the most urgent of the keys that wait in the same phase for the same companies, and their number."""
+    groups = defaultdict[object, list[SituationTexts]](list)
+    for texts in sorted(situations, key=lambda texts: texts.situation.observed.deadline or _NEVER):
+        groups[texts.situation.phase, texts.fill("{who}")].append(texts)
+    return [(group[0], len(group)) for group in groups.values()]

@@ -16,7 +16,7 @@ from reshare.orders import bulk_deletions, moves, waiting, wake
 from reshare.selectors import reshare_detail
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, confirm, decide
-from tests.reshare.history.pages import counts, deletion_url, situation
+from tests.reshare.history.pages import counts, deletion_url, element, situation
 from tests.reshare.possession.moves import approve_move, confirm_moves, places
 from tests.reshare.possession.scene import age, deletion_at, old_states, pass_deadline, row_at
 from vertex.errors import ApiError
@@ -221,3 +221,11 @@ def test_confirmation_that_a_later_attempt_has_outbid_can_be_rejected(sites, row
     abort(row_at(sites, rows, "a"))
     sites.run(2)
     assert Receipt.objects.filter(kind="ABORTED", subject=row_at(sites, rows, "a").rid).count() == 1
+
+
+def test_page_of_a_held_move_says_whom_it_waits_for(sites, moved):
+    hold(sites, lambda: confirm_moves(sites, "a"))
+    sites._learn_parties()
+    page = sites.console("a").get(f"/console/reshare/move/{Move.objects.get().id}/change/")
+    assert element(page, 'id="held"', "p").startswith("1 key is held. Waiting for d, silent since")
+    assert f"/waive/{moved['a']}/" in page.text
