@@ -2,6 +2,7 @@
 
 * ``cpu`` and ``schnorr`` measure protocols without a network.
 * ``rest`` measures a running cluster.
+* ``service`` and ``reshare`` compare its CPU time with that in memory. ``statements`` counts its SQL.
 * ``delay`` counts the network trips of vertices that are far from the relay.
 * ``peers`` compares signatures through one vertex with those in a room. It signs ``payments``.
 * ``burst`` measures an overloaded vertex.

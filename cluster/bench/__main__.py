@@ -3,7 +3,6 @@
 import argparse
 import os
 import signal
-import subprocess
 import sys
 import tempfile
 from pathlib import Path
@@ -21,6 +20,7 @@ from cluster.bench import (
     peers,
     plans,
     reasons,
+    reshare,
     rest,
     schnorr,
     service,
@@ -28,12 +28,13 @@ from cluster.bench import (
     vault_start,
 )
 from cluster.bench.figures import say
+from cluster.bench.statements import CountingServers
 from cluster.cluster import UNLIMITED, Cluster
 from cluster.vertex import WorkerMode
 from vertex.supervisor import overwriting_allocator
 
 # `make bench` runs `cpu`, `rest` and these parts. They share a cluster, so those that introduce peers come last.
-HEADLINE: dict[str, Any] = {"service": service, "peers": peers, "burst": burst, "pause": pause}
+HEADLINE: dict[str, Any] = {"service": service, "reshare": reshare, "peers": peers, "burst": burst, "pause": pause}
 BY_NAME: dict[str, Any] = {
     "delay": delay,
     "erasure": erasure,
@@ -47,14 +48,17 @@ BY_NAME: dict[str, Any] = {
 }
 
 
-def measure_in_memory(runs: int) -> None:
-    """Show the protocols' figures under the workers' allocator, which only a new process can get."""
-    if all(os.environ.get(name, "").endswith(value) for name, value in overwriting_allocator({}).items()):
-        for figure in (*cpu.measure(runs=runs), *schnorr.measure(runs=runs)):
-            figure.show()
-    else:
-        command = [sys.executable, "-m", "cluster.bench", "--only", "cpu", "--runs", str(runs)]
-        subprocess.run(command, env={**os.environ, **overwriting_allocator(os.environ)}, check=True)
+class CountingCluster(Cluster):
+    """A cluster whose statements can be counted."""
+
+    servers_type = CountingServers
+
+
+def restart_with_allocator() -> None:
+    """Start this program again unless it has the workers' allocator, so that protocols in memory cost the same."""
+    if not all(os.environ.get(name, "").endswith(value) for name, value in overwriting_allocator({}).items()):
+        command = [sys.executable, *sys.orig_argv[1:]]
+        os.execve(sys.executable, command, {**os.environ, **overwriting_allocator(os.environ)})  # noqa: S606
 
 
 def main() -> int:
@@ -66,17 +70,19 @@ def main() -> int:
     text = f"run only this part. {', '.join(BY_NAME)} are not run without this option"
     parser.add_argument("--only", choices=parts, help=text)
     arguments = parser.parse_args()
+    restart_with_allocator()
     # Turn SIGTERM into KeyboardInterrupt, so that the cluster stops its servers.
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     if arguments.only in (None, "cpu"):
-        measure_in_memory(arguments.runs)
+        for figure in (*cpu.measure(runs=arguments.runs), *schnorr.measure(runs=arguments.runs)):
+            figure.show()
     if arguments.only != "cpu":
         alone = BY_NAME.get(arguments.only)
         parties = getattr((HEADLINE | BY_NAME).get(arguments.only), "PARTIES", rest.PARTIES)
         mode = cast("WorkerMode", getattr(alone, "WORKER_MODE", "overwriting"))
         with (
             tempfile.TemporaryDirectory(prefix="vertex-bench-") as temporary,
-            getattr(alone, "CLUSTER", Cluster)(
+            getattr(alone, "CLUSTER", Cluster if alone else CountingCluster)(
                 parties,
                 arguments.run_dir or Path(temporary),
                 settings={"VERTEX_RATE": UNLIMITED},

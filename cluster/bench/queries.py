@@ -77,6 +77,21 @@ def plan_steps(connection: Connection, since: datetime) -> int:
     return int(steps)
 
 
+def install_statement_statistics(connection: Connection) -> None:
+    """Let `statements_of` read the server's counts in this database."""
+    connection.execute("CREATE EXTENSION IF NOT EXISTS pg_stat_statements")
+
+
+def statements_of(connection: Connection, role: str) -> int:
+    """Return how many statements a role has run in this database, including `BEGIN` and `COMMIT`."""
+    query = """
+        SELECT coalesce(sum(calls), 0) FROM pg_stat_statements(false) JOIN pg_database ON pg_database.oid = dbid
+         WHERE datname = current_database() AND userid = %s::regrole
+    """
+    [(calls,)] = connection.execute(query, [role])
+    return int(calls)
+
+
 def undecided_moves(connection: Connection, since: datetime) -> list[str]:
     """Return the ids of the moves about which a vertex has asked its operators since a time, and that still wait."""
     query = "SELECT subject FROM audit_decision WHERE kind = 'move' AND state = 'proposed' AND created_at >= %s"

@@ -13,7 +13,7 @@ from pathlib import Path
 import psycopg
 
 from cluster import peers
-from cluster.bench import move, service
+from cluster.bench import move, reshare, service
 from cluster.bench.figures import Figure, say
 from cluster.bench.payments import RULES, check_signature, payment
 from cluster.caller import new_room
@@ -63,7 +63,7 @@ def _signing(cluster, idle, rules, called, callers, signatures):
         time.sleep(TAIL)
 
     sign_all()
-    return lambda: sum(move._cpu_of(sign_all, signatures, idle).values())
+    return lambda: sum(reshare.cpu_of(sign_all, signatures, idle).values())
 
 
 def _moving(cluster, idle, stack):

@@ -122,16 +122,16 @@ def test_all_figures_of_a_quorum_are_measured() -> None:
     assert 65 + 8_480 + 6_144 + 64 < by_name["setup payload per pair"].value <= 15_500
 
 
-def test_protocols_are_measured_with_the_allocator_of_the_workers(monkeypatch, capsys):
+def test_protocols_are_measured_with_the_allocator_of_the_workers(monkeypatch):
     monkeypatch.setenv("GLIBC_TUNABLES", "glibc.malloc.arena_max=2")
-    with patch("subprocess.run") as run:
-        command.measure_in_memory(1)
-    environment = run.call_args.kwargs["env"]
+    monkeypatch.setattr("sys.argv", ["bench", "--only", "service"])
+    with patch("os.execve", side_effect=SystemExit) as restart, pytest.raises(SystemExit):
+        command.main()
+    *_, environment = restart.call_args.args
     assert (environment["PYTHONMALLOC"], "perturb" in environment["GLIBC_TUNABLES"]) == ("malloc", True)
-    assert capsys.readouterr().out == ""
-    with patch.dict("os.environ", environment), patch.object(cpu, "QUORUMS", ()), patch("subprocess.run") as run:
-        command.measure_in_memory(1)
-    assert ("sign cpu ed25519" in capsys.readouterr().out, run.called) == (True, False)
+    with patch.dict("os.environ", environment), patch("os.execve") as restart:
+        command.restart_with_allocator()
+    assert not restart.called
 
 
 def test_large_quorum_is_measured_less_often() -> None:

@@ -1,8 +1,10 @@
 """Tests that run each benchmark of real vertices with small numbers."""
 
+from contextlib import ExitStack
 from types import SimpleNamespace
 from unittest.mock import patch
 
+import psycopg
 import pytest
 
 from cluster.bench import (
@@ -13,14 +15,17 @@ from cluster.bench import (
     move,
     peers,
     plans,
+    reshare,
     rest,
     service,
+    statements,
     sustained,
     throttled,
     vault_start,
 )
 from cluster.bench.queries import Size
 from cluster.cluster import Cluster
+from cluster.database import Databases
 from tests.bench.test_figures import names_of
 
 
@@ -34,12 +39,31 @@ def test_cost_of_a_signature_over_rest_is_compared_with_that_in_memory(cluster: 
     assert all(figure.value > 0 for figure in figures)
 
 
-def test_cost_of_moving_a_key_is_compared_with_that_in_memory_and_through_one_vertex(cluster: Cluster) -> None:
-    with patch.multiple(move, ROUNDS=1, EACH=1, AT_ONCE=2, TAIL=0), patch.object(service, "IDLE", 0.2):
-        *_, servers, _, with_rooms, through, ratio = figures = list(move.measure(cluster))
+def test_reshare_is_compared_with_the_protocol_in_memory(cluster):
+    with patch.multiple(reshare, ROUNDS=1, EACH=1), patch.object(service, "IDLE", 0.2):
+        cpu, ratio = reshare.measure(cluster)  # this server doesn't count statements
+    assert ratio.value == pytest.approx(cpu.value / ratio.more["in memory ms"])
+
+
+def test_only_the_statements_of_one_role_and_its_databases_are_counted(monkeypatch):
+    monkeypatch.setattr(statements, "IDLE", 0.01)
+    with statements.CountingServers() as servers, ExitStack() as stack:
+        databases = Databases(servers)
+        databases.prepare()
+        urls = databases.create("a"), databases.create("b"), databases.owner_url("a")
+        counted, elsewhere, owner = (stack.enter_context(psycopg.connect(url, autocommit=True)) for url in urls)
+        counter = statements.StatementCounter([owner], databases.role)
+        with counter.counting():
+            for connection in (counted, counted, elsewhere, owner):
+                connection.execute("SELECT 1")
+    assert counter.counts == [2]
+
+
+def test_cost_of_moving_many_keys_is_compared_with_that_in_memory_and_through_one_vertex(cluster: Cluster) -> None:
+    with patch.multiple(move, AT_ONCE=2, TAIL=0), patch.object(service, "IDLE", 0.2):
+        servers, _, with_rooms, through, ratio = figures = list(move.measure(cluster))
     names = ["move cpu 2-of-3", "move ratio 2-of-3"]
     assert names_of(figures) == [
-        *names,
         *(f"{name}, 2 at once" for name in names),
         "move cpu with the client, 2 with rooms",
         "move cpu with the client, 2 through one vertex",
@@ -54,15 +78,15 @@ def test_cost_of_moving_a_key_is_compared_with_that_in_memory_and_through_one_ve
 @pytest.mark.parametrize(
     ("through", "ratio", "unscaled"),
     [
-        pytest.param(move.Cost({"worker": 0.9, "client": 0.1}, 0.25), 1.0, 1.0, id="work moves to the worker"),
-        pytest.param(move.Cost({"worker": 0.8, "client": 0.4}, 0.25), 1.2, 1.2, id="the client counts"),
-        pytest.param(move.Cost({"worker": 1.6, "client": 0.4}, 0.5), 1.0, 2.0, id="the machine is half as fast"),
+        pytest.param(reshare.Cost({"worker": 0.9, "client": 0.1}, 0.25), 1.0, 1.0, id="work moves to the worker"),
+        pytest.param(reshare.Cost({"worker": 0.8, "client": 0.4}, 0.25), 1.2, 1.2, id="the client counts"),
+        pytest.param(reshare.Cost({"worker": 1.6, "client": 0.4}, 0.5), 1.0, 2.0, id="the machine is half as fast"),
     ],
 )
 def test_ratio_of_two_moves_counts_all_processes_at_equal_speed(
-    through: move.Cost, ratio: float, unscaled: float
+    through: reshare.Cost, ratio: float, unscaled: float
 ) -> None:
-    *_, figure = move.compared(through, move.Cost({"worker": 0.8, "client": 0.2}, 0.25))
+    *_, figure = move.compared(through, reshare.Cost({"worker": 0.8, "client": 0.2}, 0.25))
     assert (figure.value, figure.more["unscaled"], figure.bar) == pytest.approx((ratio, unscaled, 1.15))
 
 
