@@ -82,12 +82,17 @@ def old_quorums() -> list[OldQuorum]:
     )
 
 
-def take_due(limit: int) -> list[tuple[UUID, bytes]]:
-    """Return the keys and generations to compare with peers now, and set the time of their next comparison."""
+def take_due(limit: int, *, later: Iterable[Any] = ()) -> list[tuple[UUID, bytes]]:
+    """Return the keys and generations to compare with peers now, and set the time of their next comparison.
+
+    The generations in `later`, which may be a subquery without NULL, stay due.
+    """
     shortest, longest = timedelta(seconds=SHORTEST_PAUSE), timedelta(seconds=LONGEST_PAUSE)
     pause = age_backoff_expression((Now() - F("changed_at")) / 10, shortest, longest)
     again_at = Case(When(ended_at=None, then=Now() + pause))  # an ended holding is compared only once
-    due = claim_due(Holding.objects.all(), "key_id", "origin", limit=limit, compared=True, due_at=again_at)
+    due = claim_due(
+        Holding.objects.exclude(origin__in=later), "key_id", "origin", limit=limit, compared=True, due_at=again_at
+    )
     return sorted(set(due))
 
 

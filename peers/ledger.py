@@ -20,7 +20,7 @@ from uuid import UUID, uuid4
 import msgspec
 from celery import shared_task
 from django.conf import settings
-from django.db.models import F
+from django.db.models import F, QuerySet
 from django.db.models.functions import Least, Now
 
 from audit.holdings import standing, take_due
@@ -38,6 +38,7 @@ from reshare.engine.losses import wake_lost
 from reshare.ledger import proofs_by_letter
 from reshare.ledger.entries import GenerationEvidence, accounts_of
 from reshare.ledger.intake import record_reached, share_between_keys, take_in_worker
+from reshare.models import Reshare
 from vertex import redis_commands
 from vertex.celery import enqueue, enqueue_on_commit
 from vertex.liveness import reconciled
@@ -46,13 +47,25 @@ from vertex.scheduling import claim_due
 _AT_ONCE = 40  # holdings of one sweep
 _LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
 _LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once more
+_LEFT_TO_ROOM = timedelta(minutes=10)  # how long a reshare counts as new
 _A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a digest, an entry or a possession message
 
 
 def sweep(*, has_peers: bool = True) -> None:
     """Have a worker check the holdings and kits that are due. Kits stay due until there is a peer."""
-    if due := sorted({*take_due(_AT_ONCE), *(_take_due_kits(_AT_ONCE) if has_peers else ())}):
+    holdings = take_due(_AT_ONCE, later=_being_reshared())
+    if due := sorted({*holdings, *(_take_due_kits(_AT_ONCE) if has_peers else ())}):
         enqueue(ledger_task, [(str(key_id), gid.hex()) for key_id, gid in due])
+
+
+def _being_reshared() -> QuerySet[Reshare, Any]:
+    """Return the generations on whose new reshare a worker is working right now.
+
+    Their room brings the same receipts at a fraction of the cost. A vertex that is behind differs from all its peers,
+    and comparisons with them would keep it from catching up.
+    """
+    running = Reshare.objects.filter(session__finished_at=None, session__lease_until__gt=Now(), gid__isnull=False)
+    return running.filter(created_at__gt=Now() - _LEFT_TO_ROOM).values_list("gid", flat=True)
 
 
 def on_news(*, key_id: UUID, gid: bytes, **_: Any) -> None:
@@ -129,6 +142,7 @@ def answer(received: ReceivedLetter, letter: WhichParties) -> None:
 
 def compare(received: ReceivedLetter, letter: LedgerEvidence, possession: Sequence[bytes] = ()) -> None:
     """Store a peer's evidence, and answer with this vertex's about the generations that still differ."""
+    letter = _without_running_reshares(letter)
     entries, peer = letter.entries, received.peer
     work = 10 * len(letter.digests) + sum(10 + len(entry.receipts) + len(entry.declarations) for entry in entries)
     work += sum(10 * len(entry.kits) + len(entry.drills) + 2 * len(entry.dated_drills) for entry in entries)
@@ -145,6 +159,17 @@ def compare(received: ReceivedLetter, letter: LedgerEvidence, possession: Sequen
     if letter.turn < _LAST_TURN:
         for response in _letters(_differences(letter, readable), letter):
             received.answer(response)
+
+
+def _without_running_reshares(letter: LedgerEvidence) -> LedgerEvidence:
+    """Leave out the generations that are being reshared, unless a party is outside the room. The sender retries."""
+    gids = {*map(bytes.fromhex, letter.digests.keys() - letter.attempts.keys())}
+    running = {bytes(gid).hex() for gid in _being_reshared().filter(gid__in=gids)}
+    return msgspec.structs.replace(
+        letter,
+        digests={gid: digest for gid, digest in letter.digests.items() if gid not in running},
+        entries=[entry for entry in letter.entries if entry.gid.hex() not in running],
+    )
 
 
 def _is_needed(letter: LedgerEvidence, gid: str) -> bool:

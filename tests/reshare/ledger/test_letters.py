@@ -2,17 +2,20 @@
 
 from datetime import timedelta
 from types import SimpleNamespace
+from unittest.mock import Mock
 
 import pytest
 from django.db.models.functions import Now
 
 from audit.holdings import take_due
 from audit.models import Deletion, Holding
+from keys.models import ProtocolSession
 from keys.receipts import receipts
 from keys.shares.identities import identity_open
 from peers import ledger
 from peers.letters.kinds import LedgerEvidence
 from peers.models import Peer
+from reshare.ledger.entries import accounts_of
 from reshare.models import Reshare
 from tests.console.cases import holding, new_key
 from tests.console.pages import visible
@@ -99,6 +102,37 @@ def test_letters_reveal_nothing_to_an_outsider_and_no_open_reshare_to_an_older_r
     assert [bool(entry.preimage) for entry in answers_to("c", attempts={gid: ""})[0].entries] == [True, False]
     monkeypatch.setattr(ledger, "_A_MINUTE", 0)
     assert answers_to("b") == []
+
+
+def test_generation_is_left_to_its_room_while_a_worker_runs_its_new_reshare(sites, monkeypatch):
+    sites.generate("ab")
+    gid = sites.at("a").share.gid.hex()
+    sites.reshare("ab", confirming="ab")
+    sites.become("a")
+    entries = list(accounts_of(bytes.fromhex(gid))[0].entries(with_open=False))
+    cases = {  # the seconds left of the lease, the reshare's age in minutes, and the letter's `attempts`
+        "running": (10, 0, {}),
+        "worker lost": (-10, 0, {}),
+        "old reshare": (10, 11, {}),
+        "party outside the room": (10, 0, {gid: "other"}),
+    }
+    handled = {}
+    for name, (lease, age, attempts) in cases.items():
+        ProtocolSession.objects.update(finished_at=None, lease_until=Now() + timedelta(seconds=lease))
+        Reshare.objects.update(created_at=Now() - timedelta(minutes=age))
+        monkeypatch.setattr(ledger, "take_in_worker", take := Mock())
+        received = Mock(peer=Peer.objects.get(name="b"))
+        ledger.compare(received, LedgerEvidence(0, {gid: "other"}, entries, attempts=attempts))
+        Holding.objects.filter(origin=bytes.fromhex(gid)).update(due_at=Now())
+        ledger.sweep()
+        is_due = Holding.objects.filter(due_at__lte=Now()).exists()
+        handled[name] = {"stores": take.called, "answers": received.answer.called, "asks": not is_due}
+    assert {name: [step for step, is_done in steps.items() if is_done] for name, steps in handled.items()} == {
+        "running": [],
+        "worker lost": ["stores", "answers", "asks"],
+        "old reshare": ["stores", "answers", "asks"],
+        "party outside the room": ["stores", "answers"],
+    }
 
 
 @pytest.mark.django_db
