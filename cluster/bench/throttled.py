@@ -1,7 +1,7 @@
 """A move on workers that get at most a tenth of a core each, against the same move at full speed.
 
 All workers are stopped for 0.9 s of each second, and share the cores for the rest. The same 2-of-3 ECDSA keys move
-there and back, at full speed before and after the throttled move. CPU time covers all processes and their idle load.
+there and back, at full speed before and after the throttled move. CPU time covers all processes, less their idle load.
 """
 
 import re
@@ -49,6 +49,7 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     bulk_moves.move(vertices, bulk_moves.generate(vertices[:3], "ecdsa", 1))
     keys, moves = bulk_moves.generate(vertices[:3], "ecdsa", KEYS), []
     time.sleep(COUNTED_AFTER)
+    idle = sum(service.idle_load().values())
     for is_throttled in (False, True, False):
         say(f"moving {KEYS} keys {'on throttled workers' if is_throttled else 'at full speed'}")
         before = _usage(vertices)
@@ -57,15 +58,15 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         time.sleep(COUNTED_AFTER)
         moves.append(_usage(vertices) - before)
         vertices[2], vertices[3] = vertices[3], vertices[2]
-    first, slow, last = moves
-    more = {
-        "lost leases": slow.lost_leases,
-        "seconds": slow.seconds,
-        "full speed seconds": [first.seconds, last.seconds],
-    }
+    yield from _figures(*moves, idle=idle)
+
+
+def _figures(first: Usage, slow: Usage, last: Usage, *, idle: float) -> Iterator[Figure]:
+    more = {"lost leases": slow.lost_leases, "seconds": slow.seconds, "first move seconds": first.seconds}
     yield Figure("throttled move, protocol runs per session", slow.protocol_runs / (PARTIES * KEYS), "", RUNS_BAR, more)
-    ratios = [slow.cpu / first.cpu, slow.cpu / last.cpu]
-    more = {"min": min(ratios), "max": max(ratios), "throttled ms per key": 1000 * slow.cpu / KEYS}
+    used = slow.cpu - idle * slow.seconds
+    ratios = [used / (move.cpu - idle * move.seconds) for move in (first, last)]
+    more = {"min": min(ratios), "max": max(ratios), "with idle load": 2 * slow.cpu / (first.cpu + last.cpu)}
     yield Figure("throttled move, cpu ratio to full speed", statistics.mean(ratios), "", CPU_BAR, more)
 
 

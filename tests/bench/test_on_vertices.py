@@ -182,7 +182,7 @@ def test_several_plans_are_compared_with_one(cluster):
 
 
 def test_move_on_throttled_workers_is_compared_with_moves_at_full_speed(cluster):
-    with patch.multiple(throttled, KEYS=1, STOPPED=0.1):
+    with patch.multiple(throttled, KEYS=1, STOPPED=0.1), patch.object(service, "idle_load", dict):
         runs, cpu = throttled.measure(cluster)
     assert runs.value >= 1
     assert 0 < cpu.more["min"] <= cpu.value <= cpu.more["max"]
