@@ -54,7 +54,7 @@ def approve(page: Page, vertex: Vertex) -> None:
     reload_until(page, OPEN_DECISION)
     page.click(OPEN_DECISION)
     if vertex.name == "c":
-        save(page, "decision", "#changes")
+        save(page, "decision", "#decide")
     submit(page, vertex)
 
 
