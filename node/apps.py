@@ -1,4 +1,4 @@
-"""The table of all calls that go upwards. Each line names a place in a lower layer, and the code that answers there."""
+"""The table of calls that go upwards. Each line names a place in a lower layer, and the code that answers there."""
 
 from django.apps import AppConfig
 
