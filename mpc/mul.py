@@ -176,7 +176,7 @@ def _theta(psid: bytes, corrections: bytes, extension: bytes, form: Form) -> tup
     """Hash Alice's masked inputs to two numbers, with which Bob checks these inputs.
 
     The corrected form also hashes Bob's message. With `psid`, which names the pair's set-up, it fixes the transfers
-    before θ is known. SHA-256 shortens the messages first, because SHAKE takes four times as long.
+    before θ is known. SHA-256 shortens the messages first, because SHAKE is slower.
     """
     messages = (corrections, extension) if form.is_corrected else (corrections,)
     wide = XOF(INPUTS * SCALAR_LENGTH, "theta", psid, *(hashlib.sha256(each).digest() for each in messages))

@@ -1,4 +1,4 @@
-"""Connections of the relay's client, which are kept between requests. libcurl takes a quarter of urllib3's CPU time."""
+"""Connections of the relay's client, which are kept between requests. libcurl takes less CPU time than urllib3."""
 
 import os
 import re

@@ -1,7 +1,7 @@
 """Connections on which slow clients can neither hold a thread nor keep other clients out.
 
 We use uvicorn because gunicorn's threads wait for slow clients, and Waitress rejects new clients once slow ones fill
-its limit. A custom HTTP server saved under 2% of CPU time.
+its limit.
 """
 
 import asyncio

@@ -112,7 +112,7 @@ def _refuse_duplicate_names(pairs: list[tuple[str, Any]]) -> None:
 
 
 class JSONRenderer(BaseRenderer):
-    """A JSON renderer that is ten times as fast as REST framework's. Times are RFC 3339 in UTC, UUIDs are text."""
+    """A JSON renderer that is faster than REST framework's. Times are RFC 3339 in UTC, UUIDs are text."""
 
     media_type = "application/json"
     format = "json"

@@ -225,7 +225,7 @@ def _has_signed(key: Ed25519PublicKey | EllipticCurvePublicKey, algorithm: str, 
     """Verify a signature with the key's own algorithm. The header's `algorithm` can only make it fail."""
     if isinstance(key, EllipticCurvePublicKey):
         return algorithm == "ES256" and _JWS.get_algorithm_by_name("ES256").verify(data, key, signature)
-    try:  # libsodium takes a third of OpenSSL's time
+    try:  # libsodium is faster than OpenSSL
         return algorithm in _EDDSA and VerifyKey(key.public_bytes_raw()).verify(data, signature) == data
     except CryptoError:
         return False

@@ -37,7 +37,7 @@ ROUND_WAIT = 10.0  # seconds that a signing or export session waits for the mess
 # The size of a message is that of its body plus `FRAME_OVERHEAD`. An honest party sends fewer than 16 messages.
 MAX_UNREAD, MAX_FRAMES, FRAME_OVERHEAD = 64 << 20, 64, 256
 # The threads of a queue compute one after the other. numpy releases Python's global lock during each operation, so they
-# would interrupt each other hundreds of times in a signature, be no faster, and take 40 % more CPU time. Signatures
+# would interrupt each other hundreds of times in a signature, be no faster, and take more CPU time. Signatures
 # have a lock of their own, so that they don't wait for a key generation.
 computing: defaultdict[str, Lock] = defaultdict(Lock)
 

@@ -184,7 +184,7 @@ class _Table:
         return places, values
 
     def decode(self, columns: list[str], values: tuple[Any, ...]) -> Model | None:
-        """Return the model with these values, as unpickling would. `Model.from_db` takes ten times as long."""
+        """Return the model with these values, as unpickling would. `Model.from_db` is much slower."""
         row, state = object.__new__(self._model), ModelState()
         state.adding, state.db = False, DEFAULT_DB_ALIAS
         row.__dict__ = fields = dict(zip(columns, values, strict=True), _state=state)
