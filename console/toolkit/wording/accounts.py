@@ -103,7 +103,7 @@ class HolderRow(NamedTuple):
             is_missing = self.party.old_share in ERASED and not self.party.here
             return f"Memory and snapshots: {NO_STATEMENT}." if is_missing else ""
         memory, snapshots = claim.facts.memory, claim.facts.snapshots
-        in_memory = f"Gone from memory: {memory}." if memory.time else "It may still be in a worker's memory."
+        in_memory = f"Gone from memory: {memory}." if memory.time else "The share may still be in memory."
         on_disks = f"Gone from disk snapshots: {snapshots}." if snapshots.time else "Old disk snapshots may contain it."
         text = f"{in_memory} {on_disks}"
         return f"{text} This is the holder's claim." if claim.signature else text

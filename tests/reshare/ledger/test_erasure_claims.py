@@ -89,7 +89,7 @@ def test_decommissioned_leaver_tells_a_joiner_that_was_down(sites):
     assert decommission(key_id=sites.at("c").key_id, actor="admin", abandon=True)
     Erasure.objects.update(has_snapshot_protection=True)
     page = sites.visitor("c").get(reshare_url(Reshare.objects.get()))
-    assert element(page, 'id="pending"', "p").startswith("It may still be in a worker's memory. Old disk snapshots")
+    assert element(page, 'id="pending"', "p").startswith("The share may still be in memory. Old disk snapshots")
     assert ('data-refresh="30"' in page.text, page.text.count("no statement received")) == (True, 2)
     gid, sites.down = sites.at("c").share.gid, {"d"}
     before = report_about(proof_at(sites, "d")), GenerationEvidence(sites.key_ids["d"], gid).digest
