@@ -44,6 +44,7 @@ class Key(PartyIdentity):
 
     A party keeps its identity through all reshares, so that row is the key's too. Each share therefore has its key,
     whichever release or restore has made it. A secret that was imported twice makes two keys.
+    The name and the policy stay on each share, where release 0.2.0 reads them.
     """
 
     class Meta:

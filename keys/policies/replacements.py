@@ -5,6 +5,7 @@ enough: {a} and {b} each replace {a, b}, but can both be mined. So a slot keeps 
 
 Each input is also a slot by itself, which needs no record of inputs. A transaction with one input begins such a slot.
 Releases before 0.3.0 count in the slot of the lowest input, so their marks remain valid, also while they still run.
+They ignore the marks of common inputs, because they would merge transactions without narrowing those inputs.
 """
 
 from collections.abc import Callable, Mapping

@@ -1,6 +1,10 @@
 """The vertices that can get signatures with one key before and after a plan, by their statements. This does no I/O.
 
 A vertex gets a signature if t - 1 other holders sign for it. A holder without a statement may sign for anybody.
+
+Statements are fields of existing letters, because release 0.2.0 rejects unknown kinds but ignores unknown fields.
+Holders report an absent party's last statement under their own signatures, since a joining vertex may lack its card.
+Spending counts aren't passed on, because they could be false, late or missing.
 """
 
 from collections.abc import Collection, Mapping

@@ -148,7 +148,9 @@ class GenerationEvidence:
 
     @cached_property
     def drill_days(self) -> str:
-        """A hash of the days from which drills count, or "" without drills. Release 0.3.0 computes only `digest`."""
+        """A hash of the days from which drills count, or "" without drills. Release 0.3.0 computes only `digest`,
+        so with a single digest mixed peers would never agree, and would exchange letters for ever.
+        """
         days = sorted(
             (drill.id, drill.dated is not None, drill.counts_from)
             for standing in self.kits
