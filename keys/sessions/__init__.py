@@ -30,7 +30,7 @@
 | `lateness` | records the parties that were slow or missing |
 | `sweep` | continues or ends the sessions of workers that have died |
 | `handler` | the interface of the code for one kind of session, such as signing |
-| `params`, `signing_requests`, `psbts` | a session's permit and signing requests, and their conversion for the protocol |
+| `params`, `signing_requests`, `psbts` | a session's permit and signing requests, as the protocol needs them |
 | `receipt_exchange` | exchanges signed receipts with the other parties after the protocol |
 | `queries` | the SQL of all these modules |
 """
