@@ -69,7 +69,9 @@ def spelled_default(setting):
 
 
 def accepted(kind):
-    """Return a sentence about the values that a kind of setting takes, if the kind has limits."""
+    """Return a sentence about the values that a kind of setting takes, if it has limits of its own."""
+    if kind in (kinds.Whole(), kinds.Size(), kinds.Duration(), kinds.Seconds()):
+        return " Whole seconds." if kind == kinds.Seconds() else ""
     match kind:
         case kinds.Whole(least, most):
             return f" From {least} to {most:,}."
@@ -96,6 +98,11 @@ def settings():
         default = "required" if setting.default is REFUSED else f"`{spelled_default(setting)}`".replace("``", "")
         return f"`{name}`", default, found[name][1] + accepted(setting.kind)
 
+    yield (
+        f"\nUnless a row says otherwise, numbers go from {kinds.Whole().least} to {kinds.Whole().most:,}, and sizes "
+        f"from {kinds.Size().least} to {kinds.Size().most_gib}GiB. Durations go from 1 ms to "
+        f"{kinds.Duration().most_days} days, or up to {kinds.Seconds().most_days:,} days in whole seconds.\n"
+    )
     for group, members in groupby((variables.SETTINGS | relay.SETTINGS).items(), lambda each: found[each[0]][0]):
         yield table(group, ["variable", "default", "meaning"], (row(*each) for each in members))
 
