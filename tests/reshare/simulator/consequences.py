@@ -31,6 +31,7 @@ class Promise:
     knows_votes: bool
     named: frozenset  # the old holders whose shares the page says will be erased
     waivable: frozenset  # the new holders that were lost, unpaired or not responding
+    silent: frozenset  # the vertices of those that were not responding
     phase: Phase
 
 
@@ -50,6 +51,7 @@ def read_promise(world, row, action):
         knows_votes=len(seen.confirmed) + len(seen.against) == len(attempt.votes),
         named=frozenset(map(decode_keygen_id, set(seen.old) - {*seen.untold, *seen.recorded_lost})),
         waivable=frozenset(holder.keygen_id for holder in seen.holders if holder.is_blocking),
+        silent=frozenset(world.truth.vertex_of(holder.party) for holder in seen.holders if holder.is_unresponsive),
         phase=situation.phase,
     )
 
@@ -76,6 +78,9 @@ class _Aftermath:
         self.is_healthy = promise.at not in faulty and promise.at not in traffic.deaf
         self.has_quiet_network = not (traffic.deaf or traffic.mute or world.machines.crashed)
         self.can_prove = self.is_healthy and self.has_quiet_network and new <= set(world.online) - faulty
+        if promise.party not in self.attempt.in_room:  # letters need equal clocks, and a peer in the room
+            room = set(map(truth.vertex_of, self.attempt.in_room))
+            self.can_prove &= room <= set(world.online) - faulty and len(set(world.machines.offsets.values())) == 1
         self.knows_losses = self.has_quiet_network and not truth.has_repairs and not truth.restored
         self.has_no_loss = not (faulty or truth.lost_disks)
         self.is_only_attempt = sum(1 for each in truth.attempts.values() if each.gid == self.attempt.gid) == 1
@@ -91,7 +96,7 @@ class _Aftermath:
     def erasures(self):
         """Yield the claims that this party and the named holders in the room have erased their shares."""
         truth = self.world.truth
-        if not (self.can_prove and self.is_only_attempt):
+        if truth.has_records or not (self.can_prove and self.is_only_attempt):
             return
         yield "its own old share was erased", self.has_erased(self.promise.party)
         working = set(self.world.online) - truth.damaged - truth.restored
@@ -120,7 +125,11 @@ def _counts(after):
 
 
 def _waits(after):
-    if after.knows_losses and after.promise.knows_votes:
+    """The hold ends at once if a silent holder has returned, or a peer turns out to bring the proofs by letter."""
+    promise = after.promise
+    has_returned = promise.silent and promise.silent <= set(after.world.online)
+    asks_peers = promise.party not in after.attempt.in_room and promise.at not in after.world.truth.strangers
+    if after.knows_losses and promise.knows_votes and not (has_returned or asks_peers):
         yield "the confirmation was held", after.vote is None
 
 
@@ -132,7 +141,8 @@ def _follows(after):
 
 def _orders_erasure(after):
     yield "its vote against stays", after.vote == "ABORTED"
-    yield "it erases only after the commit", after.attempt.is_committed or not after.has_erased(after.promise.party)
+    if after.is_only_attempt and not after.attempt.is_committed:
+        yield "it erases only after the commit", not after.has_erased(after.promise.party)
 
 
 def _vote_against(after):

@@ -8,8 +8,11 @@ from django.conf import settings
 
 from audit.holdings import LONGEST_PAUSE
 from keys.models import ProtocolSession
+from reshare.history.observing import situation_of
+from reshare.history.phases import Phase
 from reshare.models import Reshare
 from tests.reshare.simulator import operators
+from tests.reshare.simulator.steps import reshare_of
 
 ROUNDS = 6  # a file there and back, a vote, a waiver and the file for the erasure can each need a round of their own
 _DUTIES = ("start", "move", "carry_file", "deletion", "look", "waive", "carry")
@@ -31,6 +34,8 @@ def check_absent_holders(world):
     attempts = [each for each in truth.attempts.values() if not each.in_room.issuperset(each.old)]
     if not attempts or truth.damaged or truth.restored or truth.lost_disks:
         return
+    if truth.has_records:
+        _perform(world, "vertex_found")
     for pause in (61, LONGEST_PAUSE + 1):
         if any(_untold_peers(world, attempt) for attempt in attempts):
             world.wait(pause)
@@ -79,9 +84,21 @@ def _loose_ends(world, attempts):
 
 def _follow_pages(world):
     for duty in _DUTIES:
-        for name in world.online:
-            for offered in operators.offers(world, name, [duty], rows=20).get(duty, ()):
-                offered.run(world)
+        _perform(world, duty)
         if duty == "look":
             world.wait(20)  # until a silent holder can be waived
+    _perform(world, "reject", only_if=_is_outbid)
     world.wait(61)
+
+
+def _perform(world, duty, only_if=lambda world, **where: True):
+    for name in world.online:
+        for offered in operators.offers(world, name, [duty], rows=20).get(duty, ()):
+            if only_if(world, **dict(offered.arguments)):
+                offered.run(world)
+
+
+def _is_outbid(world, *, at, key=1, row=0):
+    """Return whether a reshare's page advises a rejection, because this party can no longer confirm."""
+    world.enter(at)
+    return situation_of(reshare_of(world, key, row)).phase == Phase.OUTBID

@@ -319,6 +319,7 @@ def cancel_bulk_deletion(world, *, at):
 @action
 def record(world, *, at, holder, what, operators=2):
     """Record another vertex as lost (`vertex_lost`), or take that back (`vertex_found`)."""
+    world.truth.has_records = True
     _at_each(world, at, lambda: approve_subject(world, what, f"holder:{holder}", operators))
 
 

@@ -98,6 +98,7 @@ class Truth:
     lost_disks: set = field(default_factory=set)
     damaged: set = field(default_factory=set)  # the vertices that have had a storage fault
     has_repairs: bool = False  # a lost file or disk has come back
+    has_records: bool = False  # operators have recorded a vertex as lost, perhaps wrongly
     strangers: set = field(default_factory=set)  # the vertices without peers
     cancelled: dict = field(default_factory=dict)  # by room, the vertex that has cancelled its request
     restored: set = field(default_factory=set)  # the vertices whose database was restored
