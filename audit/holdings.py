@@ -90,9 +90,8 @@ def take_due(limit: int, *, later: Iterable[Any] = ()) -> list[tuple[UUID, bytes
     shortest, longest = timedelta(seconds=SHORTEST_PAUSE), timedelta(seconds=LONGEST_PAUSE)
     pause = age_backoff_expression((Now() - F("changed_at")) / 10, shortest, longest)
     again_at = Case(When(ended_at=None, then=Now() + pause))  # an ended holding is compared only once
-    due = claim_due(
-        Holding.objects.exclude(origin__in=later), "key_id", "origin", limit=limit, compared=True, due_at=again_at
-    )
+    rows = Holding.objects.exclude(origin__in=later)
+    due = claim_due(rows, "key_id", "origin", limit=limit, longest=longest, compared=True, due_at=again_at)
     return sorted(set(due))
 
 

@@ -4,7 +4,7 @@ from datetime import timedelta
 from typing import Any, TypeVar
 
 from django.db import transaction
-from django.db.models import DurationField, Expression, ExpressionWrapper, QuerySet
+from django.db.models import DurationField, Expression, ExpressionWrapper, Q, QuerySet
 from django.db.models.functions import Greatest, Least, Now
 
 Duration = TypeVar("Duration", float, timedelta)
@@ -26,13 +26,17 @@ def age_backoff_expression(scaled_age: Expression, shortest: timedelta, longest:
     return Least(longest, Greatest(shortest, ExpressionWrapper(scaled_age, DurationField())))
 
 
-def claim_due(rows: QuerySet[Any], *fields: str, limit: int, **changes: object) -> list[tuple[Any, ...]]:
+def claim_due(
+    rows: QuerySet[Any], *fields: str, limit: int, longest: timedelta | None = None, **changes: object
+) -> list[tuple[Any, ...]]:
     """Apply `changes` to the rows whose `due_at` passed longest ago, and return their `fields`.
 
     `changes` must postpone or clear `due_at`, so that a row is claimed again only if its task is lost or wants a retry.
-    Rows that another transaction has locked are skipped, so this never waits.
+    Rows that another transaction has locked are skipped, so this never waits. If no pause exceeds `longest`, a row that
+    is due still later shows that the clock was set back, and is due now.
     """
-    due = rows.filter(due_at__lte=Now())
+    is_due = Q(due_at__lte=Now())
+    due = rows.filter(is_due if longest is None else is_due | Q(due_at__gt=Now() + longest))
     if not due.exists():  # saves an idle vertex the transaction
         return []
     with transaction.atomic():

@@ -149,6 +149,17 @@ HISTORIES = {
         record at=a holder=c what=vertex_lost
         approve at=a what=deletion
     """,
+    # No seed, on 0.7.0
+    "a_clock_set_back_does_not_delay_the_letters_to_an_absent_holder": """
+        create_keys holders=abc
+        go_offline at=c
+        reshare to=ab absent=c
+        step_clock at=a seconds=172800
+        step_clock at=b seconds=172800
+        wait seconds=70
+        step_clock at=a seconds=-172800
+        step_clock at=b seconds=-172800
+    """,
 }
 
 
