@@ -1,16 +1,8 @@
-from django.conf import settings
 from django.db import migrations
 
-# 0.6.0 deleted the mined payments of an Idempotency-Key that was still in use, so a key with a payment of that age may
-# be incomplete. A key that has a payment without a label accepts no new ones, and so can't pay a deleted one again.
-CLOSE_OLD_KEYS = """
-UPDATE wallets_payment SET label = ''
- WHERE idempotency_key IS NOT NULL AND created_at < now() - make_interval(secs => %s)
-"""
-
-
-def close_old_keys(apps, schema_editor):
-    schema_editor.execute(CLOSE_OLD_KEYS, [settings.VERTEX_OPERATION_LIFE])
+# 0.6.0 deleted the mined payments of an Idempotency-Key that was still in use, and nothing shows which keys it has left
+# incomplete. A key that has a payment without a label accepts no new ones, and so can't pay a deleted one again.
+CLOSE_OLD_KEYS = "UPDATE wallets_payment SET label = '' WHERE idempotency_key IS NOT NULL"
 
 
 class Migration(migrations.Migration):
@@ -20,5 +12,5 @@ class Migration(migrations.Migration):
     ]
 
     operations = [
-        migrations.RunPython(close_old_keys, migrations.RunPython.noop),
+        migrations.RunSQL(CLOSE_OLD_KEYS, migrations.RunSQL.noop),
     ]
