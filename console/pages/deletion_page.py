@@ -16,7 +16,7 @@ from audit.services import DeleteShare
 from audit.services.agreement import AnswerEffect
 from audit.statement import DeletionStatement
 from console.pages.decisions import DecisionPage
-from console.pages.holds import ask_on_opening, old_losses_of, options_of, texts_of
+from console.pages.holds import ask_on_opening, has_silent_old_holder, old_losses_of, options_of, texts_of
 from console.summaries.reshares import deletion_change, with_signed
 from console.summaries.words import key_text
 from console.toolkit.wording.accounts import AccountTexts, asked_by_text
@@ -43,6 +43,10 @@ _FATES = {
     OldShare.LOST: "is recorded as lost",
     OldShare.DISPUTED: "may still exist",
 }
+_RECORD_LOSS_FIRST = (
+    "If a silent old holder is gone for good, first record it as lost under Other options, because the key may depend "
+    "on the new shares."
+)
 _ABANDONED = (Reshare.State.ABORTED, Reshare.State.SUPERSEDED)
 
 
@@ -79,6 +83,8 @@ class DeletionPage(DecisionPage):
 
     def context(self) -> dict[str, Any]:
         context, rejecting = super().context(), self.texts.now.effect(Action.REJECT) if self.texts else ""
+        if self.texts and has_silent_old_holder(self.texts):
+            rejecting = format_html("{} <b>{}</b>", rejecting, _RECORD_LOSS_FIRST)
         if self.deletion.has_waiting_confirmation:
             context["closed"] = "your confirmation has had no effect yet, and rejecting withdraws it"
         return context | {"reject_warning": rejecting}

@@ -61,11 +61,16 @@ def options_of(texts: AccountTexts) -> list[Option]:
         for action in situation.actions
         if action not in (Action.CONFIRM, Action.REJECT)
     ]
-    if any(holder.is_unresponsive and holder.party.hex() in row.old_parties for holder in situation.observed.holders):
+    if has_silent_old_holder(texts):
         url = reverse("admin:reshare_reshare_change", args=[row.pk]) + "#old-holders"
-        advice = "If one is gone for good, do this before you reject, because the key may depend on the new shares."
-        options.append(Option("Record an old holder as lost", url, advice))
+        options.append(Option("Record an old holder as lost", url, "Do this only if it is gone for good."))
     return options
+
+
+def has_silent_old_holder(texts: AccountTexts) -> bool:
+    """Return whether an old holder doesn't respond, so that its share may be lost without anybody knowing."""
+    row, holders = texts.account.reshare, texts.now.situation.observed.holders
+    return any(holder.is_unresponsive and holder.party.hex() in row.old_parties for holder in holders)
 
 
 def old_losses_of(texts: AccountTexts, deletion: Deletion | None) -> dict[str, Any] | None:

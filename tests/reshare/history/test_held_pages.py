@@ -17,7 +17,7 @@ from reshare.models import Reshare
 from reshare.possession import reports
 from reshare.possession.messages import Report, ShareState
 from reshare.services.reconcile import reconcile
-from tests.console.pages import buttons, visible
+from tests.console.pages import buttons, in_sight, visible
 from tests.reshare.console import submit_decision
 from tests.reshare.history.pages import counts, deletion_url, element, plain, reshare_url, situation
 from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
@@ -140,6 +140,18 @@ def test_page_about_a_lost_share_says_which_rejection_aborts_the_reshare(sites):
     submit_decision(sites.console("a"), url(), decision="reject")
     sites.run()
     assert element(look(sites, "b"), 'id="reject-warning"', "p").startswith("Rejecting aborts")
+
+
+def test_warning_to_record_a_silent_old_holder_before_rejecting_is_not_folded_away(sites):
+    sites.generate("ab")
+    deal(sites, new="abd")
+    assert "record it as lost" not in in_sight(look(sites))
+    age(sites)
+    sites.down.add("b")
+    sites.console("a").get(url())
+    sites.run()
+    age(sites, timedelta(seconds=20))
+    assert re.search("record it as lost.*Reject", in_sight(look(sites)))
 
 
 def test_held_erasure_has_no_deadline_and_cannot_be_rejected(sites):
