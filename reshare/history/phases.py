@@ -165,6 +165,8 @@ DELIVERIES = {
     "Add their answer here.",
     "erase": "Carry this key's file of receipts to {recipients}, so that the old share there is erased. Add their "
     "answer here.",
+    "warn": "If you have sent receipts to {recipients}, carry this key's file of receipts there now, so that no old "
+    "share is erased without knowing of the loss.",
     "report": "Carry this key's file of receipts to {recipients}, so that the others learn what this vertex has done.",
 }
 UNTOLD = "Not told yet: {untold}."

@@ -11,7 +11,7 @@ from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import counted_receipts
 from reshare.evidence.preimages import absent_parties
 from reshare.models import Reshare
-from reshare.possession.status import holders_now
+from reshare.possession.status import Loss, holders_now
 
 State = Reshare.State
 
@@ -34,6 +34,7 @@ class Purpose(StrEnum):
 
     VOTE = "vote"  # their operators confirm or reject the deletion
     ERASE = "erase"  # they erase their old shares
+    WARN = "warn"  # they learn that a new share is missing, so that their operators don't waive it as silence
     REPORT = "report"  # they were in the room, and learn of this vertex's vote or erasure
 
 
@@ -91,11 +92,14 @@ def _signers(receipts: Sequence[Receipt], *kinds: str) -> set[bytes]:
 
 
 def _delivery_from_room(row: Reshare, unreached: set[bytes], receipts: Sequence[Receipt]) -> Delivery | None:
-    is_voting = row.state == State.VOTING
+    is_voting, holders = row.state == State.VOTING, holders_now(row) if row.state in Reshare.OPEN else []
+    blocking = [holder for holder in holders if holder.is_blocking]
+    if any(holder.loss == Loss.MISSING for holder in blocking) and (left := unreached - _signers(receipts, DELETED)):
+        return Delivery(Purpose.WARN, sorted(left), is_blocking=False)
     recipients = unreached - (_signers(receipts, CONFIRMED, ABORTED) if is_voting else _signers(receipts, DELETED))
     if not recipients or (is_voting and len(_signers(receipts, STORED)) < len(row.new_parties)):
         return None
-    if row.state in Reshare.OPEN and any(holder.is_blocking for holder in holders_now(row)):
+    if blocking:
         return None  # the recipients can't ask for proofs, and would waive them on this vertex's word
     others = set(map(bytes.fromhex, row.old_parties)) - recipients
     helping = others - _signers(receipts, ABORTED) if is_voting else others

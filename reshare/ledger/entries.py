@@ -26,7 +26,8 @@ from mpc.hashing import TH
 from reshare.evidence import preimages
 from reshare.evidence.counting import attempt_of, rule_receipts
 from reshare.ledger.kits import StandingKit, with_drills
-from reshare.models import ProofChallenge, Reshare, ShareReport
+from reshare.models import ProofChallenge, Reshare
+from reshare.possession.carried_reports import signed_reports
 from reshare.rule import facts
 from vertex.errors import ApiError
 
@@ -108,7 +109,7 @@ class GenerationEvidence:
             for row in self.stored
             for receipt in _about(row, self.signed)
         }
-        reports = (report for row in self._open for report in _signed_reports(row))
+        reports = (report for row in self._open for report in signed_reports(row))
         missing = {(bytes(report.gid), bytes(report.party)) for report in reports if report.is_missing}
         return TH("attempts", msgspec.msgpack.encode([sorted(signed), sorted(missing)])).hex() if signed else ""
 
@@ -167,7 +168,7 @@ class GenerationEvidence:
         making = Reshare.objects.filter(identity=self.key_id, new_gid=self.gid, ended_at=None)
         yield from map(_entry_of, [*making.exclude(completed_at=None).defer("hellos"), *self.decided])
         for row in self._open if with_open else ():
-            reports = [bytes(report.message or b"") for report in _signed_reports(row)]
+            reports = [bytes(report.message or b"") for report in signed_reports(row)]
             yield msgspec.structs.replace(_entry_of(row), reports=reports)
         if self.declared:
             yield LedgerEntry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
@@ -210,11 +211,6 @@ class GenerationEvidence:
 
 def _about(row: Reshare, signed: Iterable[receipts.Receipt]) -> list[receipts.Receipt]:
     return [receipt for receipt in signed if receipt.subject == row.rid]
-
-
-def _signed_reports(row: Reshare) -> list[ShareReport]:
-    """Return the reports about an attempt's old and new shares that a holder has ever called missing."""
-    return list(ShareReport.objects.filter(gid__in=[row.gid, row.new_gid]).exclude(message=None).order_by("id"))
 
 
 def _entry_of(row: Reshare) -> LedgerEntry:

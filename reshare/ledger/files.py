@@ -18,6 +18,7 @@ from keys.receipts.receipts import MAX_RECEIPTS
 from reshare.evidence.preimages import verified_statement
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry
 from reshare.ledger.kits import shares_with_kits
+from reshare.possession import carried_reports
 from vertex.errors import ApiError
 from vertex_input.errors import InputError
 from vertex_input.files import decode
@@ -108,7 +109,8 @@ def _of_bundle(preimage: Any, receipts: Any) -> list[LedgerEntry]:
         raise _refusal("this is not a receipts file, or it is truncated") from error
     if len(signed) > MAX_RECEIPTS:
         raise _refusal(f"the file has more than {MAX_RECEIPTS} receipts for a single reshare")
-    return [LedgerEntry(verified_statement(described).old.gid, described, signed)]
+    signed, reports = carried_reports.split(signed)
+    return [LedgerEntry(verified_statement(described).old.gid, described, signed, reports=reports)]
 
 
 def _refusal(text: str) -> ApiError:

@@ -35,7 +35,7 @@ from reshare.ledger import proofs_by_letter
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
 from reshare.ledger.kits import CheckedDrill, checked_drills, take_drills, take_kits
 from reshare.models import Reshare
-from reshare.possession import messages, reports
+from reshare.possession import carried_reports
 from reshare.possession.messages import Report
 from reshare.services.receive_receipts import check_receipt, parse_receipt, receive
 from vertex.errors import ApiError
@@ -69,10 +69,8 @@ def take(entries: Sequence[LedgerEntry], *, actor: str) -> int:
             text = f"entry {number}: {error}" if len(entries) > 1 else str(error)
             audit.record_refusal(action="receipts.refused", actor=actor, subject="ledger", data={"error": text})
             raise ApiError("bad_receipt", text) from error
-    # Losses come before the receipts, so that nobody can decide on a reshare without seeing them.
-    for encoded, report in (pair for checked in verified for pair in checked.reports.items()):
-        if not PartyIdentity.objects.filter(public=report.party).exists():  # a party checks its own share itself
-            reports.store(report, encoded)
+    for checked in verified:
+        carried_reports.store(checked.reports)
     named = {kit for checked in verified if checked.attempt is not None for kit in checked.attempt.kits.values()}
     new = take_kits(named.union(*(entry.kits for entry in entries)))
     new += take_drills([drill for checked in verified for drill in checked.drills], actor=actor)
@@ -106,18 +104,7 @@ def _verify(entry: LedgerEntry, earlier: Sequence[_Verified]) -> _Verified:
         if not key_ids:
             raise ApiError("bad_receipt", _OTHER_KEY)
     drills = checked_drills([*entry.drills, *entry.dated_drills], headers, entry.drills_stored_on)
-    reported = {encoded: _checked_report(encoded, attempt) for encoded in entry.reports}
-    return _Verified(entry, attempt, declared, key_ids, drills, reported)
-
-
-def _checked_report(encoded: bytes, attempt: ReshareStatement | None) -> Report:
-    report = messages.parse(encoded)
-    if attempt is None or not isinstance(report, Report):
-        raise ApiError("bad_receipt", "a holder's report about its share is damaged")
-    holders = {attempt.old.gid: attempt.old.identities, attempt.gid_new: attempt.new_identities}
-    if report.party not in holders.get(report.gid, ()):
-        raise ApiError("bad_receipt", "a report about a share doesn't come from a holder in this reshare")
-    return report
+    return _Verified(entry, attempt, declared, key_ids, drills, carried_reports.checked(entry.reports, attempt))
 
 
 def _check_agreed(attempt: ReshareStatement, signed: Sequence[Receipt]) -> None:

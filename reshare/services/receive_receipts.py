@@ -20,17 +20,23 @@ from reshare.evidence import other_attempts, preimages
 from reshare.history.events import quorums_of
 from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
+from reshare.possession import carried_reports
 from vertex.errors import ApiError
 
 
 def bundle_of(rid: bytes) -> Bundle:
     """Return all receipts about an attempt that this vertex has, and the signed description of the attempt.
 
-    The receipts include the old parties' PROMISED receipts for other attempts to replace the same shares.
+    The receipts include the old parties' PROMISED receipts for other attempts to replace the same shares. While
+    a holder is outside the room of an open attempt, they also include the reports of missing shares. An older release
+    then refuses the bundle, which keeps it from erasing its share unchecked.
     """
     row = Reshare.objects.filter(rid=rid).first()
     known = receipts.find(rid) + (other_attempts.promises_to_others(row) if row is not None else [])
-    return Bundle([encoded for encoded, _ in known], preimages.stored_preimage(rid))
+    items = [encoded for encoded, _ in known]
+    if row is not None and row.state in Reshare.OPEN and preimages.absent_parties(row):
+        items += [bytes(report.message or b"") for report in carried_reports.signed_reports(row) if report.is_missing]
+    return Bundle(items, preimages.stored_preimage(rid))
 
 
 def receive(*, rid: bytes, bundle: Bundle, actor: str, is_inherited: bool = False) -> int:
@@ -43,10 +49,12 @@ def receive(*, rid: bytes, bundle: Bundle, actor: str, is_inherited: bool = Fals
     `is_inherited`: the caller has checked that it is about another generation of a key of this vertex.
     """
     try:
-        parsed = [(encoded, parse_receipt(encoded)) for encoded in bundle.receipts]
+        signed, reported = carried_reports.split(bundle.receipts)
+        parsed = [(encoded, parse_receipt(encoded)) for encoded in signed]
         statement = preimages.verified_statement(bundle.preimage) if bundle.preimage is not None else None
         if statement is not None and statement.rid != rid:
             raise ApiError("bad_receipt", "the description (preimage) belongs to a different reshare")
+        losses = carried_reports.checked(reported, statement)
         attempt = statement or _attempt_from_hellos(rid, [receipt for _, receipt in parsed])
         with transaction.atomic():
             rows = _rows(rid, attempt)
@@ -60,6 +68,7 @@ def receive(*, rid: bytes, bundle: Bundle, actor: str, is_inherited: bool = Fals
         data = {"error": error.message}
         audit.record_refusal(action="receipts.refused", actor=actor, subject=rid.hex(), data=data)
         raise
+    carried_reports.store(losses)
     with transaction.atomic():
         new = 0
         for encoded, receipt in receipts.in_storing_order(parsed):

@@ -10,6 +10,7 @@ from django.db import transaction
 from django.utils import timezone
 
 from audit.models import Deletion
+from console.pages.reshares import as_text
 from keys.models import KeyShare, Policy
 from keys.shares.identities import identity_open
 from peers.models import Peer
@@ -19,6 +20,7 @@ from reshare.ledger.absent_holders import Purpose, absences_of
 from reshare.ledger.intake import take
 from reshare.models import Reshare, ShareReport
 from reshare.possession import messages, reports
+from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, decide
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.scene import age, deletion_at, lose_new_share, old_states, row_at, statuses
@@ -172,13 +174,22 @@ def test_without_peers_the_named_files_and_a_waiver_finish_the_reshare(sites):
 
 
 @pytest.mark.parametrize("is_told_first", [False, True])
-@pytest.mark.parametrize("way", ["letter", "file"])
+@pytest.mark.parametrize("way", ["letter", "file", "bundle", "text"])
 def test_absent_holder_learns_of_a_loss_that_a_stranger_has_reported_in_the_room(sites, way, is_told_first):
-    end_peering(sites, *(ALL_PAIRS if way == "file" else ["cd"]))
+    end_peering(sites, *(["cd"] if way == "letter" else ALL_PAIRS))
     rows = deal_without(sites, "c", holders="abc", to="bd")
 
     def tell():
-        settle(sites) if way == "letter" else carry(sites, "a", "c")
+        rid = bytes(row_at(sites, rows, "a").rid)
+        bundle = bundle_of(rid)
+        sites.become("c")
+        if way == "bundle":
+            receive(rid=rid, bundle=bundle, actor="admin")
+        elif way == "text":
+            take(files.read(as_text(bundle).encode()), actor="admin")
+        elif way == "file":
+            carry(sites, "a", "c")
+        settle(sites)
 
     if is_told_first:
         tell()
@@ -217,13 +228,18 @@ def test_file_with_a_bad_report_is_refused(sites, damage):
     assert not Reshare.objects.exists()
 
 
-def test_no_file_is_asked_for_while_a_new_share_is_lost(sites):
+def test_file_is_asked_for_as_a_warning_while_a_new_share_is_lost_and_not_at_all_while_one_is_silent(sites):
     end_peering(sites, *ALL_PAIRS)
     rows = deal_without(sites, "cd")
-    sites.vote(rows, "ab")
+    sites.down = {"a"}
+    age(sites)
+    sites.vote(rows, "b")
+    age(sites, timedelta(seconds=20))
+    assert next_delivery(sites, rows, "b") is None
+    sites.down = set()
     lose_new_share(sites, rows, "a")
     sites.run()
-    assert next_delivery(sites, rows, "b") is None
+    assert next_delivery(sites, rows, "b") == (Purpose.WARN, {"c", "d"}, False)
 
 
 @pytest.mark.parametrize("end", ["removed", "suspended"])
