@@ -1,6 +1,6 @@
 """The main job: the CPU time and the SQL statements of a reshare in a room, from `existing-party` to `clean`.
 
-One party of a 2-of-3 ECDSA key is replaced, and the old holders confirm the deletion. The figures are sums over all
+One party of a 2-of-3 ECDSA key is replaced, and two old holders confirm the deletion. The figures are sums over all
 processes of the four vertices and the relay, less their idle load. The same protocol runs in memory at the same time.
 """
 
@@ -86,7 +86,7 @@ def _replace_party(bench: Bench, databases: list[psycopg.Connection], old: list[
     """Move a key from the third vertex to the fourth, and wait until no vertex has work left."""
     _, new = bench.reshare(old, threshold=2)
     wait_for_shares(queries.may_confirm, databases, [party.key_id for party in old])
-    for party in old:
+    for party in old[:2]:  # the third holder follows by itself, and would then refuse a confirmation
         confirm(party, reshare_of(party))
     wait_for_shares(queries.has_ended, databases, [party.key_id for party in [*old, new[-1]]])
 
