@@ -16,6 +16,7 @@ from keys.views.authentication import TokenAuthentication, principal_in, user_in
 from keys.views.base import UserView, perform_call
 from keys.views.protocols import SIGN_REFUSALS
 from peers.signing.cancelling import end_overdue_call, unfinished_error
+from vertex.door import waiting_places
 from vertex.errors import ApiError, with_err_type
 from vertex.http import OneRendererNegotiation
 from vertex.openapi import IDEMPOTENCY_KEY, refuses
@@ -106,7 +107,8 @@ class TransitSignView(TransitView):
             raise ApiError("bad_request_params", f"the path segment after the key must be one of {', '.join(HASHES)}")
         principal = principal_in(request)
         asker = Asker(user_in(request), principal.token_id or "", principal.time)
-        share = keys.key_named(asker.user, key)
+        with waiting_places.take(principal.actor):  # so that the door refuses a burst before any query
+            share = keys.key_named(asker.user, key)
         asker.check_time()
         response = perform_call(
             request,
