@@ -244,7 +244,8 @@ def test_creating_operations_accept_an_idempotency_key_and_slow_ones_a_wait_pref
     keyed = {route for route, names in headers.items() if "Idempotency-Key" in names}
     paying = {"post /wallets/ethereum/{chain_id}", "post /wallets/ethereum/{chain_id}/geth"}
     paying |= {"post /wallets/payments/{payment}/speed-up", "post /wallets/payments/{payment}/cancel"}
-    assert keyed == CREATING | CREATING_IMMEDIATELY | RETURNING_SECRETS | paying
+    transit = {route for route in found if "/transit/sign/" in route}
+    assert keyed == CREATING | CREATING_IMMEDIATELY | RETURNING_SECRETS | paying | transit
     assert {route for route, names in headers.items() if "Prefer" in names} == CREATING | {"get /audit/head"}
     waiting = {route for route, operation in found.items() if "202" in operation["responses"]}
     assert (

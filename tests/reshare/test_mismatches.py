@@ -98,6 +98,8 @@ def scene(vertex, monkeypatch):
         return join(room, room_size=room_size, **terms)
 
     monkeypatch.setattr(vertex.relay, "join", join_if_size_fits)
+    for module in ("start", "refusals"):  # each party stands for a vertex, which wouldn't see the others' sessions
+        monkeypatch.setattr(f"keys.sessions.{module}.is_outsider", lambda *_: False)
     parties = [*vertex.keygen("abc", 2, SCHEME), *(vertex.party(name, SCHEME) for name in "dx")]
     return Scene(vertex, {party.name: party for party in parties}, vertex.room(4))
 

@@ -32,6 +32,7 @@ ONE_AT_THE_CONSOLE = {
     "keys.Operator disable",
     "keys.Policy add_rule_view",
     "keys.Policy add_view",
+    "keys.ProtocolSession change_view",
     "keys.Recipient add_view",
     "keys.Recipient remove",
     "keys.Recipient send_test",

@@ -125,6 +125,7 @@ def test_no_setting_bypasses_the_reader():
         "vertex/settings.py: load(os.environ",
         "relay/asgi.py: Application(os.environ",
         'vertex/outbound.py: Path(os.environ.get("SSL_CERT_FILE',
+        'vertex/celery.py: os.environ.setdefault("CELERY_SKIP_CHECKS',  # only Celery reads it
         # These concern the environments of child processes.
         'keystore/tpm.py: os.environ.get("PATH',
         "node/replacement.py: os.environ.pop",
