@@ -38,6 +38,7 @@ from reshare.history.events import record_causes
 from reshare.history.holders import AUTOMATIC
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
+from reshare.orders.attempt_orders import end_carry_orders
 from reshare.possession.messages import ANNOUNCEMENT
 from reshare.proofs import outcomes
 from reshare.proofs.erasure_evidence import ErasureEvidence, SeenHolder
@@ -147,6 +148,8 @@ class StepRunner:
         # agreement could cover a restore that the operator did not know of.
         if self._move.transition.name == "adopt":
             sharing_orders.withdraw_restore_agreement(view.me, view.gid)
+        if self._move.transition.name in ("propose", "answer"):
+            end_carry_orders(row for rid, row in self._snapshot.rows.items() if rid != self._rid)
         accepted = step.record.accepted
         if accepted is not None and accepted != view.acceptor.accepted:
             certificates.write(CertificateKind.COMMIT, identity=view.me, gid=view.gid, rid=accepted.rid)

@@ -1,5 +1,6 @@
 """Orders about one reshare attempt, given by operators, policies and users. A worker carries them out."""
 
+from collections.abc import Iterable
 from typing import Any
 from uuid import UUID
 
@@ -32,6 +33,19 @@ def add_order(row: Reshare, kind: OrderKind, *, actor: str, reason: str) -> None
         row.orders |= {str(kind): {"actor": actor, "at": timezone.now().isoformat(), "reason": reason}}
         queries.store_orders_later(row)
     wake_worker(row)
+
+
+def end_carry_orders(rows: Iterable[Reshare]) -> None:
+    """End the orders to carry these attempts, because their party is about to promise a ballot of another one.
+
+    Each order outbids every higher ballot, so orders for two attempts would outbid each other for ever. Operators can
+    give the order again.
+    """
+    for row in (row for row in rows if OrderKind.CARRY in row.orders):
+        with transaction.atomic():
+            row.orders = Reshare.objects.select_for_update().values_list("orders", flat=True).get(id=row.id)
+            row.orders.pop(OrderKind.CARRY, None)
+            Reshare.objects.filter(id=row.id).update(orders=row.orders)
 
 
 def _locked(deletion: Deletion) -> Reshare:

@@ -160,6 +160,14 @@ HISTORIES = {
         step_clock at=a seconds=-172800
         step_clock at=b seconds=-172800
     """,
+    # No seed, on 0.7.0
+    "orders_to_carry_two_attempts_do_not_outbid_each_other_for_ever": """
+        create_keys holders=abcd strangers=cd
+        reshare to=ab absent=cd
+        approve at=ab what=deletion
+        supersede to=ab absent=cd
+        carry_file at=a to=c
+    """,
 }
 
 
