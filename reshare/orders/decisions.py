@@ -138,6 +138,11 @@ class Agree(AttemptDecisionKind):
         sharing_orders.agree(
             decision, identity=row.identity, gid=gid, parties=parties, restored=suspended(row), unsigned=row.unsigned
         )
+        if row.new_share is not None and row.new_share.suspended == KeyShare.RESTORED:
+            # If it was missing and has been found again, the record of its own generation suspends it.
+            sharing_orders.agree(
+                decision, identity=row.identity, gid=bytes(row.new_gid or b""), parties=[], restored=True
+            )
         wake_worker(row)
 
 

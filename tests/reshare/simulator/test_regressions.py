@@ -168,6 +168,16 @@ HISTORIES = {
         supersede to=ab absent=cd
         carry_file at=a to=c
     """,
+    # Seed 205755731, on 0.7.0
+    "agreeing_on_the_reshare_releases_a_new_share_that_was_found_again": """
+        create_keys holders=abc
+        reshare to=abd
+        lose at=b share=new
+        approve at=b what=deletion
+        bring_back at=b
+        wait seconds=1800
+        approve what=agree at=b
+    """,
 }
 
 
