@@ -61,11 +61,12 @@ def secrets(tmp_path_factory):
 
 
 def in_pod(release, process, contents, folder):
-    """Write the files that a pod has into a folder. Return its variables, with that folder for /run/secrets."""
+    """Write the files that a pod has into a folder. Return its variables, with that folder for the secrets."""
     folder.mkdir()
     for file in release.files(process):
         (folder / file).write_text(contents[file])
-    return {name: value.replace("/run/secrets", str(folder)) for name, value in release.environment(process).items()}
+    variables = release.environment(process).items()
+    return {name: re.sub("/run/(vertex-)?secrets", str(folder), value) for name, value in variables}
 
 
 @pytest.mark.parametrize(
