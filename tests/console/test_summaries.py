@@ -181,8 +181,9 @@ def test_page_and_lists_begin_with_the_sentence_and_ids_are_folded(key: KeyShare
     assert [each for each in ids if each in unfolded(answer)] == []
     assert [each for each in ids if each in str(decision.statement) and each not in visible(answer)] == []
     assert statement_hash in visible(answer, "details")
-    for path in ("/console/", "/console/audit/decision/"):
-        assert beginning[0] in visible(answer.client.get(path))
+    assert beginning[0] in visible(answer.client.get("/console/audit/decision/"))
+    stakes = beginning[0].removeprefix(sentence)  # on the overview, a reshare's situation comes between the two
+    assert re.search(f"{re.escape(sentence)}.*{re.escape(stakes)}", visible(answer.client.get("/console/")))
     assert Decision.objects.get(pk=decision.pk).statement == decision.statement
 
 
