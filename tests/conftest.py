@@ -8,7 +8,7 @@ from uuid import uuid4
 import pytest
 from django.apps import apps
 from django.conf import settings
-from django.contrib import admin
+from django.contrib.admin import autodiscover
 from django.db import connection, transaction
 from django.test import TransactionTestCase
 
@@ -103,7 +103,7 @@ def processes_seem_alive(request: pytest.FixtureRequest, monkeypatch: pytest.Mon
 
 def pytest_configure() -> None:
     settings.WHITENOISE_AUTOREFRESH = True  # otherwise each test client would first list all static files
-    admin.autodiscover()  # the URLs would do this only at the first request, but some tests list the pages before it
+    autodiscover()  # the URLs would do this only at the first request, but some tests list the pages before it
 
 
 def pytest_collection_finish() -> None:
