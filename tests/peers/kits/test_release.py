@@ -31,7 +31,7 @@ CHANGES = {
     "was exported": lambda run: KeyShare.objects.update(exported_at=PAST),
     "cancelled by admin": lambda run: plan_cancel(plan_id=run.plan.id, actor="admin"),
     "a reshare of this": lambda run: KeyShare.objects.update(state="retiring"),
-    "reshare or quorum change": lambda run: ProtocolSession.objects.create(
+    "reshare of this key is in progress": lambda run: ProtocolSession.objects.create(
         kind="reshare", share=run.share, deadline=PAST
     ),
     "has removed them": lambda run: custodian_remove(name="safe2", actor="admin"),
