@@ -16,7 +16,7 @@ from cluster.peers import call, make_key, new_user, wait_for_names
 from cluster.vertex import Vertex
 
 STALL = 600.0  # seconds without progress after which a move counts as failed
-_POLL, _REPORT_EVERY = 1.0, 30.0  # seconds
+_REPORT_EVERY = 30.0  # seconds
 
 
 @dataclass(frozen=True)
@@ -39,10 +39,11 @@ def generate(holders: Sequence[Vertex], scheme: str, count: int) -> Keys:
     return Keys(tokens[0], frozenset(shares[0].public_key for shares in keys))
 
 
-def move(vertices: Sequence[Vertex], keys: Keys, *, keys_per_request: int | None = None) -> int:
+def move(vertices: Sequence[Vertex], keys: Keys, *, keys_per_request: int | None = None, poll: float = 1.0) -> int:
     """Move keys from the last vertex but one to the last, approve everywhere, and wait until no vertex has work left.
 
-    Return the number of attempts that were retried. Raise RuntimeError unless all keys have moved.
+    Ask the databases every `poll` seconds. Return the number of attempts that were retried. Raise RuntimeError unless
+    all keys have moved.
     """
     *staying, leaver, joiner = vertices
     since, public_keys = datetime.now(UTC), sorted(keys.public_keys)
@@ -54,14 +55,16 @@ def move(vertices: Sequence[Vertex], keys: Keys, *, keys_per_request: int | None
         user = stack.enter_context(closing(Caller(vertices[0].url, keys.api_key)))
         for selection in selections:
             user.start("/moves", {"from": leaver.name, "to": joiner.name, **selection})
-        _approve_until_done(vertices, databases, since)
+        _approve_until_done(vertices, databases, since, poll)
         held = [len(queries.active_keys(database) & keys.public_keys) for database in databases]
         if held != [len(public_keys)] * len(staying) + [0, len(public_keys)]:
             raise RuntimeError(f"Not all {len(public_keys)} keys have moved. The vertices hold {held} of them.")
         return max(queries.repeated_attempts(database, since) for database in databases)
 
 
-def _approve_until_done(vertices: Sequence[Vertex], databases: Sequence[queries.Connection], since: datetime) -> None:
+def _approve_until_done(
+    vertices: Sequence[Vertex], databases: Sequence[queries.Connection], since: datetime, poll: float
+) -> None:
     def is_done() -> bool:
         for vertex, database in zip(vertices, databases, strict=True):
             for move_id in queries.undecided_moves(database, since):
@@ -70,7 +73,7 @@ def _approve_until_done(vertices: Sequence[Vertex], databases: Sequence[queries.
 
     held, progressed_at, reported_at = 0, time.monotonic(), time.monotonic()
     while not is_done():
-        time.sleep(_POLL)
+        time.sleep(poll)
         if (now := time.monotonic()) - reported_at > _REPORT_EVERY:
             before, held, reported_at = held, len(queries.active_keys(databases[-1])), now
             say(f"{vertices[-1].name} holds {held} keys")

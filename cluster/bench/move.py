@@ -86,16 +86,15 @@ def _move_many(
     shares: list[list[VertexShare]],
     idle: Mapping[str, float],
     *options: str,
-    back: bool = False,
 ) -> dict[str, float]:
     """Run `vertex-client move` with these options, and approve at each vertex. Return the CPU seconds for each key.
 
-    The fourth vertex replaces the third, or with `back` the reverse. Raise RuntimeError unless all keys have moved.
+    The fourth vertex replaces the third. Raise RuntimeError unless all keys have moved.
     """
     keys = [first.public_key for first, *_ in shares]
     vertices, since = cluster.vertices[:PARTIES], datetime.now(UTC)
     command = python("-m", "vertex_client", "--cluster", cluster.run_dir, "move", *keys, *options)
-    leaver, joiner = (vertices[3], vertices[2]) if back else (vertices[2], vertices[3])
+    leaver, joiner = vertices[2:]
     command += ["--from", leaver.name, "--to", joiner.name, "--timeout", str(CLIENT_TIMEOUT)]
     environment = base_env() | {"PYTHONPATH": str(Path(vertex_client.__file__).parent.parent)}
 

@@ -60,13 +60,13 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         urls = [cluster.owner_url(vertex.name) for vertex in vertices]  # the owner's statements are not counted
         databases = [stack.enter_context(psycopg.connect(url, autocommit=True)) for url in urls]
         bench = Bench([User.at(vertex) for vertex in vertices], stack.enter_context(ThreadPoolExecutor(PARTIES)))
-        _replace_party(bench, databases, _new_key(bench, databases))
+        replace_party(bench, databases, new_key(bench, databases))
         idle, statements = service.idle_load(), StatementCounter(databases, cluster.databases.role)
 
         def move_one() -> dict[str, float]:
-            old = _new_key(bench, databases)
+            old = new_key(bench, databases)
             with statements.counting():
-                return cpu_of(partial(_replace_party, bench, databases, old), 1, idle)
+                return cpu_of(partial(replace_party, bench, databases, old), 1, idle)
 
         say(f"CPU of {ROUNDS * EACH} reshares over REST and in memory, at the same time")
         yield from cost_figures("2-of-3", BAR, [cost_of([move_one] * EACH) for _ in range(ROUNDS)])
@@ -76,13 +76,14 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         )
 
 
-def _new_key(bench: Bench, databases: list[psycopg.Connection]) -> list[Party]:
+def new_key(bench: Bench, databases: list[psycopg.Connection]) -> list[Party]:
+    """Generate a 2-of-3 key at the first three vertices, and wait until they have no work left."""
     _, holders = bench.keygen()
     wait_for_shares(queries.has_ended, databases, [party.key_id for party in holders])
     return holders
 
 
-def _replace_party(bench: Bench, databases: list[psycopg.Connection], old: list[Party]) -> None:
+def replace_party(bench: Bench, databases: list[psycopg.Connection], old: list[Party]) -> None:
     """Move a key from the third vertex to the fourth, and wait until no vertex has work left."""
     _, new = bench.reshare(old, threshold=2)
     wait_for_shares(queries.may_confirm, databases, [party.key_id for party in old])

@@ -1,4 +1,4 @@
-"""The CPU time of signatures and of moved keys in all processes, compared with that of an earlier commit."""
+"""The CPU time of all processes, and the elapsed time, of signatures and reshares, compared with an earlier commit."""
 
 import argparse
 import signal
@@ -7,22 +7,26 @@ import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
-from itertools import count, cycle
+from functools import partial
+from itertools import count
 from pathlib import Path
+from typing import NamedTuple
 
 import psycopg
 
 from cluster import peers
-from cluster.bench import move, reshare, service
+from cluster.bench import bulk_moves, reshare, service
 from cluster.bench.figures import Figure, say
 from cluster.bench.payments import RULES, check_signature, payment
-from cluster.caller import new_room
+from cluster.bench.rest import Bench
+from cluster.caller import User, new_room
 from cluster.cluster import UNLIMITED
 from tests.upgrade.checkout import export, resolve
 from tests.upgrade.installation import FourCompanies
 from tests.upgrade.releases import RELEASES, release_of
 
 ROUNDS, TURNS = 5, 2
+MANY_KEYS = 100
 # Each way to sign: its rules, the vertices that are called, its callers, and the signatures of a turn.
 WAYS = {
     "a lone signature through one vertex": (RULES, 1, 1, 25),
@@ -31,13 +35,33 @@ WAYS = {
     "a lone signature in a room with three rules": (service.RULES, 2, 1, 25),
 }
 BAR = 1.1
-TAIL = 2.0  # seconds after a turn in which `listen` still lists its payments
+TAIL = 2.0  # seconds after a turn in which `listen` still lists its payments, and the last letters arrive
 _NONCES = count()
 
 
 class Unthrottled(FourCompanies):
     def settings_of(self, name):
         return {"VERTEX_RATE": UNLIMITED}
+
+
+class Turn(NamedTuple):
+    """The seconds that one signature or key has cost."""
+
+    cpu: float
+    elapsed: float
+
+
+def _turn(work, items, idle):
+    """Measure work on several signatures or keys. The CPU time includes what follows within `TAIL`."""
+    elapsed = []
+
+    def work_and_tail():
+        begun = time.monotonic()
+        work()
+        elapsed.append(time.monotonic() - begun)
+        time.sleep(TAIL)
+
+    return Turn(sum(reshare.cpu_of(work_and_tail, items, idle).values()), elapsed[0] / items)
 
 
 def _sign(shares):
@@ -52,7 +76,7 @@ def _sign(shares):
 
 
 def _signing(cluster, idle, rules, called, callers, signatures):
-    """Return a function that takes a turn with a new 2-of-3 key, and returns the CPU seconds of one signature."""
+    """Return a function that takes a turn of signatures with a new 2-of-3 key."""
     shares = peers.make_key(cluster.vertices[:3])
     for share in shares if rules else ():
         peers.allow(share, [cluster.vertices[0].name], rules)
@@ -60,46 +84,69 @@ def _signing(cluster, idle, rules, called, callers, signatures):
     def sign_all():
         with ThreadPoolExecutor(callers) as threads:
             list(threads.map(_sign, [shares[:called]] * signatures))
-        time.sleep(TAIL)
 
-    sign_all()
-    return lambda: sum(reshare.cpu_of(sign_all, signatures, idle).values())
+    _turn(sign_all, signatures, idle)
+    return partial(_turn, sign_all, signatures, idle)
 
 
-def _moving(cluster, idle, stack):
-    """Return a function that moves new keys there or back through one vertex, and returns the CPU seconds of one."""
+def _resharing(cluster, idle, stack):
+    """Return a function that reshares a new key in a room, from `existing-party` to `clean`."""
     urls = [vertex.database_url for vertex in cluster.vertices]
     databases = [stack.enter_context(psycopg.connect(url, autocommit=True)) for url in urls]
-    keys, ways = move._generate(cluster, databases), cycle([False, True])
-    for shares in keys:
-        for share in shares:
-            peers.wait_for_names(share)
-    through = "--through", cluster.vertices[0].name
-    return lambda: sum(move._move_many(cluster, databases, keys, idle, *through, back=next(ways)).values())
+    bench = Bench([User.at(vertex) for vertex in cluster.vertices], stack.enter_context(ThreadPoolExecutor(4)))
+
+    def reshare_one():
+        old = reshare.new_key(bench, databases)
+        time.sleep(TAIL)
+        return _turn(partial(reshare.replace_party, bench, databases, old), 1, idle)
+
+    reshare_one()
+    return reshare_one
 
 
-def _compare(name, today, release, *, turns):
-    """Show the median ratio of the rounds. The two change places after each turn."""
+def _moving(cluster, idle, number):
+    """Return a function that moves this number of new keys there or back, through one vertex."""
+    vertices = list(cluster.vertices)
+    bulk_moves.move(vertices, bulk_moves.generate(vertices[:3], "ecdsa", 1))
+    keys = bulk_moves.generate(vertices[:3], "ecdsa", number)
+    time.sleep(TAIL)
+
+    def move_all():
+        bulk_moves.move(vertices, keys, poll=reshare.POLL if number == 1 else 1.0)
+        vertices[2], vertices[3] = vertices[3], vertices[2]
+
+    return partial(_turn, move_all, number, idle)
+
+
+def _compare(name, today, release, *, rounds, turns):
+    """Show the median ratios of the rounds. The two change places after each turn."""
     say(name)
-    order, rounds = [today, release], []
-    for _ in range(ROUNDS):
-        used = dict.fromkeys(order, 0.0)
+    order, results = [today, release], []
+    for _ in range(rounds):
+        results.append({today: [], release: []})
         for _ in range(turns):
             for measure in order:
-                used[measure] += 1000 * measure() / turns
+                results[-1][measure].append(measure())
             order.reverse()
-        rounds.append(used)
-    ratios = [used[today] / used[release] for used in rounds]
-    more = {"min": min(ratios), "max": max(ratios), "today ms": statistics.median(used[today] for used in rounds)}
-    Figure(f"cpu ratio of {name}", statistics.median(ratios), "", BAR, more).show()
+    for field in Turn._fields:
+        ours, theirs = (
+            [statistics.mean(getattr(turn, field) for turn in result[measure]) for result in results]
+            for measure in (today, release)
+        )
+        ratios = [our / their for our, their in zip(ours, theirs, strict=True)]
+        more = {"min": min(ratios), "max": max(ratios), "today ms": 1000 * statistics.median(ours)}
+        Figure(f"{field} ratio of {name}", statistics.median(ratios), "", BAR, more).show()
 
 
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", choices=("signatures", "moves"))
+    parts = ("reshares", "signatures", "one-key", "moves")
+    parser.add_argument("--only", choices=parts, nargs="+", default=parts)
     parser.add_argument("--commit", default=RELEASES[-1].commit, help="default: the last release")
+    parser.add_argument("--rounds", type=int, default=ROUNDS)
     arguments = parser.parse_args()
     only, release = arguments.only, release_of(arguments.commit)
+    compare = partial(_compare, rounds=arguments.rounds, turns=TURNS)
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder, ExitStack() as stack:
         old = export(resolve(arguments.commit), Path(folder, "source"))
@@ -110,11 +157,16 @@ def main():
         for cluster in both:
             peers.introduce(cluster)
         idle = service.idle_load()
-        for name, way in WAYS.items() if only != "moves" else ():
-            _compare(name, *(_signing(cluster, idle, *way) for cluster in both), turns=TURNS)
-        if only != "signatures":
-            moves = (_moving(cluster, idle, stack) for cluster in both)
-            _compare(f"each of {move.AT_ONCE} moved keys", *moves, turns=1)
+        if "reshares" in only:
+            compare("existing-party between peers", *(_resharing(cluster, idle, stack) for cluster in both))
+        for name, way in WAYS.items() if "signatures" in only else ():
+            compare(name, *(_signing(cluster, idle, *way) for cluster in both))
+        if "one-key" in only:
+            compare("a move of one key", *(_moving(cluster, idle, 1) for cluster in both))
+        if "moves" in only:
+            compare(
+                f"each of {MANY_KEYS} moved keys", *(_moving(cluster, idle, MANY_KEYS) for cluster in both), turns=1
+            )
 
 
 if __name__ == "__main__":
