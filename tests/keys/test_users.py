@@ -16,7 +16,7 @@ from keys.models import ApiKey, ApiUser, Operation
 from keys.retention import delete_expired
 from keys.users import api_key_create, api_key_revoke, user_delete
 from tests.api import Api, error_of, row_counts
-from tests.keys.views.test_keys import new_key
+from tests.keys.factories import new_key
 from tests.life import start_blocked
 from vertex.errors import ApiError
 

@@ -9,8 +9,8 @@ from django.core.handlers.wsgi import WSGIRequest
 
 from keys.views import protocols
 from tests.api import error_of, row_counts
+from tests.keys.factories import CHILD, new_active_key
 from tests.keys.views.test_bad_input import IDS, UUID, VALID
-from tests.keys.views.test_keys import CHILD, new_active_key
 from vertex import asgi
 
 SIGN, EDDSA, KEYGEN = VALID["POST /ecdsa/sign"], VALID["POST /ed25519/sign"], VALID["POST /ecdsa/keygen"]

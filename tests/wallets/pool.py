@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Any
 
-from tests.keys.views.test_keys import PUBLIC
+from tests.keys.factories import PUBLIC
 from transactions.ethereum import Unsigned, address_of, keccak256
 
 SENDER = address_of(bytes.fromhex(PUBLIC))

@@ -22,7 +22,7 @@ from peers.models import PeerParty
 from peers.signing import calls
 from peers.signing.requests import Request
 from tests.api import Api
-from tests.keys.views.test_keys import SECRET, new_active_key
+from tests.keys.factories import SECRET, new_active_key
 from tests.peers.made import new_peer
 from tests.wallets.nodes import Asked, scripted_node
 from tests.wallets.pool import ETHER, NODES, SENDER, Json, Pool, Refusal, Signed

@@ -12,7 +12,7 @@ from django.utils import timezone
 from keys.models import KeyShare
 from keys.users import user_delete
 from tests.api import Api, error_of
-from tests.keys.views.test_keys import CHAIN, NO_KEY, SECRET, new_active_key, new_key
+from tests.keys.factories import CHAIN, NO_KEY, SECRET, new_active_key, new_key
 from tests.references import secp256k1
 from transactions.ethereum import checksum_address
 from vertex.errors import ApiError

@@ -23,9 +23,9 @@ from tests.api import error_of
 from tests.audit.console import client_of
 from tests.console.pages import visible
 from tests.keys.address_book.messages import typed
+from tests.keys.factories import new_active_key
 from tests.keys.policed import bind, rule
 from tests.keys.policies.test_ethereum import dynamic
-from tests.keys.views.test_keys import new_active_key
 from tests.life import vertex
 from tests.transactions.bitcoin import samples as btc
 from tests.transactions.solana import samples as sol

@@ -17,8 +17,8 @@ from peers.models import PeerParty
 from peers.signing import calls
 from peers.signing.requests import Request, changing
 from tests.api import Api, error_of
+from tests.keys.factories import new_active_key, new_key
 from tests.keys.policed import bind, decide_waiting_call, rule
-from tests.keys.views.test_keys import new_active_key, new_key
 from tests.peers.made import new_peer
 from tests.transactions.bitcoin import samples
 from tests.transactions.bitcoin.samples import BOB, CAROL, draft, text

@@ -20,8 +20,8 @@ from peers.models import PeerParty
 from peers.signing import calls
 from peers.signing.requests import Request
 from tests.api import Api, error_of
+from tests.keys.factories import new_active_key
 from tests.keys.policed import bind, decide_waiting_call, rule
-from tests.keys.views.test_keys import new_active_key
 from tests.peers.made import new_peer
 from tests.transactions.solana import samples as s
 from tests.vertex.test_logs import written

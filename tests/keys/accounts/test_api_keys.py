@@ -15,7 +15,7 @@ from keys.accounts import queries
 from keys.accounts.tokens import principal_of
 from keys.models import ApiKey, ApiUser
 from tests.api import Api, error_of
-from tests.keys.views.test_keys import new_key
+from tests.keys.factories import new_key
 
 pytestmark = pytest.mark.django_db
 REFUSED = (400, "bad_request_params")

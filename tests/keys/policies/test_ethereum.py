@@ -10,8 +10,8 @@ from keys.policies.builtin import KINDS
 from keys.policies.claims import Count
 from keys.policies.request import GuardedCall
 from tests import vectors
+from tests.keys.factories import CHAIN, PUBLIC
 from tests.keys.policed import Fields, validated_parameters
-from tests.keys.views.test_keys import CHAIN, PUBLIC
 from tests.wallets.pool import SENDER
 from transactions.ethereum import MAX_ITEMS, MAX_SIZE, NotATransaction, checksum_address, parse_transaction
 

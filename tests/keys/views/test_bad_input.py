@@ -21,7 +21,7 @@ from mpc.identity import encode_keygen_id
 from peers.views import plans
 from tests import contract
 from tests.api import Api, error_of, row_counts
-from tests.keys.views.test_keys import new_key
+from tests.keys.factories import new_key
 from tests.life import MemoryRelay
 
 pytestmark = pytest.mark.long

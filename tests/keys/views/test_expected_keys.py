@@ -13,8 +13,8 @@ from mpc.ed25519 import ED25519
 from mpc.identity import encode_keygen_id
 from reshare.services import start_reshare
 from tests.api import error_of
+from tests.keys.factories import CHILD, PUBLIC, SECRET, new_active_key, new_key
 from tests.keys.views.test_exports import IDS, body_with, import_body
-from tests.keys.views.test_keys import CHILD, PUBLIC, SECRET, new_active_key, new_key
 from tests.life import MemoryRelay
 
 PRIVATE = (7**80).to_bytes(32, "little")

@@ -8,7 +8,7 @@ import pytest
 from keys.models import Operation, ProtocolSession
 from mpc.identity import encode_keygen_id
 from tests.api import Api, error_of
-from tests.keys.views.test_keys import new_active_key, new_key
+from tests.keys.factories import new_active_key, new_key
 
 REFUSED = (400, "bad_request_params")
 DISABLED = (400, "server_share_backup_setting_disabled")

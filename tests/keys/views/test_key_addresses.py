@@ -7,7 +7,7 @@ import wallycore as wally
 
 from tests.api import Api
 from tests.client import wallet_keys as known
-from tests.keys.views.test_keys import new_active_key, new_key
+from tests.keys.factories import new_active_key, new_key
 
 NOTHING = {"addresses": {}, "xpub": None, "zpub": None, "descriptors": None}
 ERASED = {"sealed_share": None, "data_key": None, "erased_at": "2026-01-01T00:00Z"}

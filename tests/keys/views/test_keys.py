@@ -1,6 +1,5 @@
 """Tests of the REST routes that read data about keys."""
 
-import os
 from collections.abc import Callable
 from typing import Any
 from unittest.mock import Mock
@@ -13,7 +12,7 @@ from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from audit.models import Decision, Segment
 from keys.calls import worker_calls
-from keys.models import KeyShare, Operation, PartyIdentity, Scheme
+from keys.models import KeyShare, Operation, Scheme
 from keys.tasks import head_task
 from keys.vertex_identity import ensure_node
 from keys.views import rooms
@@ -23,25 +22,8 @@ from mpc.identity import encode_keygen_id
 from relay.client import RelayRefused, RelayUnavailable
 from reshare.models import Reshare
 from tests.api import Api, error_of
+from tests.keys.factories import CHAIN, CHILD, NO_KEY, PUBLIC, new_active_key, new_key
 from tests.references import secp256k1
-
-NO_KEY = (400, "key_id_not_exists")
-# A key, its chain code, and its child m/1.
-SECRET, CHAIN = 3**150, bytes(range(32)).hex()
-PUBLIC = secp256k1.public_key(SECRET).hex()
-CHILD = secp256k1.public_key(secp256k1.private_child(SECRET, bytes.fromhex(CHAIN), 1)[0]).hex()
-
-
-def new_key(api: Api, **fields: Any) -> KeyShare:
-    identity = PartyIdentity.objects.create(public=os.urandom(32))
-    return KeyShare.objects.create(user=api.user, identity=identity, **{"scheme": "ecdsa", **fields})
-
-
-def new_active_key(api: Api, **fields: Any) -> KeyShare:
-    parties = [bytes([n] * 32).hex() for n in range(3)]
-    material = {"gid": os.urandom(32), "sealed_share": b"s", "data_key": "k", "threshold": 2, "parties": parties}
-    public = {"public_key": bytes.fromhex(PUBLIC), "chain_code": bytes.fromhex(CHAIN)}
-    return new_key(api, **{"state": "active", **material, **public, **fields})
 
 
 def test_metadata_of_a_key_contains_no_secrets(alice: Api, admin: Api) -> None:

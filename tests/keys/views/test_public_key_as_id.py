@@ -25,8 +25,8 @@ from keys.views.request_check import declared
 from mpc.identity import encode_keygen_id
 from tests import contract
 from tests.api import Api, error_of
+from tests.keys.factories import NO_KEY, PUBLIC, new_active_key
 from tests.keys.policed import bind, policy_of, rule
-from tests.keys.views.test_keys import NO_KEY, PUBLIC, new_active_key
 from vertex.auth import IsAdmin
 from vertex.postgres import rows
 
