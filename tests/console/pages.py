@@ -1,8 +1,11 @@
-"""Helpers that read the console's pages as a person does."""
+"""Helpers that find the console's pages, and read and use them as a person does."""
 
 import re
 from html import unescape
 from typing import Any
+
+from django.test import Client
+from django.urls import reverse
 
 
 def visible(answer: Any, tag: str = "main") -> str:
@@ -33,3 +36,21 @@ def consequence(answer: Any) -> str:
 def buttons(answer: Any) -> set[str]:
     """Return the answers for which a decision's page has a button."""
     return set(re.findall(r'name="decision" value="(\w+)"', answer.content.decode()))
+
+
+def url(model: type, page: str = "changelist", *args: Any) -> str:
+    return reverse(f"admin:keys_{model.__name__.lower()}_{page}", args=args)
+
+
+def run_action(client: Client, model: type, action: str, *rows: Any) -> Any:
+    return client.post(url(model), {"action": action, "_selected_action": [row.pk for row in rows]}, follow=True)
+
+
+def list_of(model: Any) -> str:
+    return reverse(f"admin:{model._meta.app_label}_{model._meta.model_name}_changelist")
+
+
+def found(client: Client, model: Any, text: str = "", **query: str) -> set[Any]:
+    answer = client.get(list_of(model), {"q": text, **query})
+    assert answer.status_code == 200
+    return {row.pk for row in answer.context["cl"].result_list}

@@ -17,8 +17,8 @@ from mpc.identity import encode_keygen_id
 from peers.models import Peer, PeerParty
 from reshare.models import Move, MovedKey, Reshare
 from tests.audit.shown import statement
-from tests.console.test_key_pages import share
-from tests.console.test_typed_input import event_about, list_of, session_of
+from tests.console.factories import event_about, session_of, share
+from tests.console.pages import list_of
 from tests.references import secp256k1
 
 

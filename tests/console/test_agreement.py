@@ -18,8 +18,8 @@ from keys.models import ApiKey, Operator, Passkey, Stop
 from keys.safeguards import stopping
 from tests.api import Api
 from tests.audit.shown import ready_deletion
+from tests.console.factories import share
 from tests.console.pages import buttons, consequence, visible
-from tests.console.test_key_pages import share
 from tests.decided import decide, question_hash
 from tests.keys.accounts import test_passkeys as console
 from tests.keys.accounts.authenticator import Authenticator

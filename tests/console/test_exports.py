@@ -20,8 +20,8 @@ from keys.accounts.operators import GROUPS
 from keys.models import Operator
 from tests.api import Api, error_of
 from tests.audit.console import client_of
+from tests.console.pages import found, list_of
 from tests.console.searched import decision_about, exported, moved_key
-from tests.console.test_typed_input import found, list_of
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 MODELS = (Deletion, Decision, Event)

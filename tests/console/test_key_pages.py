@@ -9,7 +9,6 @@ import pytest
 from django.db import connection
 from django.test import Client
 from django.test.utils import CaptureQueriesContext
-from django.urls import reverse
 from django.utils import timezone
 
 from audit.models import Decision, Event
@@ -20,7 +19,6 @@ from keys.models import (
     ApiUser,
     KeyShare,
     Operator,
-    PartyIdentity,
     PartyName,
     Policy,
     ProtocolSession,
@@ -32,41 +30,18 @@ from keys.policies.check import policy_check
 from keys.users import user_create
 from mpc.identity import encode_keygen_id
 from tests.audit.console import PASSWORD, client_of
+from tests.console.factories import SEALED, new_delivery, share
+from tests.console.pages import run_action, url
 from tests.keys.policies.test_ethereum import dynamic
 from vertex.errors import ApiError
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
-SEALED = b"sealed share, not to be shown"
-
-
-def url(model: type, page: str = "changelist", *args: Any) -> str:
-    return reverse(f"admin:keys_{model.__name__.lower()}_{page}", args=args)
-
-
-def run_action(client: Client, model: type, action: str, *rows: Any) -> Any:
-    return client.post(url(model), {"action": action, "_selected_action": [row.pk for row in rows]}, follow=True)
 
 
 def token_in(answer: Any) -> str:
     found = re.search(r'id="token" data-copy="([^"]+)"', answer.content.decode())
     assert found
     return found[1]
-
-
-def share(user: ApiUser, **fields: Any) -> KeyShare:
-    other = fields.get("gid") if "predecessor" not in fields else None  # another gid alone makes another key
-    party = other if any(other or b"") else b"\x07" * 32
-    parties = [party.hex(), "08" * 32, "09" * 32]
-    identity, _ = PartyIdentity.objects.get_or_create(public=party, defaults={"sealed_secret": SEALED})
-    defaults = {"gid": bytes(32), "threshold": 2, "public_key": b"\x02" + (other or bytes(32)), "parties": parties}
-    return KeyShare.objects.create(user=user, identity=identity, scheme="ecdsa", **(defaults | fields))
-
-
-def new_delivery(user: ApiUser, **fields: Any) -> WebhookDelivery:
-    endpoint = WebhookEndpoint.objects.create(user=user, url="https://hooks.example/", sealed_secret=SEALED)
-    return WebhookDelivery.objects.create(
-        endpoint=endpoint, event="deletion.pending", payload="{}", next_at="2030-01-01T00:00Z", **fields
-    )
 
 
 def test_an_operator_makes_a_user_and_owns_it() -> None:

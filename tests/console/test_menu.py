@@ -17,10 +17,10 @@ from peers.models import Peer
 from tests.audit.console import PASSWORD, client_of
 from tests.console import cases
 from tests.console.at_a import operator
+from tests.console.factories import new_delivery
 from tests.console.pages import visible
 from tests.console.routes import page_routes
 from tests.console.test_changes import reshare
-from tests.console.test_key_pages import new_delivery
 from tests.peers.kits.made import Run, content, real_key
 from tests.peers.plans.scene import scene
 

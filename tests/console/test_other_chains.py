@@ -17,8 +17,8 @@ from keys.policies.check import policy_check
 from keys.signing.start import check_request, signed_data
 from tests.api import Api
 from tests.audit.console import client_of
-from tests.console.pages import visible
-from tests.console.test_key_pages import SEALED, share, url
+from tests.console.factories import SEALED, share
+from tests.console.pages import url, visible
 from tests.console.test_payments import page_of, signed_lately
 from tests.keys.policed import bind, rule
 from tests.keys.session_runs import signing_session

@@ -18,8 +18,8 @@ from keys.policies.check import policy_check
 from keys.signing.handler import SignHandler
 from keys.signing.start import check_request, signed_data
 from tests.audit.console import client_of
-from tests.console.pages import visible
-from tests.console.test_key_pages import SEALED, share, url
+from tests.console.factories import SEALED, share
+from tests.console.pages import url, visible
 from tests.keys.address_book.messages import (
     GENERATOR,
     PAID,

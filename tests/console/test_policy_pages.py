@@ -14,8 +14,8 @@ from console.pages.policy_pages import SHOWN
 from keys.models import ApiUser, KeyShare, Operator, Policy, Rule
 from keys.policies import editing
 from tests.audit.console import PASSWORD, client_of
-from tests.console.pages import visible
-from tests.console.test_key_pages import share, url
+from tests.console.factories import share
+from tests.console.pages import url, visible
 from tests.console.test_rule_forms import write
 from tests.keys.policed import UUID, policy_of, rule
 from tests.keys.policies.called import attach, policy_for

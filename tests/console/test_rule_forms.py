@@ -13,8 +13,7 @@ from console.toolkit.forms.policy import OFFERED
 from console.toolkit.forms.rules import RULE_FORMS
 from keys.models import Policy, Rule
 from tests.audit.console import client_of
-from tests.console.pages import visible
-from tests.console.test_key_pages import url
+from tests.console.pages import url, visible
 from tests.console.test_rule_sentences import ADDRESS, SERVER
 from tests.keys.callers import LISTED, TWO_OF_THREE
 from tests.keys.policed import UUID, rule

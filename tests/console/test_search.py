@@ -17,9 +17,9 @@ from keys.shares.wallet_facts import wallet_facts
 from reshare.models import BulkDeletion, Move, Reshare
 from tests.api import Api
 from tests.audit.console import client_of
+from tests.console.factories import event_about, share
+from tests.console.pages import found, list_of
 from tests.console.searched import decision_about, moved_key, named_key
-from tests.console.test_key_pages import share
-from tests.console.test_typed_input import event_about, found, list_of
 from wallets.key_search import shares_for
 from wallets.models import PaymentRecord, PaymentTerm
 

@@ -15,8 +15,7 @@ from console.toolkit.forms.transfers import OFFERED
 from console.toolkit.wording.assets import NamedAsset
 from keys.models import NamedAddress, Policy, Rule
 from tests.audit.console import client_of
-from tests.console.pages import visible
-from tests.console.test_key_pages import url
+from tests.console.pages import url, visible
 from tests.console.test_rule_forms import errors_of
 from tests.console.test_transfer_sentences import OTHER, PAYOUTS, PAYROLL, SAFE, USDC, book
 from tests.keys.policed import rule, validated_parameters

@@ -7,49 +7,24 @@ from uuid import UUID
 
 import pytest
 from django.contrib import admin
-from django.db import transaction
-from django.test import Client
-from django.urls import reverse
 
 from audit import selectors
 from audit.models import Decision, Deletion, Event
-from audit.services import record
 from console.pages.reshares import ReceiptsForm
 from keys.models import ApiUser, KeyShare, Operator, PartyName, Policy, ProtocolSession, Rule, WebhookDelivery
 from mpc.identity import encode_keygen_id
 from reshare.models import Move, Reshare
 from tests.audit.console import client_of
 from tests.audit.shown import RID, ready_deletion
-from tests.console.pages import visible
+from tests.console.factories import event_about, new_delivery, session_of, share
+from tests.console.pages import found, list_of, url, visible
 from tests.console.test_deletion_page import form
-from tests.console.test_key_pages import new_delivery, share, url
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 
 
-def list_of(model: Any) -> str:
-    return reverse(f"admin:{model._meta.app_label}_{model._meta.model_name}_changelist")
-
-
-def found(client: Client, model: Any, text: str = "", **query: str) -> set[Any]:
-    answer = client.get(list_of(model), {"q": text, **query})
-    assert answer.status_code == 200
-    return {row.pk for row in answer.context["cl"].result_list}
-
-
 def spellings(value: UUID) -> list[str]:
     return [f" {str(value).upper()}\u00a0\r\n", value.hex, f'\u200b"{value}"']
-
-
-def event_about(subject: Any, actor: str = "admin") -> int:
-    with transaction.atomic():
-        record(action="key.created", actor=actor, subject=str(subject), data={})
-    return Event.objects.latest("seq").seq
-
-
-def session_of(key: KeyShare, room: str) -> ProtocolSession:
-    place = {"room": room, "relay": "http://relay", "deadline": "2030-01-01T00:00Z"}
-    return ProtocolSession.objects.create(kind="reshare", share=key, **place)
 
 
 def test_every_list_finds_an_id_in_each_spelling() -> None:

@@ -8,9 +8,10 @@ import pytest
 from audit.models import Decision
 from keys.models import KeyShare
 from tests.audit.console import client_of
+from tests.console.factories import event_about
+from tests.console.pages import list_of
 from tests.console.searched import moved_key
 from tests.console.test_exports import MODELS, NAMES_LIKE_VALUES
-from tests.console.test_typed_input import event_about, list_of
 from tests.packages import need
 from tests.wallets.test_payment_files import COINS, FILES, UNITS, key, pay, sums
 

@@ -11,8 +11,7 @@ from keys.address_book.names import name_problem
 from keys.models import NamedAddress, Operator
 from tests.api import Api, error_of
 from tests.audit.console import client_of
-from tests.console.pages import visible
-from tests.console.test_key_pages import run_action, url
+from tests.console.pages import run_action, url, visible
 from tests.keys.address_book.messages import BITCOIN_PAYROLL, PAYROLL, SAFE, USDC, fill_book
 from tests.transactions.solana.samples import ALICE, BOB, MINT
 

@@ -23,9 +23,8 @@ from reshare.selectors import reshare_detail
 from reshare.services.proof_scopes import scope_of
 from reshare.services.write_proof import proof_of, report_about
 from tests.audit.trail_checker import Export, check_trails
-from tests.console.pages import visible
+from tests.console.pages import found, list_of, visible
 from tests.console.test_search import hits, pages
-from tests.console.test_typed_input import found, list_of
 from tests.reshare.console import submit_decision
 from tests.reshare.history.pages import deletion_url, element, reshare_url
 
