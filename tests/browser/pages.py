@@ -10,8 +10,8 @@ from cluster.vertex import Vertex
 from tests.browser.axe import violations
 from tests.browser.widths import misfits
 from tests.console.test_payments import TO, TRANSFER
-from tests.keys.policies.test_ethereum import dynamic
 from tests.peers.made import new_keys
+from tests.transactions.ethereum_encoding import dynamic
 from tests.vertices.outside import Caller, Party, keygen, sign
 from tests.vertices.test_outcomes import reshared
 

@@ -33,8 +33,8 @@ from reshare.engine.deletions import open_row
 from reshare.models import Move, MovedKey, Reshare, ShareReport
 from reshare.orders import bulk_deletions
 from reshare.services import move_keys
-from tests.keys.policies.test_ethereum import dynamic
 from tests.peers.made import new_keys, new_own_card, new_peer
+from tests.transactions.ethereum_encoding import dynamic
 from tests.wallets.pool import SENDER
 from wallets.models import Payment
 

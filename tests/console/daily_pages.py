@@ -19,11 +19,11 @@ from tests.console.test_payments import TO, held
 from tests.decided import decide
 from tests.keys.address_book.messages import GENERATOR
 from tests.keys.policed import passes, policy_of, rule
-from tests.keys.policies.test_ethereum import dynamic
 from tests.keys.policies.test_transfers_counts import coins
 from tests.peers.kits import made as kits
 from tests.peers.plans.others import new_party, numbers
 from tests.peers.plans.scene import QUORUMS
+from tests.transactions.ethereum_encoding import dynamic
 
 ETHER = 10**18
 REASON = "The custody contract ends on 31 March"

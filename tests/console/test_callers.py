@@ -19,7 +19,7 @@ from tests.console.test_payments import PAY, SHOWN, key, page_of
 from tests.keys.callers import TWO_OF_THREE, signed
 from tests.keys.policed import rule
 from tests.keys.policies.called import attach, denial, policy_for
-from tests.keys.policies.test_ethereum import dynamic
+from tests.transactions.ethereum_encoding import dynamic
 
 __all__ = ["key"]
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]

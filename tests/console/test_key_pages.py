@@ -32,7 +32,7 @@ from mpc.identity import encode_keygen_id
 from tests.audit.console import PASSWORD, client_of
 from tests.console.factories import SEALED, new_delivery, share
 from tests.console.pages import run_action, url
-from tests.keys.policies.test_ethereum import dynamic
+from tests.transactions.ethereum_encoding import dynamic
 from vertex.errors import ApiError
 
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]

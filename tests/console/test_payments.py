@@ -32,7 +32,7 @@ from tests.keys.address_book.messages import (
     typed,
 )
 from tests.keys.policed import rule
-from tests.keys.policies.test_ethereum import dynamic, legacy, rlp
+from tests.transactions.ethereum_encoding import dynamic, legacy, rlp
 from transactions.ethereum import keccak256, text_message
 from vertex.errors import ApiError
 from wallets.history.from_log import read_log

@@ -1,5 +1,6 @@
 """Helpers for tests of policies: a key, rules for it, and calls that these rules allow or refuse."""
 
+from datetime import UTC, datetime
 from typing import Any
 
 import pytest
@@ -20,6 +21,7 @@ from vertex.errors import ApiError
 SIGN: dict[str, Any] = {"msg": b"\0\xff", "hash_algo": "sha256"}
 UUID = "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e11"
 Fields = dict[str, Any]
+NOON = datetime(2026, 11, 25, 12, tzinfo=UTC)
 
 
 @pytest.fixture

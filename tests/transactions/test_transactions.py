@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 from coincurve import PrivateKey
 
-from tests.keys.policies.test_ethereum import REFUSED as MALFORMED
-from tests.keys.policies.test_ethereum import rlp
+from tests.transactions.ethereum_encoding import REFUSED as MALFORMED
+from tests.transactions.ethereum_encoding import rlp
 from tests.transactions.samples import ALICE, APPROVE, BOB, TOKEN, TRANSFER, TRANSFER_FROM, call, raw, transaction
 from transactions.effects import Effect, Reading, Unreadable
 from transactions.ethereum import (

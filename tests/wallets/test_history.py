@@ -25,9 +25,9 @@ from tests.console.pages import visible
 from tests.keys.address_book.messages import typed
 from tests.keys.factories import new_active_key
 from tests.keys.policed import bind, rule
-from tests.keys.policies.test_ethereum import dynamic
 from tests.life import vertex
 from tests.transactions.bitcoin import samples as btc
+from tests.transactions.ethereum_encoding import dynamic
 from tests.transactions.solana import samples as sol
 from tests.wallets.scene import FRIEND, Scene, scene, signature_of
 from transactions.ethereum import Unsigned, keccak256

@@ -9,7 +9,7 @@ from django.utils import timezone
 from keys.address_book.services import address_add
 from keys.models import KeyShare, NamedAddress, Policy, Rule
 from tests.keys.policed import validated_parameters
-from tests.keys.policies.test_ethereum import dynamic
+from tests.transactions.ethereum_encoding import dynamic
 from transactions.ethereum import typed_data_message
 
 PAYROLL = "0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045"

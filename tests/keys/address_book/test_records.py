@@ -35,9 +35,9 @@ from tests.keys.address_book.messages import (
     typed,
 )
 from tests.keys.policed import bind, decide_waiting_call, passes, rule
-from tests.keys.policies.test_ethereum import dynamic
 from tests.keys.session_runs import signing_session
 from tests.reshare.test_webhook_events import sent_data
+from tests.transactions.ethereum_encoding import dynamic
 
 TRANSFER = {"kind": "transfer", "chain": "1", "asset": USDC, "amount": "12500000000", "to": PAYROLL}
 EFFECTS = [

@@ -24,8 +24,9 @@ from tests.keys.address_book.messages import (
     token_call,
     typed,
 )
+from tests.keys.policed import NOON
 from tests.keys.policies.messages import FRIEND, permit2
-from tests.keys.policies.test_ethereum import NOON, dynamic, legacy
+from tests.transactions.ethereum_encoding import dynamic, legacy
 from transactions.ethereum import keccak256, text_message
 
 TO = bytes.fromhex(PAYROLL[2:])

@@ -17,10 +17,10 @@ from keys.policies.check import Denied, explain, policy_check, use_permits
 from keys.safeguards.stopping import stop
 from keys.sessions import worker
 from tests.keys.policed import SIGN, Fields, bind, decide_waiting_call, passes, policy_of, rule
-from tests.keys.policies.test_ethereum import dynamic
 from tests.keys.signing.test_batch_signing import request_batch
 from tests.life import Vertex, in_parallel
 from tests.reshare.requests import new_parties, refresh
+from tests.transactions.ethereum_encoding import dynamic
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
