@@ -19,7 +19,7 @@ from tests.console.test_payments import TO, held
 from tests.decided import decide
 from tests.keys.address_book.messages import GENERATOR
 from tests.keys.policed import passes, policy_of, rule
-from tests.keys.policies.test_transfers_counts import coins
+from tests.keys.policies.daily_limits import coins
 from tests.peers.kits import made as kits
 from tests.peers.plans.others import new_party, numbers
 from tests.peers.plans.scene import QUORUMS

@@ -14,7 +14,7 @@ from tests.console.at_a import confirm, decision_page, filled, operator
 from tests.console.pages import buttons, visible
 from tests.console.test_plan_decisions import unfolded
 from tests.keys.policed import passes, policy_of, rule
-from tests.keys.policies.test_transfers_counts import coins
+from tests.keys.policies.daily_limits import coins
 from tests.peers.plans.scene import scene
 from tests.peers.test_generations import Changing
 

@@ -17,9 +17,9 @@ from peers.letters.kinds import Decided, Settled
 from peers.models import Peer
 from tests.keys.policed import Fields, decide_waiting_call, passes, rule
 from tests.keys.policies.called import attach, denial, policy_for
+from tests.keys.policies.daily_limits import in_one_batch, use
 from tests.keys.policies.messages import COIN, FEE, THIEF, USDC, sent, tokens
 from tests.keys.policies.test_repetitions import sibling
-from tests.keys.policies.test_transfers_counts import in_one_batch, use
 from tests.keys.safeguards.test_host_changes import lost_in_a_restore
 from tests.peers.made import new_peer
 from transactions.ethereum.unsigned import MAX_SIZE

@@ -6,9 +6,9 @@ from keys.policies import attaching, editing
 from keys.policies.spent import used_limits
 from tests.keys.policed import bind, passes, policy_of, rule
 from tests.keys.policies.called import attach
+from tests.keys.policies.daily_limits import OTHER_KEY, coins
 from tests.keys.policies.messages import COIN
 from tests.keys.policies.test_repetitions import sibling
-from tests.keys.policies.test_transfers_counts import OTHER_KEY, coins
 
 
 def limit(kind, most, chain=1):

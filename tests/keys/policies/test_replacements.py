@@ -15,8 +15,8 @@ from tests.api import Api
 from tests.keys.policed import Fields, bind, policy_of, rule
 from tests.keys.policies.called import attach
 from tests.keys.policies.chains import BTC, stored_key
+from tests.keys.policies.daily_limits import in_one_batch, one_by_one, only_at_the_release, totals, use
 from tests.keys.policies.test_repetitions import sibling
-from tests.keys.policies.test_transfers_counts import in_one_batch, one_by_one, only_at_the_release, totals, use
 from tests.life import start_blocked
 from tests.transactions.bitcoin import samples as s
 

@@ -15,7 +15,7 @@ from tests.api import Api
 from tests.keys.policed import Fields, bind, rule
 from tests.keys.policies import messages as ethereum
 from tests.keys.policies.chains import BTC, SOL, SPL, key_of, message, psbt, stored_key
-from tests.keys.policies.test_transfers_counts import in_one_batch, only_at_the_release, totals
+from tests.keys.policies.daily_limits import in_one_batch, only_at_the_release, totals
 from tests.transactions.bitcoin import samples as bitcoin
 from tests.transactions.solana.samples import (
     ALICE,

@@ -17,8 +17,8 @@ from peers.plans.content import KeyInPlan
 from peers.plans.decisions import NewKey, terms_set
 from peers.plans.terms import Terms
 from tests.keys.policed import passes, policy_of, rule
+from tests.keys.policies.daily_limits import LIMITED, coins
 from tests.keys.policies.messages import CHAIN_CODE
-from tests.keys.policies.test_transfers_counts import LIMITED, coins
 from tests.peers.plans.scene import JUDGING
 from tests.peers.plans.test_succession import granting
 from vertex.errors import ApiError

@@ -20,7 +20,7 @@ from peers.plans import grants, requests
 from peers.plans.access import Grant
 from tests.keys.policed import rule
 from tests.keys.policies.called import denial
-from tests.keys.policies.test_transfers_counts import coins
+from tests.keys.policies.daily_limits import coins
 from tests.peers.plans.others import numbers
 from tests.peers.plans.test_succession import complete
 
