@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from tests.vertices.outside import Party, keygen, sign
-from tests.vertices.test_contract_policies import NOTHING, add_built_in_rule, create_policy, route, try_to_sign
+from tests.vertices.policies import NOTHING, add_built_in_rule, create_policy, route, try_to_sign
 
 
 def test_call_is_approved_and_denied_as_an_approval(new_parties: Callable[..., list[Party]]) -> None:

@@ -8,7 +8,7 @@ import psycopg
 from cluster.cluster import Cluster
 from cluster.transfers import transfer
 from tests.vertices.outside import Party, keygen, parallel_map, room, sign, sign_body, until
-from tests.vertices.test_contract_policies import add_built_in_rule, create_policy, route
+from tests.vertices.policies import add_built_in_rule, create_policy, route
 
 ETHER = 10**18
 

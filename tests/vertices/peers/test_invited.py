@@ -11,7 +11,7 @@ from tests.vertices.listener import Listener, Received
 from tests.vertices.outside import until
 from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.wallets import Wallet, outcomes
-from tests.vertices.test_contract_policies import RuleServer, add_external_rule, route
+from tests.vertices.policies import RuleServer, add_external_rule, route
 
 pytestmark = pytest.mark.long
 

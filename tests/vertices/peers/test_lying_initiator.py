@@ -13,7 +13,7 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.lying_initiator import JOINER, LIFE, NOTHING, OUTSIDER, Initiator, LiarsPlan
 from tests.vertices.peers.taken_over import LIAR, VICTIM, taken_over
 from tests.vertices.peers.wallets import Wallet
-from tests.vertices.test_contract_policies import create_policy, route
+from tests.vertices.policies import create_policy, route
 
 pytestmark = pytest.mark.long
 

@@ -10,7 +10,7 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.plans import Users, policy_of, users
 from tests.vertices.peers.test_standing import suspended
 from tests.vertices.peers.wallets import Body, outcomes
-from tests.vertices.test_contract_policies import add_built_in_rule, create_policy, route
+from tests.vertices.policies import add_built_in_rule, create_policy, route
 
 pytestmark = pytest.mark.long
 

@@ -8,7 +8,7 @@ from tests.vertices.peers.plans import Users, users
 from tests.vertices.peers.test_counts import logged
 from tests.vertices.peers.test_new_quorums import STAYS
 from tests.vertices.peers.wallets import Wallet, outcomes
-from tests.vertices.test_contract_policies import add_built_in_rule, create_policy, route
+from tests.vertices.policies import add_built_in_rule, create_policy, route
 
 pytestmark = pytest.mark.long
 

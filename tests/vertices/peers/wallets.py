@@ -8,8 +8,8 @@ from typing import Any
 from Crypto.Hash import keccak
 
 from tests.vertices.outside import Answer, Party, until
+from tests.vertices.policies import add_built_in_rule, create_policy, route
 from tests.vertices.test_compatibility import verify
-from tests.vertices.test_contract_policies import add_built_in_rule, create_policy, route
 
 Body = dict[str, Any]
 
