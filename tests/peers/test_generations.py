@@ -25,8 +25,8 @@ from peers.signing.received_invitations import handle_invitation
 from tests.api import error_of
 from tests.keys.policed import SIGN, decide_waiting_call, passes, rule
 from tests.keys.policies.called import denial
+from tests.peers.plans.callers import granting
 from tests.peers.plans.scene import scene
-from tests.peers.plans.test_succession import granting
 from vertex.errors import ApiError
 
 __all__ = ["scene"]

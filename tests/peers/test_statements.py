@@ -14,8 +14,8 @@ from peers.letters.opening import ReceivedLetter
 from peers.models import Activity, CallersChange, PeerParty
 from peers.parties import exchange, queries, statements
 from peers.services.suspending import peer_remove
+from tests.peers.plans.callers import granting
 from tests.peers.plans.scene import scene
-from tests.peers.plans.test_succession import granting
 
 __all__ = ["scene"]
 CHANGES = {

@@ -10,9 +10,9 @@ from peers.plans import grants, requests
 from peers.plans.access import Grant
 from peers.plans.content import parse
 from peers.plans.decisions import terms_set
+from tests.peers.plans.callers import callers, complete, granting
 from tests.peers.plans.others import numbers
 from tests.peers.plans.scene import JUDGING
-from tests.peers.plans.test_succession import callers, complete, granting
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long

@@ -19,8 +19,8 @@ from peers.plans.terms import Terms
 from tests.keys.policed import passes, policy_of, rule
 from tests.keys.policies.daily_limits import LIMITED, coins
 from tests.keys.policies.messages import CHAIN_CODE
+from tests.peers.plans.callers import granting
 from tests.peers.plans.scene import JUDGING
-from tests.peers.plans.test_succession import granting
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.long

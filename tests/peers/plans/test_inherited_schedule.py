@@ -8,8 +8,8 @@ from keys.policies.received_rules import received_rules_attach
 from peers.plans.access import Grant
 from peers.plans.decisions import terms_set
 from peers.plans.grants import access_of
+from tests.peers.plans.callers import approved, complete, granting
 from tests.peers.plans.scene import JUDGING
-from tests.peers.plans.test_succession import approved, complete, granting
 
 pytestmark = pytest.mark.check
 

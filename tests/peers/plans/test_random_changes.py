@@ -21,8 +21,8 @@ from peers.plans.access import Grant
 from tests.keys.policed import rule
 from tests.keys.policies.called import denial
 from tests.keys.policies.daily_limits import coins
+from tests.peers.plans.callers import complete
 from tests.peers.plans.others import numbers
-from tests.peers.plans.test_succession import complete
 
 NAMES, NONCES = "abcde", count()
 

@@ -10,8 +10,8 @@ from keys import users
 from keys.models import ApiUser, KeyShare
 from peers.models import Peer, Plan
 from peers.plans.decisions import terms_set
+from tests.peers.plans.callers import granting
 from tests.peers.plans.scene import JUDGING
-from tests.peers.plans.test_succession import granting
 
 pytestmark = pytest.mark.long
 
