@@ -12,8 +12,7 @@ from tests.browser.widths import misfits
 from tests.console.test_payments import TO, TRANSFER
 from tests.peers.made import new_keys
 from tests.transactions.ethereum_encoding import dynamic
-from tests.vertices.outside import Caller, Party, keygen, sign
-from tests.vertices.test_outcomes import reshared
+from tests.vertices.outside import Caller, Party, keygen, reshared, sign
 
 HOOK = "hooks.example"
 PEER = "a-custodian"

@@ -11,8 +11,7 @@ from cluster.cluster import Cluster
 from cluster.vertex import Vertex
 from tests.browser.widths import misfits
 from tests.keys.messages.mail_server import MailServer
-from tests.vertices.outside import Party, keygen, reshare_of, sign, until
-from tests.vertices.test_outcomes import refused, reshared
+from tests.vertices.outside import Party, keygen, refused, reshare_of, reshared, sign, until
 
 
 def signed_in(browser: Browser, vertex: Vertex, *, scripts: bool = True) -> Page:

@@ -20,8 +20,7 @@ from cluster.embedded import until as until_started
 from cluster.process import StartError, python, spawn
 from cluster.relay import ready
 from tests.image.engine import free_ports
-from tests.vertices.outside import Caller, keygen, new_party, reshare_of, reshared, sign, until, vote
-from tests.vertices.test_outcomes import states
+from tests.vertices.outside import Caller, keygen, new_party, reshare_of, reshared, sign, states, until, vote
 from vertex_input.env_files import read_env
 
 SHELL = {name: os.environ[name] for name in ("PATH", "HOME", "VERTEX_SERVERS", "XDG_CACHE_HOME") if name in os.environ}

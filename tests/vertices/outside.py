@@ -227,3 +227,13 @@ def vote(party: Party, word: str, *, new: Party | None = None) -> None:
         assert answer.error[1] == "deletion_not_ready", answer.body
         assert time.monotonic() < deadline, answer.body
         time.sleep(0.1)
+
+
+def states(parties: list[Party]) -> list[str]:
+    return [reshare_of(party)["state"] for party in parties]
+
+
+def refused(party: Party) -> str:
+    body = {"key_id": party.key_id, "msg": "00", "hash_algo": "sha256", "room_uuid": room(party, 2)}
+    error: str = party.user.call("POST /ecdsa/sign", body).error[1]
+    return error

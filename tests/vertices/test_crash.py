@@ -15,10 +15,10 @@ from tests.vertices.outside import (
     reshare_of,
     room,
     sign,
+    states,
     until,
     vote,
 )
-from tests.vertices.test_outcomes import states
 
 
 def operation(party: Party, path: str) -> str:

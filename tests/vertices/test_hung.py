@@ -12,8 +12,7 @@ import pytest
 
 from cluster.cluster import Cluster
 from tests.vertices.malice import false_receipts
-from tests.vertices.outside import Party, key_state, keygen, reshare_body, reshared, room, sign, until, vote
-from tests.vertices.test_outcomes import refused
+from tests.vertices.outside import Party, key_state, keygen, refused, reshare_body, reshared, room, sign, until, vote
 
 pytestmark = pytest.mark.long
 

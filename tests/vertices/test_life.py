@@ -2,8 +2,7 @@
 
 import pytest
 
-from tests.vertices.outside import Party, key_state, keygen, sign, until, vote
-from tests.vertices.test_outcomes import refused, reshared
+from tests.vertices.outside import Party, key_state, keygen, refused, reshared, sign, until, vote
 
 pytestmark = pytest.mark.long  # test_reshare_contract.py has the same steps
 

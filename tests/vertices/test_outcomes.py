@@ -11,12 +11,14 @@ from tests.vertices.outside import (
     key_state,
     keygen,
     parallel_map,
+    refused,
     renewed,
     reshare_body,
     reshare_of,
     reshared,
     room,
     sign,
+    states,
     until,
     vote,
 )
@@ -27,16 +29,6 @@ pytestmark = pytest.mark.long
 @pytest.fixture
 def parties(new_parties: Callable[..., list[Party]]) -> list[Party]:
     return new_parties(4)
-
-
-def states(parties: list[Party]) -> list[str]:
-    return [reshare_of(party)["state"] for party in parties]
-
-
-def refused(party: Party) -> str:
-    body = {"key_id": party.key_id, "msg": "00", "hash_algo": "sha256", "room_uuid": room(party, 2)}
-    error: str = party.user.call("POST /ecdsa/sign", body).error[1]
-    return error
 
 
 def test_old_quorum_keeps_its_key_after_an_aborted_reshare(parties: list[Party]) -> None:

@@ -11,8 +11,7 @@ from cluster.process import python
 from cluster.vault import Vault
 from cluster.vertex import WORKER, Vertex
 from tests.vaults import need_vault
-from tests.vertices.outside import key_state, keygen, new_party, reshared, sign, until, vote
-from tests.vertices.test_outcomes import states
+from tests.vertices.outside import key_state, keygen, new_party, reshared, sign, states, until, vote
 
 pytestmark = pytest.mark.long
 
