@@ -8,7 +8,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.ethereum.programs import env_of_npm
-from tests.house.test_links import CHECKOUT, MANUAL
+from tests.house.checkout import CHECKOUT, MANUAL
 
 pytestmark = pytest.mark.long
 

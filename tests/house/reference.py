@@ -9,7 +9,7 @@ import re
 from itertools import groupby
 
 from relay import settings as relay
-from tests.house.test_links import CHECKOUT, PACKAGES
+from tests.house.checkout import CHECKOUT, PACKAGES
 from tests.monitoring import shipped
 from vertex import chain_settings, variables
 from vertex.error_codes import ErrorCode

@@ -12,7 +12,7 @@ from django.urls import URLPattern, URLResolver, get_resolver
 from keys.urls import SCHEMES
 from relay import settings as relay
 from tests.house import reference
-from tests.house.test_links import PACKAGES
+from tests.house.checkout import PACKAGES
 from vertex.error_types import ERROR_STATUS
 from vertex.variables import SETTINGS
 from vertex_input.environment import REFUSED

@@ -2,25 +2,19 @@
 
 import re
 from functools import cache
-from pathlib import Path
 
 import pytest
 
-CHECKOUT = Path(__file__).resolve().parents[2]
-MANUAL = sorted([*CHECKOUT.glob("*.md"), *CHECKOUT.glob("docs/**/*.md"), CHECKOUT / "client/README.md"])
+from tests.house.checkout import CHECKOUT, MANUAL, PACKAGES, prose
+
 PAGES = sorted(CHECKOUT.glob("docs/*/*.md"))
 DOCUMENTS = [*MANUAL, *sorted(CHECKOUT.glob("tests/**/*.md"))]
-PACKAGES = sorted(path.parent for path in CHECKOUT.glob("*/__init__.py"))
 WITH_DEAD_LINKS = {"test_links.py", "test_site.py"}
 TEXT = {".py", ".html", ".css", ".js", ".lua", ".sh", ".cfg", ".yaml", ".toml", ".txt", ".json", ""}
 
 
 def name_of(path):
     return str(path.relative_to(CHECKOUT))
-
-
-def prose(document):
-    return re.sub(r"^ *```.*?^ *```", "", document.read_text(), flags=re.MULTILINE | re.DOTALL)
 
 
 @cache

@@ -2,7 +2,7 @@
 
 import re
 
-from tests.house.test_links import CHECKOUT, MANUAL, prose
+from tests.house.checkout import CHECKOUT, MANUAL, prose
 from vertex.version import VERSION
 
 

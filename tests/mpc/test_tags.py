@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 import pytest
 
-from tests.house.test_links import CHECKOUT, PACKAGES
+from tests.house.checkout import CHECKOUT, PACKAGES
 
 PAGES = {name: (CHECKOUT / "docs/internals" / name).read_text() for name in ("cryptography.md", "kit-format.md")}
 TAGS = PAGES["cryptography.md"].partition("## 20. ")[2].partition("\n## ")[0]

@@ -9,7 +9,7 @@ import sys
 import pytest
 
 from tests import packages
-from tests.house.test_links import PACKAGES
+from tests.house.checkout import PACKAGES
 from tests.suites import table
 from tests.suites.selection import MARKED_FILE
 from tests.suites.table import CHECKOUT, FAST, SLOW_SUITES, SUITES, TESTS, suites_by_level
