@@ -18,7 +18,7 @@ from cluster import peers
 from cluster.steady import steadily
 from tests.faults.restarts import OUTAGES, Network
 from tests.vertices.outside import in_parallel, until
-from tests.vertices.test_client_peers import verify
+from tests.vertices.python_client import verify
 
 pytestmark = pytest.mark.long
 SHORT = ("web", "worker", "redis_lost", "postgres", "relay")

@@ -1,3 +1,3 @@
 import pytest
 
-pytest.register_assert_rewrite("tests.vertices.outside", "tests.vertices.policies")
+pytest.register_assert_rewrite("tests.vertices.outside", "tests.vertices.policies", "tests.vertices.python_client")

@@ -6,21 +6,19 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-import coincurve
 import pytest
-from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
-from typer.testing import CliRunner, Result
+from typer.testing import CliRunner
 from vertex_client import StillPending, ToSign, Vertex, VertexError
 from vertex_client.answers import SCHEMES, Problem, Scheme, Signature
 from vertex_client.cli.app import app
 
 from cluster import peers
-from cluster.cluster import CHECKOUT, Cluster
+from cluster.cluster import Cluster
 from cluster.embedded import EmbeddedServers
+from tests.vertices.python_client import README, admin, command, verify
 
 pytestmark = pytest.mark.long
 
-README = (CHECKOUT / "client" / "README.md").read_text()
 Keys = dict[str, list[peers.VertexShare]]
 
 
@@ -53,27 +51,6 @@ def a(keys: Keys) -> Iterator[Vertex]:
     """A client with the API key of the keys' owner at a, and no other token."""
     with Vertex(keys["ecdsa"][0].vertex.url, keys["ecdsa"][0].api_key) as vertex:
         yield vertex
-
-
-def admin(trio: Cluster, name: str) -> Vertex:
-    return Vertex(trio.vertex(name).url, admin_token=trio.vertex(name).admin_token)
-
-
-def command(vertex: Vertex, *words: str, typed: str | None = None) -> Result:
-    """Run `vertex-client` with only this client's URL and tokens, in the environment."""
-    variables = {"URL": vertex.url, "TOKEN": vertex.access.api_key, "ADMIN_TOKEN": vertex.access.admin_token}
-    environment = {f"VERTEX_CLIENT_{name}": value for name, value in variables.items()}
-    return CliRunner().invoke(app, words, input=typed, env=environment, catch_exceptions=False)
-
-
-def verify(scheme: str, public_key: str, message: bytes, signature: Signature | Problem | dict[str, str]) -> None:
-    fields, public = signature if isinstance(signature, dict) else vars(signature), bytes.fromhex(public_key)
-    if scheme == "ecdsa":
-        assert coincurve.PublicKey(public).verify(bytes.fromhex(fields["der"]), message)
-    elif scheme == "bip340":
-        assert coincurve.PublicKeyXOnly(public).verify(bytes.fromhex(fields["signature"]), message)
-    else:
-        Ed25519PublicKey.from_public_bytes(public).verify(bytes.fromhex(fields["signature"]), message)
 
 
 def approve_at_b(trio: Cluster) -> None:

@@ -15,7 +15,7 @@ from cluster.peers import new_user
 from tests.vertices.contract import SCHEMES
 from tests.vertices.outside import until
 from tests.vertices.peers.companies import NAMES, Companies
-from tests.vertices.test_client_peers import README, admin, command, verify
+from tests.vertices.python_client import README, admin, command, verify
 
 pytestmark = pytest.mark.long
 

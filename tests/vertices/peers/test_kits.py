@@ -19,7 +19,7 @@ from tests.peers.kits.made import enrolment, public
 from tests.vertices import kits
 from tests.vertices.outside import Caller, until
 from tests.vertices.peers.companies import Companies
-from tests.vertices.test_client_peers import command
+from tests.vertices.python_client import command
 
 pytestmark = pytest.mark.long
 

@@ -11,7 +11,7 @@ from tests.reshare.ledger.kits import drills
 from tests.vertices import kits
 from tests.vertices.outside import until
 from tests.vertices.peers.plans import users
-from tests.vertices.test_client_peers import command
+from tests.vertices.python_client import command
 
 pytestmark = pytest.mark.long
 

@@ -13,7 +13,7 @@ from tests.vertices.peers.companies import Companies
 from tests.vertices.peers.plans import Call, Plan, Users, policy_of, users
 from tests.vertices.peers.wallets import Wallet, outcomes
 from tests.vertices.policies import add_built_in_rule, create_policy, route
-from tests.vertices.test_client_peers import command
+from tests.vertices.python_client import command
 from tests.vertices.test_moves import verify_offline
 
 pytestmark = pytest.mark.long

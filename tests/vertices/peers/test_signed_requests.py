@@ -7,7 +7,7 @@ from vertex_client import Vertex
 from tests.keys.callers import ALICE, BOB, CAROL, PRIVATE, TWO_OF_THREE, signed
 from tests.vertices.peers.plans import policy_of, users
 from tests.vertices.peers.test_new_quorums import replace_c
-from tests.vertices.test_client_peers import command
+from tests.vertices.python_client import command
 
 pytestmark = pytest.mark.long
 
