@@ -9,7 +9,7 @@ from playwright.sync_api import Browser, Page, expect
 from cluster.vertex import Vertex
 from tests.browser.axe import violations
 from tests.browser.widths import misfits
-from tests.console.test_payments import TO, TRANSFER
+from tests.console.payments import TO, TRANSFER
 from tests.peers.made import new_keys
 from tests.transactions.ethereum_encoding import dynamic
 from tests.vertices.outside import Caller, Party, keygen, reshared, sign

@@ -15,7 +15,7 @@ from peers.plans.access import Grant
 from reshare.engine.deletions import open_row
 from tests.console import cases
 from tests.console.at_a import decision_page
-from tests.console.test_payments import TO, held
+from tests.console.payments import TO, held
 from tests.decided import decide
 from tests.keys.address_book.messages import GENERATOR
 from tests.keys.policed import passes, policy_of, rule

@@ -7,6 +7,8 @@ from typing import Any
 from django.test import Client
 from django.urls import reverse
 
+from audit.models import Decision
+
 
 def visible(answer: Any, tag: str = "main") -> str:
     """Return the text in the page's last element of this kind, without attributes such as `title`."""
@@ -54,3 +56,7 @@ def found(client: Client, model: Any, text: str = "", **query: str) -> set[Any]:
     answer = client.get(list_of(model), {"q": text, **query})
     assert answer.status_code == 200
     return {row.pk for row in answer.context["cl"].result_list}
+
+
+def page_of(decision: Decision) -> str:
+    return f"/console/audit/decision/{decision.pk}/change/"

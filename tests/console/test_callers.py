@@ -14,8 +14,8 @@ from console.toolkit.wording.events import sentence
 from keys.models import KeyShare, Policy, ProtocolSession
 from keys.policies import attaching, editing
 from tests.audit.console import PASSWORD, client_of
-from tests.console.pages import url, visible
-from tests.console.test_payments import PAY, SHOWN, key, page_of
+from tests.console.pages import page_of, url, visible
+from tests.console.payments import PAY, SHOWN, key
 from tests.keys.callers import TWO_OF_THREE, signed
 from tests.keys.policed import rule
 from tests.keys.policies.called import attach, denial, policy_for

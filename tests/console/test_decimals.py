@@ -13,8 +13,8 @@ from keys.address_book.services import address_add, address_remove
 from keys.models import KeyShare, NamedAddress
 from tests.api import Api
 from tests.audit.console import client_of
-from tests.console.pages import visible
-from tests.console.test_payments import held, key, page_of
+from tests.console.pages import page_of, visible
+from tests.console.payments import held, key
 from tests.keys.address_book.messages import PAYROLL, USDC, list_token, token_call
 from vertex.errors import ApiError
 

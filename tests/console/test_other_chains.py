@@ -18,8 +18,8 @@ from keys.signing.start import check_request, signed_data
 from tests.api import Api
 from tests.audit.console import client_of
 from tests.console.factories import SEALED, share
-from tests.console.pages import url, visible
-from tests.console.test_payments import page_of, signed_lately
+from tests.console.pages import page_of, url, visible
+from tests.console.payments import signed_lately
 from tests.keys.policed import bind, rule
 from tests.keys.session_runs import signing_session
 from tests.reshare.test_webhook_events import sent_data

@@ -13,13 +13,13 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Decision, Refusal
 from keys.chains.ethereum import ethereum_address
-from keys.models import ApiUser, KeyShare, Policy, ProtocolSession
+from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import policy_check
 from keys.signing.handler import SignHandler
 from keys.signing.start import check_request, signed_data
 from tests.audit.console import client_of
-from tests.console.factories import SEALED, share
-from tests.console.pages import url, visible
+from tests.console.pages import page_of, url, visible
+from tests.console.payments import PAY, SHOWN, TO, TRANSFER, held, key, signed_lately
 from tests.keys.address_book.messages import (
     GENERATOR,
     PAID,
@@ -39,12 +39,9 @@ from wallets.history.from_log import read_log
 from wallets.history.notes import note_versions
 from wallets.models import Account, Payment
 
+__all__ = ["key"]
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
-SHOWN = "0xd8dA6BF26964aF9D7eEd9e03E53415D37aA96045"
-TO = bytes.fromhex(SHOWN[2:])
 TOKEN = "0x" + "35" * 20
-PAY: dict[str, Any] = {"to": TO, "value": 3 * 10**17}
-TRANSFER = bytes.fromhex("a9059cbb") + TO.rjust(32, b"\0") + (1_500_000).to_bytes(32, "big")
 FEE = "on Ethereum, fee at most 0.000042 ETH"
 
 # A transaction, the words for it, and other texts of its page.
@@ -73,25 +70,6 @@ PAYMENTS = [
         [f"Data 0x{TRANSFER.hex()}"],
     ),
 ]
-
-
-@pytest.fixture
-def key() -> KeyShare:
-    policy = Policy.objects.create(name="p")
-    policy.rules.create(name="by hand", kind="operator_approval", parameters={"actions": ["sign"]})
-    user = ApiUser.objects.create(name="treasury")
-    stored = {"sealed_share": SEALED, "data_key": "1" * 32, "public_key": GENERATOR}
-    return share(user, name="Hot wallet", state="active", policy=policy, **stored)
-
-
-def held(key: KeyShare, msg: bytes, hash_algo: str = "keccak256", **more: Any) -> Decision:
-    with pytest.raises(ApiError) as refused:
-        policy_check(share=key, action="sign", fields={"msg": msg, "hash_algo": hash_algo, **more})
-    return Decision.objects.get(id=refused.value.decision_id)
-
-
-def page_of(decision: Decision) -> str:
-    return f"/console/audit/decision/{decision.pk}/change/"
 
 
 def test_payment_is_the_heading_of_its_page_and_of_its_line_in_lists(key: KeyShare) -> None:
@@ -212,11 +190,6 @@ def derived(key: KeyShare, *path: int) -> str:
     key.chain_code = bytes(32)
     key.save()
     return ethereum_address(GENERATOR, bytes(32), path)
-
-
-def signed_lately(key: KeyShare) -> str:
-    page = visible(client_of("viewer").get(url(KeyShare, "change", key.pk)))
-    return page.partition("Recent signatures")[2].partition("Its policies")[0]
 
 
 def test_only_a_derived_account_is_named_as_the_sender(key: KeyShare) -> None:
