@@ -7,12 +7,10 @@ from contextlib import nullcontext
 import pytest
 import redis
 
-from relay.client import Exchanged, Message, Relay, RelayUnavailable
+from relay.client import Exchanged, Relay, RelayUnavailable
 from tests.relay.conftest import Party, room_of
+from tests.relay.messages import LONG, SOON, bodies, message_from
 from tests.relay.test_rooms import refused
-
-LONG = 10_000  # milliseconds of a wait that the tests' relay never ends by itself
-SOON = 60.0  # seconds after which a wait counts as hung
 
 
 @pytest.fixture(params=["sign", "keygen"])
@@ -24,14 +22,6 @@ def kind(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def room(alice: Party, bob: Party, carol: Party, kind: str) -> str:
     return room_of(alice, bob, carol, kind=kind)
-
-
-def message_from(sender: Party, receiver: Party | None, body: bytes, round: int = 1, session: str = "s") -> Message:
-    return Message(session, round, sender.id, receiver.id if receiver else "", body)
-
-
-def bodies(answer: Exchanged) -> list[bytes]:
-    return [message.body for message in answer.messages]
 
 
 def test_party_gets_broadcasts_and_messages_to_it_but_not_its_own(

@@ -10,7 +10,7 @@ from relay.client import Inbox, Message, Relay, RelayRefused
 from relay.settings import INBOX_LIFE, INBOX_NEWS
 from relay.wire import MAX_NEWS
 from tests.relay.conftest import LimitedServer, Party, room_of
-from tests.relay.test_exchange import LONG, SOON
+from tests.relay.messages import LONG, SOON
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ import redis
 from relay.client import MAX_LETTERBOXES, Inbox, Letter, News, Relay
 from relay.settings import INBOX_LIFE
 from tests.relay.conftest import LimitedServer, Party, identity, room_of
-from tests.relay.test_exchange import LONG, SOON
+from tests.relay.messages import LONG, SOON
 
 
 def letterbox_of(party: Party) -> str:

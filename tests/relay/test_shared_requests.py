@@ -9,7 +9,7 @@ import pytest
 from relay.client import Exchanged, Message, Relay, RelayRefused
 from relay.wire import MAX_ROOMS, ExchangeQuery, RoomExchange
 from tests.relay.conftest import Party, room_of
-from tests.relay.test_exchange import LONG, SOON
+from tests.relay.messages import LONG, SOON
 
 
 def part(room: str, party: Party, body: bytes = b"", wait: int = 0) -> RoomExchange:

@@ -15,7 +15,7 @@ from relay.signatures import Signatures
 from relay.wakes import Wakes
 from relay.wire import ExchangeQuery
 from tests.relay.conftest import LimitedServer, Party, identity, room_of
-from tests.relay.test_exchange import LONG, SOON, bodies, message_from
+from tests.relay.messages import LONG, SOON, bodies, message_from
 from tests.relay.test_rooms import refused
 
 pytestmark = pytest.mark.check

@@ -18,7 +18,7 @@ import pytest
 from relay.client import Message, Relay, RelayRefused
 from relay.wire import MAX_WAIT, ExchangeQuery, RoomExchange
 from tests.relay.conftest import LimitedServer, Party, room_of
-from tests.relay.test_exchange import LONG, SOON
+from tests.relay.messages import LONG, SOON
 
 pytestmark = pytest.mark.long
 
