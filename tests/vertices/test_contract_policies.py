@@ -9,14 +9,7 @@ from typing import Any
 import pytest
 
 from tests.vertices.listener import Listener
-from tests.vertices.outside import (
-    Caller,
-    Party,
-    keygen,
-    reshared,
-    sign,
-    until,
-)
+from tests.vertices.outside import Caller, Party, keygen, reshared, sign, until
 from tests.vertices.policies import (
     NOTHING,
     RuleServer,

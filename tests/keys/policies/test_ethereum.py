@@ -11,16 +11,7 @@ from keys.policies.request import GuardedCall
 from tests import vectors
 from tests.keys.factories import CHAIN, PUBLIC
 from tests.keys.policed import NOON, Fields, validated_parameters
-from tests.transactions.ethereum_encoding import (
-    EIP_155,
-    ETHER,
-    REFUSED,
-    TO,
-    Rlp,
-    dynamic,
-    legacy,
-    rlp,
-)
+from tests.transactions.ethereum_encoding import EIP_155, ETHER, REFUSED, TO, Rlp, dynamic, legacy, rlp
 from tests.wallets.pool import SENDER
 from transactions.ethereum import MAX_SIZE, NotATransaction, checksum_address, parse_transaction
 
