@@ -1,8 +1,9 @@
 """The main flow through its real entry points: the REST API, the Celery task and the Django admin."""
 
-from audit.models import Deletion
+from audit.models import Deletion, Event
 from keys.models import KeyShare
 from keys.sessions.services import room_messages
+from reshare.models import Reshare
 from tests.audit.console import client_of
 from tests.reshare.console import submit_decision
 from vertex.celery import app
@@ -41,11 +42,24 @@ def test_new_shares_become_active_after_two_of_three_deletions(vertex, new_user,
         submit_decision(client_of("operator"), f"/console/audit/deletion/{deletion.pk}/change/")
         run_tasks(vertex, room)
 
+    def audit_events():
+        events = Event.objects.filter(action__in=["deletion.confirmed", "reshare.deleted"]).order_by("seq")
+        return list(events.values_list("action", "actor", "subject"))
+
+    deletions = [Deletion.objects.get(key_id=party.key_id) for party in parties]
+    reshares = [Reshare.objects.get(old_share_id=party.key_id) for party in parties]
+    confirmed = [("deletion.confirmed", "operator:operator", str(deletion.id)) for deletion in deletions[:2]]
+    deleted = [("reshare.deleted", "system", str(reshare.id)) for reshare in reshares]
+
     assert states() == (["pending", "pending", "pending"], {"quarantined"})
+    assert audit_events() == []
     confirm_in_admin(parties[0])
     assert states() == (["confirmed", "pending", "pending"], {"quarantined"})
+    assert audit_events() == confirmed[:1]
     confirm_in_admin(parties[1])
     assert states() == (["erased", "erased", "erased"], {"active"})
+    assert audit_events()[:2] == confirmed
+    assert sorted(audit_events()[2:]) == sorted(deleted)  # the parties erase their old shares in any order
 
 
 def test_caller_can_follow_its_reshare_by_link_and_filters(vertex, new_user, monkeypatch):
