@@ -1,0 +1,84 @@
+"""Tests of the scripts in deploy/bin, which run commands in containers. A script stands in for the engine."""
+
+import os
+import subprocess
+
+import pytest
+
+from deploy.directory import PACKAGES
+from vertex.command import STANDALONE
+
+ENGINE = """#!/bin/sh
+case $1 in
+    info) echo "$INFO"; test "$(basename "$0")" = "$RUNNING" ;;
+    image) test "$3" = vertex ;;
+    *) echo "$(basename "$0") $*" ;;
+esac
+"""
+
+
+@pytest.fixture
+def run(tmp_path):
+    """A function that runs a command line in an empty directory, with these variables."""
+    (tmp_path / "bin").mkdir()
+    for name in ("docker", "podman", "podman-compose"):
+        (tmp_path / "bin" / name).write_text(ENGINE)
+        (tmp_path / "bin" / name).chmod(0o755)
+    defaults = {"PATH": f"{PACKAGES}/deploy/bin:{tmp_path}/bin:{os.defpath}", "RUNNING": "docker"}
+
+    def run(line, **variables):
+        how = {"cwd": tmp_path, "env": defaults | variables, "stdin": subprocess.DEVNULL}
+        return subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False, **how)
+
+    return run
+
+
+@pytest.mark.parametrize("command", STANDALONE)
+def test_standalone_command_runs_in_the_image_or_names_its_replacement(run, command):
+    done = run(f"touch vertex.env; vertex {command} argument")
+    if command in ("init", "kit", "backup_open", "verify_moves"):
+        assert done.stdout.startswith("docker run ")
+        assert done.stdout.endswith(f" vertex vertex {command} argument\n")
+    else:
+        assert (done.returncode, done.stdout) == (1, "")
+        assert f"`make {command}`" in done.stderr or "`docker compose up -d`" in done.stderr
+
+
+@pytest.mark.parametrize(("engine", "compose"), [("docker", "docker compose"), ("podman", "podman-compose")])
+def test_other_commands_run_in_the_worker(run, engine, compose):
+    assert run("touch vertex.env; vertex doctor", RUNNING=engine).stdout == f"{compose} exec -T worker vertex doctor\n"
+
+
+@pytest.mark.parametrize(
+    ("engine", "info", "is_rootless"),
+    [
+        ("docker", " Security Options:\n  seccomp", False),
+        ("docker", " Security Options:\n  rootless", True),
+        ("podman", "    rootless: false", False),
+        ("podman", "    rootless: true", True),
+    ],
+)
+def test_files_belong_to_the_caller(run, engine, info, is_rootless):
+    program, *words = run("vertex init", RUNNING=engine, INFO=info).stdout.split()
+    user = "0" if is_rootless else f"{os.getuid()}:{os.getgid()}"
+    assert (program, words[words.index("--user") + 1]) == (engine, user)
+
+
+def test_client_uses_the_directorys_configuration_unless_a_variable_names_a_vertex(run):
+    assert "VERTEX_CLIENT_CONFIG" not in run("vertex-client keys").stdout
+    assert "--env VERTEX_CLIENT_CONFIG " in run("touch client.toml; vertex-client keys").stdout
+    words = run("vertex-client keys", VERTEX_CLIENT_URL="https://a.test", VERTEX_CLIENT_TOKEN="secret").stdout.split()
+    assert {word for word in words if "VERTEX" in word} == {"VERTEX_CLIENT_URL", "VERTEX_CLIENT_TOKEN"}
+
+
+@pytest.mark.parametrize(
+    ("line", "advice"),
+    [
+        ("RUNNING=none vertex init", "install or start one"),
+        ("VERTEX_IMAGE=missing vertex init", "make image"),
+        ("vertex doctor", "change to the directory"),
+    ],
+)
+def test_failure_says_what_to_do(run, line, advice):
+    done = run(line)
+    assert (done.returncode, done.stdout, advice in done.stderr) == (1, "", True)
