@@ -50,7 +50,7 @@ def main(arguments: list[str], prog: str = "vertex image") -> int:
 
 def about_image() -> list[str]:
     """Return a line that tells the operator how to get the image."""
-    return [f"The containers need the image {IMAGE}. If this host lacks it, build it first: vertex image"]
+    return [f"The containers need the image {IMAGE}, which `make image` or `vertex image` builds."]
 
 
 def _runs(engine: str) -> bool:

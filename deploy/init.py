@@ -27,7 +27,7 @@ def main(arguments: list[str], prog: str = "vertex init") -> int:
     except (EOFError, KeyboardInterrupt):
         print("\ninit: interrupted: rerun the command", file=sys.stderr)
         return 1
-    print("\n".join(lines if options.make is copy_folder else [*lines, *about_image()]))
+    print("\n".join(lines if options.make is copy_folder else [*about_image(), *lines]))
     return 0
 
 

@@ -2,6 +2,7 @@
 
 import argparse
 import json
+import shlex
 
 import msgspec
 
@@ -99,16 +100,17 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
     write(directory, files, COPIES)
     return [
         *vertex_relays.about_files(relays, name),
-        f"{directory} is ready. Start the vertex there: docker compose up -d",
-        *([_NEEDS_COMMAND] if command else []),
+        f"{directory} is ready.",
         *([vertex_relays.about_relays(relays)] if len(relays) > 1 else []),
         f"Console: {url}/console/. Save the operators' passwords, which are stored nowhere else:",
         *(f"  {person}  {password}" for person, password in passwords.items()),
         *([_NO_PASSKEYS] if questions.is_address(host) else []),
-        f"Create API users with the token in {directory}/secrets/admin_token, which {CLIENT_CONFIG} names.",
+        f"The admin token is in {directory}/secrets/admin_token, which {CLIENT_CONFIG} names for `vertex-client`.",
         f"To email approvers, put the mail server's URL in {directory}/secrets/mail_url. See docs/run/console.md.",
         *about_certificate(directory, "the proxy and web"),
-        "Next, sign in to the console. Its first page lists the remaining steps: docs/run/install.md#in-production",
+        *([_NEEDS_COMMAND] if command else []),
+        f"Next, start the vertex: cd {shlex.quote(str(directory))} && docker compose up -d",
+        "Then sign in to the console, and continue with docs/run/install.md#3-start-your-vertex",
     ]
 
 

@@ -137,6 +137,13 @@ def test_passwords_are_printed_once_and_stored_nowhere(
     assert not any(password in text for password in passwords for text in read(tmp_path / "alpha").values())
 
 
+def test_output_ends_with_the_next_steps(tmp_path: Path, access: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    make_vertex(tmp_path / "alpha", access)
+    *_, start, then = capsys.readouterr().out.splitlines()
+    assert start.endswith("alpha && docker compose up -d")
+    assert "docs/run/install.md#" in then
+
+
 def test_configuration_of_postgres_and_redis_contains_no_password(tmp_path: Path, access: Path) -> None:
     make_vertex(tmp_path / "alpha", access)
     files = read(tmp_path / "alpha")
