@@ -66,7 +66,7 @@ STEPS = (
         "rehearsal",
         "Rehearse a reshare",
         "Create or join a key without funds, and reshare it, before you rely on this vertex.",
-        "docs/run/install.md#in-production",
+        "docs/run/install.md#5-create-a-key",
         lambda: Reshare.objects.exclude(completed_at=None).exists(),
     ),
 )

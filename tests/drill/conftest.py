@@ -11,3 +11,9 @@ __all__ = ["companies", "directory", "image", "relay"]
 def names() -> tuple[str, ...]:
     """The names of all companies that are installed."""
     return COMPANIES
+
+
+@pytest.fixture(scope="package")
+def added_settings() -> str:
+    """A shorter timeout for calls that wait for a failed party, so that the drill's clients can continue."""
+    return "VERTEX_SYNC_TIMEOUT=25\n"

@@ -3,27 +3,20 @@ commands of docs/run/install.md.
 """
 
 import os
-import re
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
 
 from tests.browser.conftest import browser
-from tests.image.engine import CHECKOUT, as_docker, engine, ensure_proxy_image, free_ports, keep_bridges, run
+from tests.image.engine import engine, ensure_proxy_image, free_ports, host_address, keep_bridges, run
+from tests.image.guide import Shell, adapted, documented
 from tests.image.installation import Installation
 
 __all__ = ["browser"]
 COMPANIES = ("alpha", "beta", "gamma")  # those of the guide
-JOINER = "delta"
-
-
-def documented() -> list[str]:
-    """Return the guide's commands that start the companies, configure the client, sign, and add a second relay."""
-    text = (CHECKOUT / "docs/run/install.md").read_text()
-    blocks = re.findall(r"^```sh\n(.*?)^```", text, re.MULTILINE | re.DOTALL)
-    assert len(blocks) == 4
-    return blocks
+FOURTH = "delta"
 
 
 @pytest.fixture(scope="package")
@@ -38,28 +31,37 @@ def image() -> None:
 @pytest.fixture(scope="package")
 def names() -> tuple[str, ...]:
     """The names of all companies that are installed."""
-    return (*COMPANIES, JOINER)
+    return (*COMPANIES, FOURTH)
 
 
 @pytest.fixture(scope="package")
-def directory(image: None, names: tuple[str, ...], tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
+def added_settings() -> str:
+    """Lines that are added to each company's vertex.env."""
+    return ""
+
+
+@pytest.fixture(scope="package")
+def directory(
+    image: None, names: tuple[str, ...], added_settings: str, tmp_path_factory: pytest.TempPathFactory
+) -> Iterator[Path]:
     """The directory that contains the installations of the relay and of the companies, all of which are running."""
     directory: Path = tmp_path_factory.mktemp("companies")
-    start = documented()[0]
-    for written, here in {
-        "make image\n": "",
-        "../companies": str(directory),
-        "PORT=8440": f"PORT={free_ports(1 + len(names))}",
-        " ".join(COMPANIES): " ".join(names),
-        " --vertex ".join(COMPANIES): " --vertex ".join(names),
-        # Calls that wait for a failed party end after 25 s, so that the clients of tests/drill can go on.
-        "for each in relay": "echo VERTEX_SYNC_TIMEOUT=25 | tee -a */vertex.env\nfor each in relay",
-    }.items():
-        assert written in start
-        start = start.replace(written, here)
+    guide, relay_port = documented(), free_ports(1 + len(names))
     installations = [Installation(directory / name) for name in ("relay", *names)]
     try:
-        run("bash", "-euo", "pipefail", "-c", start, env=as_docker(directory))
+        relay = {"relay.example.org": f"{host_address()}:{relay_port}"}
+        relay[" --vertex ".join(COMPANIES)] = " --vertex ".join(names)
+        Shell(directory, "relay").run(adapted(guide.start_relay, relay))
+        for port, name in enumerate(names, relay_port + 1):
+            shutil.copy(directory / f"relay/vertices/{name}.json", directory)
+            init, start = adapted(
+                guide.start_vertex, {"alpha.example.org": f"localhost:{port}", "alpha": name}
+            ).splitlines()
+            shell = Shell(directory, name)
+            (directory / f"{name}.txt").write_text(shell.run(init))
+            with (directory / name / "vertex.env").open("a") as file:
+                file.write(added_settings)
+            shell.run(start)
         (directory / "certificates").write_text("".join(f"{each.secret('certificate')}\n" for each in installations))
         os.environ["SSL_CERT_FILE"] = str(directory / "certificates")
         keep_bridges()

@@ -1,71 +1,98 @@
-"""Test of the trial in docs/run/install.md. Its companies then reshare their key, and two of them become peers."""
+"""Test of docs/run/install.md. Each of three companies runs its commands, with only its own credentials."""
 
+import json
 import re
-from pathlib import Path
+import shutil
+from concurrent.futures import ThreadPoolExecutor
+from itertools import permutations
+from uuid import uuid4
 
 import pytest
+from coincurve import PublicKey
 from playwright.sync_api import Browser, Page, expect
 
-from tests.image.conftest import documented
-from tests.image.engine import EngineError, as_docker, compose, run
-from tests.image.installation import Installation
+from tests.image.engine import EngineError
+from tests.image.guide import Shell, adapted, documented
+from tests.image.installation import Installation, until_holds
 
-SIGNATURE = r"30[0-9a-f]{130,}|[0-9a-f]{64}"
-LET_ALPHA_ASK = r"""
-URL=$(sed -n "s/^VERTEX_PUBLIC_URL='\(.*\)'/\1/p" beta/vertex.env)
-post() { curl -fsS --cacert beta/secrets/certificate -H "Authorization: $ANN" -H Content-Type:application/json \
-  -d "$2" "$URL/admin/policies/$1" | cut -d '"' -f 4; }
-RULE=$(post add-built-in-rule '{"name":"hello","kind":"message_prefix","parameters":{"prefixes":["68656c6c6f"]}}')
-POLICY=$(post create-policy '{"name":"alpha","rules":["'$RULE'"],"callers":["alpha"]}')
-post attach-policy-to-key '{"key_id":"'$KEY'","policy_id":"'$POLICY'"}'
-"""
+GUIDE = documented()
 
 
-def test_guide_changes_a_quorum_and_signs_through_one_vertex(
-    browser: Browser, directory: Path, companies: list[Installation]
-) -> None:
-    start, configure, first_key, _ = documented()
-    reshare = f"{first_key}RID=$(client reshare $KEY --to alpha beta -t 2 --no-watch)\n"
-    sign = "client status $RID --watch --timeout 120\nclient sign $KEY --message hello --by alpha beta"
-    sign_through = "client sign $KEY --message hello --through alpha"
-    functions = re.findall(r"^\w+\(\) \{.*\}\n", start + configure, re.MULTILINE)
+class Company:
+    """A company's shell in its vertex's directory, and its two operators, who are signed in to the console."""
 
-    def shell(commands: str) -> str:
-        """Run commands like the reader's shell, which remembers the functions and variables of earlier ones."""
-        (directory / "script").write_text(f"{''.join(functions)}touch variables; . ./variables\n{commands}")
-        # The client must find the certificates through its configuration alone.
-        environment = as_docker(directory) | {"SSL_CERT_FILE": ""}
-        return run("bash", "-euo", "pipefail", "script", cwd=directory, env=environment)
+    def __init__(self, installation: Installation, browser: Browser) -> None:
+        self.name, self.directory, self._passwords = installation.name, installation.directory, installation.passwords
+        until_holds(lambda: installation.is_well("worker") and not installation.containers("migrate"), 300)
+        self.ann, self.ben = (_signed_in(browser, installation, person) for person in ("ann", "ben"))
+        self.run = Shell(self.directory.parent, self.name).run
+        self.run(f"cd {self.name}")
+        self.run(adapted(GUIDE.create_user, {"https://alpha.example.org": installation.url}))
 
-    shell(f"{configure}{reshare}declare -p KEY RID > variables")
-    with pytest.raises(EngineError, match=r"admin token|operator"):
-        shell("client confirm $RID alpha --reason alone --yes")
+    def accept_card(self, other: "Company") -> None:
+        file = other.directory / f"{other.name}.card"
+        shutil.copy(file, self.directory)
+        other.ann.goto("/console/peers/peer/")
+        read_out = other.ann.text_content("#own-card .vx-digits") or ""
+        self.ann.goto("/console/peers/peer/")
+        self.ann.get_by_label("Your name").fill(other.name)
+        self.ann.get_by_label("Its card").fill(file.read_text())
+        self.ann.get_by_label("Its fingerprint").fill(read_out)
+        self.ann.click("button:has-text('Go to the decision')")
+        self._approve()
 
-    alpha, beta, gamma = companies
-    for company in (alpha, gamma):
-        for person in company.passwords:
-            page = _signed_in(browser, company, person)
-            _confirm(page, company.passwords[person], with_passkey=(company, person) == (gamma, "ben"))
-            page.close()
+    def approve_key(self) -> None:
+        _review(self.ann, "")
+        self.ann.click("a:text-is('Change the settings')")
+        self.ann.get_by_label("Owner", exact=True).select_option(label="treasury")
+        self.ann.get_by_label("alpha", exact=True).check()
+        self.ann.get_by_label("Permission to sign anything").check()
+        self.ann.click("text=Store the settings")
+        self._approve()
 
-    assert re.search(SIGNATURE, shell(sign).splitlines()[-1])
-    with pytest.raises(EngineError, match="gamma"):
-        shell("client sign $KEY --message hello --by alpha gamma")
+    def _approve(self) -> None:
+        """Let both operators approve the decision that the first one has open."""
+        _answer(self.ann, self._passwords["ann"])
+        expect(self.ann.get_by_text("Proposed: another operator")).to_be_visible()
+        _review(self.ben, "")
+        _answer(self.ben, self._passwords["ben"])
+        expect(self.ben.locator("#decision")).to_contain_text("approved")
 
-    at_alpha, at_beta = ({name: _signed_in(browser, each, name) for name in each.passwords} for each in (alpha, beta))
-    _accept_card(at_alpha, alpha, beta, at_beta["ann"])
-    _accept_card(at_beta, beta, alpha, at_alpha["ann"])
-    shell(f"ANN={_new_token(at_beta['ann'])}\n{LET_ALPHA_ASK}")
-    at_beta["ben"].goto("/console/")
-    at_beta["ben"].click("a[href*='/about/policy_of_key/']")
-    _answer(at_beta["ben"], beta.passwords["ben"], "The key has the new policy.")
 
-    (directory / "beta.token").write_text("no token")  # only alpha's token may be needed
-    assert re.search(SIGNATURE, shell(sign_through).splitlines()[-1])
-    with pytest.raises(EngineError, match="beta"):
-        shell(sign_through.replace("hello", "goodbye"))
-    at_beta["ben"].goto("/console/peers/peer/")
-    expect(at_beta["ben"].locator("#result_list .field-signatures")).to_contain_text("1 done")
+def test_three_companies_go_from_nothing_to_a_verified_reshare(browser: Browser, companies: list[Installation]) -> None:
+    alpha, beta, gamma = everyone = [Company(each, browser) for each in companies]
+    for company in everyone:
+        company.run(adapted(GUIDE.save_card, {"alpha": company.name}))
+    for company, other in permutations(everyone, 2):
+        company.accept_card(other)
+
+    with ThreadPoolExecutor() as pool:
+        printed = pool.submit(alpha.run, f"timeout 120 {GUIDE.create_key}")
+        beta.approve_key()
+        [key] = re.findall(r"public_key (\w+)", printed.result())
+
+    sent = {each.name.upper(): each.run(GUIDE.look_up_id, KEY=key) for each in (alpha, beta)}
+    sent |= {"GAMMA": gamma.run(GUIDE.create_id, KEY=key), "ROOM": str(uuid4())}
+    for company, request in ((alpha, GUIDE.stay), (beta, GUIDE.stay), (gamma, GUIDE.join)):
+        assert "operation_id" in json.loads(company.run(GUIDE.describe_quorum + request, **sent))
+    for company in everyone:
+        until_holds(lambda company=company: company.run("api /reshares | jq -r '.results[-1].state'") == "pending")
+        assert "pending" in company.run(GUIDE.find_reshare)
+
+    refused = alpha.run(GUIDE.propose_deletion, OPERATOR_TOKEN=companies[0].secret("admin_token"))
+    assert "err_type" in json.loads(refused)
+    assert json.loads(alpha.run(GUIDE.propose_deletion, OPERATOR_TOKEN=_new_token(alpha.ann)))["state"] == "pending"
+    _confirm_with_passkey(alpha.ben)
+
+    for company in everyone:
+        report = company.run(GUIDE.verify)
+        assert "1 of 1 keys have moved, and all their old shares are erased" in report
+        assert "From 2 of alpha, beta to 2 of alpha, beta, gamma" in report
+        assert "two operators" in report
+    [signature] = re.findall(r"der (\w+)", alpha.run(GUIDE.sign))
+    assert PublicKey(bytes.fromhex(key)).verify(bytes.fromhex(signature), b"hello")
+    with pytest.raises(EngineError, match="gamma"):  # it has no policy yet
+        alpha.run(f"{GUIDE.sign.strip()} --signer gamma")
 
 
 def _signed_in(browser: Browser, company: Installation, person: str) -> Page:
@@ -96,45 +123,29 @@ def _remove_passkey(page: Page) -> None:
     expect(page.get_by_text("You have none yet.")).to_be_visible()
 
 
-def _confirm(page: Page, password: str, *, with_passkey: bool) -> None:
-    """Open the deletion that waits on the first page, and confirm it."""
-    if with_passkey:
-        _add_passkey(page)
-    waiting = page.locator("a[href*='/audit/deletion/'][href$='/change/']")
-    while page.goto("/console/") and not waiting.count():  # the test's time limit ends this loop
-        page.wait_for_timeout(250)
-    waiting.first.click()
+def _confirm_with_passkey(page: Page) -> None:
+    """Give the second confirmation of the deletion that waits on the overview."""
+    _add_passkey(page)
+    _review(page, "/audit/deletion/")
     page.fill("textarea[name=reason]", "the quorum changes")
-    if not with_passkey:
-        page.fill("input[name=password]", password)
     page.click("button:has-text('Confirm deletion')")
-    expect(page.get_by_text(re.compile("Proposed: another operator|Confirmed: this page"))).to_be_visible()
-    if with_passkey:
-        _remove_passkey(page)
+    expect(page.get_by_text("Confirmed: this page")).to_be_visible()
+    _remove_passkey(page)
 
 
-def _accept_card(pages: dict[str, Page], company: Installation, other: Installation, at_other: Page) -> None:
-    """Let both operators of a company accept the card that the other company's console and command show."""
-    at_other.goto("/console/peers/peer/")
-    card, digits = (at_other.text_content(f"#own-card {part}") or "" for part in (".vx-whole", ".vx-digits"))
-    assert f"digits: {digits}\ncard:   {card}" in compose(other.directory, "exec", "-T", "web", "vertex", "card")
-    pages["ann"].goto("/console/peers/peer/")
-    pages["ann"].fill("textarea[name=card]", card)
-    pages["ann"].fill("input[name=name]", other.directory.name)
-    pages["ann"].click("button:has-text('Go to the decision')")
-    pages["ben"].goto("/console/")
-    pages["ben"].click("a[href*='/about/peer/']")
-    for person, outcome in (("ann", "Proposed: another operator"), ("ben", "The card is accepted.")):
-        expect(pages[person].locator(".vx-digits")).to_have_text(digits)
-        pages[person].check("input[name=acknowledged]")
-        _answer(pages[person], company.passwords[person], outcome)
+def _review(page: Page, path: str) -> None:
+    """Wait until the overview lists a decision whose address contains `path`, and open it."""
+    link = page.locator(f"[aria-labelledby=decide-now] a.vx-button[href*='{path}']")
+    until_holds(lambda: bool(page.goto("/console/") and link.count()))
+    link.click()
 
 
-def _answer(page: Page, password: str, outcome: str) -> None:
+def _answer(page: Page, password: str) -> None:
+    if page.locator("input[name=acknowledged]").count():
+        page.check("input[name=acknowledged]")
     page.fill("textarea[name=reason]", "as the guide says")
     page.fill("input[name=password]", password)
     page.get_by_role("button", name="Approve").click()
-    expect(page.get_by_text(outcome)).to_be_visible()
 
 
 def _new_token(page: Page) -> str:

@@ -15,10 +15,10 @@ from playwright.sync_api import Browser
 
 from tests.browser.chromium import QUIET
 from tests.browser.companies import Access, Mail, Program, company, run
-from tests.image.conftest import COMPANIES, JOINER
+from tests.image.conftest import FOURTH
 from tests.image.installation import Installation, until_holds
 
-NAMES = (*COMPANIES, JOINER)
+NAMES = ("alpha", "beta", FOURTH, "gamma")  # the third leaves all its keys, so it must have none from other tests
 
 
 def key_hash(certificate: str) -> str:
@@ -58,6 +58,6 @@ def program(installation: Installation, browser: Browser, mail: Mail) -> Program
 def test_companies_replace_one_of_them_behind_tls(trusting: Browser, installations: list[Installation]) -> None:
     mail = Mail(NAMES)
     run([program(each, trusting, mail) for each in installations])
-    assert mail.signers == ["gamma", "delta"]
+    assert mail.signers == [FOURTH, "gamma"]
     assert (set(mail.public_keys), len(set(mail.public_keys.values()))) == (set(NAMES), 1)
     assert mail.problems == []
