@@ -1,17 +1,21 @@
 """Tests of the image, and of the containers that a company runs from it."""
 
 import json
+from hashlib import sha256
+from pathlib import Path
 
 import httpx
 import pytest
 from coincurve import PublicKey
 
-from tests.image.engine import call, inspect
+from tests.image.engine import CHECKOUT, as_docker, call, inspect, run
 from tests.image.installation import Installation, until_holds
+from tests.tutorial import blocks_of
 from tests.vertices.outside import keygen, new_party, sign
 from vertex.version import VERSION
 
 IMAGE = "vertex"
+PACKAGED = ("deploy/context/", "vertex_client/", "vertex_input/")  # these have other paths in a checkout
 PROCESSES = ("web", "worker", "listen")
 
 
@@ -34,6 +38,16 @@ def test_image_runs_the_installed_package_under_both_names_of_the_command() -> N
     *versions, module = call("run", "--rm", IMAGE, "sh", "-ec", script).splitlines()
     assert versions == [VERSION] * 3
     assert "site-packages" in module
+
+
+@pytest.mark.usefixtures("image")
+def test_documented_comparison_covers_the_code_and_the_lock_but_not_the_installation(tmp_path: Path) -> None:
+    [command] = [block for block in blocks_of("run/upgrade.md") if "sha256sum" in block]
+    listed = run("sh", "-c", command.replace(" | sha256sum", ""), env=as_docker(tmp_path))
+    files = {line.partition(",")[0] for line in listed.splitlines()}
+    assert {"mpc/sign.py", "deploy/context/requirements.lock"} <= files
+    assert [name for name in files if not (CHECKOUT / name).exists() and not name.startswith(PACKAGED)] == []
+    assert run("sh", "-c", command, env=as_docker(tmp_path)).split()[0] == sha256(listed.encode()).hexdigest()
 
 
 def test_each_process_is_ready_and_has_only_the_secrets_that_it_needs(companies: list[Installation]) -> None:
@@ -93,7 +107,7 @@ def test_doctor_finds_nothing_wrong(companies: list[Installation]) -> None:
 
 
 def test_two_parties_generate_a_key_and_sign_behind_tls(companies: list[Installation]) -> None:
-    holders = (companies * 2)[:2]  # never gamma, because a later test moves all its keys
+    holders = (companies * 2)[:2]
     parties = [new_party(each.url, each.secret("admin_token")) for each in holders]
     public_key = PublicKey(bytes.fromhex(keygen(parties, 2)))
     assert public_key.verify(bytes.fromhex(sign(parties, msg=b"hello".hex())["der"]), b"hello")
