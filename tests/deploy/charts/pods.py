@@ -1,8 +1,8 @@
 """The charts' pods under `podman kube play`.
 
 Podman applies each container's command, variables, mounts, limits and security context. It lacks StatefulSets,
-projected volumes, `fsGroup`, readiness probes and `preStop`, so this module does that part of a kubelet's work, from
-the rendered values.
+projected volumes, `subPath`, `fsGroup`, readiness probes and `preStop`, so this module does that part of a kubelet's
+work, from the rendered values.
 """
 
 import json
@@ -126,10 +126,12 @@ class Node:
             container.pop(kind, None)  # Podman would need systemd, and curl in the image
         for port in container.setdefault("ports", []):
             port |= {"hostIP": "127.0.0.1", "hostPort": free_ports(1)}
-        spec["volumes"] = [
-            {"name": each["name"], "hostPath": {"path": str(self._prepare(name, each, spec["securityContext"]))}}
-            for each in spec["volumes"]
-        ]
+        paths = {each["name"]: self._prepare(name, each, spec["securityContext"]) for each in spec["volumes"]}
+        for number, mount in enumerate(container["volumeMounts"]):
+            if part := mount.pop("subPath", None):
+                paths[f"part-{number}"] = (paths[mount["name"]] / part).resolve()
+                mount["name"] = f"part-{number}"
+        spec["volumes"] = [{"name": volume, "hostPath": {"path": str(path)}} for volume, path in paths.items()]
         file, metadata = self.folder / f"{name}.yaml", template["metadata"] | {"name": name}
         file.write_text(yaml.safe_dump({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec}))
         self._cleanup.callback(podman, "pod", "rm", "--force", "--ignore", "--time=0", name)

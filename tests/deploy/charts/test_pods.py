@@ -2,6 +2,7 @@
 
 import json
 from contextlib import ExitStack
+from copy import deepcopy
 from urllib.parse import urlsplit
 
 import pytest
@@ -21,6 +22,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 
 IMAGE = {"image": {"repository": "localhost/vertex", "pullPolicy": "Never"}}
 RELAY_URL = "https://relay-ingress:8443"
+EKS = "/var/run/secrets/eks.amazonaws.com/serviceaccount"
 PROCESSES = ("relay", "web", "worker", "listen")
 
 
@@ -83,10 +85,10 @@ def secret(node, name):
     return (node.folder / "alpha/secrets" / name).read_text().strip()
 
 
-def vertex_release(node, name="least"):
+def vertex_release(node, name="least", **changes):
     files = {"admin_token": True, "relay_certificate": True}
     values = {"url": url_of(node.folder / "alpha"), "relayUrl": RELAY_URL, "files": files}
-    return render(name, json.dumps(IMAGE | values | {"settings": {"VERTEX_CORRECTED_ONLY": "1"}}))
+    return render(name, json.dumps(IMAGE | values | {"settings": {"VERTEX_CORRECTED_ONLY": "1"}} | changes))
 
 
 @pytest.fixture(scope="module")
@@ -184,6 +186,30 @@ def test_restarted_container_does_not_pass_on_its_predecessors_heartbeat(node):
     podman("restart", "--time=0", pod.container_name)
     assert pod.exec("ls", "/tmp").split() == ["vertex-alive"]
     assert not pod.passes("startupProbe")
+
+
+def with_eks_token(release):
+    """Return the release with the read-only volume that EKS adds to a worker for its token."""
+    release = deepcopy(release)
+    release.pods["worker"]["spec"]["volumes"].append({"name": "aws-iam-token", "projected": {"sources": []}})
+    release.container("worker")["volumeMounts"].append({"name": "aws-iam-token", "mountPath": EKS, "readOnly": True})
+    return release
+
+
+def test_worker_with_a_service_account_starts_beside_the_clouds_token(node, parties):
+    """`cat` stands in for the program that asks the KMS."""
+    (node.folder / "alpha/secrets/master_key_encrypted").write_text(secret(node, "master_key"))
+    keystore = {"settings": {"VERTEX_MASTER_KEY_COMMAND": "cat /run/secrets/master_key_encrypted"}}
+    worker = node.play(with_eks_token(vertex_release(node, "kms", keystore=keystore)), "worker")
+    worker.wait_started()
+    assert EKS.removeprefix("/var") in worker.exec("cat", "/proc/mounts")
+    assert worker.stop() == 0
+
+
+def test_clouds_token_can_not_be_mounted_without_a_service_account(node):
+    """This shows that Podman fails as a kubelet does, which the previous test relies on."""
+    with pytest.raises(EngineError, match="read-only file system"):
+        node.play(with_eks_token(vertex_release(node)), "worker")
 
 
 def test_two_workers_share_an_existing_keystore(node, pods, parties):
