@@ -15,11 +15,11 @@ class Database:
     """An installation's PostgreSQL and its backup service."""
 
     def __init__(self, installation: Installation) -> None:
-        self._installation = installation
+        self.installation = installation
         until_holds(self._answers)
 
     def run(self, statement: str) -> str:
-        [postgres] = self._installation.containers("postgres")
+        [postgres] = self.installation.containers("postgres")
         return call("exec", postgres, "psql", "-U", "vertex_owner", "-d", "vertex", "-Atc", statement)
 
     def _answers(self) -> bool:
@@ -31,7 +31,7 @@ class Database:
     def wait_for_backup(self) -> None:
         """Wait until the backup has a complete copy of the database and all later changes."""
         timeline = self.run("SELECT left(pg_walfile_name(pg_current_wal_lsn()), 8)").strip()
-        [backup] = self._installation.containers("backup")
+        [backup] = self.installation.containers("backup")
         complete = f"/backup/{timeline}-*/whole/*/base.tar.gz"
         until_holds(lambda: call("exec", backup, "find", "/backup", "-path", complete) != "")
         written = self.run("SELECT pg_current_wal_lsn()").strip()
@@ -40,15 +40,15 @@ class Database:
 
     def lose_newest_copy(self) -> None:
         """Delete the copy that was made after the last restore, to simulate a failure before the copy is complete."""
-        [backup] = self._installation.containers("backup")
+        [backup] = self.installation.containers("backup")
         call("exec", backup, "sh", "-c", "rm -rf $(ls -d /backup/*/whole | tail -n 1)/*")
 
     def lose_and_restore(self, *until: str) -> None:
         """Kill PostgreSQL, delete its data, and restore them from the backup."""
-        [postgres] = self._installation.containers("postgres")
+        [postgres] = self.installation.containers("postgres")
         call("exec", postgres, "sh", "-c", "rm -rf $PGDATA/base")
         call("kill", postgres)
-        self._installation.compose("run", "--rm", "restore", *until)
+        self.installation.compose("run", "--rm", "restore", *until)
         call("start", postgres)
         until_holds(self._answers)
 
@@ -78,6 +78,17 @@ def database(image: None, tmp_path: Path) -> Iterator[Database]:
         yield Database(installation)
     finally:
         installation.remove()
+
+
+def test_restore_service_that_an_up_starts_changes_nothing(database: Database) -> None:
+    """Naming the service has the same effect as a Compose version that ignores profiles."""
+    database.wait_for_backup()
+    installation = database.installation
+    call("stop", *installation.containers("postgres"))  # otherwise `restore` would refuse for that reason
+    installation.compose("--profile", "restore", "up", "--detach", "restore")
+    [restore] = installation.containers("restore", stopped_too=True)
+    assert call("wait", restore).strip() == "1"
+    assert "nothing was restored" in call("logs", restore, errors_too=True)
 
 
 def test_every_restore_brings_back_what_was_committed_before_it(database: Database) -> None:
