@@ -97,7 +97,7 @@ def read_list(signed: str) -> PartyList:
         if jwt.get_unverified_header(signed).get("typ") != TYPE:
             raise ValueError("not a party list")
         stated = msgspec.convert(jwt.decode(signed, options={"verify_signature": False}), _Claims)
-        claims = msgspec.convert(jwt.decode(signed, stated.key, algorithms=["ES256"]), _Claims)
+        claims = msgspec.convert(jwt.decode(signed, jwt.Key.load(stated.key, "ES256"), algorithms=["ES256"]), _Claims)
         key = der_of(claims.key)
     except (jwt.PyJWTError, msgspec.ValidationError, ValueError, TypeError, UnsupportedAlgorithm) as error:
         raise ApiError("bad_request_params", "party_lists: this is not a party list signed by a vertex") from error

@@ -91,7 +91,7 @@ def sign_jwt(claims: dict[str, Any], *, kind: str = "JWT") -> str:
 
     `kind` is the type (`typ`) in the JWT's header.
     """
-    return jwt.encode(claims, private_key(), algorithm="ES256", headers={"typ": kind})
+    return jwt.encode(claims, jwt.Key.load(private_key(), "ES256"), headers={"typ": kind})
 
 
 def private_key() -> ec.EllipticCurvePrivateKey:

@@ -212,7 +212,7 @@ def _check_answer(rule: Rule, question: RuleRequest, answer: _Answer) -> int:
     try:
         claims: dict[str, Any] = jwt.decode(
             answer.body.strip(),
-            str(rule.parameters["pubkey"]),
+            jwt.Key.load(str(rule.parameters["pubkey"]), algorithm),
             algorithms=[algorithm],
             options={
                 "require": ["exp"],

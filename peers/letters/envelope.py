@@ -71,7 +71,8 @@ class Channel:
     def write(self, content: Content, *, now: int) -> bytes:
         """Return a letter to the peer. `now` is in Unix seconds."""
         claims = msgspec.json.encode(Claims(self.fingerprint, now, uuid4(), content, corrected=True))
-        return self.seal(jwt.api_jws.encode(claims, self.own.identity, "ES256", headers={"typ": TYPE}).encode())
+        key = jwt.Key.load(self.own.identity, "ES256")
+        return self.seal(jwt.api_jws.encode(claims, key, headers={"typ": TYPE}).encode())
 
     def seal(self, signed: bytes) -> bytes:
         """Encrypt a JWS for the peer."""
@@ -83,7 +84,7 @@ class Channel:
             raise BadLetter("too_large")
         try:
             signed = unseal(self.own.letter, letter, _PURPOSE, self.inbound.encode())
-            verified = jwt.api_jws.decode_complete(signed, self.identity, algorithms=["ES256"])
+            verified = jwt.api_jws.decode_complete(signed, jwt.Key.load(self.identity, "ES256"), algorithms=["ES256"])
             if verified["header"].get("typ") != TYPE:
                 raise BadLetter("forged")
             claims = _CLAIMS.decode(verified["payload"])

@@ -36,7 +36,9 @@ def claims(**changed: Any) -> dict[str, Any]:
 def signed(payload: Any, key: Any = A.identity, algorithm: str = "ES256", **headers: Any) -> bytes:
     """Return a JWS that is a's valid letter to b, except for what the arguments change."""
     text = payload if isinstance(payload, bytes) else json.dumps(payload).encode()
-    return jwt.api_jws.encode(text, key, algorithm, headers={"typ": TYPE} | headers).encode()
+    load = jwt.Key.from_secret if algorithm == "HS256" else jwt.Key.load
+    loaded = None if algorithm == "none" else load(key, algorithm)
+    return jwt.api_jws.encode(text, loaded, algorithm, headers={"typ": TYPE} | headers).encode()
 
 
 def sealed(*arguments: Any, **headers: Any) -> bytes:

@@ -38,11 +38,11 @@ class RuleServer:
 
     def answer(self, received: Received) -> bytes:
         """Verify the vertex's signature on the request, and return an answer that the rule server has signed."""
-        signed_request = jwt.decode(received.body.decode(), self.vertex_keys[0], algorithms=["ES256"])
+        signed_request = jwt.decode(received.body.decode(), jwt.Key.load(self.vertex_keys[0], "ES256"))
         self.requests.append(signed_request)
         pem = self._key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         claims = {"request_id": signed_request["request_id"], "exp": int(time.time()) + 60, **self.claims}
-        return jwt.encode(claims, pem, algorithm="ES256").encode()
+        return jwt.encode(claims, jwt.Key.load(pem, "ES256")).encode()
 
 
 def add_external_rule(admin: Caller, server: RuleServer) -> str:

@@ -72,7 +72,8 @@ class Handler(BaseHTTPRequestHandler):
     def do_POST(self) -> None:
         token = self.rfile.read(int(self.headers["Content-Length"]))
         unchecked = {"verify_exp": False, "verify_iat": False}
-        self.server.received.append(claims := jwt.decode(token, self.server.vertex_key, ["ES256"], unchecked))
+        key = jwt.Key.load(self.server.vertex_key, "ES256")
+        self.server.received.append(claims := jwt.decode(token, key, options=unchecked))
         in_time = claims["iat"] - 10 <= time.time() + self.server.ahead < claims["exp"]
         self.send_response(self.server.status if in_time else 401)
         if self.server.status == 302:
@@ -132,7 +133,7 @@ def verdict(claims: Claims, **changed: Any) -> Claims:
 
 
 def signed(key: Any = OURS, algorithm: str = "ES256", **changed: Any) -> Answer:
-    return lambda claims: jwt.encode(verdict(claims, **changed), key, algorithm=algorithm).encode()
+    return lambda claims: jwt.encode(verdict(claims, **changed), jwt.Key.load(key, algorithm)).encode()
 
 
 def signed_with_the_public_key(claims: Claims) -> bytes:
@@ -158,7 +159,7 @@ def broken(claims: Claims) -> bytes:
 
 def with_lone_surrogate(claims: Claims) -> bytes:
     body = b'{"request_id":"\\ud800","verdict":"approve","exp":%d}' % (int(time.time()) + 60)
-    return jwt.api_jws.encode(body, OURS, algorithm="ES256").encode()
+    return jwt.api_jws.encode(body, jwt.Key.load(OURS, "ES256")).encode()
 
 
 @pytest.mark.parametrize(("key", "algorithm"), [(OURS, "ES256"), (RSA, "RS256")])
@@ -205,7 +206,7 @@ REFUSED: dict[str, Answer] = {
     "not a JWT": lambda claims: b"approve",
     "empty": lambda claims: b"",
     "too long": lambda claims: signed()(claims) + b" " * external.MAX_ANSWER,
-    "claims are a list": lambda claims: jwt.api_jws.encode(b"[]", OURS, algorithm="ES256").encode(),
+    "claims are a list": lambda claims: jwt.api_jws.encode(b"[]", jwt.Key.load(OURS, "ES256")).encode(),
 }
 
 
