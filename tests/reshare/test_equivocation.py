@@ -159,10 +159,13 @@ def test_second_restore_needs_a_second_agreement() -> None:
         restore_keystore(attempt, "a")
         attempt.advance("a")
         assert signing_error(old_share("a")) == "reshare_conflict"
+        assert attempt.row("a").new_share.suspended == KeyShare.RESTORED
         assert agree(attempt, "a")
         attempt.advance("a")
         assert signing_error(old_share("a")) is None
-    assert SharingOrder.objects.count() == 1
+        assert attempt.row("a").new_share.suspended == ""
+    agreed = [bytes(order.gid) for order in SharingOrder.objects.all()]
+    assert sorted(agreed) == sorted([attempt.hello.gid, bytes(attempt.row("a").new_gid)])
 
 
 def test_share_suspended_for_another_reason_stays_suspended() -> None:
