@@ -63,5 +63,5 @@ class Shell:
         state = shlex.quote(str(self._state))
         assignments = [f"{name}={shlex.quote(value)}" for name, value in variables.items()]
         save = f'{{ echo unset SSL_CERT_FILE; export -p; declare -f; printf "cd %q\\n" "$PWD"; }} > {state}'
-        script = "\n".join([f". {state}", *assignments, commands, save])
-        return run("bash", "-aeuo", "pipefail", "-c", script).strip()
+        script = "\n".join(["set -aeuo pipefail", f". {state}", *assignments, commands, save])
+        return run("bash", "-c", script).strip()

@@ -42,7 +42,7 @@ class Company:
         self._approve()
 
     def approve_key(self) -> None:
-        _review(self.ann, "")
+        _review(self.ann)
         self.ann.click("a:text-is('Change the settings')")
         self.ann.get_by_label("Owner", exact=True).select_option(label="treasury")
         self.ann.get_by_label("alpha", exact=True).check()
@@ -54,7 +54,7 @@ class Company:
         """Let both operators approve the decision that the first one has open."""
         _answer(self.ann, self._passwords["ann"])
         expect(self.ann.get_by_text("Proposed: another operator")).to_be_visible()
-        _review(self.ben, "")
+        _review(self.ben)
         _answer(self.ben, self._passwords["ben"])
         expect(self.ben.locator("#decision")).to_contain_text("approved")
 
@@ -126,25 +126,26 @@ def _remove_passkey(page: Page) -> None:
 def _confirm_with_passkey(page: Page) -> None:
     """Give the second confirmation of the deletion that waits on the overview."""
     _add_passkey(page)
-    _review(page, "/audit/deletion/")
+    _review(page)
     page.fill("textarea[name=reason]", "the quorum changes")
     page.click("button:has-text('Confirm deletion')")
     expect(page.get_by_text("Confirmed: this page")).to_be_visible()
     _remove_passkey(page)
 
 
-def _review(page: Page, path: str) -> None:
-    """Wait until the overview lists a decision whose address contains `path`, and open it."""
-    link = page.locator(f"[aria-labelledby=decide-now] a.vx-button[href*='{path}']")
+def _review(page: Page) -> None:
+    """Wait until the overview lists a decision, and open it."""
+    link = page.locator("[aria-labelledby=decide-now] a.vx-button")
     until_holds(lambda: bool(page.goto("/console/") and link.count()))
     link.click()
 
 
 def _answer(page: Page, password: str) -> None:
-    if page.locator("input[name=acknowledged]").count():
-        page.check("input[name=acknowledged]")
     page.fill("textarea[name=reason]", "as the guide says")
     page.fill("input[name=password]", password)
+    page.wait_for_load_state()
+    if page.locator("input[name=acknowledged]").count():
+        page.check("input[name=acknowledged]")
     page.get_by_role("button", name="Approve").click()
 
 
