@@ -111,9 +111,8 @@ def test_cluster_reshares_reloads_and_keeps_its_keys(checkout):
     (checkout / ".env").write_text("this line would stop any process that reads it")
     with running(checkout, "first", f"-m cluster.dev --port {port}") as dev:
         wait_for(dev, "Ready.")
-        script = documented("Reshare a key")
-        script[-1] += '\necho "$KEY $RID"'
-        key, rid = run(checkout, script).split()[-2:]
+        key = json.loads(run(checkout, [".dev/client", "--json", "keygen", "-t", "2", "a", "b", "c"]))["public_key"]
+        rid = run(checkout, [".dev/client", "reshare", key, "--to", "a", "b", "d", "-t", "2", "--no-watch"]).split()[-1]
         assert "name:   b" in run(checkout, [".dev/manage", "b", "card"], DATABASE_URL="another project's")
         assert "No migrations to apply" in run(checkout, [".dev/manage", "b", "migrate"])
 

@@ -101,9 +101,9 @@ def named(uses) -> set[tuple[str, str]]:
     return {(use.function, use.tag) for use in uses}
 
 
-def test_section_20_of_the_cryptography_has_exactly_the_tags_of_the_code():
+def test_section_20_and_the_kit_format_have_exactly_the_tags_of_the_code():
     bare = {("TH", tag) for tag in re.findall(r'`"([^"]+)"`', TAGS)}
-    assert named(formulas(TAGS)) | bare == named(calls())
+    assert named(formulas(TAGS + PAGES["kit-format.md"])) | bare == named(calls())
     assert not bare & named(calls(CHECKOUT / "mpc", CHECKOUT / "keys/kits")), "give these tags' parts too"
 
 

@@ -65,7 +65,7 @@ def test_commands_of_the_guide_to_rooms_work(folder: Path) -> None:
 
 
 def test_programs_of_the_readme_work(folder: Path) -> None:
-    one, several, _ = blocks("python")  # the third example needs the package eth-account
+    one, several = blocks("python")
     *_, states, refused = run(folder, sys.executable, "-", stdin=one).splitlines()
     assert "'created'" in states
     assert refused == "key_id_not_exists 400"
