@@ -76,15 +76,16 @@ def test_three_companies_go_from_nothing_to_a_verified_reshare(browser: Browser,
     for company, request in ((alpha, GUIDE.stay), (beta, GUIDE.stay), (gamma, GUIDE.join)):
         assert "operation_id" in json.loads(company.run(GUIDE.describe_quorum + request, **sent))
     for company in everyone:
-        until_holds(lambda company=company: company.run("api /reshares | jq -r '.results[-1].state'") == "pending")
-        assert "pending" in company.run(GUIDE.find_reshare)
+        until_holds(lambda company=company: company.run("api /reshares | jq -r '.results[-1].state'") == "voting")
+        assert "voting" in company.run(GUIDE.find_reshare)
 
     refused = alpha.run(GUIDE.propose_deletion, OPERATOR_TOKEN=companies[0].secret("admin_token"))
     assert "err_type" in json.loads(refused)
-    assert json.loads(alpha.run(GUIDE.propose_deletion, OPERATOR_TOKEN=_new_token(alpha.ann)))["state"] == "pending"
+    assert json.loads(alpha.run(GUIDE.propose_deletion, OPERATOR_TOKEN=_new_token(alpha.ann)))["state"] == "voting"
     _confirm_with_passkey(alpha.ben)
 
     for company in everyone:
+        until_holds(lambda company=company: company.run("api /reshares/$RID | jq .clean") == "true")
         report = company.run(GUIDE.verify)
         assert "1 of 1 keys have moved, and all their old shares are erased" in report
         assert "From 2 of alpha, beta to 2 of alpha, beta, gamma" in report
