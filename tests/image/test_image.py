@@ -47,7 +47,8 @@ def test_documented_comparison_covers_the_code_and_the_lock_but_not_the_installa
     files = {line.partition(",")[0] for line in listed.splitlines()}
     assert {"mpc/sign.py", "deploy/context/requirements.lock"} <= files
     assert [name for name in files if not (CHECKOUT / name).exists() and not name.startswith(PACKAGED)] == []
-    assert run("sh", "-c", command, env=as_docker(tmp_path)).split()[0] == sha256(listed.encode()).hexdigest()
+    hashed = listed.replace("\n", "\r\n").encode()  # RECORD is a CSV file, whose line ends `run` has translated
+    assert run("sh", "-c", command, env=as_docker(tmp_path)).split()[0] == sha256(hashed).hexdigest()
 
 
 def test_each_process_is_ready_and_has_only_the_secrets_that_it_needs(companies: list[Installation]) -> None:

@@ -13,6 +13,7 @@ import time
 from contextlib import ExitStack
 from copy import deepcopy
 from dataclasses import dataclass
+from itertools import count
 from pathlib import Path
 from typing import Any
 
@@ -101,6 +102,7 @@ class Node:
         self.volumes = folder / "volumes"
         self._network = f"vertex-pods-{secrets.token_hex(4)}"
         self._containers: list[str] = []
+        self._numbers = count()
         podman("network", "create", self._network)
         cleanup.callback(podman, "network", "rm", self._network)
         cleanup.callback(as_root, "rm", "-rf", self.volumes)
@@ -118,7 +120,7 @@ class Node:
     def play(self, release: Release, process: str, **changes: object) -> Pod:
         """Start one pod, with the process's name as its DNS name. `changes` replace fields of its container."""
         template = release.pods[process]
-        name = f"{self._network}-{process}-{len(self._containers)}"
+        name = f"{self._network}-{process}-{next(self._numbers)}"
         spec = deepcopy(template["spec"]) | {"restartPolicy": "Never"}  # a restart would hide a crash
         [container] = spec["containers"]
         container |= changes
