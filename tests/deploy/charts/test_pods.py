@@ -183,7 +183,9 @@ def test_restarted_container_does_not_pass_on_its_predecessors_heartbeat(node):
     pod = node.play(vertex_release(node), "listen", command=["sleep", "infinity"])
     pod.exec("python", "-c", "from vertex import probe; probe.touch()")
     assert pod.passes("startupProbe")
-    podman("restart", "--time=0", pod.container_name)
+    # Podman stops a pod when its last container exits, which would race with a restart of only the container.
+    podman("pod", "stop", "--time=0", pod.name)
+    podman("pod", "start", pod.name)
     assert pod.exec("ls", "/tmp").split() == ["vertex-alive"]
     assert not pod.passes("startupProbe")
 
