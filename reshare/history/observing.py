@@ -64,6 +64,7 @@ def _observe(account: Account) -> Observation:
         required=row.deletions_required or 0,
         new_threshold=row.new_threshold,
         unstored=account.unstored,
+        has_failed=_has_failed(account),
         confirmed=signers(CONFIRMED),
         against=signers(ABORTED),
         erased=[party for party in signers(DELETED) if party not in _disputed(account)],
@@ -74,6 +75,13 @@ def _observe(account: Account) -> Observation:
         return seen
     seen = _with_absences(_with_own_deletion(seen, row), absences_of(row))
     return _with_evidence(seen, row, open_old_quorum(row)) if row.state in Reshare.OPEN else seen
+
+
+def _has_failed(account: Account) -> bool:
+    """Return whether a new holder has failed. A leaver signs no FAILED, so it also goes by its own protocol run."""
+    if any(party.new_share == "failed" for party in account.participants):
+        return True
+    return account.reshare.run == Reshare.Run.FAILED and not account.stored
 
 
 def _disputed(account: Account) -> Sequence[str]:

@@ -12,6 +12,7 @@ class Phase(StrEnum):
 
     GATHERING = "gathering"
     DEALING = "dealing"
+    ABORTING = "aborting"
     VOTING = "voting"
     CHECKING = "checking"
     HOLDER_SILENT = "holder_silent"
@@ -54,6 +55,13 @@ _SUPERSEDE = "If enough holders have confirmed, let another reshare supersede it
 PHASES = {
     Phase.GATHERING: PhaseWords("gathering", "busy", "Waiting for the other holders to join the room{since}."),
     Phase.DEALING: PhaseWords("dealing", "busy", "Waiting for {who} to store the new share{since}."),
+    Phase.ABORTING: PhaseWords(
+        "aborting",
+        "warn",
+        "The protocol has failed. Waiting for {who} to vote to abort.",
+        "A holder that timed out earlier may never vote. If this lasts, let another reshare supersede this one.",
+        is_patient=False,
+    ),
     Phase.VOTING: PhaseWords("voting", "busy", "Waiting for {who} to confirm."),
     Phase.CHECKING: PhaseWords(
         "checking", "busy", "Your confirmation counts as soon as this vertex has checked the new shares."

@@ -75,6 +75,7 @@ class Observation:
     new_threshold: int = 0
     holders: Sequence[NewHolder] = ()
     unstored: Sequence[str] = ()
+    has_failed: bool = False  # the protocol ended without a new share that the reshare needs
     confirmed: Collection[str] = ()
     against: Collection[str] = ()
     erased: Collection[str] = ()
@@ -264,6 +265,9 @@ def _own_hold(seen: Observation) -> Wait | None:
 
 
 def _while_voting(seen: Observation) -> Wait:
+    if seen.unstored and seen.has_failed:
+        missing = len(seen.old) - seen.required + 1 - len(seen.against)
+        return Wait(Phase.ABORTING, seen.undecided, seen.since, min(missing, len(seen.undecided)))
     if seen.unstored:
         return Wait(Phase.DEALING, seen.unstored, seen.since)
     for concern, phase in _CONCERNS.items():

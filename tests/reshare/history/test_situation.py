@@ -50,6 +50,8 @@ TO_C = FileDelivery("vote", ids("c"), is_blocking=True)
 PHASE_CASES = [
     (Phase.GATHERING, seen("waiting"), "", "to join the room since 3 Jan, 18:30 UTC"),
     (Phase.DEALING, seen("running", unstored="bd"), "bd", "Waiting for b and d to store"),
+    (Phase.ABORTING, seen(unstored="abd", has_failed=True, against="a"), "bc", "Waiting for b or c to vote to abort."),
+    (Phase.ABORTING, seen(unstored="abd", has_failed=True, against="a", required=1), "bc", "for b and c to vote"),
     (Phase.VOTING, seen(), "abc", "Waiting for 2 of a, b and c to confirm."),
     (Phase.VOTING, seen(confirmed="a"), "bc", "Waiting for b or c to confirm."),
     (Phase.VOTING, seen(against="a"), "bc", "Waiting for b and c to confirm."),

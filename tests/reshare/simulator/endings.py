@@ -11,7 +11,7 @@ from keys.models import ProtocolSession
 from reshare.history.observing import situation_of
 from reshare.history.phases import Phase
 from reshare.models import Reshare
-from tests.reshare.simulator import operators
+from tests.reshare.simulator import operators, requests
 from tests.reshare.simulator.steps import reshare_of
 
 ROUNDS = 6  # a file there and back, a vote, a waiver and the file for the erasure can each need a round of their own
@@ -89,6 +89,19 @@ def _follow_pages(world):
             world.wait(20)  # until a silent holder can be waived
     _perform(world, "reject", only_if=_is_outbid)
     world.wait(61)
+    _supersede_failed(world)
+
+
+def _supersede_failed(world):
+    """Reshare a key again among its holders if a page says that an attempt has failed and still waits for votes."""
+    for name in world.online:
+        world.enter(name)
+        for row in list(Reshare.objects.filter(state__in=Reshare.OPEN).exclude(rid=None).exclude(old_share=None)):
+            world.enter(name)
+            if situation_of(Reshare.objects.get(id=row.id)).phase == Phase.ABORTING:
+                key = world.truth.keys.index(bytes(row.public_key)) + 1
+                requests.repair(world, key, set(map(bytes.fromhex, row.old_parties)))
+                world.settle()
 
 
 def _perform(world, duty, only_if=lambda world, **where: True):

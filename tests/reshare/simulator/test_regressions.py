@@ -178,6 +178,13 @@ HISTORIES = {
         wait seconds=1800
         approve what=agree at=b
     """,
+    # Seed 394515850, on 0.7.0
+    "a_failed_attempt_that_only_one_holder_knows_can_be_superseded": """
+        create_keys holders=abc threshold=3
+        delay at=a messages=outgoing
+        refresh
+        wait seconds=130
+    """,
 }
 
 
