@@ -232,7 +232,10 @@ def _wait(seen: Observation) -> Wait:
         return Wait(Phase.TOO_FEW_SHARES if seen.is_short else Phase.TOO_FEW_NEW_SHARES, lost)
     if not seen.can_complete and seen.recorded_lost:
         return Wait(Phase.DEADLOCKED, sorted(seen.recorded_lost))
-    return _while_erasing(seen) if seen.state == State.COMMITTED else _own_hold(seen) or _while_voting(seen)
+    # A worker stores the last confirmation a moment before it changes the state.
+    if seen.state == State.COMMITTED or 0 < seen.required <= len(seen.confirmed):
+        return _while_erasing(seen)
+    return _own_hold(seen) or _while_voting(seen)
 
 
 def _while_erasing(seen: Observation) -> Wait:

@@ -72,6 +72,7 @@ PHASE_CASES = [
     (Phase.DEADLOCKED, seen(against="a", recorded_lost="b"), "b", "can't complete without b"),
     (Phase.DISPUTED, seen("committed", is_disputed=True), "", "Receipts conflict"),
     (Phase.ERASING, seen("committed", erased="b", d="silent"), "ac", "Waiting for a and c to erase"),
+    (Phase.ERASING, seen(confirmed="ab"), "abc", "Enough holders have confirmed."),
     (Phase.ERASURE_HELD, seen("committed", b="lost", d="silent"), "bd", "erasing waits for b and d"),
     (Phase.ERASURE_HELD, seen("committed", b="aged", d="aged", held="erasure"), "bd", "erasing waits for b and d"),
     (Phase.COMPLETE, seen("complete", erased="ab"), "c", "Waiting for c to erase"),
