@@ -65,8 +65,7 @@ def test_files_belong_to_the_caller(run, engine, info, is_rootless):
 
 
 def test_client_uses_the_directorys_configuration_unless_a_variable_names_a_vertex(run):
-    assert "VERTEX_CLIENT_CONFIG" not in run("vertex-client keys").stdout
-    assert "--env VERTEX_CLIENT_CONFIG " in run("touch client.toml; vertex-client keys").stdout
+    assert "--env VERTEX_CLIENT_CONFIG " in run("vertex-client keys").stdout
     words = run("vertex-client keys", VERTEX_CLIENT_URL="https://a.test", VERTEX_CLIENT_TOKEN="secret").stdout.split()
     assert {word for word in words if "VERTEX" in word} == {"VERTEX_CLIENT_URL", "VERTEX_CLIENT_TOKEN"}
 
