@@ -37,7 +37,7 @@ def check_absent_holders(world):
     if truth.has_records:
         _perform(world, "vertex_found")
     for pause in (61, LONGEST_PAUSE + 1):
-        if any(_untold_peers(world, attempt) for attempt in attempts):
+        if any(_untold_peers(world, attempt) or _leftovers(truth, attempt.gid) for attempt in attempts):
             world.wait(pause)
     for attempt in attempts:
         if untold := _untold_peers(world, attempt):
@@ -69,11 +69,16 @@ def _is_replaced(truth, gid):
     return any(each.gid == gid and len(each.accepts) >= each.needed for each in truth.attempts.values())
 
 
+def _leftovers(truth, gid):
+    """Return the vertices that still have a share of a replaced generation."""
+    return [share.vertex for share in truth.generation(gid) if share.is_readable] if _is_replaced(truth, gid) else []
+
+
 def _loose_ends(world, attempts):
     """Yield the signature and the details of each thing that these attempts have left unfinished."""
     truth = world.truth
     for gid in dict.fromkeys(attempt.gid for attempt in attempts):
-        if _is_replaced(truth, gid) and (left := [x.vertex for x in truth.generation(gid) if x.is_readable]):
+        if left := _leftovers(truth, gid):
             yield "an old share outlives its reshare although operators follow the pages", f"the shares of {left}"
     for name in world.online:
         world.enter(name)

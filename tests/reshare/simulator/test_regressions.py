@@ -185,6 +185,14 @@ HISTORIES = {
         refresh
         wait seconds=130
     """,
+    # Seed 365264358, on 0.7.0
+    "a_peer_that_missed_a_complete_reshare_erases_within_an_hour": """
+        create_keys holders=abc
+        go_offline at=c
+        reshare to=ab absent=c
+        approve at=ab what=deletion
+        wait seconds=691200
+    """,
 }
 
 
