@@ -73,8 +73,8 @@ def _beat() -> None:
         time.sleep(settings.VERTEX_LEASE / BEATS)
         try:
             renew_leases()
-        except Exception as error:
-            log.warning("leases_not_renewed", error=type(error).__name__)
+        except Exception:
+            log.exception("leases_not_renewed")
             connection.close()
         if not _running:
             connection.close()

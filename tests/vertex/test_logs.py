@@ -4,11 +4,15 @@ import io
 import json
 import logging
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from unittest.mock import Mock
 
 import pytest
 import redis
 import structlog
+from django.db import OperationalError
 
+from keys.sessions import workload
 from tests.api import Api
 from vertex import logs
 from vertex.requests import bound_request_id
@@ -102,3 +106,11 @@ def test_outage_is_logged_in_one_line_for_each_request_that_it_hits(written, mon
         ("back_end_unavailable", "step_failed", "ConnectionError: connection refused", False)
     }
     assert (bug["event"], "Traceback" in bug["exception"]) == ("step_failed", True)
+
+
+def test_lease_heartbeat_logs_an_outage_once(written, monkeypatch) -> None:
+    monkeypatch.setattr(workload, "time", Mock(sleep=Mock(side_effect=[*[None] * 7, SystemExit])))
+    monkeypatch.setattr(workload, "renew_leases", Mock(side_effect=OperationalError("no server")))
+    with ThreadPoolExecutor(1) as thread, pytest.raises(SystemExit):
+        thread.submit(workload._beat).result()
+    assert [(line["event"], line.get("during")) for line in lines(written)] == [(logs.OUTAGE, "leases_not_renewed")]
