@@ -59,7 +59,8 @@ PHASES = {
         "aborting",
         "warn",
         "The protocol has failed. Waiting for {who} to vote to abort.",
-        "A holder that timed out earlier may never vote. If this lasts, let another reshare supersede this one.",
+        "A holder that timed out earlier may never vote. If this lasts, the old holders can let another reshare "
+        "supersede this one.",
         is_patient=False,
     ),
     Phase.VOTING: PhaseWords("voting", "busy", "Waiting for {who} to confirm."),

@@ -7,7 +7,7 @@ failed, operators who follow the pages bring a reshare with absent holders to it
 from django.conf import settings
 
 from audit.holdings import LONGEST_PAUSE
-from keys.models import ProtocolSession
+from keys.models import PartyIdentity, ProtocolSession
 from reshare.history.observing import situation_of
 from reshare.history.phases import Phase
 from reshare.models import Reshare
@@ -98,15 +98,29 @@ def _follow_pages(world):
 
 
 def _supersede_failed(world):
-    """Reshare a key again among its holders if a page says that an attempt has failed and still waits for votes."""
+    """Reshare a key again if a page says that an attempt has failed and still waits for votes.
+
+    An old holder reshares it among the old holders. A joiner asks them to repeat the change.
+    """
     for name in world.online:
         world.enter(name)
-        for row in list(Reshare.objects.filter(state__in=Reshare.OPEN).exclude(rid=None).exclude(old_share=None)):
+        for row in list(Reshare.objects.filter(state__in=Reshare.OPEN).exclude(rid=None)):
             world.enter(name)
             if situation_of(Reshare.objects.get(id=row.id)).phase == Phase.ABORTING:
                 key = world.truth.keys.index(bytes(row.public_key)) + 1
-                requests.repair(world, key, set(map(bytes.fromhex, row.old_parties)))
+                if row.old_share_id is None:
+                    to = "".join(_vertices_with(world, list(map(bytes.fromhex, row.new_parties))))
+                    requests.supersede(world, to=to, threshold=row.new_threshold, key=key)
+                else:
+                    requests.repair(world, key, set(map(bytes.fromhex, row.old_parties)))
                 world.settle()
+
+
+def _vertices_with(world, parties):
+    """Yield the vertex of each of these parties, even if it never had a share."""
+    for name in world.online:
+        world.enter(name)
+        yield from [name] * PartyIdentity.objects.filter(public__in=parties).count()
 
 
 def _perform(world, duty, only_if=lambda world, **where: True):

@@ -185,6 +185,16 @@ HISTORIES = {
         refresh
         wait seconds=130
     """,
+    # Seed 4799783, on 0.7.0
+    "a_failed_attempt_that_only_a_joiner_knows_ends_when_the_change_is_repeated": """
+        create_keys holders=abc
+        reshare to=ad absent=c
+        approve at=ab what=deletion
+        wait seconds=130
+        delay at=c messages=outgoing
+        move to=bcd
+        wait seconds=130
+    """,
     # Seed 365264358, on 0.7.0
     "a_peer_that_missed_a_complete_reshare_erases_within_an_hour": """
         create_keys holders=abc
