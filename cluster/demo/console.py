@@ -118,7 +118,7 @@ class Operator:
 
     def confirm(self, page: str, *, reason: str) -> None:
         """Confirm the deletion of the old share that the page is about."""
-        if "Confirmed: this page" not in self.decide(page, reason=reason):
+        if "Confirmed: " not in self.decide(page, reason=reason):
             raise RuntimeError("the console did not accept the confirmation")
 
 
