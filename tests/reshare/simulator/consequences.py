@@ -75,7 +75,9 @@ class _Aftermath:
         self.row = Reshare.objects.get(id=promise.row_id)
         self.vote = self.attempt.votes.get(promise.party)
         faulty, new = truth.damaged | truth.restored, {share.vertex for share in truth.new_shares(promise.rid)}
-        self.is_healthy = promise.at not in faulty and promise.at not in traffic.deaf
+        # All work has settled, so only a crashed worker can have a lease. The order waits until that expires.
+        is_leased = self.row.session is not None and self.row.session.lease_until is not None
+        self.is_healthy = promise.at not in faulty and promise.at not in traffic.deaf and not is_leased
         self.has_quiet_network = not (traffic.deaf or traffic.mute or world.machines.crashed)
         self.can_prove = self.is_healthy and self.has_quiet_network and new <= set(world.online) - faulty
         if promise.party not in self.attempt.in_room:  # letters need equal clocks, and a peer in the room

@@ -203,6 +203,17 @@ HISTORIES = {
         approve at=ab what=deletion
         wait seconds=691200
     """,
+    # Seed 724639583, on 0.7.0
+    "an_order_waits_for_the_lease_of_a_crashed_worker": """
+        create_keys holders=abcd threshold=3 strangers=c
+        reshare to=abd absent=c
+        approve at=a what=deletion
+        wait seconds=20
+        crash at=b after=2
+        approve what=deletion at=b
+        come_back at=b
+        approve what=carry at=b
+    """,
 }
 
 
