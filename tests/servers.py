@@ -37,6 +37,7 @@ def cluster_servers() -> Iterator[Servers]:
     """PostgreSQL and Redis for real vertices only, because other tests delete all data in Redis.
 
     Import this fixture in a folder's conftest.py. Otherwise the folder's cluster finds the data of an earlier one.
+    A second cluster needs servers of its own, because its vertices would share queues and heartbeats with the first's.
     """
     with closing(open_servers(without_embedded_servers(), tmpfs=True)) as servers:
         yield servers

@@ -1,11 +1,13 @@
 """A worker holds the shares, so it loads no code that it doesn't need. One that only sends messages holds none."""
 
 import re
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from cluster.cluster import Cluster
+from cluster.embedded import EmbeddedServers
 from cluster.vertex import Vertex
 from tests.suites.table import CHECKOUT
 from tests.vertices.outside import key_state, keygen, new_party, reshared, sign, until, vote
@@ -33,9 +35,12 @@ def own_lines(modules):
 
 
 @pytest.fixture(scope="module")
-def pair(cluster_servers, listener, tmp_path_factory):
-    options = {"servers": cluster_servers, "settings": {"VERTEX_WEBHOOK_HOSTS": listener.host}, "operators": False}
-    with VerboseCluster(2, tmp_path_factory.mktemp("lean"), **options) as started:
+def pair(listener, tmp_path_factory):
+    options = {"settings": {"VERTEX_WEBHOOK_HOSTS": listener.host}, "operators": False}
+    with (
+        closing(EmbeddedServers(tmpfs=True)) as servers,
+        VerboseCluster(2, tmp_path_factory.mktemp("lean"), servers=servers, **options) as started,
+    ):
         yield started.vertices
 
 
