@@ -16,6 +16,8 @@ ROUND = 0.25  # simulated seconds for which one party computes a round
 _RUNNING = """SELECT count(*) FROM reshare_reshare JOIN peers_plannedkey USING (moved_id)
                 JOIN peers_plan AS plan ON plan.id = plan_id
                WHERE state IN ('waiting', 'running') AND operation_id IS NOT NULL"""
+_FIRST_KEYS = """SELECT plan_id::text, encode(public_key, 'hex') FROM peers_plannedkey
+                   JOIN keys_keyshare AS share ON share.id = share_id WHERE index = 0"""
 
 
 class _Turn(deque):
@@ -92,10 +94,12 @@ class LargeMoves:
         return self.vertices[name].call(self.users.tokens[name], route, body, **headers)
 
     def request(self, name, keys):
-        """Ask this vertex for the move, and return the ids of its plans."""
+        """Ask this vertex for the move, and return the ids of its plans in the order of their keys."""
         answer = self.call(name, "POST /moves", {"key_ids": keys, "from": "c", "to": "d"}, prefer="respond-async")
         assert answer.status_code == 202, answer.json()
-        return answer.json()["move_ids"]
+        # The API sorts plans by creation time, but the simulated clock stands still during a request.
+        first_key = dict(self.vertices[name].rows(_FIRST_KEYS))
+        return sorted(answer.json()["move_ids"], key=lambda plan: keys.index(first_key[plan]))
 
     def approve(self, name, plans):
         """Approve these plans at one vertex, in this order."""
