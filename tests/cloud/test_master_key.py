@@ -121,7 +121,7 @@ def test_outage_of_the_kms_delays_only_the_clearing_of_memory(kms, cluster, shar
     kms.wire.target = ("127.0.0.1", reserve_port())
     try:
         move_key(share, "ed25519", cluster.vertices, parties=list("abc"), new_threshold=2)
-        wait(lambda: "exited with status" in log_of(a), "the successor's failure")
+        wait(lambda: re.search(r"Worker \d+ exited", log_of(a)), "the successor's failure")
         sign(share)
         assert (worker_of(a), rows(a, erasure)) == (old, [(False,)])
         assert re.search("keystore: WRONG. VERTEX_MASTER_KEY_COMMAND failed", run(a, "doctor").stdout)
