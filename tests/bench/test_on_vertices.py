@@ -152,7 +152,9 @@ def test_all_figures_of_a_cluster_are_measured(cluster: Cluster) -> None:
 def test_supervised_workers_are_compared_with_plain_ones(cluster: Cluster, request) -> None:
     before = len(cluster.vertices)
     request.addfinalizer(lambda: [cluster.destroy_vertex(vertex.name) for vertex in cluster.vertices[before:]])
-    with patch.multiple(erasure, ROUNDS=2, EACH=5, MOVES=2, _IDLE_AFTER=0), patch.object(service, "idle_load", dict):
+    # On a slow host, one replacement can overlap all of these few moves. The next test covers overlaps.
+    short_run = patch.multiple(erasure, ROUNDS=2, EACH=5, MOVES=2, _IDLE_AFTER=0, _workers=set)
+    with short_run, patch.object(service, "idle_load", dict):
         *ratios, failed = erasure.measure(cluster)
     assert [ratio.bar for ratio in ratios] == [None, 1.05, None, None, None, 1.1]
     assert [ratio.more["n"] for ratio in ratios] == [2] * 6
