@@ -3,6 +3,7 @@
 import secrets
 import time
 from collections.abc import Iterator
+from functools import partial
 
 import pytest
 
@@ -134,12 +135,14 @@ def _assert_recovered(signing: Signing, company: Installation) -> None:
     """Wait until the latest calls at a company have all succeeded."""
     back = time.monotonic()
 
-    def recovered() -> bool:
+    def have_succeeded(count: int) -> bool:
         errors = [call.error for call in signing.calls if call.party == company.name and call.begun >= back]
-        return errors[-IN_A_ROW:] == [""] * IN_A_ROW
+        return errors[-count:] == [""] * count
 
     try:
-        until_holds(recovered)
+        # One wait for all the calls would also test the host's speed.
+        for count in range(1, IN_A_ROW + 1):
+            until_holds(partial(have_succeeded, count))
     except AssertionError:
         pytest.fail(f"{signing.signed(back)} calls succeeded. Failed: {signing.failed(back)[-10:]}{company.logs()}")
 
