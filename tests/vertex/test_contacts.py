@@ -177,7 +177,8 @@ def seconds_until_it_yields(own, ages, clock):
 def clock(monkeypatch):
     """The monotonic time of the processes, one of which is a healthy `listen`."""
     worker({}).report("listen", ["listen"])
-    clock = Mock(now=time.monotonic(), monotonic=lambda: clock.now)
+    # Whole seconds add up exactly, so a delay ends at the step that the tests expect.
+    clock = Mock(now=round(time.monotonic()), monotonic=lambda: clock.now)
     monkeypatch.setattr(contacts, "time", clock)
     monkeypatch.setattr("tests.contacts.time", clock)
     monkeypatch.setattr(contacts, "YIELD_AFTER", 5)
