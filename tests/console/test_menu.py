@@ -27,7 +27,7 @@ from tests.peers.plans.scene import scene
 __all__ = ["operator", "scene"]
 pytestmark = pytest.mark.long
 
-# The pages of the releases up to 0.6.0, below /console/. `*` stands for an id. Never remove one.
+# The pages of the releases up to 0.7.0, below /console/. `*` stands for an id. Never remove one.
 RELEASED_LISTS = """
     audit/audithead audit/decision audit/deletion audit/event audit/segment keys/apikey keys/apiuser keys/consolesession
     keys/keyshare keys/namedaddress keys/operator keys/policy keys/protocolsession keys/rule keys/webhookdelivery
