@@ -64,6 +64,7 @@ RELEASES = (
     Release("828711d7", dialect="Decisions", protocol=2),
     Release("5e5a3e78", dialect="Decisions", protocol=2),
     Release("6fe4b4a0", dialect="Decisions", protocol=2),
+    Release("7f1ce76d", dialect="Decisions", protocol=2),
 )
 
 
