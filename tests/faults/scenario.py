@@ -222,10 +222,11 @@ class Run:
         """Return whether the reshare is finished for all shares.
 
         After an abort, the old shares must be active, and the new ones parked or discarded. Otherwise the old shares
-        must be erased, and the new ones active.
+        must be erased, and the new ones active. A kill point can't prevent the discarding, and may lie within it.
         """
+        given_up = {"discarded"} if isinstance(self.fault, AtPoint) else {"parked", "discarded"}
         wanted = [(member, {"active"} if aborts else {"erased"}) for member in old]
-        wanted += [(member, {"parked", "discarded"} if aborts else {"active"}) for member in new]
+        wanted += [(member, given_up if aborts else {"active"}) for member in new]
         return all(self._state(member) in states for member, states in wanted)
 
     def _state(self, member: Member) -> str:
