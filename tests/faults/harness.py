@@ -14,6 +14,7 @@ from cluster.embedded import Servers
 from tests.faults.invariants import broken_chain
 from tests.faults.kept import ResultFile
 from tests.faults.life import Life, World
+from tests.faults.points import Path as Way
 from tests.faults.result import Result
 from tests.faults.scenario import Run, Scenario
 from tests.faults.supervisor import Supervisor
@@ -26,6 +27,9 @@ USUAL = 3.0  # seconds that a key generation takes, unless the machine is slow
 MOST_PATIENCE = 600.0
 TRIES = 3  # attempts to generate a key, because the fault of another scenario may end the key generation
 MAX_GENERATIONS = 8  # reshares of a key before it is replaced, because each reshare makes the checks slower
+# Aborts in a row before a key is replaced. Their rooms stay open and each carries the receipts of all of them, so the
+# work grows faster than their number and would overload a host that runs all vertices.
+MAX_ABORTS = 2
 
 
 class Harness:
@@ -121,12 +125,13 @@ class Harness:
         def lane(number: int) -> None:
             rng = random.Random(f"{self.seed}/{number}")
             life: Life | None = None
+            aborts = 0
             while True:
                 scenario = take(life) if life is not None else None
                 if scenario is None or life is None:
                     if (left := first()) is None:  # generate a key only if a scenario needs one
                         return
-                    life = self._prepared(rng, left.shape.t, left.shape.n)
+                    life, aborts = self._prepared(rng, left.shape.t, left.shape.n), 0
                     continue
                 seed = f"{self.seed}/{scenario.name}/{scenario.role}/{scenario.path}/{scenario.shape.name}"
                 result = (scenario.run or Run)(self.world, self.supervisor, life, scenario, seed).play()
@@ -136,7 +141,9 @@ class Harness:
                     if self._result_file is not None:
                         self._result_file.add(result)
                     self.say(f"{len(self.results):4} {line(result)}")
-                if not result.ok or (scenario.run or Run).uses_up_key or len(life.past) >= MAX_GENERATIONS:
+                aborts = aborts + 1 if scenario.path == Way.ABORT else 0
+                is_worn = len(life.past) >= MAX_GENERATIONS or aborts >= MAX_ABORTS
+                if not result.ok or (scenario.run or Run).uses_up_key or is_worn:
                     life = None
 
         def guarded(number: int) -> None:
