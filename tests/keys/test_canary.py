@@ -31,6 +31,7 @@ from tests.decided import decide
 from tests.keys.canaries import AllLogRecords, Canaries, database_dump, encodings
 from tests.life import Party, Vertex, in_parallel
 from vertex.celery import app
+from vertex.rates import Rate
 
 REQUIRED = {
     "identity seed",
@@ -194,6 +195,8 @@ def test_no_secret_appears_unencrypted(
 ) -> None:
     canaries = Canaries()
     settings.VERTEX_TWO_PERSON = False
+    # At the default rate, a bucket expires from Redis within milliseconds, before or while the test searches it.
+    settings.VERTEX_RATE = Rate(count=100, seconds=86_400)
     backup_key = tmp_path / "backup.key"
     settings.VERTEX_BACKUP_PUBLIC_KEY = new_backup_key(backup_key)
     canaries.add("backup key", bytes.fromhex(backup_key.read_text()))
@@ -235,6 +238,7 @@ def test_no_secret_appears_unencrypted(
         "keystore": files(Path(settings.VERTEX_KEYSTORE)),
         "reprs": repr([vertex.tasks, parties, [party.share for party in parties], canaries.__class__]).encode(),
     }
+    assert b":rate:" in places["broker"]
     for place, content in places.items():
         with subtests.test(place):
             assert len(content) > 100
