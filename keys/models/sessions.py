@@ -143,7 +143,6 @@ class ProtocolSession(models.Model):
     awaits_room = False  # whether a step waits until the room is read to its end. Not stored either.
     has_read_room: bool | None = None  # whether that has just succeeded or failed. Not stored either.
     has_losses = False  # whether a party is recorded as lost, so that the room may never settle. Not stored either.
-    is_dormant = False  # whether the session stays open although it expects no further message. Not stored either.
 
     class Meta:
         constraints = [

@@ -46,8 +46,9 @@ from vertex.scheduling import age_backoff
 log = structlog.get_logger()
 State = ProtocolSession.State
 CHECK_SHARE_TASK = TaskReference[str]()
-# The longest pause (seconds) before a waiting session is retried. The second value is for sessions that have nothing
-# left to do, and whose messages are in the room.
+# The longest pause (seconds) before a waiting session is retried. The second value is for sessions that only wait for
+# the other parties to finish. An aborted reshare needs the first, because each retry also checks for a lost old share
+# and posts receipts that the relay has missed.
 MAX_PAUSE, MAX_PAUSE_SETTLED = 60.0, 600.0
 SETTLE_WAIT = 2.0  # the most seconds that a worker waits for a key's next receipts before it parks the session
 MAX_PAGES = 100  # the most responses in which a room must be read, so that no relay can keep a worker for ever
@@ -345,6 +346,5 @@ def seed_destroy(session: ProtocolSession, lease: Lease) -> None:
 def _pause(session: ProtocolSession) -> timedelta:
     """Return the time after which a waiting session is retried. Older sessions are retried less often."""
     age = (clock.now() - session.created_at).total_seconds()
-    is_idle = SETTLED in session.posted or (session.is_dormant and session.posted)
-    longest = MAX_PAUSE_SETTLED if is_idle else MAX_PAUSE
+    longest = MAX_PAUSE_SETTLED if SETTLED in session.posted else MAX_PAUSE
     return timedelta(seconds=age_backoff(age / 10, settings.VERTEX_SWEEP, longest))

@@ -19,7 +19,7 @@ from reshare.history.events import record_steps, unlogged_steps
 from reshare.models import Reshare
 from reshare.orders import attempt_orders, moves
 from reshare.rule.facts import conflicts
-from reshare.rule.types import Attempt, DeletionState, Kind, New
+from reshare.rule.types import Attempt, DeletionState, Kind
 from reshare.rule.view import View
 
 log = structlog.get_logger()
@@ -108,15 +108,6 @@ def awaits_decision(row: Reshare, view: View) -> bool:
     rid = bytes(row.rid or b"")
     undecided = row.old_share is not None and view.deletions.get(rid) in (None, DeletionState.PENDING)
     return undecided and rid in view.facts.stored and row.state == State.VOTING
-
-
-def is_dormant(row: Reshare, view: View) -> bool:
-    """Return whether an aborted attempt has all votes, and this party keeps no new share of it.
-
-    Such an attempt stays open until its generation is replaced, because dishonest parties could still complete it.
-    """
-    rid = bytes(row.rid or b"")
-    return row.state == State.ABORTED and rid in view.facts.unanimous and view.new.get(rid) != New.PARKED
 
 
 def update_status(snapshot: Snapshot) -> list[Reshare]:

@@ -39,7 +39,7 @@ from reshare import webhook_events
 from reshare.engine import challenges
 from reshare.engine.executor import advance
 from reshare.engine.holdings import store_new_shares
-from reshare.engine.status import awaits_decision, is_dormant, missing_receipts
+from reshare.engine.status import awaits_decision, missing_receipts
 from reshare.erasure_progress import erasures_of
 from reshare.evidence import other_attempts, preimages
 from reshare.evidence.counting import attempt_of
@@ -340,7 +340,6 @@ class ReshareHandler(ReplayedHandler):
             awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
             session.parks_at_once = awaits_operator or rid in snapshot.held or (is_aged and known.state == State.VOTING)
             session.outgoing = snapshot.messages.get(rid, ())
-            session.is_dormant = is_dormant(known, snapshot.view)
         session.has_losses = snapshot.has_losses
         return known is not None and known.ended_at is not None
 
