@@ -13,8 +13,6 @@ PY := $(VENV)/bin/python
 PYTEST = $(PY) -m pytest -q -n auto $(ARGS)
 SUITES ?= $(shell $(PY) -m tests.suites)
 INSTALLED := $(VENV)/.installed
-# The client is a separate package, which is used without installing it.
-export PYTHONPATH := $(CURDIR)/client/src
 # Most installed modules are never imported, so each is compiled at its first use.
 unexport PYTHONDONTWRITEBYTECODE
 
@@ -42,16 +40,17 @@ default: install help
 help:
 	@awk -F: '/^## / { text = substr($$0, 4) } /^[a-z-]+:/ && text { printf "%-15s %s\n", $$1, text; text = "" }' Makefile
 
-## Create .venv with the locked packages. All other targets do this when needed.
+## Create .venv with the locked packages and the client. All other targets do this when needed.
 install: $(INSTALLED)
 
 ## Print the path of a supported Python, after a download if necessary.
 python:
 	@$(PRINT_PYTHON)
 
-$(INSTALLED): requirements/dev.lock $(call if_broken,$(VENV))
+$(INSTALLED): requirements/dev.lock client/pyproject.toml $(call if_broken,$(VENV))
 	@$(NEW_VENV)
 	$(PY) -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r requirements/dev.lock
+	$(PY) -m pip install --quiet --disable-pip-version-check --no-deps --no-build-isolation --editable client
 	@touch $@
 
 ## Reshare a key on four real vertices. ARGS=--all adds more steps; ARGS=--keep leaves the consoles open.
@@ -60,7 +59,7 @@ demo: $(INSTALLED)
 
 ## Run a cluster that keeps its data and reloads edited code. ARGS=--reset deletes the data.
 dev: $(INSTALLED)
-	@exec $(PY) -m cluster.dev $(ARGS)
+	@exec $(PY) -m tests.tools.dev $(ARGS)
 
 # Downloads PostgreSQL and Valkey if the tests need them, because pytest would hide the progress.
 servers: $(INSTALLED)
@@ -128,7 +127,7 @@ screenshots: $(INSTALLED)
 
 ## Measure the headline figures of docs/reference/performance.md, as JSON lines. ARGS="--only NAME" runs any one part.
 bench: $(INSTALLED)
-	@exec $(PY) -m cluster.bench $(ARGS)
+	@exec $(PY) -m tests.tools.bench $(ARGS)
 
 ## Measure the test coverage of mpc/. Fails below the limit in pyproject.toml.
 coverage: $(INSTALLED)

@@ -6,12 +6,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from vertex_input.inputs import Lines
+from vertex_input.values import unquoted
+
 from audit import chain
 from audit.files import Events, UnreadableInput, heads_in, open_parts, read_heads, read_key
 from audit.findings import Findings
 from audit.heads import OWN, SEEN, Head, PublicKey
-from vertex_input.inputs import Lines
-from vertex_input.values import unquoted
 
 __all__ = ["BEGINNING", "Checks", "Report", "UnreadableInput", "parse_claim", "read_heads", "read_key", "verify_files"]
 

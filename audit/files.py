@@ -15,10 +15,11 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TypeVar
 
-from audit import chain
-from audit.heads import OWN, PREFIX, Head, PublicKey
 from vertex_input.errors import InputError
 from vertex_input.inputs import Lines, is_json, name_of, not_json, read_input
+
+from audit import chain
+from audit.heads import OWN, PREFIX, Head, PublicKey
 
 T = TypeVar("T")
 # Upper limit for a line's length in characters. An event has at most 64 KiB of data, besides its other fields.

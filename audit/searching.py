@@ -12,7 +12,6 @@ from uuid import UUID
 from django.contrib.postgres.search import SearchQuery, SearchVector, SearchVectorExact
 from django.db.models import F, Func, Q, TextField
 from django.db.models.lookups import Regex
-
 from vertex_input.values import items, unquoted
 
 MAX_SEARCH = 1_000  # maximum number of characters in a search

@@ -12,12 +12,12 @@ from urllib.parse import quote, urlsplit, urlunsplit
 
 import psycopg
 import redis
+from vertex_input.values import unquoted
 
 from cluster.ports import reserve_port
 from cluster.process import Child, StartError, run, spawn
 from cluster.rundir import RunDir, ServerDir, server_user
 from cluster.server_programs import server_programs
-from vertex_input.values import unquoted
 
 START_TIMEOUT = 60.0
 REDIS_DATABASES = 64

@@ -11,7 +11,7 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from cluster.cluster import CHECKOUT, Cluster
+from cluster.cluster import Cluster
 from cluster.peers import VertexShare, allow, call, make_key, new_user, wait_for_names
 from cluster.transfers import ETHER, daily_limit, transfer
 from cluster.vertex import Vertex
@@ -90,9 +90,7 @@ def write_variables(cluster: Cluster, example: Mapping[str, str]) -> Path:
 
 
 def signing_command(run_dir: Path) -> str:
-    """Return a shell command that signs with an example key. In a checkout, the client is not installed."""
+    """Return a shell command that signs with an example key."""
     arguments = ["--cluster", str(run_dir), "sign", "example:ed25519", "--message", "hello"]
-    source, module = CHECKOUT / "client" / "src", [sys.executable, "-m", "vertex_client"]
-    if source.is_dir():
-        return f"PYTHONPATH={shlex.quote(str(source))} {shlex.join([*module, *arguments])}"
+    module = [sys.executable, "-m", "vertex_client"]
     return shlex.join([*(["vertex-client"] if shutil.which("vertex-client") else module), *arguments])

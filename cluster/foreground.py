@@ -6,6 +6,8 @@ import sys
 from pathlib import Path
 from types import FrameType
 
+from vertex_input.values import switch
+
 from cluster.caller import Refused
 from cluster.cluster import Cluster, check_settings
 from cluster.example import (
@@ -15,7 +17,6 @@ from cluster.example import (
 )
 from cluster.peers import introduce
 from cluster.process import StartError
-from vertex_input.values import switch
 
 # Environment variables that a user can set for all vertices. The cluster sets all others itself.
 TUNABLE = (

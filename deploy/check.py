@@ -6,15 +6,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
+from vertex_input.files import read_text
+from vertex_input.values import unquoted
+
 import relay.settings
 from deploy.compose_files import read_yaml
 from deploy.first_release import OVERRIDE, PROCESSES, environment_of, load_compose, merge
 from deploy.questions import InvalidAnswer
+from server.settings.env_files import UnclearValue, read_env
+from server.settings.kinds import authority_file, certificate_file
 from vertex import environment, variables
-from vertex_input.env_files import UnclearValue, read_env
-from vertex_input.files import read_text
-from vertex_input.kinds import authority_file, certificate_file
-from vertex_input.values import unquoted
 
 SERVICES = (*PROCESSES, "migrate", "relay")
 _FILE_KINDS = (authority_file, certificate_file)

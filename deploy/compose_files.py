@@ -6,7 +6,7 @@ from typing import Any
 
 import yaml
 
-from vertex_input.env_files import expand
+from server.settings.env_files import expand
 
 
 class _Loader(yaml.CSafeLoader):

@@ -18,8 +18,8 @@ from deploy.directory import PACKAGES, env_file
 from deploy.first_release import OVERRIDE, PROCESSES, FirstRelease
 from deploy.questions import host_of, url
 from deploy.vertex import server_files
+from server.settings.env_files import read_env
 from vertex.variables import MIN_SECRET
-from vertex_input.env_files import read_env
 
 # The settings that are now files in secrets/, each with the service from which it is taken.
 SECRETS = {

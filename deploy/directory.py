@@ -16,12 +16,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 
+from vertex_input import values
+from vertex_input.files import read_text
+
 from deploy.credentials import redis_user, self_signed
 from deploy.questions import InvalidAnswer, host_of
+from server.settings.env_files import read_env
 from vertex.version import VERSION
-from vertex_input import values
-from vertex_input.env_files import read_env
-from vertex_input.files import read_text
 
 PACKAGES = Path(__file__).resolve().parent.parent  # a checkout, or site-packages
 # The version of the directory's layout, which the file `format` contains. A directory without that file has format 1.

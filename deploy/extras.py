@@ -9,11 +9,11 @@ import json
 from pathlib import Path
 
 import msgspec
+from vertex_input.files import read_text
 
 from deploy.directory import PACKAGES, check_is_below, put
 from deploy.questions import InvalidAnswer
 from vertex.version import VERSION
-from vertex_input.files import read_text
 
 
 def copy_folder(options: argparse.Namespace) -> list[str]:

@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Any
 
 import yaml
+from vertex_input.files import read_text
 
 from deploy.compose_files import read_yaml, substitute
 from deploy.directory import PACKAGES
 from deploy.questions import InvalidAnswer
-from vertex_input.env_files import read_env
-from vertex_input.files import read_text
+from server.settings.env_files import read_env
 
 OVERRIDE = "compose.override.yaml"
 FILES = (".env", "compose.yaml", OVERRIDE)

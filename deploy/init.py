@@ -8,12 +8,13 @@ import argparse
 import sys
 from pathlib import Path
 
+from vertex_input.errors import InputError
+
 from deploy.extras import copy_folder
 from deploy.image import about_image
 from deploy.relay import make_relay
 from deploy.update import update
 from deploy.vertex import make_vertex
-from vertex_input.errors import InputError
 
 
 def main(arguments: list[str], prog: str = "vertex init") -> int:

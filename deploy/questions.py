@@ -9,10 +9,10 @@ from typing import TypeVar
 from urllib.parse import urlsplit
 
 import msgspec
-
 from vertex_input import files, values
 from vertex_input.errors import InputError
-from vertex_input.kinds import pem, relay_name
+
+from server.settings.kinds import pem, relay_name
 
 T = TypeVar("T")
 _HOST = re.compile(r"(?=.{1,253}$)[a-z0-9]([a-z0-9-]*[a-z0-9])?(\.[a-z0-9]([a-z0-9-]*[a-z0-9])?)*")

@@ -4,14 +4,14 @@ import argparse
 from pathlib import Path
 
 import msgspec
+from vertex_input import values
+from vertex_input.files import read_text
 
 from deploy import questions
 from deploy.credentials import new_secret
 from deploy.directory import about_certificate, check_format, check_new, common_files, env_file, url_of, write
 from deploy.questions import RelayAccess, ask
-from vertex_input import values
-from vertex_input.files import read_text
-from vertex_input.kinds import certificates
+from server.settings.kinds import certificates
 
 COPIES = ("relay/compose.yaml", "deploy/proxy.cfg")
 

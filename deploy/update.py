@@ -11,6 +11,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 from cryptography import x509
+from vertex_input.files import read_bytes, read_text
 
 from deploy import check, first_release, relay, vertex
 from deploy.compose_files import read_yaml
@@ -29,10 +30,9 @@ from deploy.directory import (
     with_variables,
 )
 from deploy.questions import InvalidAnswer, host_of
+from server.settings.env_files import read_env
+from server.settings.kinds import certificates
 from vertex.version import VERSION
-from vertex_input.env_files import read_env
-from vertex_input.files import read_bytes, read_text
-from vertex_input.kinds import certificates
 
 RENEW_BEFORE = timedelta(days=200)
 ORIGINALS = "first-release"  # the folder in which a converted directory keeps its old files

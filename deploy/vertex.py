@@ -5,13 +5,13 @@ import json
 import shlex
 
 import msgspec
+from vertex_input.errors import InputError
 
 from deploy import questions, vertex_relays
 from deploy.credentials import django_password, new_password, new_secret, postgres_password
 from deploy.directory import about_certificate, check_new, common_files, env_file, write
 from deploy.questions import InvalidAnswer, RelayAccess, ask, ask_yes_no, host_of
-from vertex_input.errors import InputError
-from vertex_input.kinds import key_command
+from server.settings.kinds import key_command
 
 CERTIFICATE_DAYS = 800  # some browsers refuse certificates with a longer life
 CLIENT_CONFIG = "client.toml"

@@ -9,16 +9,17 @@ import re
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from vertex_input import values
+from vertex_input.errors import InputError
+from vertex_input.files import read_text
+
 from deploy import questions
 from deploy.directory import check_format, locked, put, with_variables
 from deploy.first_release import OVERRIDE
 from deploy.questions import InvalidAnswer, RelayAccess
-from vertex_input import values
-from vertex_input.addresses import keys_by_host
-from vertex_input.env_files import read_env
-from vertex_input.errors import InputError
-from vertex_input.files import read_text
-from vertex_input.kinds import RELAY_LABEL, certificates, certificates_by_relay, relay_name
+from server.settings.addresses import keys_by_host
+from server.settings.env_files import read_env
+from server.settings.kinds import RELAY_LABEL, certificates, certificates_by_relay, relay_name
 
 KEY, FURTHER, CERTIFICATES = "secrets/relay_api_key", "secrets/relay_allowed", "secrets/relay_certificate"
 _FILE_SETTINGS = {"VERTEX_RELAY_ALLOWED_FILE": f"/run/{FURTHER}", "VERTEX_RELAY_CA": f"/run/{CERTIFICATES}"}

@@ -17,6 +17,7 @@ import msgspec
 from cryptography.exceptions import UnsupportedAlgorithm
 from django.conf import settings
 from django.db import transaction
+from vertex_input.characters import is_printable
 
 from keys import vertex_identity
 from keys.calls import operations
@@ -27,7 +28,6 @@ from keys.shares.identities import identity_open
 from keys.validation.fields import MAX_NAME
 from mpc.identity import PUBLIC_BYTES, SIGNATURE_BYTES, encode_keygen_id, verify
 from vertex.errors import ApiError
-from vertex_input.characters import is_printable
 
 TYPE = "vertex-parties"
 MAX_PARTIES = 1_000  # maximum number of parties in one list

@@ -16,14 +16,14 @@ from keys.calls.sealed_secrets import box_renew
 from keys.exports.backup import backup_export
 from keys.keygen.create import key_create
 from keys.keygen.receipts import keygen_advance_task
-from keys.messages.sending import send_messages_task
+from keys.notifications.messages.sending import send_messages_task
+from keys.notifications.webhooks.sending import send_until_done
 from keys.party_lists import answer_with_list
 from keys.policies.external import question_task
 from keys.safeguards.host_changes import check_rules
 from keys.safeguards.keystore_watch import watch_keystore  # starts with the worker
 from keys.sessions.turns import run_protocol
 from keys.sessions.worker import run_next_session
-from keys.webhooks.sending import send_until_done
 from vertex.liveness import reconciled
 
 

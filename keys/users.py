@@ -11,6 +11,7 @@ from django.db import transaction
 from django.db.models import Exists, OuterRef, Q
 from django.db.models.functions import Collate
 from django.utils import timezone
+from vertex_input.characters import name_fault, plain_spaces
 
 from audit import services as audit
 from audit.models import Decision
@@ -23,7 +24,6 @@ from keys.policies.waiting import end_sessions_of_token
 from keys.validation.name_forms import insert_named
 from vertex.errors import ApiError, get_or_refuse
 from vertex.locks import locked_fairly
-from vertex_input.characters import name_fault, plain_spaces
 
 MADE_WITH = "key:"  # prefix of `ApiKey.issued_to` if the key was made with another API key
 MAX_OWN_KEYS = 1000  # maximum number of API keys that a user has made, including revoked ones until they are deleted

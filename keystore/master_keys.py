@@ -10,11 +10,11 @@ its deletion takes days and can be cancelled.
 from functools import cache
 
 from django.conf import settings
-
-from keystore.base import KeystoreClosed
 from vertex_input import commands, files, values
 from vertex_input.errors import InputError
-from vertex_input.kinds import hex_key
+
+from keystore.base import KeystoreClosed
+from server.settings.kinds import hex_key
 
 TIMEOUT = 30.0  # seconds for one run of a command
 

@@ -1,9 +1,9 @@
 """The secrets of a login, which can change in their `_FILE` while a worker runs."""
 
 import structlog
-
-from vertex_input.environment import reread
 from vertex_input.errors import InputError
+
+from server.settings.environment import reread
 
 log = structlog.get_logger()
 

@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import Any
 
 import httpx
+from vertex_input.errors import InputError
 
 from keystore.base import KeystoreClosed, KeystoreUnavailable, LoginRefused
 from keystore.rereading import current_secret
 from keystore.role_guard import RoleGuard
-from vertex_input.errors import InputError
-from vertex_input.kinds import certificates
+from server.settings.kinds import certificates
 
 # The maximum number of connections, enough for one per thread of a worker.
 _CONNECTIONS = 64

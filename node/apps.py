@@ -32,10 +32,10 @@ def _bind_sessions() -> None:
 
 
 def _bind_tasks() -> None:
+    from keys.notifications.webhooks.events import SEND_TASK
     from keys.sessions.worker import CHECK_SHARE_TASK
     from keys.shares.holdings import DECLARE_TASK
     from keys.tasks import send_task
-    from keys.webhooks.events import SEND_TASK
     from peers.plans.waking import LATER_STEP_TASK, STEP_TASK
     from peers.signing.planning import ASK_TASK
     from peers.signing.requests import SETTLE_TASK
@@ -57,9 +57,9 @@ def _bind_signals() -> None:
     from celery.signals import worker_ready
 
     from audit.signals import decision_proposed, deletion_confirmed, deletion_rejected
+    from keys.notifications.webhooks.events import announce_decision
     from keys.signals import callers_changed, database_restored, generation_changed, restored_share_agreed
     from keys.signing.steps import step_taken
-    from keys.webhooks.events import announce_decision
     from node import contact_checks
     from peers import admission, generations, ledger, revived
     from peers.parties import statements

@@ -18,6 +18,7 @@ from django.db import DatabaseError, OperationalError, connection
 from django.db.migrations.executor import MigrationExecutor
 from django.http.request import validate_host
 from django.template.defaultfilters import pluralize
+from vertex_input.characters import escaped
 
 from audit import siem
 from keys.erasures.alarms import notices, root_key_loss
@@ -39,7 +40,6 @@ from transactions import libraries
 from vertex import contacts, liveness
 from vertex.postgres.prepared import ReadOnly
 from vertex.version import VERSION
-from vertex_input.characters import escaped
 
 EXPIRES_SOON = timedelta(days=30)
 NAMED_SHARES = 20  # a lost keystore can have had thousands

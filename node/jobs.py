@@ -21,12 +21,12 @@ from audit.services.decisions import expire as expire_decisions
 from keys import retention
 from keys.audit_head import request_head
 from keys.calls import sealed_secrets, worker_calls
+from keys.notifications.webhooks import sending as webhooks
 from keys.policies.external import delete_old_questions
 from keys.receipts.audit_heads import compare_heads
 from keys.sessions.sweep import sweep as sweep_sessions
 from keys.shares.address_index import store_addresses
 from keys.shares.holdings import has_absent_shares, request_declarations
-from keys.webhooks import sending as webhooks
 from node.queries import has_unattended_work
 from peers import erasures, ledger, missing_shares, revived
 from peers.generations import withdraw_futile_decisions

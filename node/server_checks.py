@@ -17,9 +17,9 @@ from psycopg.conninfo import make_conninfo
 from redis.exceptions import ClusterCrossSlotError, ClusterDownError, MovedError
 
 from keys import clock
-from keys.messages.daily_limit import PACED
-from keys.messages.sending import waiting
 from keys.models import Operator, Rule, WebhookEndpoint
+from keys.notifications.messages.daily_limit import PACED
+from keys.notifications.messages.sending import waiting
 from keystore.master_keys import has_master_key
 from node import queries
 from vertex import certificate_faults, liveness, postgres

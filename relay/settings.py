@@ -5,9 +5,9 @@ import logging
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 
-from vertex_input import addresses
-from vertex_input.environment import Environment, Setting, optional
-from vertex_input.kinds import Secret, Secrets, Size, Whole
+from server.settings import addresses
+from server.settings.environment import Environment, Setting, optional
+from server.settings.kinds import Secret, Secrets, Size, Whole
 
 MIN_API_KEY = 16  # minimum number of characters in an API key
 MIN_METRICS_TOKEN = 32

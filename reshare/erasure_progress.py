@@ -5,9 +5,9 @@ from typing import Any
 from uuid import UUID
 
 from keys.names import verified_names
-from reshare.history.holders import OldShare
 from reshare.history.selectors import Account, accounts_of
 from reshare.models import Reshare
+from reshare.proofs.conduct import OldShare
 
 ERASING = (*Reshare.OPEN, Reshare.State.COMPLETE)  # the states in which an attempt awaits erasures
 

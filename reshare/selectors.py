@@ -24,17 +24,17 @@ from keys.validation.key_ids import KeyId, PublicKey
 from mpc.identity import encode_keygen_id
 from reshare.engine.recovery_options import options_for
 from reshare.history.events import quorums_of
-from reshare.history.observing import situation_of
 from reshare.history.reasons import GivenWaiver, OwnDecision
-from reshare.history.risks import ROLES, risks_of_reshare
 from reshare.history.selectors import Account, Participant, account_of
-from reshare.history.situation import Situation
 from reshare.history.timeline import timeline_of
 from reshare.models import Move, Reshare
 from reshare.orders import decisions
 from reshare.possession.selectors import held_step, holder_data, open_holders, open_old_quorum, vote_deadline
-from reshare.quorum_risks import QuorumRisk
 from reshare.rule.types import VOTES, Kind
+from reshare.status.observing import situation_of
+from reshare.status.quorum_risks import QuorumRisk
+from reshare.status.risks import ROLES, risks_of_reshare
+from reshare.status.situation import Situation
 from vertex.errors import ApiError
 
 State = Reshare.State

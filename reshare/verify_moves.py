@@ -13,6 +13,10 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import Any
 
+from vertex_input.errors import InputError
+from vertex_input.inputs import MAX_PIPED, Lines, is_json, name_of, not_json, read_input
+from vertex_input.values import unquoted
+
 from keys.cards import pasting
 from keys.cards.signed import MAX_CARD, PREFIX, BadCard, Card, card_at_start, parse_card
 from reshare.proofs.evidence import Evidence
@@ -21,9 +25,6 @@ from reshare.proofs.reading import read_numbered
 from reshare.proofs.rendering import as_lines, as_page, visible
 from reshare.proofs.report import Report, report_of
 from vertex.standalone import Failed, run
-from vertex_input.errors import InputError
-from vertex_input.inputs import MAX_PIPED, Lines, is_json, name_of, not_json, read_input
-from vertex_input.values import unquoted
 
 HELP = "Verify an audit proof and report who left, joined, approved and erased, and which shares may still exist."
 MAX_BYTES = 1 << 20

@@ -4,7 +4,7 @@ from typing import Any
 from uuid import UUID
 
 from audit.models import Deletion
-from keys.webhooks.events import announce
+from keys.notifications.webhooks.events import announce
 from reshare.models import Reshare
 
 # The webhook event for each state of the deletion table. An abort has none here, because `state_changed` reports it.

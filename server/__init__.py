@@ -1,1 +1,1 @@
-"""The HTTP server for vertices and relays: uvicorn, with timeouts for slow clients."""
+"""What vertices and relays share: uvicorn with timeouts for slow clients, and the readers of their settings."""

@@ -9,9 +9,9 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 
 from cluster.cluster import CHECKOUT, Cluster
-from cluster.dev.state import DEFAULT_PORT, LISTENERS
 from cluster.example import write_variables
 from cluster.peers import call, listed, wait_until
+from tests.tools.dev.state import DEFAULT_PORT, LISTENERS
 
 BLOCK = re.compile(r"^```sh\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 BETWEEN = "--- next block ---"
@@ -46,7 +46,7 @@ class Shell:
         """Run the blocks in one new shell, and return what each prints. Fail if a command fails."""
         environment = {
             "PATH": f"{self._folder / 'bin'}:{os.environ['PATH']}",
-            "PYTHONPATH": f"{CHECKOUT}:{CHECKOUT / 'client/src'}",
+            "PYTHONPATH": str(CHECKOUT),
             "HOME": str(self._folder),
             "TMPDIR": str(self._folder),
             "COLUMNS": "160",

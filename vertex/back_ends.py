@@ -7,9 +7,9 @@ from urllib.parse import parse_qsl, quote, unquote, urlencode, urlsplit
 
 import environ
 from psycopg.pq import Conninfo
-
-from vertex_input.addresses import ENCODE, check_login
 from vertex_input.errors import InputError
+
+from server.settings.addresses import ENCODE, check_login
 
 _FORM = f"must have the form postgresql://user:password@host:port/database. {ENCODE}"
 _SCHEMES = ("postgres", "postgresql", "psql", "pgsql", "postgis", "prometheus_postgresql", "prometheus_postgis")

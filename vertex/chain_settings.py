@@ -5,9 +5,10 @@ from ipaddress import ip_address
 from urllib.parse import urlsplit
 
 import httpx
-
-from vertex_input import addresses, amounts, values
+from vertex_input import amounts, values
 from vertex_input.errors import InputError
+
+from server.settings import addresses
 
 COIN = 10**18  # wei
 _MOST_COINS = 1_000_000

@@ -17,9 +17,9 @@ from django.core.management import BaseCommand, ManagementUtility, get_commands,
 from django.db import DatabaseError, OperationalError
 
 from server.core_dumps import forbid_core_dumps
+from server.settings.environment import mistyped
 from vertex import dotenv, supported
 from vertex.version import VERSION
-from vertex_input.environment import mistyped
 
 
 class Standalone(NamedTuple):
@@ -36,8 +36,8 @@ STANDALONE = {
     "init": Standalone("deploy.init", "Create or update the files to run a vertex or relay in containers."),
     "image": Standalone("deploy.image", "Build the container image for this release."),
     "verify_moves": Standalone("reshare.verify_moves", "Verify an audit proof and print its report."),
-    "backup_open": Standalone("keys.backup_open", "Decrypt a share backup and re-encrypt it for a vertex."),
-    "kit": Standalone("keys.kits.command", "Check recovery kits and share backups, and recover keys offline."),
+    "backup_open": Standalone("vertex.kits.backup_open", "Decrypt a share backup and re-encrypt it for a vertex."),
+    "kit": Standalone("vertex.kits.command", "Check recovery kits and share backups, and recover keys offline."),
     "demo": Standalone("cluster.demo.__main__", "Show a reshare on real vertices.", starts_servers=True),
     "cluster": Standalone("cluster.__main__", "Run vertices and a relay on this machine.", starts_servers=True),
     "relay": Standalone("server.__main__", "Run a relay, configured by the RELAY_* variables.", function="relay"),

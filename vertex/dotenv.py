@@ -9,9 +9,10 @@ import sys
 from collections.abc import Collection
 from pathlib import Path
 
-from vertex_input.env_files import read_env
 from vertex_input.errors import InputError
 from vertex_input.files import read_text
+
+from server.settings.env_files import read_env
 
 ROOT = Path(__file__).resolve().parent.parent  # a checkout, or site-packages
 FILE_VARIABLE = "VERTEX_DOTENV"  # names a file that is always read. If it is empty, no file is read

@@ -3,11 +3,11 @@
 import logging
 from collections.abc import Iterator, Mapping
 
+from server.settings.environment import LITERAL, Environment, one_line
+from server.settings.kinds import Secret, path
 from vertex import deadlines, dotenv
 from vertex.chain_settings import is_exposed
 from vertex.variables import SETTINGS
-from vertex_input.environment import LITERAL, Environment, one_line
-from vertex_input.kinds import Secret, path
 
 
 class UnusableSettings(SystemExit):

@@ -4,9 +4,10 @@ import re
 from dataclasses import dataclass, field
 from urllib.parse import unquote, urlsplit
 
-from vertex.chain_settings import is_exposed
-from vertex_input.addresses import ENCODE, check_login
 from vertex_input.errors import InputError
+
+from server.settings.addresses import ENCODE, check_login
+from vertex.chain_settings import is_exposed
 
 MAX_ADDRESS = 254
 DAILY_LIMIT = 500  # mails; that of a trial account at Google Workspace

@@ -17,7 +17,7 @@ import certifi
 import httpx
 from django.conf import settings
 
-from vertex_input.kinds import certificates, certificates_by_relay, relay_name
+from server.settings.kinds import certificates, certificates_by_relay, relay_name
 
 T = TypeVar("T")
 _PORTS = {"https": 443, "http": 80}

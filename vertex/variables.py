@@ -3,12 +3,13 @@
 `make reference` writes docs/reference/settings.md from them, and from the comments that begin with `##` and `#:`.
 """
 
-from vertex import back_ends, chain_settings, mail_settings, siem_settings
-from vertex.rates import Rate, rate
-from vertex_input import addresses, timeouts, values
-from vertex_input.environment import LITERAL, Setting, one_line, optional
+from vertex_input import timeouts, values
 from vertex_input.errors import InputError
-from vertex_input.kinds import (
+from vertex_input.values import switch
+
+from server.settings import addresses
+from server.settings.environment import LITERAL, Setting, one_line, optional
+from server.settings.kinds import (
     DAY,
     Choice,
     Duration,
@@ -22,7 +23,8 @@ from vertex_input.kinds import (
     key_command,
     path,
 )
-from vertex_input.values import switch
+from vertex import back_ends, chain_settings, mail_settings, siem_settings
+from vertex.rates import Rate, rate
 
 MIN_SECRET = 32  # minimum length of a secret, in characters
 # The operators' groups that an OpenID provider can grant.

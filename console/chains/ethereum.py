@@ -4,6 +4,8 @@ import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
+from vertex_input.amounts import WEI_UNITS
+
 from console.chains.hints import Hints, called, named_at
 from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.effects import callers_box
@@ -17,7 +19,6 @@ from transactions.amounts import number
 from transactions.chains import chain_name
 from transactions.effects import ChainId
 from transactions.ethereum import Unsigned
-from vertex_input.amounts import WEI_UNITS
 
 _LEAST_GAS = 21_000  # of a plain transfer
 _LOW_PRICE = 10**8  # wei for one gas. Rollups can be cheaper, so a fee below it gets only a warning.

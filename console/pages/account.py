@@ -25,8 +25,8 @@ from console.toolkit.forms.fresh import fresh_number, use_number
 from keys import users
 from keys.accounts.operators import passkey_add, passkey_remove, password_changed
 from keys.accounts.sessions import signed_in_recently
-from keys.messages.recipients import address_set, recipient_test
 from keys.models import ApiKey, Operator, Passkey, Recipient
+from keys.notifications.messages.recipients import address_set, recipient_test
 from vertex.errors import ApiError
 from vertex.throttles import TooManyPasswords, password_attempt
 

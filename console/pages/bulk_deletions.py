@@ -23,10 +23,10 @@ from console.toolkit.wording.labels import Text, counted
 from console.toolkit.wording.parties import keygen_ids, parties_text
 from console.toolkit.wording.situations import AFTER_SECOND_OPERATOR, SituationTexts, counted_waits
 from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
-from reshare.history.observing import situations_of
-from reshare.history.phases import Action
 from reshare.models import BulkDeletion, BulkDeletionItem, Reshare
 from reshare.orders import bulk_deletions, moves
+from reshare.status.observing import situations_of
+from reshare.status.phases import Action
 from vertex.errors import ApiError
 
 State = BulkDeletionItem.State

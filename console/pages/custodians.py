@@ -17,11 +17,11 @@ from console.toolkit.forms.decision import actor_of
 from console.toolkit.forms.kits import ChallengeForm, EnrolForm, owner_text
 from console.toolkit.lists.admins import ReadOnlyAdmin
 from console.toolkit.wording.labels import whole
-from keys.kits.custodians import fingerprint, public_text
 from peers.kits import custodians, files
 from peers.models import Custodian
 from peers.plans.members import Members
 from vertex.errors import ApiError
+from vertex.kits.custodians import fingerprint, public_text
 
 _SHOWN = 50  # requests whose kits the page lists
 

@@ -27,11 +27,11 @@ from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
 from peers.models import Plan
 from peers.plans.facts import reason_of
 from peers.plans.state import read
-from reshare.history.holders import OldShare
-from reshare.history.phases import Action, Phase
 from reshare.history.reasons import OwnDecision, Reasons
 from reshare.models import Reshare
 from reshare.orders.bulk_deletions import confirmed_items, covered_items
+from reshare.proofs.conduct import OldShare
+from reshare.status.phases import Action, Phase
 
 _FATES = {
     OldShare.PENDING: "is still in use",

@@ -42,9 +42,9 @@ from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import badge, joined, typed_text
 from console.toolkit.wording.parties import is_verified, name_of, vertex_label
 from mpc.identity import decode_keygen_id
-from reshare.history.holders import OldShare, Vote
 from reshare.models import Reshare
 from reshare.orders.bulk_deletions import MAX_DELETIONS
+from reshare.proofs.conduct import OldShare, Vote
 
 _TWO_LINES = '{} <small class="vx-second">{}</small>'
 

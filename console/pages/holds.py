@@ -19,14 +19,14 @@ from console.toolkit.wording.parties import keygen_ids
 from console.toolkit.wording.situations import SituationTexts, counted_waits
 from keys.accounts.sessions import REFRESH
 from reshare.engine.held_keys import SAMPLE, held_reshares
-from reshare.history.observing import situations_of
-from reshare.history.phases import Action, Phase
 from reshare.history.selectors import account_of
 from reshare.models import Move, Reshare
 from reshare.orders.decisions import Waive
 from reshare.orders.waivers import request_proofs
 from reshare.possession.selectors import with_shares
 from reshare.possession.status import holders_now
+from reshare.status.observing import situations_of
+from reshare.status.phases import Action, Phase
 
 _REFRESHED = 200  # with more keys, the page about backups is too costly to update by itself
 

@@ -23,7 +23,6 @@ from console.pages.decisions import decision_url
 from console.summaries.reshares import party_names
 from console.toolkit.wording.parties import vertex_label
 from console.toolkit.wording.survival import loss_words, survival_note, tone_of
-from keys.kits.custodians import fingerprint
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
 from peers.kits.files import stored_kits
@@ -37,6 +36,7 @@ from reshare.models import Reshare, ShareReport
 from reshare.orders.decisions import Discard
 from reshare.possession.messages import ShareState
 from reshare.possession.needed_shares import NeededShares, needed_shares
+from vertex.kits.custodians import fingerprint
 
 PAGE = "keys"  # the query's parameter for the page of keys
 _SHOWN, _READ = 10, 1_000  # keys

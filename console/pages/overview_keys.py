@@ -13,9 +13,9 @@ from console.toolkit.wording.labels import Text, joined
 from console.toolkit.wording.parties import keygen_ids, name_of, parties_text, vertex_labels
 from console.toolkit.wording.situations import SituationTexts
 from reshare.engine.alarms import Alarm
-from reshare.history.observing import situations_of
-from reshare.history.phases import Phase
 from reshare.models import Reshare
+from reshare.status.observing import situations_of
+from reshare.status.phases import Phase
 
 ALARMS: dict[str, str] = {
     Alarm.HUNG: "this reshare is stuck without a result",

@@ -15,6 +15,7 @@ from django.urls import reverse
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
 from unfold.decorators import display
+from vertex_input.estimates import rough_duration
 
 from audit.models import Decision
 from audit.names import names_of
@@ -42,7 +43,6 @@ from peers.plans.orders import plan_cancel
 from peers.plans.state import KeyState, PlanState, read
 from reshare.erasure_progress import ERASING
 from reshare.models import Reshare
-from vertex_input.estimates import rough_duration
 
 _KIT_WAITS = "The kit will be made once the key has no open reshare, refresh, suspension or earlier attempt."
 _STAGES = {

@@ -11,6 +11,8 @@ from django.shortcuts import get_object_or_404
 from django.template.response import TemplateResponse
 from django.urls import URLPattern, path, reverse
 from django.utils import timezone
+from vertex_input.errors import InputError
+from vertex_input.files import decode
 
 from audit.models import Deletion
 from audit.services.people import PROPOSE
@@ -22,8 +24,6 @@ from reshare.ledger.intake import take
 from reshare.ledger.kits import add_drills
 from reshare.models import Move, Reshare
 from vertex.errors import ApiError
-from vertex_input.errors import InputError
-from vertex_input.files import decode
 
 _ADDED = "receipts"  # the session's entry with the generations (hex) of the last file
 

@@ -18,9 +18,9 @@ from console.pages.webhooks import ManagedAdmin
 from console.toolkit.forms.fields import Name, ServiceForm
 from console.toolkit.wording.labels import badge
 from keys.accounts.sessions import signed_in_recently
-from keys.messages.daily_limit import PACED
-from keys.messages.recipients import channel_create, channel_delete, recipient_test
 from keys.models import Message, Recipient
+from keys.notifications.messages.daily_limit import PACED
+from keys.notifications.messages.recipients import channel_create, channel_delete, recipient_test
 from vertex.errors import ApiError
 
 

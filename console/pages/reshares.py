@@ -15,6 +15,7 @@ from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
 from unfold.widgets import UnfoldAdminTextareaWidget
+from vertex_input.values import items
 
 from audit import searching
 from audit.holdings import standing
@@ -41,15 +42,14 @@ from keys.sessions.cancelling import may_cancel
 from mpc.identity import encode_keygen_id
 from reshare import selectors
 from reshare.engine.alarms import Alarm
-from reshare.history.risks import ROLES, risks_of_reshare
 from reshare.ledger import losses
 from reshare.ledger.decisions import HOLDER
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES, suspended
 from reshare.orders.rescue import Rescue, refusal_of
 from reshare.services.receive_receipts import bundle_of, receive
+from reshare.status.risks import ROLES, risks_of_reshare
 from vertex.errors import ApiError
-from vertex_input.values import items
 
 _TONES = {
     "waiting": "gone",

@@ -13,6 +13,7 @@ from django.urls import URLPattern, path
 from django.utils.html import format_html_join
 from django.utils.safestring import SafeString
 from unfold.decorators import display
+from vertex_input.characters import stripped
 
 from audit.names import uuids_in
 from audit.searching import spellings, whole_pattern
@@ -27,7 +28,6 @@ from keys.policies.received_rules import received_rules_attach
 from keys.selectors import public_key_hex
 from keys.shares.generations import present_shares
 from vertex.errors import ApiError
-from vertex_input.characters import stripped
 
 MAX_PARTY_NAME = PartyName._meta.get_field("name").max_length or 0
 

@@ -13,8 +13,8 @@ from console.pages.people import actor, for_each
 from console.toolkit.lists.admins import GrowingAdmin, KnownValuesFilter, ReadOnlyAdmin
 from console.toolkit.wording.labels import badge
 from keys.models import WebhookDelivery, WebhookEndpoint
-from keys.webhooks.endpoints import delivery_retry, endpoint_delete
-from keys.webhooks.events import EVENTS, TEST
+from keys.notifications.webhooks.endpoints import delivery_retry, endpoint_delete
+from keys.notifications.webhooks.events import EVENTS, TEST
 
 _ADDRESS = 28  # characters of a URL that fit into the column of a list
 

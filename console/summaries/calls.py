@@ -31,7 +31,7 @@ from console.toolkit.wording.parties import (
 )
 from console.toolkit.wording.summaries import Case, Summary
 from keys.models import KeyShare
-from reshare.history.risks import ROLES, Attendance, PartyChange, risks_of
+from reshare.status.risks import ROLES, Attendance, PartyChange, risks_of
 
 _ABOUT_THE_QUORUM = ("reshare", "delete")
 

@@ -6,6 +6,7 @@ from typing import Any
 
 from django.conf import settings
 from django.utils.html import format_html
+from vertex_input.repeated_rules import RepeatedRules
 
 from audit.risks import Risk, caution, danger, note
 from console.toolkit.forms.terms import in_console_words, without_field
@@ -18,8 +19,7 @@ from keys.names import unverified_label
 from keys.users import api_keys_issued
 from peers.plans.quorums import planned_risks
 from reshare.orders.move_decision import CHANGED_KEYS
-from reshare.quorum_risks import WORDS, QuorumRisk, RiskKind
-from vertex_input.repeated_rules import RepeatedRules
+from reshare.status.quorum_risks import WORDS, QuorumRisk, RiskKind
 
 Statement = Mapping[str, Any]
 NO_RULES, OTHER_SIZE = "keys_without_rules", "keys_whose_quorum_changes_its_size"

@@ -27,10 +27,10 @@ from console.toolkit.wording.parties import (
 )
 from console.toolkit.wording.summaries import Case, Summary, asker
 from console.toolkit.wording.vertices import Vertices, known_digits
-from reshare.history.risks import Attendance, PartyChange, attendances, risks_of
 from reshare.models import Reshare
 from reshare.possession.status import holders_now
 from reshare.rule.types import HolderStatus
+from reshare.status.risks import Attendance, PartyChange, attendances, risks_of
 
 # The wish and the final sentence of each order. The blank is for the key.
 ORDERS = {

@@ -5,12 +5,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 from django.utils.html import format_html, format_html_join
+from vertex_input.repeated_rules import RepeatedRules
 
 from console.toolkit.wording.labels import Text, quoted
 from console.toolkit.wording.rule_kinds import Listing
 from console.toolkit.wording.rules import book_for, is_ordinary, limits_every_payment, policy_html, sentences_html
 from console.toolkit.wording.summaries import Case
-from vertex_input.repeated_rules import RepeatedRules
 
 _WRITTEN_OUT = 20  # among more policies, a large rule that they share is shown only once
 

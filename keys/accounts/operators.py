@@ -18,9 +18,9 @@ from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services import DecisionKind, Question
 from audit.services.people import OPERATOR, PROPOSE, check_permission
-from keys.messages.recipients import address_store, valid_address
 from keys.models import ApiKey, Operator, Passkey
 from keys.models.people import EMERGENCY
+from keys.notifications.messages.recipients import address_store, valid_address
 from vertex.errors import ApiError
 
 _OVERVIEW = ("keys", "reshare", "peers")

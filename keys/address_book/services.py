@@ -4,6 +4,7 @@ import unicodedata
 from uuid import UUID
 
 from django.db import IntegrityError, transaction
+from vertex_input.characters import plain_spaces
 
 from audit import services as audit
 from keys.address_book.decimals import decimals_propose, lock_entry, withdraw_proposal
@@ -14,7 +15,6 @@ from transactions.addresses import canonical_address
 from transactions.chains import chain_name
 from transactions.effects import ChainId, Unreadable
 from vertex.errors import ApiError
-from vertex_input.characters import plain_spaces
 
 MAX_ENTRIES = 10_000
 MAX_CHAIN = 2**63 - 1

@@ -21,7 +21,7 @@ from keys import clock
 from keys.calls import queries, wakes
 from keys.calls.call import Call
 from keys.models import Operation
-from keys.webhooks.events import operation_finished
+from keys.notifications.webhooks.events import operation_finished
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 from vertex.outages import is_backend_down

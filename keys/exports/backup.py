@@ -15,8 +15,6 @@ from audit import services as audit
 from keys.calls import answers, operations, worker_calls
 from keys.calls.caller import check_caller
 from keys.exports.backup_decision import ShareBackup, check_download, may_download
-from keys.kits.backup_container import BACKUP, FORMAT, Container, Content
-from keys.kits.backup_container import parse_content as parse_content
 from keys.models import ApiUser, KeyShare, Operation, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.safeguards.stopping import check_running
@@ -31,6 +29,8 @@ from mpc.sealing import SealError, seal
 from mpc.shares import UncheckedShare
 from mpc.wire import decode, encode
 from vertex.errors import ApiError
+from vertex.kits.backup_container import BACKUP, FORMAT, Container, Content
+from vertex.kits.backup_container import parse_content as parse_content
 
 DOWNLOAD = "share.backup"  # the action of the operation in which an operator gets a backup
 

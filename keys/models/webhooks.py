@@ -15,7 +15,7 @@ class WebhookEndpoint(models.Model):
     user = models.ForeignKey(ApiUser, null=True, on_delete=models.CASCADE, related_name="webhooks")
     url = models.CharField(max_length=500)
     events = models.JSONField(default=list)  # names of the events to send; an empty list means all events
-    # The key (32 bytes) that signs messages, sealed under a key derived from VERTEX_SECRET_KEY (keys.webhooks.signing).
+    # The key (32 bytes) that signs messages, sealed under a key derived from VERTEX_SECRET_KEY.
     sealed_secret = models.BinaryField()
     created_by = models.CharField(max_length=200)
     created_at = models.DateTimeField(auto_now_add=True)

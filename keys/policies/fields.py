@@ -9,6 +9,7 @@ from zoneinfo import available_timezones
 
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
+from vertex_input.names import near_miss
 
 from keys.chains.table import named_chains
 from keys.validation.fields import HexField, StrictCharField, StrictChoiceField, StrictIntegerField, StrictListField
@@ -16,7 +17,6 @@ from transactions.addresses import canonical_address
 from transactions.chains import CHAINS
 from transactions.effects import ChainId, Unreadable
 from transactions.ethereum import checksum_address
-from vertex_input.names import near_miss
 
 MAX_LIST = 1000  # items of one list in a rule
 MAX_CHAIN = 2**63 - 1

@@ -25,6 +25,7 @@ from nacl.bindings import crypto_core_ed25519_is_valid_point
 from nacl.exceptions import CryptoError
 from nacl.signing import VerifyKey
 from rest_framework import serializers
+from vertex_input.signed_requests import MAX_LIFE, MAX_SIGNATURES, bound_claims
 
 from keys.models import KeyShare, Policy, Rule
 from keys.policies.request import GuardedCall
@@ -34,7 +35,6 @@ from keys.validation.fields import NameField, StrictCharField, StrictIntegerFiel
 from keys.validation.unknown_fields import RequestSerializer
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
-from vertex_input.signed_requests import MAX_LIFE, MAX_SIGNATURES, bound_claims
 
 MAX_KEYS = 20
 MAX_SKEW = 300  # seconds by which a caller's clock may be ahead

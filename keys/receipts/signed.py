@@ -18,6 +18,9 @@ MAX_BYTES = 262_144
 STORED, FAILED, CONFIRMED, ABORTED = "STORED", "FAILED", "CONFIRMED", "ABORTED"
 PROMISED, DELETED, COMPLETED = "PROMISED", "DELETED", "COMPLETED"
 KINDS = frozenset({STORED, FAILED, CONFIRMED, ABORTED, PROMISED, DELETED, COMPLETED})
+# A field in the body of CONFIRMED. A vertex whose share is already gone signs CONFIRMED without asking anybody, so the
+# receipt alone doesn't mean consent. For a receipt without the field, the holder's signed decisions are used instead.
+AUTOMATIC = "automatic"
 
 
 class BadReceipt(ValueError):

@@ -19,8 +19,8 @@ from audit.models import Event
 from audit.selectors import log_contains
 from audit.services import revived
 from keys import clock
-from keys.messages.sending import recall
 from keys.models import LostPeriod, Node, Stop
+from keys.notifications.messages.sending import recall
 from keys.signals import database_restored
 from keystore import KeystoreError, keystore
 from vertex.locks import database_lock

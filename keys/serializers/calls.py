@@ -4,6 +4,7 @@ from typing import Any, cast
 
 from django.conf import settings
 from rest_framework import serializers
+from vertex_input.signed_requests import MAX_LENGTH, MAX_SIGNATURES
 
 from keys.chains.message_digest import HASH_ALGOS
 from keys.receipts.receipts import MAX_RECEIPTS
@@ -26,7 +27,6 @@ from keys.validation.fields import (
 from keys.validation.unknown_fields import OFF, RequestSerializer, UnsupportedField
 from vertex.errors import ApiError
 from vertex.openapi import constrained
-from vertex_input.signed_requests import MAX_LENGTH, MAX_SIGNATURES
 
 MAX_MESSAGE = 65_536  # maximum length of a message for Ed25519 and BIP340, in bytes; ECDSA signs a hash
 NO_TWEAK = UnsupportedField(

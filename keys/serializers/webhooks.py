@@ -5,10 +5,10 @@ from typing import Any
 from rest_framework import serializers
 
 from keys.models import WebhookDelivery
+from keys.notifications.webhooks.events import EVENTS, TEST
 from keys.serializers import help_texts
 from keys.validation.fields import StrictChoiceField, StrictListField, UrlField
 from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
-from keys.webhooks.events import EVENTS, TEST
 from vertex.openapi import with_values
 
 

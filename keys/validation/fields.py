@@ -7,13 +7,13 @@ from uuid import UUID
 from django.conf import settings
 from drf_spectacular.utils import extend_schema_field
 from rest_framework import serializers
+from vertex_input.characters import character_name, name_fault, plain_spaces
 
 from keys.validation.key_ids import KEY_ID_SCHEMA, KeyId, parse_public_key
 from keys.validation.unknown_fields import MAX_UNKNOWN, RequestSerializer, UnsupportedField
 from mpc.derive import parse_path
 from mpc.wire import MAX_PATH
 from vertex.errors import MAX_ERRORS
-from vertex_input.characters import character_name, name_fault, plain_spaces
 
 MAX_NAME = 200
 KEYGEN_ID = "^vtx1[0-9a-f]{72}$"

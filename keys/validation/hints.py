@@ -9,8 +9,9 @@ from difflib import get_close_matches
 from functools import lru_cache
 from typing import Any
 
-from keys.validation.synonyms import FREE_FORM, OWN_FIRST_WORDS, OWN_LAST_WORDS, PROTECTING
 from vertex_input.names import LONGEST, letters, near_miss
+
+from keys.validation.synonyms import FREE_FORM, OWN_FIRST_WORDS, OWN_LAST_WORDS, PROTECTING
 
 MAX_WORDS = 8  # words of a name that are compared
 _LONG_NAMES = [letters(name) for name in sorted(PROTECTING) if len(letters(name)) >= 12]

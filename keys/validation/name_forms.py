@@ -9,11 +9,11 @@ from unicodedata import normalize
 
 from django.db import IntegrityError, transaction
 from django.db.models import Q, QuerySet
+from vertex_input.characters import plain_spaces, stripped
 
 from keys.models import ApiUser, Policy, Rule
 from keys.validation.fields import MAX_NAME
 from vertex.errors import ApiError
-from vertex_input.characters import plain_spaces, stripped
 
 OUTSIDE_ASCII = Q(name__regex="[^ -~]")
 _WITH_TWINS = frozenset("K;`")  # the only ASCII characters with a second form, such as the Kelvin sign

@@ -5,10 +5,10 @@ from itertools import islice
 from typing import Any
 
 from rest_framework.exceptions import ValidationError
+from vertex_input.names import letters
 
 from keys.validation.hints import is_own_data, wrapped
 from keys.validation.unknown_fields import MAX_UNKNOWN
-from vertex_input.names import letters
 
 _YES = "true 1 yes approve approved approval accept accepted agree agreed allow allowed confirm confirmed"
 _NO = "false 0 no reject rejected deny denied decline declined refuse refused abort aborted cancel veto"

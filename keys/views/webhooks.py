@@ -9,6 +9,7 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from keys.models import WebhookDelivery, WebhookEndpoint
+from keys.notifications.webhooks import endpoints
 from keys.selectors import READERS, fields_of
 from keys.serializers.webhooks import (
     DeliveryListAnswer,
@@ -21,7 +22,6 @@ from keys.validation.fields import PageSerializer
 from keys.validation.requests import valid
 from keys.views.authentication import principal_in
 from keys.views.base import ApiView, paged, run_call_now
-from keys.webhooks import endpoints
 from vertex.errors import ApiError
 from vertex.openapi import IDEMPOTENCY_KEY, Empty, Text, refuses
 

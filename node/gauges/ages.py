@@ -20,7 +20,7 @@ from keys.sessions import relays
 from node import queries
 from node.copies_check import newest_copy
 from node.gauges.families import age, gauge, gauges
-from vertex_input.kinds import certificates as read_certificates
+from server.settings.kinds import certificates as read_certificates
 
 RELAY_CACHED_FOR = 600  # seconds
 

@@ -18,8 +18,8 @@ from audit.services.people import APPROVE, OPERATOR, PROPOSE
 from keys.address_book.vocabulary import vocabulary_of
 from keys.address_book.wording import Wording
 from keys.effects import effects_to_sign
-from keys.messages.formats import without_links
 from keys.models import Message, Operator, Recipient
+from keys.notifications.messages.formats import without_links
 from node.notices.notice import Notice, quoted
 from node.notices.subjects import dangers_of, key_of_payment, listed, move_in_words, names_in, wait_of_deletion
 from reshare.models import Reshare

@@ -8,8 +8,8 @@ import structlog
 from django.conf import settings
 from django.utils.text import Truncator
 
-from keys.messages.formats import without_links
 from keys.models import Message, Recipient
+from keys.notifications.messages.formats import without_links
 from vertex.outages import is_backend_down
 
 # The parts of a name by which a reader could find an account or a payment on its chain.

@@ -12,8 +12,8 @@ from audit.risks import Rank
 from audit.services import DeleteShare
 from audit.statement import DeletionStatement
 from keys import clock
-from keys.messages.formats import without_links
 from keys.names import plain_names, unverified_label, verified_names
+from keys.notifications.messages.formats import without_links
 from mpc.identity import encode_keygen_id
 from node.notices.notice import quoted
 from peers.models import Plan
@@ -23,14 +23,14 @@ from peers.plans.members import Members
 from peers.plans.progress import is_uncertain, refusal_of, report_of
 from peers.plans.quorums import planned_risks
 from peers.plans.state import read
-from reshare.history.observing import situation_of
-from reshare.history.risks import PartyChange, attendances, risks_of
 from reshare.history.selectors import account_of
-from reshare.history.situation import PlainWords
 from reshare.models import BulkDeletionItem, MovedKey, Reshare
 from reshare.orders import bulk_deletions
 from reshare.possession.selectors import open_holders, open_old_quorum
 from reshare.selectors import progress
+from reshare.status.observing import situation_of
+from reshare.status.risks import PartyChange, attendances, risks_of
+from reshare.status.situation import PlainWords
 from vertex.errors import ApiError
 from wallets.ethereum.accounts import signer_of
 from wallets.models import Payment

@@ -13,8 +13,8 @@ import structlog
 from django.db import transaction
 
 from keys import clock
-from keys.messages.sending import schedule_due_messages
 from keys.models import Message, Recipient
+from keys.notifications.messages.sending import schedule_due_messages
 from node.notices.alarms import Alarms
 from node.notices.decisions import waiting_decisions
 from node.notices.events import events_after

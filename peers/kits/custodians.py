@@ -11,13 +11,13 @@ from typing import Any
 from django.db import IntegrityError, transaction
 from django.db.models import QuerySet
 from django.db.models.functions import Lower, Now
+from vertex_input.errors import InputError
 
 from audit import services as audit
 from audit.models import Decision
 from audit.services import DecisionKind, OperatorAnswer, Question
 from audit.services.decisions import FactsChanged
 from audit.services.people import PROPOSE, check_permission
-from keys.kits import custodians as offline
 from peers.models import Custodian, CustodianChallenge, OwnCard, Plan, RemovedCustodian
 from peers.plans.content import KitCustodian, parse
 from peers.plans.members import Members
@@ -25,7 +25,7 @@ from peers.plans.state import changing
 from peers.plans.waking import wake
 from peers.selectors import NAME
 from vertex.errors import ApiError
-from vertex_input.errors import InputError
+from vertex.kits import custodians as offline
 
 SUBJECT = "custodian:"  # then the name
 CHALLENGE_LIFE = timedelta(days=30)

@@ -15,7 +15,6 @@ from audit import services as audit
 from audit.models import Decision
 from audit.services import OperatorAnswer, Question
 from audit.services.decisions import ConfirmedCustodian
-from keys.kits.custodians import NO_FINGERPRINT, fingerprint, parse_fingerprint, parse_public, public_text
 from keys.models import KeyShare
 from keys.shares.kits import read_kits
 from peers.kits.checks import custodian_refusal
@@ -27,6 +26,7 @@ from peers.plans.decisions import PlanDecision, check_open, locked
 from peers.plans.members import Members
 from peers.plans.waking import wake
 from vertex.errors import ApiError
+from vertex.kits.custodians import NO_FINGERPRINT, fingerprint, parse_fingerprint, parse_public, public_text
 
 COST = (
     "Enough custodians can recover the private key offline, without any vertex, policy or approval. "

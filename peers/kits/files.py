@@ -10,11 +10,11 @@ from django.db.models import QuerySet
 from django.http import FileResponse
 
 from audit import services as audit
-from keys.kits.files import KIT, block
 from keys.models import ApiUser, KeyShare
 from keys.shares.generations import present_share
 from peers.models import KitFile
 from vertex.errors import ApiError
+from vertex.kits.files import KIT, block
 
 _IN_MEMORY = 4 << 20  # bytes; a longer download is streamed from a temporary file
 

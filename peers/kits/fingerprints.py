@@ -10,11 +10,11 @@ from unicodedata import normalize
 
 from django.db.models import Q
 
-from keys.kits.custodians import digits, fingerprint
 from peers.models import Custodian, Plan
 from peers.plans.content import LIFE, parse
 from peers.plans.facts import titles_of
 from peers.plans.state import PlanState
+from vertex.kits.custodians import digits, fingerprint
 
 _PUBLIC = 8  # a fingerprint's first digits are also the checksum of the public key, which operators see
 _PART = 8  # so many digits in a row are no accident

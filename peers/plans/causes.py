@@ -4,13 +4,13 @@ from collections.abc import Iterable
 
 from msgspec import Struct
 
-from keys.kits.custodians import fingerprint
 from peers.letters.opening import MAX_SKEW
 from peers.letters.plan_kinds import Cause
 from peers.models import Custodian
 from peers.plans.content import KitCustodian
 from peers.plans.members import Members
 from vertex.error_codes import ErrorCode
+from vertex.kits.custodians import fingerprint
 
 _POLICY, _CONFLICT, _BAD, _FAILED = (
     "policy_validation_failed",

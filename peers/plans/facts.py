@@ -6,6 +6,7 @@ from typing import Any
 from uuid import uuid4
 
 import msgspec
+from vertex_input.repeated_rules import RepeatedRules
 
 from audit.peer_names import holders_of
 from audit.services.decisions import REQUEST_REASON
@@ -24,7 +25,6 @@ from peers.plans.succession import Successions
 from reshare.models import MovedKey
 from reshare.orders.moves import own_facts
 from reshare.services.move_keys import UNSIGNED
-from vertex_input.repeated_rules import RepeatedRules
 
 _NO_SHARE = {"gid": "", "in_use": True, "exports": 0, "policies": [], "refused_by": ""}
 

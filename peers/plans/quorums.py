@@ -14,7 +14,7 @@ from peers.models import Activity
 from peers.plans.causes import IF_GONE
 from peers.plans.facts import keygen_id
 from peers.plans.members import Members
-from reshare.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
+from reshare.status.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 

@@ -10,7 +10,6 @@ from rest_framework.request import Request
 from rest_framework.response import Response
 
 from audit.models import Decision
-from keys.kits.custodians import public_text
 from keys.models import Operation
 from keys.selectors import fields_of, share_seen_by
 from keys.validation.requests import valid
@@ -25,6 +24,7 @@ from peers.views.operations import check_user_or_operator
 from peers.views.peers import ReadByAll, waiting_answer
 from peers.views.plans import OF_OLD_KEYS, accepted, named_shares, requester
 from vertex.errors import ApiError
+from vertex.kits.custodians import public_text
 from vertex.openapi import IDEMPOTENCY_KEY, PREFER, Empty, Text, Waiting, refuses
 
 _FILTERS = ("key_id", "plan_id", "kit_id")

@@ -17,6 +17,7 @@ from audit.declarations import KEY_FOUND
 from keys.models import KeyShare, PartyIdentity
 from keys.policies.content import decode_rules
 from keys.receipts import audit_heads, receipts, vertex_signatures
+from keys.receipts.signed import AUTOMATIC
 from keys.receipts.storage_proofs import prove_possession
 from keys.shares.absences import was_absent
 from keys.shares.bans import record_unreadable_pairs
@@ -35,7 +36,6 @@ from reshare.engine.snapshot import Snapshot
 from reshare.evidence import acceptor_record, certificates, erasure_record
 from reshare.evidence.certificates import CertificateKind
 from reshare.history.events import record_causes
-from reshare.history.holders import AUTOMATIC
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
 from reshare.orders.attempt_orders import end_carry_orders

@@ -10,10 +10,10 @@ from reshare.engine.queries import update_attempt_later
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.unsigned_receipts import expected_in
 from reshare.evidence.counting import counted_receipts
-from reshare.history.holders import OldShare, Vote, conduct_of
 from reshare.history.selectors import doubtful_among
 from reshare.history.timeline import VOTE_STEPS, Step
 from reshare.models import Reshare
+from reshare.proofs.conduct import OldShare, Vote, conduct_of
 from reshare.rule.types import Kind
 from reshare.rule.view import View
 

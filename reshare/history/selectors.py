@@ -19,9 +19,9 @@ from mpc.identity import encode_keygen_id
 from reshare.engine.queries import decisions_about_each
 from reshare.engine.unsigned_receipts import expected_signers, unsigned_among
 from reshare.evidence.counting import counted_receipts
-from reshare.history.holders import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
 from reshare.history.reasons import Reasons, reasons_for
 from reshare.models import Reshare
+from reshare.proofs.conduct import AGAINST, Conduct, ErasureCause, OldShare, Vote, conduct_of
 from reshare.proofs.erasures import erases_original, is_about_copy
 from reshare.proofs.outcomes import DecisionRecord
 from reshare.proofs.shares_left import reports_absence

@@ -6,9 +6,9 @@ from enum import StrEnum
 from typing import NamedTuple
 
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
-from reshare.history.holders import OldShare, Vote
 from reshare.history.selectors import Account, Participant
 from reshare.models import Reshare
+from reshare.proofs.conduct import OldShare, Vote
 
 _SIMULTANEOUS = timedelta(milliseconds=100)
 

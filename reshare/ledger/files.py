@@ -10,6 +10,8 @@ from uuid import UUID
 
 import msgspec
 from django.db.models import F, Q
+from vertex_input.errors import InputError
+from vertex_input.files import decode
 
 from audit.holdings import SHORTEST_PAUSE
 from audit.models import Holding
@@ -20,8 +22,6 @@ from reshare.ledger.entries import GenerationEvidence, LedgerEntry
 from reshare.ledger.kits import shares_with_kits
 from reshare.possession import carried_reports
 from vertex.errors import ApiError
-from vertex_input.errors import InputError
-from vertex_input.files import decode
 
 FORMAT = "vertex-receipts/1"
 MAX_ENTRIES = 1_000

@@ -16,13 +16,12 @@ from typing import NamedTuple
 from celery import shared_task
 from django.db import transaction
 from django.db.models import Q, QuerySet
+from vertex_input.errors import InputError
 
 from audit import services as audit
 from audit.models import Kit, KitDrill
 from audit.services.people import PROPOSE, check_permission
 from keys import clock
-from keys.kits import files
-from keys.kits.days import day_of
 from keys.models import KeyShare
 from keys.shares.kits import read_kits, record_kit, store_kit
 from mpc.errors import Malformed
@@ -33,7 +32,8 @@ from mpc.shares import chain_code_hash
 from mpc.wire import decode, encode
 from vertex.celery import enqueue_on_commit
 from vertex.errors import ApiError
-from vertex_input.errors import InputError
+from vertex.kits import files
+from vertex.kits.days import day_of
 
 # Anybody can invent drills for fewer than m custodians. Beyond this number for a kit, only operators add any.
 MAX_RECEIVED_DRILLS = 64

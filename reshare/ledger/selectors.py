@@ -13,7 +13,6 @@ from audit.holdings import exposures, standing
 from audit.models import Holding, Kit
 from audit.names import ReportedName, uuids_in
 from keys.erasures.selectors import claim_data, claims_about
-from keys.kits.custodians import fingerprint
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from keys.names import names as party_names
 from keys.names import verified_names
@@ -28,6 +27,7 @@ from reshare.ledger.kits import StandingKit, with_drills
 from reshare.ledger.survival import Survival, survival_of
 from reshare.models import Reshare, ShareReport
 from reshare.possession.messages import ShareState
+from vertex.kits.custodians import fingerprint
 
 MAX_GENERATIONS = 50  # whose erasures one response lists
 

@@ -10,13 +10,13 @@ from audit.models import Deletion
 from audit.peer_names import keygen_ids_in
 from audit.statement import DeletionStatement
 from keys.names import verified_names
-from reshare.history.risks import PartyChange, attendances, risks_of
 from reshare.models import BulkDeletionItem, Move, Reshare
 from reshare.orders import queries
 from reshare.possession.selectors import with_shares
 from reshare.possession.status import NewHolder, holders_now
-from reshare.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
 from reshare.rule.types import HolderStatus
+from reshare.status.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
+from reshare.status.risks import PartyChange, attendances, risks_of
 
 State = BulkDeletionItem.State
 

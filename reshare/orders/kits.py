@@ -14,7 +14,6 @@ from collections.abc import Collection, Hashable, Iterable, Iterator, Mapping, S
 from typing import Any, NamedTuple
 
 from audit.risks import Risk, danger, note
-from keys.kits.custodians import fingerprint
 from keys.models import KeyShare
 from keys.shares.kits import encodings_of
 from mpc.errors import Malformed
@@ -23,6 +22,7 @@ from mpc.kit.header import OUTSIDE, Certificate, Header, certified, fewest_owner
 from mpc.wire import decode
 from reshare.models import Move, MovedKey
 from vertex.errors import ApiError
+from vertex.kits.custodians import fingerprint
 
 Facts = Mapping[str, Any]
 NAMED_BY_DEALERS = "dealers_kits"  # in the facts of a key whose attempt has failed for an unseen kit

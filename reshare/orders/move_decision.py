@@ -11,6 +11,7 @@ from uuid import UUID
 import msgspec
 from django.db import transaction
 from django.utils import timezone
+from vertex_input.repeated_rules import RepeatedRules
 
 from audit import services as audit
 from audit.models import Decision
@@ -22,7 +23,6 @@ from reshare.models import Move, MovedKey, Reshare
 from reshare.orders import moves
 from reshare.orders.kits import kit_lines, risks_in
 from vertex.errors import ApiError
-from vertex_input.repeated_rules import RepeatedRules
 
 _LISTED = 20  # maximum number of keys that a fact names
 CHANGED_KEYS = "keys_that_will_not_move"  # an entry of the statement

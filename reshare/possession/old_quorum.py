@@ -16,10 +16,9 @@ from audit.losses import lost_among
 from audit.models import Holding
 from keys.models import KeyShare
 from keys.receipts.receipts import find_by_gid, find_by_gids
-from keys.receipts.signed import CONFIRMED, DELETED, Receipt
+from keys.receipts.signed import AUTOMATIC, CONFIRMED, DELETED, Receipt
 from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import attempt_of
-from reshare.history.holders import AUTOMATIC
 from reshare.models import Reshare, ShareReport
 from reshare.possession.messages import ShareState
 from reshare.possession.status import NewHolder

@@ -5,16 +5,16 @@ from collections.abc import Iterator
 
 from audit.declarations import WHOLE_KEY
 from audit.exposure import as_listed
-from keys.kits.custodians import fingerprint
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, FAILED, STORED
-from reshare.history.holders import Vote, conduct_of
 from reshare.proofs import outcomes
+from reshare.proofs.conduct import Vote, conduct_of
 from reshare.proofs.evidence import KeyEvidence, VerifiedAttempt
 from reshare.proofs.evidence_report import EvidenceReport
 from reshare.proofs.findings import Remnant, open_quorums, remnants_of
 from reshare.proofs.forgeries import Signers
 from reshare.proofs.gaps import advice_about, gaps_in
 from reshare.proofs.words import Block, Cards, ReportNames, Section, claimed, decision_text, short, when
+from vertex.kits.custodians import fingerprint
 
 _KINDS = {
     "share": "old share",

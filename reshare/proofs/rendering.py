@@ -4,9 +4,10 @@ from collections.abc import Iterator
 from html import escape
 from pathlib import Path
 
+from vertex_input.characters import escaped
+
 from reshare.proofs.report import Report
 from reshare.proofs.words import Block
-from vertex_input.characters import escaped
 
 TITLE = "Report for auditors"
 _STYLE = Path(__file__).parents[1] / "static" / "reshare" / "report.css"

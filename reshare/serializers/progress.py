@@ -21,14 +21,13 @@ from reshare.engine.alarms import Alarm
 from reshare.history.serializers import (
     OldHolderAnswer,
     OwnDecisionAnswer,
-    RiskAnswer,
-    SituationAnswer,
     TimelineEntryAnswer,
     WaiverAnswer,
 )
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES
 from reshare.possession.serializers import NewHolderAnswer, OldLossAnswer
+from reshare.status.serializers import RiskAnswer, SituationAnswer
 from vertex.openapi import ErrorSerializer, with_values
 
 

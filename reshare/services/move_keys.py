@@ -9,6 +9,7 @@ from uuid import UUID
 from django.db import transaction
 from django.db.models import F
 from django.db.models.lookups import Exact
+from vertex_input.repeated_rules import RepeatedRules
 
 from audit import services as audit
 from audit.models import Decision
@@ -33,7 +34,6 @@ from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
 from reshare.services import queries
 from vertex.errors import ApiError
-from vertex_input.repeated_rules import RepeatedRules
 
 MAX_KEYS = 1_000  # maximum number of keys in one move
 MAX_WAITING = 100  # maximum number of moves of one user that wait for operators

@@ -10,7 +10,6 @@ from audit import services as audit
 from keys import clock
 from keys.calls import answers, operations, worker_calls
 from keys.exports.backup import seal_to_backup_key
-from keys.kits.backup_container import FORMAT, RESCUE, Container, RescueContent
 from keys.models import KeyShare, Operation, ShareExport
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.safeguards.stopping import check_running
@@ -21,6 +20,7 @@ from mpc.shares import UncheckedShare
 from mpc.wire import decode, encode
 from reshare.orders.rescue import approval_of
 from vertex.errors import ApiError
+from vertex.kits.backup_container import FORMAT, RESCUE, Container, RescueContent
 
 
 def rescue_request(*, operation: Operation, reshare_id: str, answer_to: bytes) -> None:

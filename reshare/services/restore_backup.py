@@ -19,7 +19,6 @@ from keys.calls import abandoned, operations, worker_calls
 from keys.calls.sealed_secrets import box_public, open_in_worker, seal_to_workers
 from keys.exports import reactivation
 from keys.exports.backup import backup_mode, parse_content
-from keys.kits.backup_container import NOT_IMPORTABLE, TO_VERTEX, Container, Content
 from keys.models import ApiUser, KeyShare, Operation, PartyIdentity, ShareExport
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares.copies import declare_copy
@@ -37,6 +36,7 @@ from reshare.models import Reshare, SharingOrder
 from reshare.orders import sharing_orders
 from vertex.celery import enqueue
 from vertex.errors import ApiError
+from vertex.kits.backup_container import NOT_IMPORTABLE, TO_VERTEX, Container, Content
 
 State = KeyShare.State
 AGREED: Final = "agreed"  # key in `Operation.arguments`; its value is the id of the restored share

@@ -15,12 +15,12 @@ from typing import NamedTuple
 import psycopg
 
 from cluster import peers
-from cluster.bench import bulk_moves, reshare, service
-from cluster.bench.figures import Figure, say
-from cluster.bench.payments import RULES, check_signature, payment
-from cluster.bench.rest import Bench
 from cluster.caller import User, new_room
 from cluster.cluster import UNLIMITED
+from tests.tools.bench import bulk_moves, reshare, service
+from tests.tools.bench.figures import Figure, say
+from tests.tools.bench.payments import RULES, check_signature, payment
+from tests.tools.bench.rest import Bench
 from tests.upgrade.checkout import export, resolve
 from tests.upgrade.installation import FourCompanies
 from tests.upgrade.releases import RELEASES, release_of

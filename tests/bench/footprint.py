@@ -13,9 +13,9 @@ from pathlib import Path
 
 import uvloop
 
-from cluster.bench.figures import Figure, say
-from cluster.bench.sustained import LoadTimes, Signers
 from cluster.cluster import UNLIMITED, Cluster
+from tests.tools.bench.figures import Figure, say
+from tests.tools.bench.sustained import LoadTimes, Signers
 
 CLIENTS, SECONDS, SIGNERS = 32, 20.0, 2
 

@@ -11,11 +11,11 @@ from pathlib import Path
 
 import psycopg
 
-from cluster.bench.figures import Figure, say
-from cluster.bench.growth import Side
 from cluster.caller import User
 from cluster.cluster import Cluster
 from cluster.steady import steadily
+from tests.tools.bench.figures import Figure, say
+from tests.tools.bench.growth import Side
 from tests.tpm.swtpm import Swtpm, open_keystore, switch
 from tests.vertices.outside import until
 

@@ -7,12 +7,12 @@ from unittest.mock import patch
 import pytest
 from coincurve import PrivateKey
 
-from cluster.bench import __main__ as command
-from cluster.bench import cpu, schnorr
-from cluster.bench.figures import Figure, of_times, quantile
-from cluster.bench.payments import check_signature, payment
 from mpc.hashing import TH
 from mpc.identity import Identity
+from tests.tools.bench import __main__ as command
+from tests.tools.bench import cpu, schnorr
+from tests.tools.bench.figures import Figure, of_times, quantile
+from tests.tools.bench.payments import check_signature, payment
 from transactions.ethereum import keccak256
 
 

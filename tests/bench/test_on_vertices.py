@@ -7,7 +7,10 @@ from unittest.mock import patch
 import psycopg
 import pytest
 
-from cluster.bench import (
+from cluster.cluster import Cluster
+from cluster.database import Databases
+from tests.bench.test_figures import names_of
+from tests.tools.bench import (
     burst,
     erasure,
     growth,
@@ -23,10 +26,7 @@ from cluster.bench import (
     throttled,
     vault_start,
 )
-from cluster.bench.queries import Size
-from cluster.cluster import Cluster
-from cluster.database import Databases
-from tests.bench.test_figures import names_of
+from tests.tools.bench.queries import Size
 
 
 def test_cost_of_a_signature_over_rest_is_compared_with_that_in_memory(cluster: Cluster) -> None:

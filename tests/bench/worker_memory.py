@@ -8,8 +8,8 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
-from cluster.bench.figures import Figure
 from tests.bench.footprint import megabytes
+from tests.tools.bench.figures import Figure
 from tests.upgrade.checkout import export, resolve
 from tests.upgrade.installation import Installation
 from tests.upgrade.releases import RELEASES

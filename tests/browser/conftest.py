@@ -12,7 +12,7 @@ from cluster.embedded import Servers
 from tests import packages
 from tests.browser.chromium import HOST, launch
 from tests.keys.authority import Authority
-from tests.keys.messages.mail_server import MailServer
+from tests.keys.notifications.messages.mail_server import MailServer
 from tests.openid import openid_provider
 from tests.servers import cluster_servers
 from tests.vertices.outside import Party, new_party

@@ -10,7 +10,7 @@ from playwright.sync_api import Browser, Page, expect
 from cluster.cluster import Cluster
 from cluster.vertex import Vertex
 from tests.browser.widths import misfits
-from tests.keys.messages.mail_server import MailServer
+from tests.keys.notifications.messages.mail_server import MailServer
 from tests.vertices.outside import Party, keygen, refused, reshare_of, reshared, sign, until
 
 

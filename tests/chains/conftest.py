@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.cluster import CHECKOUT, Cluster
+from cluster.cluster import Cluster
 from cluster.embedded import open_servers
 from cluster.peers import introduce
 from cluster.process import StartError
@@ -49,7 +49,7 @@ def cluster(programs: Path, listener: Listener, tmp_path_factory: pytest.TempPat
 @pytest.fixture
 def project(programs: Path, tmp_path: Path) -> Project:
     """A folder in which a test runs `vertex-client`, `electrum` without a network, or a `python` with the programs."""
-    client = ["env", f"PYTHONPATH={CHECKOUT / 'client/src'}", sys.executable, "-m", "vertex_client"]
+    client = [sys.executable, "-m", "vertex_client"]
     commands = {"vertex-client": client}
     if electrum := shutil.which("electrum"):
         commands["electrum"] = [electrum, "--regtest", "--offline", "--dir", str(tmp_path / "electrum")]

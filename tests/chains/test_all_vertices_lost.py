@@ -10,17 +10,17 @@ from vertex_client.wallets import read_wallet_key
 from cluster.cluster import Cluster
 from cluster.embedded import open_servers
 from cluster.peers import call, introduce, make_key, move_key, new_user
-from keys.kits.key_files import read_key
 from mpc.schemes import SCHEMES
 from tests.chains.bitcoin import bdk_wallet
 from tests.chains.conftest import SETTINGS
 from tests.ethereum.chain import anvil
 from tests.ethereum.programs import install
-from tests.keys.kits.offline import recovered, run, shown, with_password
-from tests.keys.kits.spends import PATH, STEPS, spend_bitcoin, spend_ethereum, spend_solana
 from tests.servers import without_embedded_servers
+from tests.vertex.kits.offline import recovered, run, shown, with_password
+from tests.vertex.kits.spends import PATH, STEPS, spend_bitcoin, spend_ethereum, spend_solana
 from tests.vertices.kits import enrol, make_kits
 from transactions import solana
+from vertex.kits.key_files import read_key
 
 
 @pytest.fixture

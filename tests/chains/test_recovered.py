@@ -7,8 +7,8 @@ import pytest
 
 from keys.chains.solana import solana_address
 from tests import packages
-from tests.keys.kits.offline import frozen, recovered
-from tests.keys.kits.spends import STEPS, spend_bitcoin, spend_solana
+from tests.vertex.kits.offline import frozen, recovered
+from tests.vertex.kits.spends import STEPS, spend_bitcoin, spend_solana
 from transactions.bitcoin import Wallet
 
 

@@ -5,10 +5,10 @@ import json
 import httpx
 import pytest
 
-from keys.kits.files import KIT, block
 from tests.client.test_cli_decisions import ROUTES
 from tests.client.vertices import DECISION, Cluster, refusal
-from tests.keys.kits.offline import CORPUS, MACHINE, shown
+from tests.vertex.kits.offline import CORPUS, MACHINE, shown
+from vertex.kits.files import KIT, block
 
 PUBLIC, FINGERPRINT = shown(MACHINE)
 MAKE = ("kits", "make", "--all", "--no-watch", "--new-custodian")

@@ -4,9 +4,9 @@ import json
 
 import httpx
 import pytest
+from vertex_input.estimates import rough_duration
 
 from tests.client.vertices import Cluster, operation, outcomes, planned_move
-from vertex_input.estimates import rough_duration
 
 IDS = ["m0", "m1", "m2", "m3"]
 DOWN = [httpx.ConnectError("down"), httpx.ReadError("reset"), httpx.Response(502, text="<html>")]

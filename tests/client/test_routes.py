@@ -14,8 +14,8 @@ from vertex_client.calls import Call, Route
 from vertex_client.compat.names import RENAMED
 from vertex_client.routes import Routes
 
-from keys.kits.files import KIT, block
 from tests.client.vertices import ADMIN_TOKEN, API_KEY, URL, Memory, key_share, ok
+from vertex.kits.files import KIT, block
 
 OPENAPI = json.loads((Path(__file__).resolve().parents[2] / "docs/openapi.json").read_text())
 TO_SIGN = ToSign("K", b"\x00\xff", "R", "sha256", [0, 1], None, b"\x01")

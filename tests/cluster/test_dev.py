@@ -14,14 +14,14 @@ import pytest
 
 from cluster.cluster import CHECKOUT
 from cluster.demo.console import confirm
-from cluster.dev.cluster import DevCluster
-from cluster.dev.state import State
 from cluster.embedded import until as until_started
 from cluster.process import StartError, python, spawn
 from cluster.relay import ready
+from server.settings.env_files import read_env
 from tests.image.engine import free_ports
+from tests.tools.dev.cluster import DevCluster
+from tests.tools.dev.state import State
 from tests.vertices.outside import Caller, keygen, new_party, reshare_of, reshared, sign, states, until, vote
-from vertex_input.env_files import read_env
 
 SHELL = {name: os.environ[name] for name in ("PATH", "HOME", "VERTEX_SERVERS", "XDG_CACHE_HOME") if name in os.environ}
 PASSWORD = "a long enough password"
@@ -29,7 +29,7 @@ PASSWORD = "a long enough password"
 
 @pytest.fixture
 def state(tmp_path, monkeypatch):
-    monkeypatch.setattr("cluster.dev.state.ROOT_DATABASES", tmp_path / "outside")
+    monkeypatch.setattr("tests.tools.dev.state.ROOT_DATABASES", tmp_path / "outside")
     (tmp_path / "dev").mkdir()
     state = State(tmp_path / "dev")
     state.open(free_ports(7))
@@ -66,7 +66,7 @@ def test_other_port_or_damaged_state_deletes_nothing(state):
 
 
 def test_busy_port_is_named(state, monkeypatch):
-    monkeypatch.setattr("cluster.dev.cluster.SHUTDOWN_TIMEOUT", 0)
+    monkeypatch.setattr("tests.tools.dev.cluster.SHUTDOWN_TIMEOUT", 0)
     with socket.create_server(("127.0.0.1", state.port("c"))), pytest.raises(StartError, match=str(state.port("c"))):
         DevCluster(state, {}, print).__enter__()
 
@@ -74,10 +74,10 @@ def test_busy_port_is_named(state, monkeypatch):
 @pytest.fixture
 def checkout(tmp_path):
     copy = tmp_path / "My checkout"
-    shutil.copytree(CHECKOUT, copy, symlinks=True, ignore=shutil.ignore_patterns(".*", "tests", "docs", "build"))
+    shutil.copytree(CHECKOUT, copy, symlinks=True, ignore=shutil.ignore_patterns(".*", "test_*", "docs", "build"))
     shutil.copy(CHECKOUT / ".env.example", copy)
     yield copy
-    run(checkout=copy, command=python("-m", "cluster.dev", "--reset"))
+    run(checkout=copy, command=python("-m", "tests.tools.dev", "--reset"))
     assert [path.name for path in (copy / ".dev").iterdir()] == ["lock"]
 
 
@@ -109,7 +109,7 @@ def documented(heading):
 def test_cluster_reshares_reloads_and_keeps_its_keys(checkout):
     port = free_ports(7)
     (checkout / ".env").write_text("this line would stop any process that reads it")
-    with running(checkout, "first", f"-m cluster.dev --port {port}") as dev:
+    with running(checkout, "first", f"-m tests.tools.dev --port {port}") as dev:
         wait_for(dev, "Ready.")
         key = json.loads(run(checkout, [".dev/client", "--json", "keygen", "-t", "2", "a", "b", "c"]))["public_key"]
         rid = run(checkout, [".dev/client", "reshare", key, "--to", "a", "b", "d", "-t", "2", "--no-watch"]).split()[-1]
@@ -126,7 +126,7 @@ def test_cluster_reshares_reloads_and_keeps_its_keys(checkout):
         assert Caller(f"http://127.0.0.1:{port + 1}", None).ok("GET /health/live") == {"status": "edited"}
         dev.kill()
 
-    with running(checkout, "second", "-m cluster.dev") as dev:
+    with running(checkout, "second", "-m tests.tools.dev") as dev:
         wait_for(dev, "Ready.")
         run(checkout, [".dev/client", "confirm", rid, "a", "c", "--reason", "c leaves", "--yes"])
         run(checkout, [".dev/client", "status", rid, "--watch", "--timeout", "300"])
@@ -154,7 +154,7 @@ def test_vertex_started_with_the_usual_commands_takes_part_in_a_reshare(checkout
     port = free_ports(8)
     url = f"http://127.0.0.1:{port + 7}"
     with ExitStack() as stack:
-        wait_for(stack.enter_context(running(checkout, "dev", f"-m cluster.dev --port {port}")), "Ready.")
+        wait_for(stack.enter_context(running(checkout, "dev", f"-m tests.tools.dev --port {port}")), "Ready.")
         settings = (checkout / ".dev/example.env").read_text().replace("http://127.0.0.1:8000", url)
         (checkout / ".env").write_text(settings)
         run(checkout, python("manage.py", "migrate"))

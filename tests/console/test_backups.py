@@ -9,10 +9,8 @@ from django.db import transaction
 from django.test import override_settings
 
 from audit.models import Decision, Event, Holding
-from keys.backup_open import read_backup_key
 from keys.calls import worker_calls
 from keys.exports.backup import backup_export
-from keys.kits.backup_container import BACKUP, Container, parse_content
 from keys.models import KeyShare, Operation, Operator, Rule, ShareExport
 from keys.policies import editing
 from keys.policies.external import NoServerApproval
@@ -26,6 +24,8 @@ from tests.console.pages import buttons, visible
 from tests.decided import decide, question_hash
 from tests.keys.policed import bind, passes, rule
 from vertex.errors import ApiError
+from vertex.kits.backup_container import BACKUP, Container, parse_content
+from vertex.kits.backup_open import read_backup_key
 
 pytestmark = pytest.mark.long
 

@@ -4,8 +4,6 @@ import pytest
 from django.urls import reverse
 
 from console.pages.ledger import download_urls
-from keys.kits.custodians import fingerprint, public_text
-from keys.kits.files import KIT, blocks_in
 from peers.models import Custodian, Plan
 from peers.plans.content import parse
 from tests.audit.console import PASSWORD, client_of
@@ -13,6 +11,8 @@ from tests.console.at_a import confirm, decision_page, error_at, filled, operato
 from tests.console.pages import visible
 from tests.peers.kits.made import Run, content, enrol, enrolment, public, real_key, with_new_custodians
 from tests.peers.plans.scene import scene
+from vertex.kits.custodians import fingerprint, public_text
+from vertex.kits.files import KIT, blocks_in
 
 __all__ = ["operator", "scene"]
 pytestmark = pytest.mark.long

@@ -5,6 +5,7 @@ from html import unescape
 from typing import Any
 
 import pytest
+from vertex_input.repeated_rules import RepeatedRules
 
 from console.toolkit.forms.rules import RULE_FORMS
 from console.toolkit.wording.rules import KNOWN_KINDS, policy_html, rule_sentences
@@ -13,7 +14,6 @@ from keys.policies.builtin import KINDS
 from tests.keys.callers import LISTED, TWO_OF_THREE
 from tests.keys.policies.test_external import OTHER, OURS, RSA, pem
 from transactions.ethereum import checksum_address
-from vertex_input.repeated_rules import RepeatedRules
 
 ADDRESS = "0x7E5F4552091A69125d5DfCb7b8C2659029395Bdf"
 SERVER = {"url": "https://rules.test/ask", "pubkey": pem(OURS), "jwt_alg": "ES256"}

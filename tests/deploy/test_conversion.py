@@ -12,9 +12,9 @@ import pytest
 import yaml
 
 from deploy.init import main
+from server.settings.env_files import UnclearValue, read_env
 from tests.deploy.first_release import VARIABLES, write
 from tests.deploy.test_init import read
-from vertex_input.env_files import UnclearValue, read_env
 
 SHARED = "  VERTEX_PROXIES:"  # a line in the environment of all processes
 RANDOM = {"postgres.env", "secrets/backup_password", "secrets/certificate", "secrets/certificate_key"}

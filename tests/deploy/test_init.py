@@ -17,9 +17,9 @@ from vertex_client.config import load, token_files
 
 from deploy.credentials import self_signed
 from deploy.init import main
+from server.settings.env_files import read_env
 from tests.deploy import first_release
 from vertex.version import VERSION
-from vertex_input.env_files import read_env
 
 CHECKOUT = Path(__file__).resolve().parents[2]
 

@@ -12,10 +12,10 @@ from deploy import check, directory
 from deploy.compose_files import read_yaml
 from deploy.first_release import environment_of
 from deploy.init import main
+from server.settings.env_files import read_env
 from tests.deploy.test_init import here, read
 from tests.deploy.test_saved_files import append, save_on_windows
 from vertex import environment
-from vertex_input.env_files import read_env
 
 __all__ = ["here"]
 

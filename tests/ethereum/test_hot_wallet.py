@@ -15,7 +15,7 @@ from tests.ethereum.programs import Project
 
 RECIPIENT = "0x" + "35" * 20
 BLOCK = re.compile(r"^```(\w+)\n(.*?)^```$", re.DOTALL | re.MULTILINE)
-PYTHON = shlex.join(["env", f"PYTHONPATH={CHECKOUT / 'client/src'}", sys.executable])
+PYTHON = shlex.quote(sys.executable)
 # The shell's commands for a block of each language, other than `sh`.
 COMMANDS = {"json": "echo {} > rule.json\n", "python": PYTHON + " -c {} || exit\n", "text": ""}
 

@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 
 from keys.chains.ethereum import ethereum_address
-from tests.keys.kits.offline import PASSWORD, frozen, recovered, with_password
-from tests.keys.kits.spends import PATH, STEPS, spend_ethereum
+from tests.vertex.kits.offline import PASSWORD, frozen, recovered, with_password
+from tests.vertex.kits.spends import PATH, STEPS, spend_ethereum
 
 KEY = frozen("ecdsa")
 ROOT, CHILD = (ethereum_address(KEY.public_key, KEY.chain_code, steps) for steps in ((), STEPS))

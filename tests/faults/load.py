@@ -16,7 +16,6 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any
 
-from cluster.bench.figures import Figure
 from cluster.cluster import UNLIMITED
 from cluster.vertex import WORKER
 from tests.faults.life import Life, Member, World
@@ -24,6 +23,7 @@ from tests.faults.proxy import HONEST, Disturbance
 from tests.faults.supervisor import Supervisor
 from tests.faults.vertices import FaultyCluster
 from tests.logs.collector import keeping_logs
+from tests.tools.bench.figures import Figure
 
 WAITING_KEYGENS, WAITING_RESHARES, OPPOSITE, SIGNATURES, SLOW = 1000, 20, 200, 30, 10
 CALLERS = 16  # threads that make calls in parallel

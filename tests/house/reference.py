@@ -9,14 +9,14 @@ import re
 from itertools import groupby
 
 from relay import settings as relay
+from server.settings import kinds
+from server.settings.environment import REFUSED
 from tests.house.checkout import CHECKOUT, PACKAGES
 from tests.monitoring import shipped
 from vertex import chain_settings, variables
 from vertex.error_codes import ErrorCode
 from vertex.error_types import ERROR_STATUS
 from vertex.rates import Rate
-from vertex_input import kinds
-from vertex_input.environment import REFUSED
 
 FOLDER = CHECKOUT / "docs/reference"
 MARK = "<!-- `make reference` writes the rest of this page from the code. -->\n"

@@ -11,11 +11,11 @@ from django.urls import URLPattern, URLResolver, get_resolver
 
 from keys.urls import SCHEMES
 from relay import settings as relay
+from server.settings.environment import REFUSED
 from tests.house import reference
 from tests.house.checkout import PACKAGES
 from vertex.error_types import ERROR_STATUS
 from vertex.variables import SETTINGS
-from vertex_input.environment import REFUSED
 
 CHECKOUT = Path(__file__).resolve().parent.parent.parent
 

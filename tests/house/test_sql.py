@@ -36,7 +36,7 @@ ACCEPTED = {
     "own and lower tables": ("keys/queries.py", 'fetch("SELECT FROM keys_keyshare, audit_event")'),
     "column that is named after a higher app": ("keys/queries.py", 'fetch("SELECT reshare_id FROM keys_stop")'),
     "higher table in a docstring": ("keys/queries.py", '"""Queries that leave out reshare_reshare."""'),
-    "any table outside the apps": ("cluster/bench/queries.py", 'fetch("SELECT FROM reshare_reshare")'),
+    "any table outside the apps": ("cluster/queries.py", 'fetch("SELECT FROM reshare_reshare")'),
     "migration": ("keys/migrations/0001_initial.py", 'RunSQL("DROP TABLE keys_stop")'),
     "test": ("tests/keys/test_stop.py", 'run("SELECT 1")'),
     "driver": ("vertex/postgres/pool.py", 'run("SELECT 1")'),

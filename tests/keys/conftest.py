@@ -9,10 +9,10 @@ from typing import Any
 import pytest
 
 from tests.api import worker
+from tests.keys.notifications.webhooks.receiver import Receiver
 from tests.keys.policed import key
 from tests.keys.policies.messages import wallet
 from tests.keys.session_runs import parties, share
-from tests.keys.webhooks.receiver import Receiver
 from tests.keystore.conftest import provider, store, tokens, vault
 
 __all__ = ["key", "parties", "provider", "share", "store", "tokens", "vault", "wallet", "worker"]

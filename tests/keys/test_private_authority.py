@@ -17,15 +17,15 @@ from django.utils.html import escape
 
 from keys.accounts import provider
 from keys.models import Rule, WebhookDelivery, WebhookEndpoint
+from keys.notifications.webhooks import sending
 from keys.policies.external import NoServerApproval, ask_server
 from keys.policies.request import GuardedCall
-from keys.webhooks import sending
 from node import doctor
 from tests.api import Api
 from tests.keys.authority import Authority
+from tests.keys.notifications.webhooks.receiver import Receiver
+from tests.keys.notifications.webhooks.test_sending import announce_event, new_endpoint
 from tests.keys.policies.test_external import OURS, Server, call, pem, server, signed
-from tests.keys.webhooks.receiver import Receiver
-from tests.keys.webhooks.test_sending import announce_event, new_endpoint
 from tests.openid import openid_provider
 from vertex import liveness, redis_commands
 

@@ -7,19 +7,19 @@ import sys
 
 import pytest
 
-from keys.kits.custodians import fingerprint, public_text
-from keys.kits.files import KIT, block, blocks_at
-from keys.kits.key_files import read_key, secret_text
-from keys.kits.verifying import checksum
 from mpc.errors import Malformed
 from mpc.kit import encryption, parts, recovery
 from mpc.schemes import SCHEMES
 from mpc.wire import encode
-from tests.keys.kits.offline import CHAIN_CODE, CORPUS, CUSTODIANS, PASSWORD, SECRET
 from tests.mpc import kits
 from tests.mpc.independent import kit_reader
 from tests.mpc.independent.multiplication import flip
 from tests.mpc.test_independent_vectors import load, patched
+from tests.vertex.kits.offline import CHAIN_CODE, CORPUS, CUSTODIANS, PASSWORD, SECRET
+from vertex.kits.custodians import fingerprint, public_text
+from vertex.kits.files import KIT, block, blocks_at
+from vertex.kits.key_files import read_key, secret_text
+from vertex.kits.verifying import checksum
 
 VECTORS = load("kits")
 KEYS = list(map(read_key, CUSTODIANS))

@@ -4,8 +4,8 @@ from unittest.mock import patch
 
 import pytest
 
-from cluster.bench import delay
 from cluster.distant import DistantCluster
+from tests.tools.bench import delay
 
 
 def test_trips_are_the_slope_of_time_against_delay(tmp_path):

@@ -10,8 +10,8 @@ from keys import clock
 from keys.calls import abandoned, operations
 from keys.calls.sealed_secrets import ensure_box, renewal_due, seal_to_workers
 from keys.models import Operation, WebhookEndpoint
+from keys.notifications.webhooks.events import queue_deliveries
 from keys.sessions.rooms import AFTER_DEADLINE, Room
-from keys.webhooks.events import queue_deliveries
 from node import clock_check, doctor
 from tests.life import keygen_request
 from vertex.postgres.rows import insert, new

@@ -1,6 +1,6 @@
 """Tests that requests and periodic work read few rows, however many the database has.
 
-`python -m cluster.bench --only growth` measures the same requests with millions of rows.
+`python -m tests.tools.bench --only growth` measures the same requests with millions of rows.
 """
 
 import re
@@ -11,8 +11,6 @@ import pytest
 from django.db import connection, transaction
 from django.test import Client
 
-from cluster.bench.growth import REQUESTS
-from cluster.bench.queries import Size, examples, multiply
 from keys.models import Operation
 from keys.queries import last_event_of
 from keys.safeguards.lost_events import STOPPING
@@ -22,6 +20,8 @@ from node import jobs
 from tests.audit.console import client_of
 from tests.life import Party, Vertex, in_parallel
 from tests.periodic import clean_once, sweep_once
+from tests.tools.bench.growth import REQUESTS
+from tests.tools.bench.queries import Size, examples, multiply
 from vertex.postgres import rows as written
 
 pytestmark = pytest.mark.long

@@ -12,7 +12,7 @@ from node import arithmetic_check, doctor, worker
 DUMPS = "import ctypes, resource; print(resource.getrlimit(resource.RLIMIT_CORE), ctypes.CDLL(None).prctl(3))"
 STARTS = {
     "web and workers": "from server.tuning import tune_process; tune_process()",
-    "vertex kit": "from keys.kits.command import main; main(['show', '--key=absent'])",
+    "vertex kit": "from vertex.kits.command import main; main(['show', '--key=absent'])",
 }
 
 

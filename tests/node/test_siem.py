@@ -23,7 +23,7 @@ from node.siem import Sender
 from tests.audit.logged import PEM, append, as_owner, sign
 from tests.audit.test_segments import seal_all
 from tests.keys.authority import Authority
-from tests.keys.webhooks.receiver import Receiver
+from tests.keys.notifications.webhooks.receiver import Receiver
 from tests.vertices.outside import until
 from vertex.postgres.rows import fetch
 

@@ -12,8 +12,8 @@ from zipfile import ZipFile
 import psycopg
 import pytest
 
-from tests.keys.kits.offline import CUSTODIANS, frozen
 from tests.package.wheel import CHECKOUT, Installed, files_below
+from tests.vertex.kits.offline import CUSTODIANS, frozen
 from vertex.version import VERSION
 
 pytestmark = pytest.mark.long

@@ -31,8 +31,6 @@ NOT_PRODUCT = (
     "client/",
     ".ci/",
     "requirements/",
-    "cluster/bench/",
-    "cluster/dev/",
     "cluster/bootstrap.py",
     "cluster/vault.py",
 )

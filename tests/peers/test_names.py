@@ -27,12 +27,12 @@ from keys.models import (
     WebhookDelivery,
     WebhookEndpoint,
 )
+from keys.notifications.webhooks.events import announce
 from keys.party_lists import PartyList, digits_of
 from keys.sessions.rooms import PartyRefused, refused_error
 from keys.sessions.services import session_fail
 from keys.shares import bans
 from keys.users import user_create
-from keys.webhooks.events import announce
 from mpc.identity import encode_keygen_id
 from peers import queries
 from peers.models import Peer, PeerParty

@@ -18,7 +18,7 @@ from peers.letters.plan_kinds import Ask, End
 from peers.models import Peer, Plan
 from tests.audit.console import client_of
 from tests.console.pages import visible
-from tests.keys.messages.outbox import person, queued
+from tests.keys.notifications.messages.outbox import person, queued
 from tests.keys.policed import bind, rule
 from tests.keys.policies.called import denial
 from tests.keys.safeguards.test_lost_periods import lose

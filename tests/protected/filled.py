@@ -10,7 +10,6 @@ from django.utils import timezone
 
 from audit.models import Decision
 from keys import vertex_identity
-from keys.kits.backup_container import Container, parse_content
 from keys.models import ApiUser, KeyShare, PairState, Policy
 from mpc.identity import Identity
 from peers.models import Peer
@@ -22,6 +21,7 @@ from tests.decided import abort
 from tests.protected.protections import protections, required
 from tests.reshare.ledger.kits import new_kit
 from tests.reshare.ledger.sites import Sites
+from vertex.kits.backup_container import Container, parse_content
 
 
 @dataclass

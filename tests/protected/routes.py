@@ -10,10 +10,9 @@ from audit.models import Decision, Holding
 from keys import users
 from keys.address_book.services import address_add
 from keys.calls.sealed_secrets import ensure_box
-from keys.kits.custodians import fingerprint
 from keys.models import ApiKey, KeyShare, Operation, Policy, Rule
+from keys.notifications.webhooks.endpoints import endpoint_create
 from keys.selectors import keygen_id
-from keys.webhooks.endpoints import endpoint_create
 from mpc.identity import encode_keygen_id
 from peers.models import Peer, StandingApproval
 from reshare.ledger import files
@@ -28,6 +27,7 @@ from tests.transactions.bitcoin import samples
 from tests.vertex.test_fuzz import PEM, POINTS
 from transactions.bitcoin import Wallet
 from vertex.authority import decider_of
+from vertex.kits.custodians import fingerprint
 
 URL = "https://rules.example/of-the-owner"
 _INVALID = re.compile(r'"err_msg":"(\w+: |send either).*"err_type":"bad_(request|n_and_t)_params"')

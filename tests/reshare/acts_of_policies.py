@@ -17,10 +17,10 @@ from audit.models import Decision
 from audit.services import OperatorAnswer
 from keys.address_book.services import address_add, address_remove
 from keys.models import ApiUser, KeyShare, NamedAddress, Policy, Rule, WebhookDelivery, WebhookEndpoint
+from keys.notifications.webhooks import endpoints, sending
 from keys.policies import approvals, attaching, callers, editing, schedules
 from keys.policies.check import policy_check
 from keys.policies.request import GuardedCall
-from keys.webhooks import endpoints, sending
 from tests.reshare.attempts import new_share
 from tests.reshare.full_disk import Act, new_operator, new_user
 

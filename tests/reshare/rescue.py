@@ -12,13 +12,13 @@ from uuid import UUID
 from django.test import Client, override_settings
 
 from console.pages.decisions import decision_url
-from keys.backup_open import read_backup_key
 from keys.calls import worker_calls
 from tests.backups import new_backup_key
 from tests.decided import decide
-from tests.keys.kits.offline import MACHINE, run, to
 from tests.reshare.ledger.sites import Sites
+from tests.vertex.kits.offline import MACHINE, run, to
 from vertex.celery import app
+from vertex.kits.backup_open import read_backup_key
 
 
 def backup_key(sites: Sites, name: str) -> Path:

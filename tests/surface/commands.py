@@ -16,7 +16,7 @@ from unittest.mock import patch
 
 from tests.surface.entries import REQUIRES, Line
 
-MODULES = ("server", "audit.verify", "reshare.verify_moves", "keys.backup_open", "cluster", "cluster.demo")
+MODULES = ("server", "audit.verify", "reshare.verify_moves", "vertex.kits.backup_open", "cluster", "cluster.demo")
 
 
 def commands(checkout: Path) -> Iterator[Line]:

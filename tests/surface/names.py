@@ -55,7 +55,7 @@ def settings(checkout: Path) -> Iterator[Line]:
 
 def events(checkout: Path) -> Iterator[Line]:
     """Yield the actions of the event log by their first part, and the events of webhooks."""
-    from keys.webhooks.events import EVENTS, TEST
+    from keys.notifications.webhooks.events import EVENTS, TEST
 
     yield "webhooks", [*EVENTS, TEST]
     yield from ((f"log {action.partition('.')[0]}", [action]) for action in _actions(checkout))

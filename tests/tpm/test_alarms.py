@@ -23,7 +23,7 @@ from node.gauges import ledger
 from node.notices.alarms import Alarms
 from node.replacement import RESTART
 from node.root_key import RootKeyWatch
-from tests.keys.messages.outbox import browser_of, person
+from tests.keys.notifications.messages.outbox import browser_of, person
 from tests.reshare.attempts import new_share, old_share
 from tests.tpm.test_facts import _worker, erased, states, turn  # noqa: F401
 from vertex import liveness

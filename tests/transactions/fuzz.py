@@ -112,7 +112,7 @@ def reader_of(name: str) -> Any:
     """Return what the fuzzer needs to know about a reader."""
     if name == "kit":
         with atheris.instrument_imports(include=["keys", "mpc", "vertex_input"]):
-            return import_module("tests.keys.kits.fuzzing")
+            return import_module("tests.vertex.kits.fuzzing")
     if name != "ethereum":
         with atheris.instrument_imports(include=["transactions"]):
             return import_module(f"tests.transactions.{name}.fuzzing")

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 
 from tests.logs.collector import LOGS, keeping_logs
-from tests.upgrade.checkout import CHECKOUT, Unavailable, export
+from tests.upgrade.checkout import Unavailable, export
 from tests.upgrade.checks import Checks
 from tests.upgrade.releases import RELEASES, release_of
 
@@ -31,7 +31,6 @@ def main():
 
 def _test(release):
     """Test the upgrade from one release. Return 0 if all checks held, and else 1."""
-    sys.path.append(str(CHECKOUT / "client" / "src"))  # the client is not installed
     from tests.upgrade.run import upgrade_from
 
     begun = time.monotonic()

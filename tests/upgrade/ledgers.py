@@ -8,10 +8,10 @@ from vertex_client import Quorum, Vertex, VertexError
 from cluster import peers
 from cluster.demo.console import Operator, _Page
 from cluster.process import base_env, python
-from keys.kits.key_files import secret_text
 from tests.upgrade.checkout import CHECKOUT
 from tests.upgrade.checks import PATIENCE, contains, same, until
 from tests.vertices import kits
+from vertex.kits.key_files import secret_text
 
 FALSE_ALARMS = ("audit.head_conflict", "audit.cut", "holding.disputed")
 

@@ -3,8 +3,8 @@
 import pytest
 
 from cluster import peers
-from cluster.bench import bulk_moves
 from peers.plans.pacing import BATCH
+from tests.tools.bench import bulk_moves
 from tests.upgrade.checkout import export, resolve
 from tests.upgrade.installation import FourCompanies
 from tests.upgrade.releases import RELEASES

@@ -9,6 +9,7 @@ from typing import Any
 import psycopg
 import pytest
 from django.db import OperationalError, connection, transaction
+from vertex_input.errors import InputError
 
 from cluster.ports import reserve_port
 from keys.models import Operation
@@ -19,7 +20,6 @@ from vertex import back_ends, queries
 from vertex.errors import as_api_error
 from vertex.locks import ProcessLock
 from vertex.postgres import rows, watch
-from vertex_input.errors import InputError
 
 pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 

@@ -20,7 +20,6 @@ from nacl.bindings import crypto_scalarmult_ed25519_base_noclamp
 from pytest_django import Settings
 
 from keys.calls.sealed_secrets import AnswerKey
-from keys.kits import custodians
 from keys.models import BoxKey, KeyShare, Node, Operation, PartyIdentity
 from keys.sessions import relays, rooms, services
 from keys.views import rooms as views
@@ -36,6 +35,7 @@ from tests.transactions.bitcoin import samples
 from tests.vertex.nasty import BODIES, HEADERS, TEXTS, VALUES, example, with_field
 from transactions.bitcoin import Wallet
 from vertex.celery import app
+from vertex.kits import custodians
 
 pytestmark = pytest.mark.long
 

@@ -5,7 +5,6 @@ from contextlib import suppress
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
-
 from vertex_input.amounts import MAX_AMOUNT, WEI_UNITS, Ambiguous, Misspelt, amount, written
 from vertex_input.errors import InputError
 

@@ -1,7 +1,6 @@
 """Tests of the reader of saved files."""
 
 import pytest
-
 from vertex_input import files
 from vertex_input.errors import InputError
 

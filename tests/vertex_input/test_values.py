@@ -1,7 +1,6 @@
 """Tests of the readers of single values."""
 
 import pytest
-
 from vertex_input import values
 from vertex_input.errors import InputError
 

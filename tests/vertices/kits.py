@@ -10,8 +10,8 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from cluster.caller import Caller
 from cluster.peers import PATIENCE, VertexShare, approve_plan, call, wait_for_names, wait_until
 from cluster.vertex import Vertex
-from keys.kits import custodians
-from keys.kits.files import CHALLENGE, blocks_in
+from vertex.kits import custodians
+from vertex.kits.files import CHALLENGE, blocks_in
 
 
 def enrol(

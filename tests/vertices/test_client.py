@@ -18,7 +18,6 @@ from tests.client import wallet_keys as known
 pytestmark = pytest.mark.long
 
 README = CHECKOUT / "client" / "README.md"
-CLIENT = CHECKOUT / "client" / "src"
 
 
 def blocks(language: str, page: Path = README) -> list[str]:
@@ -37,7 +36,7 @@ def folder(cluster: Cluster, tmp_path: Path) -> Path:
 
 
 def run(folder: Path, *command: str, stdin: str) -> str:
-    environment = {"PATH": f"{folder / 'bin'}:{os.environ['PATH']}", "PYTHONPATH": str(CLIENT), "HOME": str(folder)}
+    environment = {"PATH": f"{folder / 'bin'}:{os.environ['PATH']}", "HOME": str(folder)}
     ran = subprocess.run(
         command, input=stdin, cwd=folder, env=environment, capture_output=True, text=True, timeout=120, check=False
     )

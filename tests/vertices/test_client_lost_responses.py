@@ -16,14 +16,14 @@ from vertex_client.cli.app import app
 from cluster import peers
 from cluster.cluster import Cluster
 from cluster.embedded import EmbeddedServers
-from keys.kits.custodians import public_text
-from keys.kits.key_files import read_key
 from tests.client.lossy import LossyProxy
-from tests.keys.kits import offline
 from tests.peers.kits.made import enrolment, public
 from tests.transactions.bitcoin import samples
+from tests.vertex.kits import offline
 from tests.vertices import kits
 from tests.vertices.outside import until
+from vertex.kits.custodians import public_text
+from vertex.kits.key_files import read_key
 
 pytestmark = pytest.mark.long
 

@@ -12,7 +12,6 @@ from coincurve import PrivateKey, PublicKeyXOnly
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
 from cluster.cluster import Cluster
-from keys.kits.backup_container import BACKUP, Container, parse_content
 from mpc.sealing import unseal
 from tests.vertices.conftest import BACKUP_KEY
 from tests.vertices.contract import SCHEMES
@@ -30,6 +29,7 @@ from tests.vertices.outside import (
     sign_body,
     until,
 )
+from vertex.kits.backup_container import BACKUP, Container, parse_content
 
 ED25519_ORDER = 2**252 + 27742317777372353535851937790883648493
 

@@ -58,7 +58,7 @@ def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Qu
         quorum.sign(now, b"hello", by=["b", "d"])
     written = tmp_path / "moves.jsonl"
     words = ["--cluster", str(cluster.write_description().parent), "proof", str(written), "--at", "a"]
-    environment = os.environ | {"PYTHONPATH": str(CHECKOUT / "client" / "src"), "HOME": str(tmp_path)}
+    environment = os.environ | {"HOME": str(tmp_path)}
     subprocess.run([sys.executable, "-m", "vertex_client", *words], env=environment, cwd=CHECKOUT, check=True)
     checked = verify_offline(written)
     assert re.search(r"^(\d+) of \1 keys have moved, and all their old shares are erased", checked.stdout, re.M)

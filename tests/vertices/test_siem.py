@@ -16,7 +16,7 @@ import pytest
 
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.vertex import Vertex
-from tests.keys.webhooks.receiver import Receiver
+from tests.keys.notifications.webhooks.receiver import Receiver
 from tests.vertices.outside import keygen, new_party, sign, until
 
 pytestmark = pytest.mark.long

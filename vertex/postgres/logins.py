@@ -8,10 +8,10 @@ from typing import Any
 
 import structlog
 from django.conf import settings
-
-from vertex import back_ends
-from vertex_input.environment import reread
 from vertex_input.errors import InputError
+
+from server.settings.environment import reread
+from vertex import back_ends
 
 log = structlog.get_logger()
 

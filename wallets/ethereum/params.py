@@ -5,11 +5,12 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Any
 
+from vertex_input.names import near_miss
+
 from mpc.hashing import TH
 from transactions.effects import Unreadable
 from transactions.ethereum import Unsigned, checksum_address, parse_address
 from vertex.errors import ApiError
-from vertex_input.names import near_miss
 
 AccessList = tuple[tuple[bytes, tuple[bytes, ...]], ...]
 MAX_NONCE = 2**63 - 1  # what the database's column holds

@@ -5,6 +5,7 @@ from contextlib import suppress
 from typing import Any
 
 from django.db.models import Q, QuerySet
+from vertex_input.characters import is_printable, plain_spaces
 
 from keys.models import ApiUser, KeyShare
 from keys.selectors import share_of_user
@@ -14,7 +15,6 @@ from keys.validation.name_forms import has_name
 from transactions.effects import Unreadable
 from transactions.solana.addresses import address_of, parse_address
 from vertex.errors import ApiError
-from vertex_input.characters import is_printable, plain_spaces
 
 SCHEME = "ed25519"
 VERSION = 1  # a reshare keeps the public key, so a key never gets another version

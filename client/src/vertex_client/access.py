@@ -9,14 +9,14 @@ from pathlib import Path
 from typing import Any
 
 import httpx
-
-from vertex_client import arguments, request_ids
-from vertex_client.calls import Call, new_idempotency_key
-from vertex_client.errors import BadAnswer
 from vertex_input import timeouts
 from vertex_input.errors import InputError
 from vertex_input.files import read_text
 from vertex_input.values import unquoted
+
+from vertex_client import arguments, request_ids
+from vertex_client.calls import Call, new_idempotency_key
+from vertex_client.errors import BadAnswer
 
 TIMEOUT = timeouts.CLIENT_TIMEOUT
 CONNECT_TIMEOUT = 5.0

@@ -21,13 +21,14 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from vertex_client import arguments
-from vertex_client.answers import SCHEMES, Scheme
-from vertex_client.vertex import Vertex
 from vertex_input.errors import InputError
 from vertex_input.files import read_text, read_value
 from vertex_input.names import near_miss
 from vertex_input.values import unquoted
+
+from vertex_client import arguments
+from vertex_client.answers import SCHEMES, Scheme
+from vertex_client.vertex import Vertex
 
 if sys.platform != "win32":
     import fcntl

@@ -24,6 +24,7 @@ from itertools import count
 from typing import Any, TypeVar
 
 import httpx
+from vertex_input import timeouts
 
 from vertex_client import _error_codes as codes
 from vertex_client import access as _access
@@ -34,7 +35,6 @@ from vertex_client.calls import Call
 from vertex_client.decoding import decode
 from vertex_client.errors import UNTRUSTED, BadAnswer, Unreachable, VertexError, request_id_notes
 from vertex_client.request_ids import HEADER
-from vertex_input import timeouts
 
 T = TypeVar("T")
 Access = _access.Access  # programs import it from here

@@ -10,7 +10,6 @@ from pathlib import Path
 from typing import Any, Literal, Self
 
 import msgspec
-
 from vertex_input.errors import InputError
 from vertex_input.files import decode, read_bytes
 from vertex_input.signed_requests import MAX_LIFE, bound_claims

@@ -5,6 +5,8 @@ import time
 from dataclasses import replace
 from typing import Any, TypeVar
 
+from vertex_input.errors import InputError
+
 from vertex_client import arguments
 from vertex_client._effects import after_change
 from vertex_client.access import Access
@@ -14,7 +16,6 @@ from vertex_client.decoding import read
 from vertex_client.errors import StillPending, Unreachable, VertexError
 from vertex_client.exchange import Exchange, Pause, exchange, leaves_outcome_open
 from vertex_client.routes.keys import KeyRoutes
-from vertex_input.errors import InputError
 
 T = TypeVar("T")
 

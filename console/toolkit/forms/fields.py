@@ -6,6 +6,9 @@ from typing import Any
 
 from django import forms
 from django.core.exceptions import ValidationError
+from vertex_input import amounts
+from vertex_input.characters import name_fault, plain_spaces
+from vertex_input.errors import InputError
 
 from console.chains.table import hints_of
 from console.toolkit.wording.assets import NamedAsset
@@ -14,9 +17,6 @@ from console.toolkit.wording.number_words import in_words
 from keys.validation.fields import MAX_NAME
 from transactions.chains import ETHEREUM
 from vertex.errors import ApiError
-from vertex_input import amounts
-from vertex_input.characters import name_fault, plain_spaces
-from vertex_input.errors import InputError
 
 
 class ServiceForm(forms.Form):

@@ -10,7 +10,6 @@ from audit.services.decisions import ConfirmedCustodian
 from console.toolkit.forms.fields import Lines, Text, Tick, as_sentence, whole_number
 from console.toolkit.forms.requests import RequestedPlans
 from console.toolkit.forms.terms import RequestForm, vertices_field
-from keys.kits.custodians import PREFIX
 from keys.models import KeyShare
 from peers.kits.custodians import all_custodians, described
 from peers.kits.decision import check_confirmed, fingerprint_of
@@ -18,6 +17,7 @@ from peers.kits.requests import NewCustodian, kit_request
 from peers.plans.members import Members
 from peers.plans.requests import Requester
 from vertex.errors import ApiError
+from vertex.kits.custodians import PREFIX
 
 _OUTSIDE = "(outside)"  # no peer can have this name
 _NEW_CUSTODIAN = re.compile(rf"([^\s,;:]+)[\s,;:]++(.+?)[\s,;:]++(?:Public key:\s*)?({PREFIX}.*)", re.IGNORECASE)

@@ -12,6 +12,7 @@ from django.db.models.functions import Lower
 from django.http import QueryDict
 from django.utils.html import format_html
 from django.utils.safestring import SafeString
+from vertex_input.amounts import written
 
 from console.toolkit.forms import transfer_fields as typed
 from console.toolkit.forms.assets import AssetsForm
@@ -25,7 +26,6 @@ from keys.policies.builtin import KINDS
 from mpc.hashing import TH
 from transactions.chains import chain_name
 from vertex.errors import ApiError
-from vertex_input.amounts import written
 
 OFFERED = 30  # recipients of the address book that have a checkbox
 _PERMISSIONS = ("calls", "typed_data", "deploys")

@@ -5,12 +5,12 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from audit.models import Deletion
-from reshare.history.holders import OldShare, Vote
 from reshare.history.reasons import OwnDecision
 from reshare.history.selectors import Account, Participant, accounts_of
 from reshare.history.timeline import vote_time
 from reshare.models import Reshare
 from reshare.possession.old_quorum import LossCause, old_quorums_now
+from reshare.proofs.conduct import OldShare, Vote
 
 ADDED_COLUMNS = (
     *("old_share", "erasure_cause", "vote", "voted_at", "reshare_state"),

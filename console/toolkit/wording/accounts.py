@@ -25,12 +25,12 @@ from console.toolkit.wording.situations import SituationTexts
 from console.toolkit.wording.summaries import asker
 from keys.erasures.facts import NO_STATEMENT
 from keys.receipts.signed import DELETED
-from reshare.history.holders import ErasureCause, OldShare, Vote
-from reshare.history.observing import situation_of
 from reshare.history.reasons import Reasons
 from reshare.history.selectors import ERASED, Account, Participant
 from reshare.history.timeline import Step, timeline_of
 from reshare.models import Reshare
+from reshare.proofs.conduct import ErasureCause, OldShare, Vote
+from reshare.status.observing import situation_of
 
 _CLAIM_EXPECTED = timedelta(minutes=10)  # after a peer's erasure; older releases never send one
 _ROLES = {"remaining": "stays", "joining": "joins", "departing": "leaves"}

@@ -6,6 +6,8 @@ from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
 
+from vertex_input.repeated_rules import RepeatedRules
+
 from console.toolkit.wording.assets import NamedAsset
 from console.toolkit.wording.labels import Change, counted
 from console.toolkit.wording.rule_kinds import joined
@@ -14,7 +16,6 @@ from keys.address_book.book import Book
 from keys.policies.builtin import KINDS
 from keys.policies.received_rules import why_unusable
 from transactions.chains import amount, chain_name
-from vertex_input.repeated_rules import RepeatedRules
 
 _DIGITS = 5
 _LISTED = 10  # limits that a decision converts

@@ -7,9 +7,9 @@ from typing import Any, NamedTuple
 
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
+from vertex_input.characters import escaped
 
 from audit.names import ReportedName, TypedName
-from vertex_input.characters import escaped
 
 Text = SafeString | str  # HTML, or plain text that templates escape
 Fact = tuple[Text, Text]  # a label and a value

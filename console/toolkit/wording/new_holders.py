@@ -10,14 +10,14 @@ from console.toolkit.wording.labels import Fact, Text, badge, counted
 from console.toolkit.wording.parties import holder_label
 from keys import clock
 from reshare.evidence.counting import attempt_of
-from reshare.history.phases import Phase
 from reshare.history.selectors import Account
-from reshare.history.situation import Situation, time_text
 from reshare.models import Reshare
 from reshare.possession.messages import ShareState
 from reshare.possession.status import Loss, NewHolder, holders_now, shares_left
 from reshare.rule.types import HolderStatus
 from reshare.rule.view import permits_vote
+from reshare.status.phases import Phase
+from reshare.status.situation import Situation, time_text
 
 _COMPLETED = (Reshare.State.COMPLETE, Reshare.State.CLEAN)
 _TONES = {"proved": "good", "unknown": "warn", "lost": "bad"}

@@ -10,13 +10,13 @@ from console.toolkit.wording.labels import Text, counted
 from console.toolkit.wording.parties import parties_text
 from keys import clock
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED
-from reshare.history.holders import Vote
 from reshare.history.selectors import Account
-from reshare.history.situation import Situation
 from reshare.models import Reshare
 from reshare.possession.old_quorum import LossCause, OldQuorum
 from reshare.possession.selectors import open_old_quorum, vote_deadline
 from reshare.possession.status import NewHolder
+from reshare.proofs.conduct import Vote
+from reshare.status.situation import Situation
 
 State = Reshare.State
 _CLAIMS = {

@@ -7,6 +7,7 @@ from uuid import UUID
 from django.db.models import Q
 from django.utils import timezone
 from django.utils.html import format_html
+from vertex_input.repeated_rules import RepeatedRules
 
 from audit.risks import Risk, caution, danger, note
 from audit.services import PROPOSAL_LIFE
@@ -23,7 +24,6 @@ from keys.models import KeyShare
 from keys.policies.schedules import shortest
 from reshare.models import Move, MovedKey, Reshare
 from reshare.orders.moves import LIFE
-from vertex_input.repeated_rules import RepeatedRules
 
 Content = Mapping[str, Any]
 _NO_POLICY: Content = {"rules": [], "allows": [], "confirms_deletion": False}

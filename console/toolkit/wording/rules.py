@@ -7,6 +7,8 @@ from typing import Any
 
 from django.utils.html import format_html, format_html_join
 from django.utils.safestring import SafeString
+from vertex_input.characters import escaped
+from vertex_input.repeated_rules import RepeatedRules
 
 from console.toolkit.wording.labels import whole
 from console.toolkit.wording.rule_kinds import SENTENCES, Labelled, Listing, actions_text, joined
@@ -18,8 +20,6 @@ from keys.policies.external import ALGORITHMS, check_key
 from keys.policies.request import ACTIONS, GuardedCall
 from keys.policies.signed_by import SignedBy
 from vertex.errors import ApiError
-from vertex_input.characters import escaped
-from vertex_input.repeated_rules import RepeatedRules
 
 KNOWN_KINDS = {*SENTENCES, TRANSFERS}
 _ADDRESS = re.compile(r'"(0x[0-9a-fA-F]{40}|(?:bc|tb|bcrt)1[0-9a-z]{39,59}|[1-9A-HJ-NP-Za-km-z]{26,44})"')

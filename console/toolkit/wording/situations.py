@@ -1,4 +1,4 @@
-"""A reshare's situation as HTML. `reshare.history.phases` has the words."""
+"""A reshare's situation as HTML. `reshare.status.phases` has the words."""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -11,8 +11,8 @@ from django.utils.html import format_html, format_html_join
 from console.toolkit.wording.labels import Text, badge
 from console.toolkit.wording.parties import parties_text
 from keys import clock
-from reshare.history.phases import EFFECTS, Action
-from reshare.history.situation import Situation
+from reshare.status.phases import EFFECTS, Action
+from reshare.status.situation import Situation
 
 _NEVER = datetime.max.replace(tzinfo=UTC)
 AFTER_SECOND_OPERATOR = "The second operator can erase the old shares of {erased}."

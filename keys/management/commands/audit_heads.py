@@ -12,12 +12,12 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 from django.db.models import Min, QuerySet
+from vertex_input.values import unquoted
 
 from keys.models import PeerHead
 from keys.receipts.audit_heads import countersign_heads
 from keystore import KeystoreError
 from mpc.identity import decode_keygen_id
-from vertex_input.values import unquoted
 
 FIRST = "first"  # the name of the log at a party's first vertex
 

@@ -11,6 +11,7 @@ from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 from django.utils import timezone
+from vertex_input.values import unquoted
 
 from audit import chain
 from audit.exported import UnreadableInput
@@ -19,7 +20,6 @@ from audit.models import AuditHead, Event
 from audit.queries import may_delete_events
 from audit.services import NotSent, seal
 from keys import vertex_identity
-from vertex_input.values import unquoted
 
 MAX_DAYS = 36_500
 

@@ -1,11 +1,11 @@
-"""The management command of `keys.backup_open`. It uses no setting."""
+"""The management command of `vertex.kits.backup_open`. It uses no setting."""
 
 from argparse import ArgumentParser
 from typing import Any
 
 from django.core.management.base import BaseCommand, CommandError
 
-from keys import backup_open
+from vertex.kits import backup_open
 from vertex.standalone import Failed
 
 

@@ -17,11 +17,11 @@ from django.core.exceptions import ValidationError
 from django.core.management.base import BaseCommand, CommandError, CommandParser
 from django.db import DataError, transaction
 from django.template.defaultfilters import pluralize
+from vertex_input.inputs import STANDARD_INPUT, name_of, parse_json, read_input
 
 from audit import services as audit
 from keys.accounts.operators import GROUPS, OperatorEntry, groups_ensure, operator_ensure
 from keys.models import Operator
-from vertex_input.inputs import STANDARD_INPUT, name_of, parse_json, read_input
 
 
 class Command(BaseCommand):

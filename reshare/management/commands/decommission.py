@@ -8,10 +8,10 @@ from typing import Any
 from uuid import UUID
 
 from django.core.management.base import BaseCommand, CommandError
+from vertex_input.values import unquoted
 
 from reshare.services.decommission import decommission
 from vertex.errors import ApiError
-from vertex_input.values import unquoted
 
 
 def key_id(text: str) -> UUID:

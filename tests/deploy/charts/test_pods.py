@@ -11,12 +11,12 @@ from coincurve import PublicKey
 from deploy.credentials import new_secret
 from deploy.directory import url_of
 from deploy.init import main as init
+from server.settings.env_files import read_env
 from tests.deploy.charts.helm import render
 from tests.deploy.charts.pods import PROBES, Node, as_root, podman
 from tests.image.engine import EngineError, ensure_proxy_image, free_ports, keep_bridges, run
 from tests.packages import need
 from tests.vertices.outside import Caller, keygen, new_party, parallel_map, sign, until
-from vertex_input.env_files import read_env
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1800)]
 

@@ -14,8 +14,8 @@ from django.test import Client
 from audit.models import Event
 from keys.accounts.operators import GROUPS, account_connect, groups_ensure, operator_disable
 from keys.accounts.tokens import principal_of
-from keys.messages.recipients import address_store
 from keys.models import Operator
+from keys.notifications.messages.recipients import address_store
 from keys.users import operator_token_create
 
 pytestmark = pytest.mark.django_db

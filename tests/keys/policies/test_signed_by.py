@@ -10,6 +10,7 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec, ed448, ed25519, x25519
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat, PublicFormat
 from vertex_client import RequestKey
+from vertex_input.signed_requests import MAX_LENGTH
 
 from keys.calls.call import call_digest
 from keys.models import KeyShare, Rule
@@ -20,7 +21,6 @@ from keys.policies.signed_by import with_signers
 from tests.keys.callers import ALICE, BOB, CAROL, LISTED, PRIVATE, STRANGER, TWO_OF_THREE, pem_of, signed
 from tests.keys.policed import bind, key, passes, rule
 from vertex.errors import ApiError
-from vertex_input.signed_requests import MAX_LENGTH
 
 __all__ = ["key"]
 RULE, NOW, WEEK = KINDS["signed_by"], 1_800_000_000, 7 * 86_400

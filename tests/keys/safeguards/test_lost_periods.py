@@ -18,7 +18,7 @@ from keystore import KeystoreUnavailable, keystore
 from node import doctor
 from tests.audit.console import client_of
 from tests.console.pages import visible
-from tests.keys.messages.outbox import person, queued
+from tests.keys.notifications.messages.outbox import person, queued
 from tests.keys.safeguards.test_host_changes import own_keystore, restore_to_before
 
 __all__ = ["own_keystore"]

@@ -4,10 +4,10 @@ import time
 from unittest.mock import Mock
 from uuid import uuid4
 
-from keys.messages import sending as messages
 from keys.models import ProtocolSession
+from keys.notifications.messages import sending as messages
+from keys.notifications.webhooks import sending as webhooks
 from keys.sessions import turns, worker
-from keys.webhooks import sending as webhooks
 from vertex import shutdown
 
 

@@ -7,8 +7,6 @@ from uuid import uuid4
 
 from msgspec.structs import replace
 
-from keys.kits import custodians as offline
-from keys.kits.files import CHALLENGE, blocks_in
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.lease import Lease
 from keys.sessions.start import Participant
@@ -30,6 +28,8 @@ from tests.mpc.simulator import identities, identity, key
 from tests.peers.plans import scene as scenes
 from tests.peers.plans.others import MadeKey
 from tests.peers.plans.scene import Scene
+from vertex.kits import custodians as offline
+from vertex.kits.files import CHALLENGE, blocks_in
 
 
 def public(number: int) -> bytes:

@@ -8,13 +8,13 @@ from django.utils import timezone
 from msgspec.structs import replace
 
 from audit.models import Decision, Event
-from keys.kits.custodians import fingerprint
 from node.notices.decisions import waiting_decisions
 from peers.letters.plan_kinds import Cause
 from peers.models import Custodian
 from tests.console.at_a import decision_page, operator, progress_text, progress_url
 from tests.peers.kits.made import Run, brought, content, public, real_key, with_new_custodians
 from tests.peers.kits.test_new_custodians import ANN, BOB, EVE, approve
+from vertex.kits.custodians import fingerprint
 
 __all__ = ["operator"]
 pytestmark = pytest.mark.long

@@ -7,7 +7,6 @@ from django.db import connection
 from msgspec.structs import replace
 
 from audit.models import Decision, Event
-from keys.kits.custodians import fingerprint, public_text
 from peers.kits.custodians import custodian_remove
 from peers.letters.plan_kinds import Cause, Position
 from peers.models import Custodian, Plan, RemovedCustodian
@@ -15,6 +14,7 @@ from peers.plans import driving, progress
 from peers.plans.content import parse
 from peers.plans.state import read
 from tests.peers.kits.made import Run, brought, enrol, enrolment, public, with_new_custodians
+from vertex.kits.custodians import fingerprint, public_text
 
 pytestmark = pytest.mark.long
 

@@ -3,8 +3,6 @@
 import pytest
 
 from audit.models import Decision, Event
-from keys.kits.custodians import fingerprint, public_text
-from keys.kits.files import KIT, blocks_in
 from keys.models import Operation, Policy
 from peers.kits.custodians import custodian_remove
 from peers.kits.requests import kit_request
@@ -12,6 +10,8 @@ from peers.models import Activity, Custodian, Plan
 from peers.plans.content import KitCustodian, parse
 from tests.api import error_of
 from tests.peers.kits.made import Run, approved, content, enrol, enrolment, public, real_key, start
+from vertex.kits.custodians import fingerprint, public_text
+from vertex.kits.files import KIT, blocks_in
 
 
 def test_enrolment_needs_the_fingerprint_and_the_decrypted_code(scene, admin, alice):

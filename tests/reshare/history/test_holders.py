@@ -6,11 +6,11 @@ import pytest
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from keys.receipts.signed import Receipt
-from reshare.history.holders import Conduct, OldShare, Vote, conduct_of
 from reshare.history.selectors import Account, Participant
 from reshare.history.timeline import timeline_of
 from reshare.models import Reshare
 from reshare.proofs import outcomes
+from reshare.proofs.conduct import Conduct, OldShare, Vote, conduct_of
 
 PARTY, RID, NOW = b"p" * 32, b"r" * 32, datetime(2027, 1, 1, tzinfo=UTC)
 VERTEX = ec.generate_private_key(ec.SECP256R1())

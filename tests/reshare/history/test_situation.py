@@ -8,10 +8,10 @@ import pytest
 
 from keys.names import plain_names
 from mpc.identity import encode_keygen_id
-from reshare.history.phases import EFFECTS, PHASES, UNTOUCHED, Action, Effect, Phase
-from reshare.history.situation import FileDelivery, Observation, situation
 from reshare.possession.status import Loss, NewHolder
 from reshare.rule.types import HolderStatus
+from reshare.status.phases import EFFECTS, PHASES, UNTOUCHED, Action, Effect, Phase
+from reshare.status.situation import FileDelivery, Observation, situation
 
 NOW = datetime(2027, 1, 4, 18, 30, tzinfo=UTC)
 IDS = {name: encode_keygen_id(name.encode() * 32) for name in "abcd"}

@@ -8,7 +8,6 @@ from audit.losses import SHARES
 from audit.models import Deletion
 from audit.services import OperatorAnswer
 from keys.exports.backup import parse_content
-from keys.kits.backup_container import Container
 from keys.models import KeyShare
 from keys.receipts import signed
 from keys.shares.storage import share_open
@@ -29,6 +28,7 @@ from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import confirm, decide
 from tests.reshare.ledger.sites import NAMES
 from vertex.errors import ApiError
+from vertex.kits.backup_container import Container
 
 WEIGHTS = {"back_up": 4, "destroy_backups": 1, "copy_database": 2, "restore_database": 3, "restore_share": 3}
 WEIGHTS |= {"move": 4, "refresh": 1, "abort": 2, "delete_and_leave": 2, "leave_open": 4, "vote": 8}

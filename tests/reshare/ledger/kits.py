@@ -2,8 +2,6 @@
 
 from datetime import UTC, datetime
 
-from keys.kits import files
-from keys.kits.days import days_at
 from keys.shares.identities import identity_open
 from keys.shares.kits import record_kit
 from keys.shares.storage import share_open
@@ -15,6 +13,8 @@ from mpc.wire import encode
 from reshare.ledger.selectors import ledgers_of_keys
 from tests.mpc.kits import custodian_key
 from tests.mpc.simulator import Network
+from vertex.kits import files
+from vertex.kits.days import days_at
 
 
 def certificate(kit):

@@ -14,7 +14,6 @@ from audit.declarations import MAX_COUNT, Declaration
 from audit.holdings import disputed
 from audit.models import Holding
 from keys.exports.backup import parse_content
-from keys.kits.backup_container import Container
 from keys.receipts import receipts, vertex_signatures
 from keys.receipts.signers import signer_of
 from keys.shares import copies
@@ -31,6 +30,7 @@ from reshare.services.write_proof import proof_of, report_about
 from tests.decided import abort, decide
 from tests.peers.made import new_keys
 from tests.reshare.ledger.test_new_shares import scope_of
+from vertex.kits.backup_container import Container
 
 pytestmark = pytest.mark.long
 

@@ -10,7 +10,6 @@ from audit.holdings import totals
 from audit.models import Deletion, Holding
 from audit.prospects import warnings_about
 from keys.exports.backup import parse_content
-from keys.kits.backup_container import Container
 from keys.models import ProtocolSession, ShareExport
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
@@ -31,6 +30,7 @@ from tests.console.pages import visible
 from tests.decided import abort, decide
 from tests.reshare.proofs.made import Made, public, verdict_on
 from vertex.errors import ApiError
+from vertex.kits.backup_container import Container
 
 pytestmark = pytest.mark.long
 IMPORTED = ImportedKey(Secret(bytes([7, *bytes(31)])), Secret(bytes(32)))

@@ -8,7 +8,6 @@ from django.db.models import Q
 from django.db.models.functions import Now
 
 from audit.models import KitDrill
-from keys.kits import files
 from keys.shares.kits import read_kits, record_kit
 from mpc import proofs
 from mpc.group import SECP256K1 as G
@@ -21,11 +20,12 @@ from reshare.ledger.intake import take
 from tests.audit.console import client_of
 from tests.console.cases import GID, learn_peers, new_key
 from tests.console.pages import visible
-from tests.keys.messages.outbox import person, queued
+from tests.keys.notifications.messages.outbox import person, queued
 from tests.mpc.kits import kit
 from tests.mpc.pairs import Draws
 from tests.reshare.ledger.kits import certificate, drills, today
 from vertex.errors import ApiError
+from vertex.kits import files
 
 pytestmark = pytest.mark.long
 

@@ -5,8 +5,6 @@ from django.core.files.uploadedfile import SimpleUploadedFile
 from msgspec.structs import replace
 
 from audit.models import KitDrill
-from keys.kits import files
-from keys.kits.custodians import fingerprint
 from keys.models import KeyShare, PartyIdentity
 from keys.shares.kits import record_kit
 from mpc.kit.recovery import Drill
@@ -28,6 +26,8 @@ from tests.reshare.ledger.kits import certificate, drills
 from tests.reshare.ledger.test_answers import OLD, samples
 from tests.reshare.moves import approve
 from vertex.errors import ApiError
+from vertex.kits import files
+from vertex.kits.custodians import fingerprint
 
 pytestmark = pytest.mark.long
 

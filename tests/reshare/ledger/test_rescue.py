@@ -8,9 +8,7 @@ from django.test import override_settings
 
 from audit.models import Decision, Event, Holding
 from console.pages.decisions import decision_url
-from keys.backup_open import perform, read_backup_key
 from keys.calls import worker_calls
-from keys.kits.backup_container import FORMAT, RESCUE, Container, parse_content
 from keys.models import KeyShare, Operation, ShareExport
 from keys.policies.received_rules import received_rules_attach
 from keys.safeguards import stopping
@@ -35,6 +33,8 @@ from tests.reshare.ledger.test_lost_old_holders import holder, record, strand
 from tests.reshare.possession.scene import row_at
 from tests.reshare.rescue import backup_key, download, recover_key, rescue, with_backups
 from vertex.errors import ApiError
+from vertex.kits.backup_container import FORMAT, RESCUE, Container, parse_content
+from vertex.kits.backup_open import perform, read_backup_key
 from vertex.standalone import Failed
 
 pytestmark = pytest.mark.check

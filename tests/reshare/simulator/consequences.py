@@ -1,4 +1,4 @@
-"""The oracle for what a page says that an action will do (`reshare.history.phases.EFFECTS`).
+"""The oracle for what a page says that an action will do (`reshare.status.phases.EFFECTS`).
 
 A page can only speak of what its vertex knows. So a promise of progress is checked only if no fault is in its way, and
 a statement about the count only if the vertex knows all votes.
@@ -10,10 +10,10 @@ from django.conf import settings
 
 from keys.models import KeyShare
 from mpc.identity import decode_keygen_id
-from reshare.history.observing import situation_of
-from reshare.history.phases import Effect, Phase
 from reshare.models import Reshare
 from reshare.orders.attempt_orders import may_supersede
+from reshare.status.observing import situation_of
+from reshare.status.phases import Effect, Phase
 
 _WAITS_FOR_PROOFS = (Phase.HOLDER_SILENT, Phase.CANNOT_ASK, Phase.NEW_SHARE_LOST, Phase.PAIR_STATE_MISSING)
 

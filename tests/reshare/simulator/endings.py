@@ -8,9 +8,9 @@ from django.conf import settings
 
 from audit.holdings import LONGEST_PAUSE
 from keys.models import PartyIdentity, ProtocolSession
-from reshare.history.observing import situation_of
-from reshare.history.phases import Phase
 from reshare.models import Reshare
+from reshare.status.observing import situation_of
+from reshare.status.phases import Phase
 from tests.reshare.simulator import operators, requests
 from tests.reshare.simulator.steps import reshare_of
 

@@ -20,7 +20,6 @@ from keys.shares.storage import ShareUnusable
 from mpc.identity import decode_keygen_id
 from peers.models import Plan
 from peers.plans.orders import plan_cancel
-from reshare.history.observing import situation_of
 from reshare.ledger import files
 from reshare.ledger.entries import accounts_of
 from reshare.ledger.intake import take
@@ -29,6 +28,7 @@ from reshare.orders import bulk_deletions, moves
 from reshare.orders.decisions import CHOICES
 from reshare.possession.selectors import open_holders
 from reshare.services.receive_receipts import bundle_of, receive
+from reshare.status.observing import situation_of
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.simulator.claims import check_pages
 from tests.reshare.simulator.consequences import Promise, check_promise, read_promise

@@ -5,9 +5,9 @@ from collections import Counter
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from reshare.history.phases import Effect
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
+from reshare.status.phases import Effect
 from tests.reshare.simulator import claims, endings, recovery
 from tests.reshare.simulator.generator import Generator, opening
 from tests.reshare.simulator.operators import OFFERS

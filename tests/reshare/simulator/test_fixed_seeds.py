@@ -1,7 +1,7 @@
 """The seeds that CI plays, and the properties of the simulator that make its findings usable."""
 
-from reshare.history.phases import Effect
 from reshare.rule import guards
+from reshare.status.phases import Effect
 from tests.reshare.simulator.steps import parse
 
 SEEDS = [1, 25, 33, 113, 145]  # the last three begin with a late party, absent peers and absent strangers
@@ -47,7 +47,7 @@ def test_without_peers_the_pages_lead_to_the_end(simulator):
 
 
 def test_a_page_that_states_a_wrong_effect_is_found(simulator, monkeypatch):
-    monkeypatch.setattr("reshare.history.situation._confirming", lambda seen: Effect.COUNTS)
+    monkeypatch.setattr("reshare.status.situation._confirming", lambda seen: Effect.COUNTS)
     violations = simulator.play(parse("create_keys holders=ab\nreshare to=ad\napprove at=a what=deletion")).violations
     assert list(violations) == ["a page promised `counts`, but it is false that further confirmations are needed"]
 

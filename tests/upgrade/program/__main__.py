@@ -8,8 +8,8 @@ from pathlib import Path
 from types import SimpleNamespace
 
 import vertex_client
-
 import vertex_input
+
 from tests.upgrade.program.world import World
 
 

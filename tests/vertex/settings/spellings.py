@@ -3,9 +3,9 @@
 import certifi
 
 import relay.settings
+from server.settings.environment import Environment
 from vertex import variables
 from vertex.rates import Rate
-from vertex_input.environment import Environment
 
 SETTINGS = variables.SETTINGS | relay.settings.SETTINGS
 NO = object()  # the meaning of a spelling that must be refused

@@ -10,11 +10,11 @@ from django.core.management import get_commands
 
 from cluster.process import base_env
 from relay.settings import SETTINGS as RELAY_SETTINGS
+from server.settings.environment import REFUSED
 from tests.saved import saved_forms
 from tests.vertex.settings.loading import CHECKOUT, REQUIRED, load, refusal
 from vertex import command, dotenv
 from vertex.variables import SETTINGS
-from vertex_input.environment import REFUSED
 
 KEY = "ab" * 32
 

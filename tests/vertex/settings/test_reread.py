@@ -1,9 +1,9 @@
 """Tests of secrets that a running process reads again."""
 
 import pytest
-
-from vertex_input.environment import reread
 from vertex_input.errors import InputError
+
+from server.settings.environment import reread
 
 
 def test_secret_is_read_again_by_the_rules_of_the_start(tmp_path, monkeypatch):

@@ -6,10 +6,10 @@ import pytest
 
 import relay.settings
 from keys.accounts.operators import EMERGENCY, GROUPS
+from server.settings.environment import mistyped
 from tests.vertex.settings.loading import CHECKOUT, load, refusal
 from tests.vertex.settings.spellings import NEVER, NO, SETTINGS, kind_of, meaning, spellings
 from vertex import variables
-from vertex_input.environment import mistyped
 
 AROUND = ("'{}'", '"{}"', " {} ", "{}\r", "'{}'\r", "{}\n", "\t{}")
 SAVED = {

@@ -10,8 +10,6 @@ import pytest
 from vertex_client import Vertex
 
 from cluster.peers import VertexShare, approve_plan, listed, make_key, new_user, wait_for_names
-from keys.kits.custodians import fingerprint, public_text
-from keys.kits.files import KIT, blocks_at, blocks_in
 from mpc.kit.parts import verified
 from mpc.kit.recovery import open_piece, recover
 from tests.mpc.kits import custodian_key
@@ -20,6 +18,8 @@ from tests.vertices import kits
 from tests.vertices.outside import Caller, until
 from tests.vertices.peers.companies import Companies
 from tests.vertices.python_client import command
+from vertex.kits.custodians import fingerprint, public_text
+from vertex.kits.files import KIT, blocks_at, blocks_in
 
 pytestmark = pytest.mark.long
 

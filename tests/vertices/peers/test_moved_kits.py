@@ -4,7 +4,6 @@ import pytest
 from vertex_client import Quorum, Vertex
 
 from cluster.peers import VertexShare
-from keys.kits.files import KIT, blocks_in
 from mpc.kit.parts import verified
 from tests.mpc.kits import custodian_key
 from tests.reshare.ledger.kits import drills
@@ -12,6 +11,7 @@ from tests.vertices import kits
 from tests.vertices.outside import until
 from tests.vertices.peers.plans import users
 from tests.vertices.python_client import command
+from vertex.kits.files import KIT, blocks_in
 
 pytestmark = pytest.mark.long
 

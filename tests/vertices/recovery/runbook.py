@@ -89,7 +89,7 @@ class Reader:
 
     def _environment(self, at: str) -> dict[str, str]:
         env = {"PATH": f"{self.folder}:{os.defpath}", "HOME": str(self.folder), "PYTHONUTF8": "1", "COLUMNS": "200"}
-        env |= {"PYTHONPATH": f"{CHECKOUT}:{CHECKOUT}/client/src", "PYTHONUNBUFFERED": "1", **self.variables}
+        env |= {"PYTHONPATH": str(CHECKOUT), "PYTHONUNBUFFERED": "1", **self.variables}
         if len(at) == 1:
             people = self.cluster.people(at)
             access = {"URL": people.vertex.url, "TOKEN": people.api_key, "ADMIN_TOKEN": people.token}

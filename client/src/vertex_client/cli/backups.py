@@ -7,6 +7,9 @@ from pathlib import Path
 from typing import Annotated, cast
 
 import typer
+from vertex_input.errors import InputError
+from vertex_input.files import read_text
+from vertex_input.inputs import parse_json
 
 from vertex_client.answers import SCHEMES, Scheme
 from vertex_client.arguments import printable
@@ -16,9 +19,6 @@ from vertex_client.cli.show import as_json, utc
 from vertex_client.cli.through import key_at, vertex_at
 from vertex_client.config import write_private
 from vertex_client.quorum.finding import NoSuchKey
-from vertex_input.errors import InputError
-from vertex_input.files import read_text
-from vertex_input.inputs import parse_json
 
 app = typer.Typer(
     help="Back up a vertex's share, or restore it if the vertex is lost.", no_args_is_help=True, cls=CommandGroup

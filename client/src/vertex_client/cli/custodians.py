@@ -10,6 +10,8 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
+from vertex_input.files import read_text
+from vertex_input.values import items
 
 from vertex_client import _error_codes as codes
 from vertex_client.answers import Decision
@@ -35,8 +37,6 @@ from vertex_client.cli.through import chosen_keys, vertex_at
 from vertex_client.errors import VertexError
 from vertex_client.routes.custodians import ConfirmedCustodian, NewCustodian
 from vertex_client.vertex import Vertex
-from vertex_input.files import read_text
-from vertex_input.values import items
 
 app = typer.Typer(
     help="List, enrol and remove the custodians of recovery kits.", no_args_is_help=True, cls=CommandGroup

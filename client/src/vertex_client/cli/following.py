@@ -6,6 +6,7 @@ from dataclasses import dataclass, field, replace
 from typing import Any, NoReturn
 
 import typer
+from vertex_input.estimates import rough_duration
 
 from vertex_client import _error_codes as codes
 from vertex_client import waiting
@@ -27,7 +28,6 @@ from vertex_client.cli.show import as_json
 from vertex_client.cli.through import ChosenVertex
 from vertex_client.errors import StillPending, VertexError
 from vertex_client.watching import OperationProgress, is_over, missing_steps
-from vertex_input.estimates import rough_duration
 
 # What to do about a vertex with this outcome, once the request has failed. The error has the cause of a refusal.
 PLAN_PEER_STEPS = {

@@ -6,6 +6,8 @@ from pathlib import Path
 from typing import Annotated, cast
 
 import typer
+from vertex_input.errors import InputError
+from vertex_input.files import decode, read_text
 
 from vertex_client.answers import SCHEMES, Scheme
 from vertex_client.cli.keys import print_key
@@ -14,8 +16,6 @@ from vertex_client.quorum.importing import importing_parties
 from vertex_client.wallets import WalletKey, read_wallet_key
 from vertex_client.wallets.key import KeyFormat
 from vertex_client.wallets.reading import MAX_EXPORT
-from vertex_input.errors import InputError
-from vertex_input.files import decode, read_text
 
 
 def import_key(

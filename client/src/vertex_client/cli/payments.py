@@ -8,6 +8,8 @@ from typing import Annotated
 
 import typer
 from rich.table import Table
+from vertex_input.amounts import WEI_UNITS, amount, written
+from vertex_input.errors import InputError
 
 from vertex_client.answers import Payment, PaymentRecord
 from vertex_client.arguments import printable
@@ -16,8 +18,6 @@ from vertex_client.cli.session import AtOne, CommandGroup, IdempotencyKey, NameL
 from vertex_client.cli.show import as_json, text_table, utc
 from vertex_client.cli.through import vertex_at
 from vertex_client.vertex import Vertex
-from vertex_input.amounts import WEI_UNITS, amount, written
-from vertex_input.errors import InputError
 
 app = typer.Typer(
     help="List payments, and speed up or cancel Ethereum payments.", no_args_is_help=True, cls=CommandGroup

@@ -6,6 +6,7 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 import typer
+from vertex_input.values import items
 
 from vertex_client import _error_codes as codes
 from vertex_client import arguments
@@ -19,7 +20,6 @@ from vertex_client.cli.through import ChosenKey, ChosenVertex
 from vertex_client.decoding import read
 from vertex_client.errors import VertexError
 from vertex_client.vertex import Vertex
-from vertex_input.values import items
 
 STEPS = NEXT_STEPS | {
     "executor_result": "once the cause is fixed, rerun the command, with a new --idempotency-key if you gave one",

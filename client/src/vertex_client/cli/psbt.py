@@ -9,6 +9,8 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
+from vertex_input.errors import InputError
+from vertex_input.files import MAX_FILE, read_bytes
 
 from vertex_client import arguments
 from vertex_client.answers import SignedPsbt
@@ -21,8 +23,6 @@ from vertex_client.cli.show import as_json
 from vertex_client.quorum import Key
 from vertex_client.request_keys import sign_request
 from vertex_client.vertex import Vertex
-from vertex_input.errors import InputError
-from vertex_input.files import MAX_FILE, read_bytes
 
 STANDARD = "-"  # as a file's name: standard input or output
 NEXT_STEP = "→ load it in your wallet, and broadcast it there"

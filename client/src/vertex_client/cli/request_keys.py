@@ -6,12 +6,12 @@ from pathlib import Path
 from typing import Annotated
 
 import typer
-
-from vertex_client.request_keys import VALID_FOR, NeedsPassword, RequestKey, RequestSigner
 from vertex_input.commands import CommandFailed, output_of, words_of
 from vertex_input.errors import InputError
 from vertex_input.files import decode
 from vertex_input.signed_requests import MAX_LIFE
+
+from vertex_client.request_keys import VALID_FOR, NeedsPassword, RequestKey, RequestSigner
 
 KeyFiles = Annotated[
     list[Path] | None, typer.Option(help="Sign the request with this private key (PEM). Repeat it for more keys")

@@ -6,6 +6,8 @@ from pathlib import Path
 from typing import Annotated, Any, cast
 
 import typer
+from vertex_input.errors import InputError
+from vertex_input.files import read_bytes
 
 from vertex_client import arguments
 from vertex_client.answers import Signature
@@ -26,8 +28,6 @@ from vertex_client.cli.show import as_json
 from vertex_client.quorum import Quorum
 from vertex_client.request_keys import RequestSigner
 from vertex_client.routes.signing import HASH_ALGOS, HashAlgo, ToSign
-from vertex_input.errors import InputError
-from vertex_input.files import read_bytes
 
 MAX_MESSAGE = 65_536  # bytes that a vertex signs with Ed25519 and BIP340
 MAX_ECDSA_FILE = 16 << 20  # bytes; a vertex's VERTEX_MAX_BODY may allow less

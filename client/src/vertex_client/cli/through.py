@@ -8,6 +8,7 @@ from functools import cache, partial
 from typing import Any, TypeVar, cast
 
 import typer
+from vertex_input.values import items, unquoted
 
 from vertex_client import _error_codes as codes
 from vertex_client import arguments
@@ -31,7 +32,6 @@ from vertex_client.quorum.finding import NoSuchKey, current_generations, only_im
 from vertex_client.quorum.keys import group_by_generation
 from vertex_client.routes.signing import ToSign
 from vertex_client.vertex import Vertex
-from vertex_input.values import items, unquoted
 
 T = TypeVar("T")
 

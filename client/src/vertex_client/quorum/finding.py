@@ -9,9 +9,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from itertools import zip_longest
 
+from vertex_input.values import items
+
 from vertex_client import arguments
 from vertex_client.quorum.keys import Key
-from vertex_input.values import items
 
 
 class NoSuchKey(ValueError):

@@ -5,11 +5,12 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from http import HTTPStatus
 from typing import Any
 
+from vertex_input.repeated_rules import RepeatedRules
+
 from vertex_client.answers import Move
 from vertex_client.errors import VertexError
 from vertex_client.routes.reshares import WantedKey
 from vertex_client.vertex import AsyncVertex
-from vertex_input.repeated_rules import RepeatedRules
 
 IN_ONE_REQUEST = 1_000  # maximum number of keys in one request to a vertex
 MAX_BODY = 2_097_152  # the default of a vertex's VERTEX_MAX_BODY, in bytes

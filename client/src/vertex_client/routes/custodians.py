@@ -3,12 +3,13 @@
 from collections.abc import Sequence
 from typing import Any, TypedDict
 
+from vertex_input.errors import InputError
+
 from vertex_client import arguments
 from vertex_client.answers import Challenge, Custodian, Custodians, Enrolment, KitFile, MadeKits, Page
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read, read_nothing
 from vertex_client.errors import BadAnswer
-from vertex_input.errors import InputError
 
 
 class NewCustodian(TypedDict):

@@ -2,10 +2,11 @@
 
 from typing import Any
 
+from vertex_input.errors import InputError
+
 from vertex_client.answers import Card, Peer, PeerChange, Peers
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read, read_nothing
-from vertex_input.errors import InputError
 
 
 def _change(data: Any) -> PeerChange:

@@ -3,11 +3,12 @@
 from collections.abc import Sequence
 from typing import Any, TypeVar
 
+from vertex_input.errors import InputError
+
 from vertex_client import arguments
 from vertex_client.answers import GeneratedKey, KeyId, Move, QuorumChange, Replacement, Scheme, StandingApprovals
 from vertex_client.calls import Call, Route, path, without_none
 from vertex_client.decoding import read, read_nothing
-from vertex_input.errors import InputError
 
 T = TypeVar("T")
 

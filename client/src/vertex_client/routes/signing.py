@@ -6,6 +6,8 @@ from dataclasses import dataclass, field, replace
 from typing import Any, Literal, Self, TypeVar
 from uuid import UUID
 
+from vertex_input.errors import InputError
+
 from vertex_client import arguments
 from vertex_client.answers import (
     SCHEMES,
@@ -22,7 +24,6 @@ from vertex_client.compat.errors import EmptyRoom
 from vertex_client.decoding import decode, read
 from vertex_client.errors import BadAnswer
 from vertex_client.request_keys import VALID_FOR, RequestSigner, sign_request
-from vertex_input.errors import InputError
 
 S = TypeVar("S")
 HashAlgo = Literal["sha256", "keccak256", "sha256d", "none"]

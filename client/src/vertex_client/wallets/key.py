@@ -4,9 +4,10 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal, NoReturn
 
-from vertex_client.answers import Scheme
 from vertex_input.errors import InputError
 from vertex_input.values import unquoted
+
+from vertex_client.answers import Scheme
 
 KeyFormat = Literal["seed", "scalar"]
 

@@ -8,14 +8,15 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Any
 
+from vertex_input.errors import InputError
+from vertex_input.inputs import parse_json
+from vertex_input.values import unquoted
+
 from vertex_client.answers import SCHEMES, Scheme
 from vertex_client.wallets import libraries
 from vertex_client.wallets.addresses import Kind, Network, address, child
 from vertex_client.wallets.encodings import BASE58, from_base58, to_base58, with_checksum
 from vertex_client.wallets.key import KeyFormat, Secret, WalletKey
-from vertex_input.errors import InputError
-from vertex_input.inputs import parse_json
-from vertex_input.values import unquoted
 
 MAX_EXPORT = 8_192  # characters
 KEY, PAIR, EXTENDED = 32, 64, 78  # bytes

@@ -1,0 +1,117 @@
+"""The passphrase of a key's file, and the encryption with it.
+
+    encrypted = 0x01 ‖ salt (16 B) ‖ AES-256-GCM of the secret (48 B) ‖ checksum (4 B)
+
+docs/internals/kit-format.md has the parameters. The checksum tells a damaged file from a wrong passphrase.
+"""
+
+import getpass
+import hashlib
+import os
+import sys
+import unicodedata
+import warnings
+from contextlib import suppress
+from pathlib import Path
+
+from cryptography.exceptions import InvalidTag
+from cryptography.hazmat.primitives.ciphers.aead import AESGCM
+from vertex_input.errors import InputError
+from vertex_input.files import read_text
+
+from mpc.secret import Secret
+
+_VERSION, _SALT, _CHECKSUM = b"\x01", 16, 4
+_LENGTH = 1 + _SALT + 48 + _CHECKSUM
+_NONCE = bytes(12)  # each salt gives a new key
+
+
+def choose(file: Path | None, *, required: bool = False) -> Secret | None:
+    """Return the passphrase for a new key: that in a file, one typed at a terminal, or None. Raises InputError."""
+    if file is not None:
+        passphrase = _in_file(file)
+        _reject_control_characters(passphrase.reveal(), f"remove it from {file}")
+        return passphrase
+    if reason := _why_not_to_ask():
+        if not required:
+            sys.stderr.write(
+                f"Not prompting for a passphrase, because {reason}. To add one, use `vertex kit encrypt`.\n"
+            )
+        return None
+    typed = _ask(f"New passphrase, without which the key is lost{'' if required else ' (empty for none)'}: ")
+    _reject_control_characters(typed, "check Num Lock, and type it again without Tab, Esc or arrow keys")
+    if _ask("Confirm passphrase: ") != typed:
+        raise InputError("the passphrases don't match, so nothing was written: run the command again")
+    if typed:
+        return Secret(typed)
+    if required:
+        raise InputError("the passphrase is empty, so nothing was written: run the command again and enter one")
+    sys.stderr.write(
+        "Warning: this key has no passphrase, so anyone with a copy of the file can use it. See `vertex kit encrypt`.\n"
+    )
+    return None
+
+
+def _reject_control_characters(passphrase: bytes, advice: str) -> None:
+    """Check a new passphrase. Existing ones are never checked, because their keys must still open."""
+    if any(unicodedata.category(character) == "Cc" for character in passphrase.decode()):
+        fault = "contains a control character, which you may be unable to type in a recovery"
+        raise InputError(f"the new passphrase {fault}, so nothing was written: {advice}")
+
+
+def _why_not_to_ask() -> str:
+    if not (sys.stdin and sys.stdin.isatty()):
+        return "there is no terminal"
+    return "" if sys.stdout.isatty() else "the output is redirected"  # a script must not wait for an answer
+
+
+def encrypt(secret: bytes, passphrase: Secret) -> bytes:
+    """Return the encrypted form of a secret of 32 bytes."""
+    salt = os.urandom(_SALT)
+    return _with_checksum(_VERSION + salt + _cipher(passphrase, salt).encrypt(_NONCE, secret, None))
+
+
+def is_encrypted(data: bytes) -> bool:
+    """Return whether data is an intact result of `encrypt`."""
+    return len(data) == _LENGTH and data.startswith(_VERSION) and data == _with_checksum(data[:-_CHECKSUM])
+
+
+def decrypt(data: bytes, name: str, file: Path | None) -> bytes:
+    """Return the secret in intact data, with the passphrase from a file or the terminal. Raises InputError."""
+    prompts = f"Passphrase for {name}: ", "Wrong passphrase. Try again: ", "Wrong passphrase. Try once more: "
+    for passphrase in (Secret(_ask(prompt)) for prompt in prompts) if file is None else [_in_file(file)]:
+        with suppress(InvalidTag):
+            return _cipher(passphrase, data[1 : 1 + _SALT]).decrypt(_NONCE, data[1 + _SALT : -_CHECKSUM], None)
+    raise InputError(
+        f"the passphrase for {name} is wrong. The file is intact, so try again with a different passphrase"
+    )
+
+
+def _cipher(passphrase: Secret, salt: bytes) -> AESGCM:
+    return AESGCM(hashlib.scrypt(passphrase.reveal(), salt=salt, n=2**17, r=8, p=1, dklen=32, maxmem=2**28))
+
+
+def _with_checksum(data: bytes) -> bytes:
+    return data + hashlib.sha256(data).digest()[:_CHECKSUM]
+
+
+def _in_file(path: Path) -> Secret:
+    passphrase = _normalised(read_text(path, 1_024))
+    if not passphrase or b"\n" in passphrase:
+        raise InputError(f"{path} must contain a passphrase on one line")
+    return Secret(passphrase)
+
+
+def _ask(prompt: str) -> bytes:
+    try:
+        with warnings.catch_warnings(action="error", category=getpass.GetPassWarning):  # it would show the typed text
+            return _normalised(getpass.getpass(prompt))
+    except (getpass.GetPassWarning, EOFError, UnicodeError):
+        raise InputError(
+            "the key's passphrase could not be read: type it at a terminal, or use --passphrase-file"
+        ) from None
+
+
+def _normalised(text: str) -> bytes:
+    """Return the same bytes for a passphrase, whichever keyboard or editor has written it."""
+    return unicodedata.normalize("NFKC", text).strip().encode()
