@@ -65,7 +65,6 @@ services:
       VERTEX_MASTER_KEY_FILE: /run/secrets/master_key
       VERTEX_MASTER_KEY_OTHER_FILE: /run/secrets/master_key_other
       VERTEX_MAIL_URL_FILE: /run/secrets/mail_url
-      VERTEX_WORKERS_UPGRADED: "1" # `up --force-recreate` ends all old workers before it starts a new one
     secrets: [database_url, redis_url, secret_key, relay_api_key, relay_allowed, relay_certificate, private_ca, master_key, master_key_other, mail_url]
     volumes: ["keystore:/keystore"] # this volume must never be copied, snapshotted or backed up
     stop_grace_period: 35s # `vertex worker` waits up to 30 s for running work

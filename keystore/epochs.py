@@ -12,10 +12,8 @@ from pathlib import Path
 
 from keystore.base import KeystoreUnavailable
 from keystore.directory import Directory
-from keystore.journal import HEADER
 
 _COUNTER = "epoch"
-_FROM_THE_START = "epochs-from-the-start"
 
 
 class Epochs:
@@ -23,8 +21,6 @@ class Epochs:
 
     def __init__(self, path: Path) -> None:
         self._directory = Directory(path)
-        if not (self._directory.exists(HEADER) or self._directory.exists("journal")):
-            self._directory.create(_FROM_THE_START, b"")
         self.own = self.current()
         self._directory.hold_shared_lock(self.own)
 
@@ -50,10 +46,6 @@ class Epochs:
     def is_visible(self) -> bool:
         """Return whether new processes see this one's lock. They don't if the directory was replaced."""
         return self._directory.is_in_place()
-
-    def cover_all_processes(self) -> bool:
-        """Return whether a release with epochs created the keystore. Releases up to 0.4.0 take no lock."""
-        return self._directory.exists(_FROM_THE_START)
 
 
 @cache

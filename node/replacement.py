@@ -11,7 +11,7 @@ from django.conf import settings
 from django.db import connections
 
 from keys.erasures import memory
-from keys.erasures.epochs import DatabaseEpochs, old_release_advice, worker_epochs
+from keys.erasures.epochs import STOP_OLD_WORKER, DatabaseEpochs, worker_epochs
 from vertex import liveness, shutdown, supervisor
 
 log = structlog.get_logger()
@@ -50,8 +50,10 @@ class Replacement:
             liveness.record_old_worker()
         memory.advance()
         is_outdated = epochs.own < epochs.current()
-        if advice := (RESTART if is_outdated and self._channel is None else old_release_advice()):
-            liveness.set_memory_advice(advice)
+        if is_outdated and self._channel is None:
+            liveness.set_memory_advice(RESTART)
+        elif liveness.has_old_worker():
+            liveness.set_memory_advice(STOP_OLD_WORKER)
         if is_outdated and self._channel is not None and self._turn.acquire(blocking=False):
             log.info("worker_asks_for_successor", epoch=epochs.own)
             self._channel.sendall(supervisor.REPLACE)

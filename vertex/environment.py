@@ -7,7 +7,7 @@ from server.settings.environment import LITERAL, Environment, one_line
 from server.settings.kinds import Secret, path
 from vertex import deadlines, dotenv
 from vertex.chain_settings import is_exposed
-from vertex.variables import SETTINGS
+from vertex.variables import RETIRED, SETTINGS
 
 
 class UnusableSettings(SystemExit):
@@ -16,7 +16,9 @@ class UnusableSettings(SystemExit):
 
 def read(variables: Mapping[str, str]) -> Environment:
     """Return the settings in these environment variables, with all their problems."""
-    env = Environment(SETTINGS, variables)
+    retired = sorted(name for name in variables if name.removesuffix("_FILE") in RETIRED)
+    env = Environment(SETTINGS, {name: value for name, value in variables.items() if name not in retired})
+    env.warnings += [f"{name} no longer has any effect: remove it" for name in retired]
     for names, problem in _contradictions(env):
         if not env.problems.keys() & set(names):
             env.problems[names[0]] = problem

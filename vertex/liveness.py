@@ -21,7 +21,6 @@ log = structlog.get_logger()
 BEAT_EVERY = 0.5  # seconds between two heartbeats
 LATE = 1.5  # seconds without a heartbeat after which a process may have missed a peer's answer
 _LISTED = b"listed"  # a member of the set of uncompared parties, because Redis has no empty sets
-_BEAT = b"alive"  # releases up to 0.4.0 store the time instead
 ALIVE_FOR = 15  # seconds without a heartbeat after which a process counts as dead
 REQUIRED_QUEUES = ("sign", "protocol", "life")  # without a worker for `webhooks`, its tasks go to `life`
 FAULT_FOR = 40  # seconds; a worker repeats the fault of its keystore sooner
@@ -54,11 +53,8 @@ def _name(what: str) -> str:
 
 def send_heartbeat(process: str, queues: Collection[str] = ()) -> None:
     """Record that a process is alive, and serves these queues. A `sender` is a worker that only sends messages."""
-    beats = [("SET", _name(f"heartbeat:{name}"), _BEAT, "EX", ALIVE_FOR) for name in (process, *queues)]
-    name = _name(f"heartbeat:{process}")
-    left, last, *_ = redis_commands.send(("PTTL", name), ("GET", name), *beats)
-    if process == "worker" and last not in (None, _BEAT):
-        record_old_worker()
+    beats = [("SET", _name(f"heartbeat:{name}"), "alive", "EX", ALIVE_FOR) for name in (process, *queues)]
+    left, *_ = redis_commands.send(("PTTL", _name(f"heartbeat:{process}")), *beats)
     if process != "sender" and _is_late(left):
         record_interruption()
 
@@ -114,9 +110,8 @@ def record_old_worker() -> None:
 
 
 def has_old_worker() -> bool:
-    """Return whether such a worker, for example one of 0.4.0, was recently alive."""
-    [(seen, last)] = redis_commands.send(("MGET", _name("old-worker"), _name("heartbeat:worker")))
-    return seen is not None or last not in (None, _BEAT)
+    """Return whether a worker whose keystore directory was replaced has recently called `record_old_worker`."""
+    return bool(redis_commands.send(("EXISTS", _name("old-worker")))[0])
 
 
 def set_memory_advice(advice: str) -> None:

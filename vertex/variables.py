@@ -188,9 +188,6 @@ SETTINGS = {
     "VERTEX_KEYSTORE_UNCOPIED": optional(switch, False),
     #: The minimum interval between worker restarts, which clear erased shares from memory.
     "VERTEX_REPLACE_WORKERS_EVERY": Setting(Duration(), 300.0),
-    #: Declares that no process from before the upgrade is still running. Until it is set, memory is never recorded as
-    #: cleared.
-    "VERTEX_WORKERS_UPGRADED": optional(switch, False),
     #: Experimental: the TPM for the keystore's root key, such as `device:/dev/tpmrm0`. It is used only after
     #: `vertex keystore_tpm on`.
     "VERTEX_TPM": optional(one_line),
@@ -287,3 +284,7 @@ SETTINGS = {
     #: lock an operator out.
     "VERTEX_PASSWORD_RATE": Setting(rate, Rate(20, 3_600)),
 }
+
+# Settings that have no effect any more, but that `vertex init`, the chart or an operator may have written. They only
+# cause a warning. The chart's values.schema.json must accept them too.
+RETIRED = ("VERTEX_WORKERS_UPGRADED",)

@@ -17,6 +17,9 @@ from vertex import contacts, liveness
 from vertex.postgres.prepared import Connection
 from vertex.queries import check_writable_on
 
+# What operators must do while `liveness.has_old_worker`, because the others can't see that worker's lock.
+STOP_OLD_WORKER = "A worker whose keystore directory was replaced is still running. Stop it."
+
 
 class DatabaseEpochs:
     """The epochs of workers that share no directory. The methods are those of `keystore.epochs.Epochs`.
@@ -58,9 +61,6 @@ class DatabaseEpochs:
         reported = [report.epoch for report in contacts.reports() if report.process == "worker"]
         return is_too_early or any(held < epoch for held in (*queries.held_epochs(), *reported))
 
-    def cover_all_processes(self) -> bool:
-        return True  # the result is marked as only reported anyway
-
 
 _database_epochs = cache(DatabaseEpochs)
 
@@ -68,15 +68,3 @@ _database_epochs = cache(DatabaseEpochs)
 def worker_epochs() -> Epochs | DatabaseEpochs:
     """Return the epochs. A worker must call this before it reads any secret."""
     return _database_epochs() if settings.VERTEX_KEYSTORE_KIND == "vault" else directory_epochs()
-
-
-def old_release_advice() -> str:
-    """Return what operators must do if a process of 0.4.0 or earlier may still be alive, or else empty text.
-
-    Such a process holds no lock. Its heartbeat shows that it is alive, but only the operators know that it has ended.
-    """
-    if liveness.has_old_worker():
-        return "A worker of release 0.4.0 or earlier, or one whose keystore was replaced, is still running. Stop it."
-    if settings.VERTEX_WORKERS_UPGRADED or worker_epochs().cover_all_processes():
-        return ""
-    return "Check that no process of release 0.4.0 or earlier is left, and then set VERTEX_WORKERS_UPGRADED=1."

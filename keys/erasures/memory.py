@@ -15,10 +15,11 @@ from django.db.models import QuerySet
 from audit import services as audit
 from keys import clock
 from keys.erasures import queries
-from keys.erasures.epochs import DatabaseEpochs, old_release_advice, worker_epochs
+from keys.erasures.epochs import DatabaseEpochs, worker_epochs
 from keys.models import Erasure, KeyShare
 from keys.shares.erasure import session_keys_left
 from keystore import keystore
+from vertex import liveness
 from vertex.locks import free_database_locks
 
 LOCK = 0x6D65_6D6F  # "memo" in ASCII
@@ -96,7 +97,7 @@ def _record_cleared() -> None:
     """Record the time for the erasures of the earliest pending epoch, if all earlier processes have ended."""
     epochs = worker_epochs()
     epoch = uncleared().exclude(epoch=None).order_by("epoch").values_list("epoch", flat=True).first()
-    if epoch is None or epochs.is_held_before(epoch) or old_release_advice():
+    if epoch is None or epochs.is_held_before(epoch) or liveness.has_old_worker():
         return
     cleared = still_erased(list(uncleared().filter(epoch=epoch).order_by("id")[:BATCH]))
     if not cleared:

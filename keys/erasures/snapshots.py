@@ -15,7 +15,7 @@ from django.db.models import Max, QuerySet
 
 from audit import services as audit
 from keys import clock
-from keys.erasures.epochs import old_release_advice
+from keys.erasures.epochs import STOP_OLD_WORKER
 from keys.erasures.memory import BATCH, still_erased
 from keys.erasures.queries import record_erasure
 from keys.models import Erasure
@@ -24,7 +24,7 @@ from keystore.base import RootKeyError
 from keystore.files import FileKeystore
 from keystore.root_keys import BARE, State
 from keystore.root_rotation import Rotation, rotating
-from vertex import redis_commands
+from vertex import liveness, redis_commands
 
 FLUSH_WAIT = 180.0  # seconds for which a new root key stays unused, so that a virtual TPM's host can flush it
 _PLAN_KEPT_FOR = 3600  # seconds
@@ -154,7 +154,7 @@ def _plan(rotation: Rotation) -> float:
 
     The wait starts when that key is first read back. If Redis loses that time, the wait only starts again.
     """
-    _refuse_old_release()
+    _refuse_old_worker()
     name = f"{settings.VERTEX_NAME}:planned-root-key:{rotation.plan()}"
     now = clock.now().timestamp()
     _, since = redis_commands.send(("SET", name, repr(now), "NX", "EX", _PLAN_KEPT_FOR), ("GET", name))
@@ -162,7 +162,7 @@ def _plan(rotation: Rotation) -> float:
 
 
 def _rotate(rotation: Rotation, *, use_tpm: bool) -> None:
-    _refuse_old_release()
+    _refuse_old_worker()
     now = clock.now().timestamp()
     turned_on_at = Note(**rotation.state.note).turned_on_at if rotation.state.is_on else now
     last = _unrotated().exclude(epoch=None).aggregate(last_id=Max("id", default=0), last_epoch=Max("epoch", default=0))
@@ -171,15 +171,15 @@ def _rotate(rotation: Rotation, *, use_tpm: bool) -> None:
 
 
 def _finish(rotation: Rotation) -> None:
-    _refuse_old_release()
+    _refuse_old_worker()
     is_destroyed = rotation.complete()
     _record(rotation.state, is_destroyed=is_destroyed)
     rotation.end()
 
 
-def _refuse_old_release() -> None:
-    if advice := old_release_advice():  # such a process seals data keys without taking the lock
-        raise KeystoreError(advice)
+def _refuse_old_worker() -> None:
+    if liveness.has_old_worker():  # its locks are on the directory that was replaced
+        raise KeystoreError(STOP_OLD_WORKER)
 
 
 def _record(state: State, *, is_destroyed: bool) -> None:

@@ -13,7 +13,7 @@ from django.utils import timezone
 
 from keys import clock
 from keys.erasures import snapshots
-from keys.erasures.epochs import old_release_advice
+from keys.erasures.epochs import STOP_OLD_WORKER
 from keys.models import Erasure
 from keys.shares.copies import declare_copy
 from keystore import KeystoreError, keystore
@@ -104,7 +104,7 @@ def test_replaced_directory_advises_no_restart_without_the_root_key(tpm, setting
 def test_old_worker_is_not_to_be_stopped_without_the_root_key(tpm, monkeypatch):
     turn("on")
     monkeypatch.setattr(liveness, "has_old_worker", lambda: True)
-    assert ADVISES_RESTART.search(old_release_advice())
+    assert ADVISES_RESTART.search(STOP_OLD_WORKER)
     tpm.tool("clear")
     with pytest.raises(CommandError, match="Don't restart"):
         turn("off")

@@ -101,7 +101,7 @@ def test_other_kinds_of_keystores_are_refused(settings):
         turn("on")
 
 
-def test_old_release_prevents_turning_on_and_rotating(monkeypatch):
+def test_old_worker_prevents_turning_on_and_rotating(monkeypatch):
     monkeypatch.setattr(liveness, "has_old_worker", old_worker := Mock(return_value=True))
     with pytest.raises(CommandError, match=r"0\.4\.0"):
         turn("on")

@@ -13,7 +13,7 @@ from relay import settings as relay_settings
 from tests.deploy.charts.helm import CHARTS, CHECKOUT, SETS, Release, helm, render, schema_of
 from tests.vertex.settings.loading import REQUIRED, load
 from vertex import environment, probe
-from vertex.variables import SETTINGS
+from vertex.variables import RETIRED, SETTINGS
 
 # The compose files have no entries for these, or give them to all processes through vertex.env.
 ONLY_IN_CHARTS = {
@@ -122,11 +122,6 @@ def test_login_elsewhere_reaches_only_the_process_that_uses_it(files, user):
     assert [process for process in release.pods if files & release.files(process).keys()] == [user]
 
 
-@pytest.mark.parametrize(("name", "stated"), [("least", "1"), ("pkcs11", "1"), ("shared", None), ("vault", None)])
-def test_workers_count_as_upgraded_only_if_no_old_pod_can_run_beside_them(name, stated):
-    assert render(name).environment("worker").get("VERTEX_WORKERS_UPGRADED") == stated
-
-
 def test_only_workers_get_the_encrypted_master_key_its_command_and_the_service_account(secrets, tmp_path):
     release = render("kms")
     account = release.by_process("ServiceAccount")["worker"]["metadata"]
@@ -161,11 +156,17 @@ def test_every_setting_has_its_place_in_a_chart():
         values = schema_of(chart)["properties"]
         sections = [values, values["keystore"]["properties"]] if chart == "vertex" else [values]
         plain = {name for section in sections for name in section["settings"]["propertyNames"]["enum"]}
+        plain -= set(RETIRED)
         files = yaml.safe_load((CHARTS / chart / "files.yaml").read_text())
         in_files = {use["variable"].removesuffix("_FILE") for use in files.values() if "variable" in use}
         assert plain | in_files == settings.keys() - from_values - refused
         assert [name for name in plain if settings[name].secret] == []
         assert files.keys() == values["files"]["properties"].keys()
+
+
+def test_values_with_retired_settings_render():
+    values = {"settings": dict.fromkeys(RETIRED, "1")}
+    assert render("least", json.dumps(values)).pods.keys() == render("least").pods.keys()
 
 
 def test_example_of_the_documents_renders(tmp_path, monkeypatch):

@@ -4,7 +4,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import time
 from pathlib import Path
 from unittest.mock import Mock
 from uuid import uuid4
@@ -104,18 +103,6 @@ def test_lost_counter_begins_another_epoch(settings):
     replace_worker()
     assert state() == "pending"
     replace_worker()
-    assert state() == "done"
-
-
-def test_upgraded_keystore_needs_the_operators_statement_and_no_old_heartbeat(settings):
-    Path(settings.VERTEX_KEYSTORE, "epochs-from-the-start").unlink()
-    erase_and_replace()
-    assert state() == "pending"
-    settings.VERTEX_WORKERS_UPGRADED = True
-    liveness.connection().set(liveness._name("heartbeat:worker"), str(time.time()))
-    liveness.send_heartbeat("worker")
-    assert state() == "pending"
-    liveness.connection().delete(liveness._name("old-worker"))
     assert state() == "done"
 
 

@@ -7,10 +7,6 @@
   {{- $_ := set $worker "claim" ($keystore.volume.existingClaim | default (print .Release.Name "-keystore")) }}
   {{- /* A directory in the volume, because the group may write the volume's root. */}}
   {{- $_ := set $settings "VERTEX_KEYSTORE" "/keystore/vertex" }}
-  {{- if not $keystore.volume.shared }}
-    {{- /* A StatefulSet starts its only pod after the previous one has ended. */}}
-    {{- $_ := merge $settings (dict "VERTEX_WORKERS_UPGRADED" "1") }}
-  {{- end }}
   {{- if $keystore.volume.existingClaim }}
     {{- /* The first mount opens all files to the pod's group, which workers refuse. This undoes only that change. */}}
     {{- /* The top directory changes last, so an interrupted run is repeated, and a keystore in use is not searched. */}}
