@@ -21,7 +21,7 @@ WITHOUT_SERVERS := DATABASE_URL=postgresql://lint@%2Fnonexistent/lint REDIS_URL=
 	VERTEX_SECRET_KEY=this-key-only-lets-the-settings-load VERTEX_DB_POOL=0 VERTEX_DOTENV=
 
 .PHONY: help dev servers install demo test check test-and-check check-long release-check image image-test drill model prove simulate cluster bench coverage mutants faults soak fuzz load \
-	fuzz-readers screenshots upgrade-test package-test surface wheel lint schema format lock lock-servers lock-ethereum lock-generators lock-chains lock-cloud clean
+	fuzz-readers screenshots upgrade-test package-test wheel lint schema format lock lock-servers lock-ethereum lock-generators lock-chains lock-cloud clean
 
 PRINT_PYTHON = python="$(PYTHON)"; "$$python" -I -c "" 2>/dev/null \
 	|| { echo "'$$python' is not an installed Python 3. Debian: apt-get install python3-venv" >&2; exit 1; }; \
@@ -94,10 +94,6 @@ upgrade-test: $(INSTALLED)
 ## Install the wheel and the git URL into new environments, and run `vertex demo` and `vertex init` there.
 package-test: $(INSTALLED)
 	@exec $(PY) -m tests.package
-
-## Add new routes, names, flags and settings to the list of the public surface.
-surface: $(INSTALLED)
-	$(PY) -m tests.surface
 
 ## Build the wheels of Vertex and of the client in dist/.
 wheel: $(INSTALLED)
