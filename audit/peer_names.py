@@ -41,9 +41,6 @@ class PartyDirectory(Protocol):
     def learn_signers(self, signers: Mapping[bytes, str]) -> None:
         """Record each unnamed party as that of the peer whose identity key has the given digits, if there is one."""
 
-    def stated_forms(self, parties: Collection[bytes]) -> Mapping[bytes, bool]:
-        """Return for each party of a peer whether that peer's last letter stated the corrected multiplication."""
-
     def names_by_digits(self) -> Mapping[str, str]:
         """Return the names of all peers, by the digits of their identity keys."""
 
@@ -75,11 +72,6 @@ def holders_of(ids: Collection[str]) -> dict[str, str | None]:
 def learn_signers(signers: Mapping[bytes, str]) -> None:
     """Name parties after the peers that have signed their receipts. `signers` has those vertices' digits."""
     _DIRECTORY[0].learn_signers(signers)
-
-
-def stated_forms(parties: Collection[bytes]) -> Mapping[bytes, bool]:
-    """Return for each party of a peer whether that peer's last letter stated the corrected multiplication."""
-    return _DIRECTORY[0].stated_forms(parties)
 
 
 def peers_by_digits() -> Mapping[str, str]:

@@ -65,7 +65,6 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "VERTEX_PUBLIC_URL": url,
         "VERTEX_ALLOWED_HOSTS": host,
         "VERTEX_PROXIES": "1",
-        "VERTEX_CORRECTED_ONLY": "1",
         **vertex_relays.settings_of(relays),
     }
     keystore = {"VERTEX_KEYSTORE": "/keystore/vertex", "VERTEX_KEYSTORE_UNCOPIED": str(int(uncopied))}

@@ -16,10 +16,10 @@ from typing import Any
 from mpc.channel import Received, Session
 from mpc.errors import Abort, Blame, CheckFailed, Malformed
 from mpc.findings import Findings, decode_all
-from mpc.forms import CORRECTED, Form
 from mpc.frost.signing import FrostRequest, frost_fields, run_frost
 from mpc.hashing import TH
 from mpc.identity import Identity
+from mpc.params import SIGNER_ROLE
 from mpc.protocol import Checkpoint, Protocol, Release, Rng
 from mpc.schemes import scheme_of
 from mpc.secret import Confidential
@@ -60,12 +60,11 @@ def batch_sign(
     pairs: Mapping[bytes, PairState],
     request: BatchRequest,
     rng: Rng,
-    offer: Form = CORRECTED,
 ) -> Protocol[tuple[Result, ...]]:
     """Sign a batch and return a signature or an Abort for each request.
 
     ``pairs``: the oblivious-transfer state with each counterparty, empty for schemes other than ECDSA. Raises the same
-    errors as `sign` and `frost_sign`, which end the whole batch. ``offer``: as for `sign`.
+    errors as `sign` and `frost_sign`, which end the whole batch.
     """
     check_share_use(me, share, request.size, rng)
     pairwise = scheme_of(share.scheme).pairwise
@@ -73,7 +72,7 @@ def batch_sign(
         raise ValueError("a request is for another scheme than the key's")
     hashes = tuple(b"" if item is None else _hash(share, item) for item in request.items)
     fields = BatchFields(**quorum_fields(share, request.room, request.size), count=len(request.items))
-    extra, role = encode(BatchOffers(offers=hashes)), offer.role if pairwise else "party"
+    extra, role = encode(BatchOffers(offers=hashes)), SIGNER_ROLE if pairwise else "party"
     session = yield from open_with_share(me, share, "batch", fields, rng, extra=extra, role=role)
     agreed = _agreed_indices(session, hashes)
     if pairwise:
@@ -159,7 +158,6 @@ class _ItemChannel(Confidential):
         self.index = index
         self.sid = TH("batch/item", session.sid, index.to_bytes(4, "big"), request)
         self.me, self.parties, self.others = session.me, session.parties, session.others
-        self.roles = session.roles
         self._session = session
 
     @property

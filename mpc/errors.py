@@ -53,6 +53,14 @@ class Abort(ProtocolError):
         self.reason = reason
 
 
+class UnsupportedSigners(Abort):
+    """The end of a signature whose `signers` (32 bytes each) don't offer this multiplication. It bans no party."""
+
+    def __init__(self, signers: Iterable[bytes]) -> None:
+        super().__init__("a signer doesn't offer the corrected multiplication")
+        self.signers = frozenset(signers)
+
+
 class ParameterMismatch(Abort):
     """The end of a session whose parties have different parameters. `field` names the first parameter that differs."""
 

@@ -1,6 +1,6 @@
 """Multiplication of two secret numbers of Alice by a random secret number of Bob. Both get shares of the products.
 
-The protocol is RVOLE (DKLs23, protocol 5.2; cryptography.md, section 6), with the sizes of its corrected form:
+The protocol is RVOLE (DKLs23, protocol 5.2), with two later corrections (cryptography.md, section 6):
 
     Bob   → Alice   message 1: oblivious transfers (OT extension)                          4,720 bytes
     Alice → Bob     message 2: her masked numbers, and two values to check them           43,840 bytes
@@ -30,7 +30,6 @@ from typing import Final, Self, final
 import numpy as np
 
 from mpc.errors import CheckFailed, Malformed
-from mpc.forms import CORRECTED, Form
 from mpc.group import SECP256K1, Draw
 from mpc.hashing import TH, XOF, xof_rows
 from mpc.limbs import (
@@ -48,51 +47,61 @@ from mpc.limbs import (
 from mpc.ot.bits import unpack
 from mpc.ot.extension import extend, verify
 from mpc.ot.state import AliceState, BobState
-from mpc.params import HASH_LENGTH, INPUTS, SCALAR_LENGTH, WIDTH, Q
+from mpc.params import (
+    CHOICES_LENGTH,
+    CORRECTIONS_LENGTH,
+    EXTENDED_LENGTH,
+    HASH_LENGTH,
+    INPUTS,
+    PRODUCT_LENGTH,
+    SCALAR_LENGTH,
+    WIDTH,
+    XI,
+    Q,
+)
 from mpc.secret import Confidential
 
 _ROW: Final = WIDTH * SCALAR_LENGTH
 _INPUT_LIMBS: Final = INPUTS * SCALAR_LENGTH // 2
-_INDEX: Final = np.arange(CORRECTED.xi, dtype=">u2").view(np.uint8).reshape(-1, 2)
+_INDEX: Final = np.arange(XI, dtype=">u2").view(np.uint8).reshape(-1, 2)
 
 
 @cache
-def gadget(form: Form) -> Limbs:
+def gadget() -> Limbs:
     """Return ξ public numbers as limbs, float64 (16, ξ). Bob's secret factor is the sum of a random subset.
 
     The numbers are hashes instead of powers of two, so that the factor stays secret even if a few of Bob's bits leak.
     """
-    parts = [form.xi.to_bytes(2, "big")] if form.is_corrected else []
-    wide = XOF(form.xi * SCALAR_LENGTH, "gadget", *parts)
+    wide = XOF(XI * SCALAR_LENGTH, "gadget", XI.to_bytes(2, "big"))
     scalars = b"".join(
         SECP256K1.encode_scalar(int.from_bytes(wide[at : at + SCALAR_LENGTH], "big"))
         for at in range(0, len(wide), SCALAR_LENGTH)
     )
-    return np.ascontiguousarray(limbs(np.frombuffer(scalars, np.uint8).reshape(form.xi, SCALAR_LENGTH)).T)
+    return np.ascontiguousarray(limbs(np.frombuffer(scalars, np.uint8).reshape(XI, SCALAR_LENGTH)).T)
 
 
 @final
 class MulReceiver(Confidential):
     """Bob's side of one multiplication. Call `start`, then `finish` once. Never store this object."""
 
-    __slots__ = ("_beta", "_extension", "_form", "_psid", "_rows", "b")
+    __slots__ = ("_beta", "_extension", "_psid", "_rows", "b")
 
-    def __init__(self, psid: bytes, beta: Bytes, rows: Bytes, extension: bytes, form: Form) -> None:
-        self._psid, self._extension, self._form = psid, extension, form
+    def __init__(self, psid: bytes, beta: Bytes, rows: Bytes, extension: bytes) -> None:
+        self._psid, self._extension = psid, extension
         self._beta = beta
         self._rows: Bytes | None = rows
         # Bob's secret factor, called chi in `mpc.sign`.
-        self.b: Final[int] = subset_sum(gadget(form), beta)
+        self.b: Final[int] = subset_sum(gadget(), beta)
 
     @classmethod
-    def start(cls, state: BobState, psid: bytes, draw: Draw, form: Form = CORRECTED) -> tuple[Self, bytes]:
+    def start(cls, state: BobState, psid: bytes, draw: Draw) -> tuple[Self, bytes]:
         """Return Bob's side and message 1.
 
-        `psid` (32 bytes): the id of this multiplication. Use each id only once, in one form.
+        `psid` (32 bytes): the id of this multiplication. Use each id only once.
         """
-        choices = draw(f"mul/{psid.hex()}/beta", form.extended_length)
-        rows, message = extend(state, psid, choices, form)
-        return cls(psid, unpack(choices[: form.choices_length]), rows, message, form), message
+        choices = draw(f"mul/{psid.hex()}/beta", EXTENDED_LENGTH)
+        rows, message = extend(state, psid, choices)
+        return cls(psid, unpack(choices[:CHOICES_LENGTH]), rows, message), message
 
     def finish(self, message: bytes) -> tuple[int, int]:
         """Return Bob's shares (d_1, d_2) of the products, computed from message 2.
@@ -100,29 +109,28 @@ class MulReceiver(Confidential):
         Raises Malformed for an invalid message, and CheckFailed("mu") if Alice cheated: ban her. Raises RuntimeError on
         a second call, because a second call could reveal one more of Bob's secret bits to Alice.
         """
-        form = self._form
-        if len(message) != form.product_length:
+        if len(message) != PRODUCT_LENGTH:
             raise Malformed("multiplication: wrong length")
         if self._rows is None:
             raise RuntimeError("finish() was already called")
         rows, self._rows = self._rows, None
         # Check the message's format before using Bob's secret bits, so that a format error reveals nothing about them.
-        corrections = np.frombuffer(message, np.uint8, form.corrections_length).reshape(form.xi, _ROW)
-        scalar, mu = message[form.corrections_length : -HASH_LENGTH], message[-HASH_LENGTH:]
+        corrections = np.frombuffer(message, np.uint8, CORRECTIONS_LENGTH).reshape(XI, _ROW)
+        scalar, mu = message[CORRECTIONS_LENGTH:-HASH_LENGTH], message[-HASH_LENGTH:]
         if not all_reduced(corrections):
             raise Malformed("multiplication: a scalar is not reduced")
         eta = SECP256K1.decode_scalar(scalar)
 
         beta = self._beta[:, None]
-        own = xof_rows(_ROW, "rowhash", self._psid, _INDEX[: form.xi], rows)
+        own = xof_rows(_ROW, "rowhash", self._psid, _INDEX, rows)
         own_limbs, sent_limbs = limbs(own), limbs(corrections)
-        matrix = _challenge(_theta(self._psid, message[: form.corrections_length], self._extension, form))
+        matrix = _challenge(_theta(self._psid, message[:CORRECTIONS_LENGTH], self._extension))
         sent_words = (sent_limbs @ matrix).astype(np.int64) - scalar_words((eta,))
         check = reduce((own_limbs @ matrix).astype(np.int64) + beta * sent_words)
         if not hmac.compare_digest(TH("mu", self._psid, check), mu):
             raise CheckFailed("mu")
         inputs = own_limbs[:, :_INPUT_LIMBS] + beta * sent_limbs[:, :_INPUT_LIMBS]
-        d_1, d_2 = inner_products(gadget(form), inputs)
+        d_1, d_2 = inner_products(gadget(), inputs)
         return d_1, d_2
 
 
@@ -133,10 +141,10 @@ class MulSender(Confidential):
     Call `multiply` once. Never store this object.
     """
 
-    __slots__ = ("_delta", "_extension", "_form", "_psid", "_rows")
+    __slots__ = ("_delta", "_extension", "_psid", "_rows")
 
-    def __init__(self, psid: bytes, delta: bytes, rows: Bytes, extension: bytes, form: Form) -> None:
-        self._psid, self._extension, self._form = psid, extension, form
+    def __init__(self, psid: bytes, delta: bytes, rows: Bytes, extension: bytes) -> None:
+        self._psid, self._extension = psid, extension
         self._delta = delta
         self._rows: Bytes | None = rows
 
@@ -148,38 +156,37 @@ class MulSender(Confidential):
         if self._rows is None:
             raise RuntimeError("multiply() was already called")
         rows, self._rows = self._rows, None
-        form = self._form
         a_hat = SECP256K1.random_scalar(draw, f"mul/{self._psid.hex()}/hat")
-        zero = xof_rows(_ROW, "rowhash", self._psid, _INDEX[: form.xi], rows)
-        one = xof_rows(_ROW, "rowhash", self._psid, _INDEX[: form.xi], rows ^ np.frombuffer(self._delta, np.uint8))
+        zero = xof_rows(_ROW, "rowhash", self._psid, _INDEX, rows)
+        one = xof_rows(_ROW, "rowhash", self._psid, _INDEX, rows ^ np.frombuffer(self._delta, np.uint8))
         zero_limbs = limbs(zero)
-        c_1, c_2 = inner_products(gadget(form), zero_limbs[:, :_INPUT_LIMBS])
+        c_1, c_2 = inner_products(gadget(), zero_limbs[:, :_INPUT_LIMBS])
 
         differences = words(zero) - words(one) + scalar_words((a_1 % Q, a_2 % Q, a_hat))
-        corrections = reduce(differences.reshape(form.xi * WIDTH, -1))
-        theta = _theta(self._psid, corrections, self._extension, form)
+        corrections = reduce(differences.reshape(XI * WIDTH, -1))
+        theta = _theta(self._psid, corrections, self._extension)
         eta = SECP256K1.encode_scalar(SECP256K1.mul_add(theta[0], a_1, SECP256K1.mul_add(theta[1], a_2, a_hat)))
         check = reduce((zero_limbs @ _challenge(theta)).astype(np.int64))
         return (-c_1 % Q, -c_2 % Q), corrections + eta + TH("mu", self._psid, check)
 
 
-def verify_extension(state: AliceState, psid: bytes, message: bytes, form: Form = CORRECTED) -> MulSender:
+def verify_extension(state: AliceState, psid: bytes, message: bytes) -> MulSender:
     """Verify Bob's message 1 and return Alice's side of the multiplication.
 
     Raises Malformed for a wrong length, and CheckFailed("extension") if Bob cheated: ban him. Verify the messages of a
     pair one at a time, and store a ban before sending anything else. Otherwise Bob could learn more secret bits.
     """
-    return MulSender(psid, state.delta, verify(state, psid, message, form), message, form)
+    return MulSender(psid, state.delta, verify(state, psid, message), message)
 
 
-def _theta(psid: bytes, corrections: bytes, extension: bytes, form: Form) -> tuple[int, int]:
+def _theta(psid: bytes, corrections: bytes, extension: bytes) -> tuple[int, int]:
     """Hash Alice's masked inputs to two numbers, with which Bob checks these inputs.
 
-    The corrected form also hashes Bob's message. With `psid`, which names the pair's set-up, it fixes the transfers
-    before θ is known. SHA-256 shortens the messages first, because SHAKE is slower.
+    The hash includes Bob's message (Asharov, eprint 2026/976). With `psid`, which names the pair's set-up, it fixes the
+    transfers before θ is known. SHA-256 shortens the messages first, because SHAKE is slower.
     """
-    messages = (corrections, extension) if form.is_corrected else (corrections,)
-    wide = XOF(INPUTS * SCALAR_LENGTH, "theta", psid, *(hashlib.sha256(each).digest() for each in messages))
+    digests = hashlib.sha256(corrections).digest(), hashlib.sha256(extension).digest()
+    wide = XOF(INPUTS * SCALAR_LENGTH, "theta", psid, *digests)
     return int.from_bytes(wide[:SCALAR_LENGTH], "big") % Q, int.from_bytes(wide[SCALAR_LENGTH:], "big") % Q
 
 

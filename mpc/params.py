@@ -1,7 +1,7 @@
 """The constants of all protocols. If you change one, you must usually change `VERSION` too.
 
 `LAMBDA_C` is the computational security in bits. All lengths are bytes unless a name says otherwise. Section 1 of
-cryptography.md explains the values. Those that differ between the forms of the multiplication are in `mpc.forms`.
+cryptography.md explains the values.
 """
 
 from typing import Final
@@ -39,5 +39,13 @@ CHECK_LENGTH: Final = CHECK_BITS // 8
 # Multiplication: Alice's two inputs, and a random third value with which Bob checks them.
 INPUTS: Final = 2
 WIDTH: Final = INPUTS + 1
+XI: Final = 456  # ξ, the number of extended OTs. Doerner and Roy (eprint 2026/654) need 454 for 80 bits.
+CHOICES_LENGTH: Final = XI // 8  # Bob's secret choices
+EXTENDED_LENGTH: Final = CHOICES_LENGTH + CHECK_LENGTH  # with the random bits that hide them in the extension's check
+EXTENSION_LENGTH: Final = GROUPS * EXTENDED_LENGTH + CHECK_LENGTH + HASH_LENGTH  # Bob's message
+CORRECTIONS_LENGTH: Final = XI * WIDTH * SCALAR_LENGTH  # Alice's masked inputs
+PRODUCT_LENGTH: Final = CORRECTIONS_LENGTH + SCALAR_LENGTH + HASH_LENGTH  # Alice's message
+# The role in an ECDSA signer's hello, which offers this multiplication. Other offers may follow after a `+`.
+SIGNER_ROLE: Final = "party+mul2"
 
 MIN_THRESHOLD: Final = 2

@@ -1,6 +1,6 @@
 """ECDSA signing: the protocol DKLs23, with three rounds after the hello (cryptography.md, section 8).
 
-    0   hello, with the offer of a form of the multiplication
+    0   hello, whose role names the multiplication
     1   broadcast  commitment to the nonce point;   private  oblivious transfers                   4,720 B
     2   private    multiplication, nonce point, public key share, values to check them, echo     44,068 B
     3   broadcast  signature share                                                                   64 B
@@ -21,14 +21,14 @@ from dataclasses import dataclass
 from typing import Any
 
 from mpc import derive
-from mpc.channel import Channel
-from mpc.errors import Abort, Blame, CheckFailed, Malformed
+from mpc.channel import Channel, Session
+from mpc.errors import Abort, Blame, CheckFailed, Malformed, UnsupportedSigners
 from mpc.findings import Findings
-from mpc.forms import CORRECTED, Form, agreed_form, offer_of
 from mpc.group import SECP256K1, Point
 from mpc.hashing import TH, XOF
 from mpc.identity import Identity
 from mpc.mul import MulReceiver, MulSender, verify_extension
+from mpc.params import SIGNER_ROLE
 from mpc.protocol import Checkpoint, Protocol, Release, Rng, scoped
 from mpc.secret import Confidential
 from mpc.shares import PairState, Share
@@ -37,7 +37,7 @@ from mpc.signature import Signature, assemble
 from mpc.signers import check_share_use, open_with_share, quorum_fields
 from mpc.wire import Commitment, SignExtension, SignFields, SignProduct, SignShare
 
-__all__ = ["ClaimSid", "Offered", "PairCheck", "Release", "SignRequest", "Signature", "sign"]
+__all__ = ["ClaimSid", "PairCheck", "Release", "SignRequest", "Signature", "sign"]
 
 _GROUP = SECP256K1
 _WIDE = 48
@@ -65,16 +65,6 @@ class SignRequest:
         derive.parse_path(self.path)
         if not 0 <= self.index < 2**31:
             raise ValueError("an index of a batch must be 0 … 2^31 − 1")
-
-
-@dataclass(frozen=True)
-class Offered(Checkpoint):
-    """The checkpoint with the form of the multiplication that each other signer has offered in its signed hello.
-
-    The driver throws an exception to refuse the old form. This party has sent only its hello so far.
-    """
-
-    forms: Mapping[bytes, Form]
 
 
 @dataclass(frozen=True)
@@ -107,21 +97,20 @@ def sign(
     pairs: Mapping[bytes, PairState],
     request: SignRequest,
     rng: Rng,
-    offer: Form = CORRECTED,
 ) -> Protocol[Signature]:
     """Sign ``request.digest`` with the shared key, or with its child at ``request.path``.
 
     Raises ValueError if the request does not fit this share, ParameterMismatch if the signers' requests differ, Blame
     for cheating parties, and Abort for a failure without a known culprit. If a Blame has ``ban`` set, the
-    oblivious-transfer state with each culprit must be destroyed. With the ``offer`` `OLD`, this party signs as
-    release 0.2.0 does.
+    oblivious-transfer state with each culprit must be destroyed. Raises UnsupportedSigners after the hello round if
+    a signer doesn't offer this multiplication.
     """
     if share.scheme != "ecdsa":
         raise ValueError("not an ECDSA share: sign with an ECDSA key")
     check_share_use(me, share, request.size, rng)
 
     fields = sign_fields(share, request)
-    session = yield from open_with_share(me, share, "sign", fields, rng, index=request.index, role=offer.role)
+    session = yield from open_with_share(me, share, "sign", fields, rng, index=request.index, role=SIGNER_ROLE)
     check_pairs(session, share, pairs)
     yield from claim_session(session)
     return (yield from run_signing(session, share, pairs, request, rng))
@@ -137,9 +126,10 @@ def check_pairs(session: Channel, share: Share, pairs: Mapping[bytes, PairState]
         raise Abort(f"this party has no OT set-up with one of the signers: {advice}")
 
 
-def claim_session(session: Channel) -> Protocol[None]:
-    """Pass the checkpoints that come before any use of the oblivious-transfer state."""
-    yield Offered({peer: offer_of(session.roles[peer]) for peer in session.others})
+def claim_session(session: Session) -> Protocol[None]:
+    """Check the other signers' offers and claim the session id, before any use of the oblivious-transfer state."""
+    if unsupported := [peer for peer in session.others if not f"{session.roles[peer]}+".startswith(f"{SIGNER_ROLE}+")]:
+        raise UnsupportedSigners(unsupported)
     yield ClaimSid(session.sid)
 
 
@@ -161,8 +151,6 @@ def run_signing(
     )
     commitments = {party: message.commitment for party, message in round_1.broadcasts(Commitment).items()}
     extensions = round_1.privates(SignExtension)
-    if wrong := {peer for peer, each in extensions.items() if len(each.extension) != signer.form.extension_length}:
-        raise Blame(wrong, "an OT extension does not have the length of the agreed form")
     for peer in session.others:
         yield from _check_extension(signer, pairs[peer], extensions[peer].extension)
 
@@ -195,7 +183,7 @@ def _check_extension(signer: _Signer, pair: PairState, extension: bytes) -> Prot
     """
     psid = _psid(signer.sid, pair.alice_pair)
     try:
-        checked = yield PairCheck(pair.peer, psid, lambda: verify_extension(pair.alice, psid, extension, signer.form))
+        checked = yield PairCheck(pair.peer, psid, lambda: verify_extension(pair.alice, psid, extension))
     except CheckFailed as error:
         raise Blame({pair.peer}, EXTENSION_FAILED, ban=True) from error
     signer.senders[pair.peer] = checked
@@ -206,7 +194,6 @@ class _Signer(Confidential):
 
     def __init__(self, session: Channel, share: Share, pairs: Mapping[bytes, PairState], delta: int, rng: Rng) -> None:
         self.sid = session.sid
-        self.form = agreed_form(session.roles)
         self.senders: dict[bytes, MulSender] = {}
         self._session = session
         self._rng = rng
@@ -224,7 +211,7 @@ class _Signer(Confidential):
         for peer in session.others:
             psid = _psid(self.sid, pairs[peer].bob_pair)
             draw = scoped(rng, f"bob/{peer.hex()}")
-            self._receivers[peer], message = MulReceiver.start(pairs[peer].bob, psid, draw, self.form)
+            self._receivers[peer], message = MulReceiver.start(pairs[peer].bob, psid, draw)
             self.extensions[peer] = SignExtension(extension=message)
         self._products: dict[bytes, tuple[int, int]] = {}
         # Sums for the signature share. `_take_product` adds each counterparty's values.

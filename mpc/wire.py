@@ -12,7 +12,7 @@ import msgspec
 from msgspec import Meta
 
 from mpc.errors import Malformed
-from mpc.forms import CORRECTED, OLD
+from mpc.params import EXTENSION_LENGTH, PRODUCT_LENGTH
 
 MAX_PARTIES = 32
 MAX_PATH = 32
@@ -335,13 +335,13 @@ class ReshareDeal(SecretMessage):
 class SignExtension(SecretMessage):
     """Bob's private oblivious-transfer message in signing (S1), which extends the pair's base transfers."""
 
-    extension: Annotated[bytes, Meta(min_length=OLD.extension_length, max_length=CORRECTED.extension_length)]
+    extension: Annotated[bytes, Meta(min_length=EXTENSION_LENGTH, max_length=EXTENSION_LENGTH)]
 
 
 class SignProduct(SecretMessage):
-    """Alice's private multiplication message in signing (S2). The session's form fixes its exact length."""
+    """Alice's private multiplication message in signing (S2)."""
 
-    product: Annotated[bytes, Meta(min_length=OLD.product_length, max_length=CORRECTED.product_length)]
+    product: Annotated[bytes, Meta(min_length=PRODUCT_LENGTH, max_length=PRODUCT_LENGTH)]
     nonce_point: CompressedPoint
     blind: Hash
     key_point: CompressedPoint

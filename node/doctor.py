@@ -27,7 +27,7 @@ from keys.safeguards import lost_periods
 from keystore import KeystoreError, keystore
 from keystore.master_keys import has_master_key, has_other_master_key
 from keystore.vault import VaultKeystore
-from node import arithmetic_check, multiplication_check, queries, relay_check, server_checks
+from node import arithmetic_check, queries, relay_check, server_checks
 from node.clock_check import has_unread_clocks, read_offsets, wrong_clocks
 from node.copies_check import wrong_copies
 from node.remaining_steps import remaining_steps
@@ -311,7 +311,6 @@ def _peers_advice() -> str:
 def _multiplication() -> Iterator[Fault]:
     if not arithmetic_check.multiplies_correctly():
         yield Fault(arithmetic_check.FAULT, arithmetic_check.REMEDY)
-    yield from starmap(Fault, multiplication_check.faults())
 
 
 def _setup() -> Iterator[Fault]:
@@ -391,7 +390,6 @@ ADVICE: dict[str, Callable[[], str]] = {
     "erasures": _erasures_advice,
     "messages": server_checks.message_advice,
     "peers": _peers_advice,
-    "multiplication": multiplication_check.advice,
     "keystore": _keystore_advice,
     "setup": _setup_advice,
 }

@@ -6,7 +6,6 @@ import psycopg
 from django.db import OperationalError, connection
 from django.db.migrations.recorder import MigrationRecorder
 
-from keys.models import KeyShare
 from vertex.postgres.rows import execute, fetch
 
 _UNATTENDED = """
@@ -97,23 +96,3 @@ def report_of_copies() -> str | None:
         )
         row = cursor.fetchone()
         return str(row[0]) if row else None
-
-
-def parties_without_correction() -> list[tuple[bytes, str]]:
-    """Return the other parties of ECDSA keys that are not known to offer the corrected multiplication.
-
-    Each is `unknown`, `downgraded` or `old`: by its own last signature, or else by its peer's last letter.
-    """
-    query = """
-        SELECT party, CASE
-               WHEN coalesce(offer.corrected, activity.corrected) IS NULL THEN 'unknown'
-               WHEN activity.corrected OR coalesce(offer.downgraded_at, activity.downgraded_at) IS NOT NULL
-               THEN 'downgraded' ELSE 'old' END
-          FROM (SELECT DISTINCT decode(jsonb_array_elements_text(parties), 'hex') AS party FROM keys_keyshare
-                 WHERE scheme = 'ecdsa' AND state = ANY(%s)) AS signer
-          LEFT JOIN keys_partyoffer AS offer USING (party)
-          LEFT JOIN peers_peerparty USING (party) LEFT JOIN peers_activity AS activity USING (peer_id)
-         WHERE NOT coalesce(offer.corrected, activity.corrected, false)
-           AND NOT EXISTS (SELECT FROM keys_partyidentity WHERE public = party) ORDER BY party
-    """
-    return fetch(query, [[*KeyShare.SIGNING, KeyShare.State.QUARANTINED]])

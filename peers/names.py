@@ -43,10 +43,6 @@ class PeerDirectory:
             if (peer := peers.get(signers[party])) is not None:
                 store_party(party, peer_id=peer.id, identity_key=peer.identity_key)
 
-    def stated_forms(self, parties: Collection[bytes]) -> dict[bytes, bool]:
-        rows = PeerParty.objects.filter(party__in=parties).values_list("party", "peer__activity__corrected")
-        return {bytes(party): corrected for party, corrected in rows if corrected is not None}
-
     def names_by_digits(self) -> dict[str, str]:
         return {_digits_of(key): name for key, name in Peer.objects.values_list("identity_key", "name")}
 

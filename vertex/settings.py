@@ -67,7 +67,6 @@ VERTEX_RELAY_ALLOWED: dict[str, str] = env("VERTEX_RELAY_ALLOWED")
 VERTEX_PEER_TIMEOUT: float = env("VERTEX_PEER_TIMEOUT")
 
 # --- rules and limits ---------------------------------------------------------------------------------------------
-VERTEX_CORRECTED_ONLY: bool = env("VERTEX_CORRECTED_ONLY")
 VERTEX_TWO_PERSON: bool = env("VERTEX_TWO_PERSON")
 # Allows the export of whole private keys. Two operators must approve each export.
 VERTEX_EXPORT: bool = env("VERTEX_EXPORT")

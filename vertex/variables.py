@@ -143,9 +143,6 @@ SETTINGS = {
     "VERTEX_METRICS_TOKEN": _TOKEN,
     #: Requires two operators for risky actions.
     "VERTEX_TWO_PERSON": Setting(switch, True),
-    #: Refuses the old ECDSA multiplication, and refuses to add holders to ECDSA keys if they are known to need it.
-    #: `vertex init` turns it on for a new vertex. See docs/internals/cryptography.md#the-two-forms.
-    "VERTEX_CORRECTED_ONLY": Setting(switch, False),
     #: Allows exporting full private keys.
     "VERTEX_EXPORT": optional(switch, False),
     #: Whether individual shares can be backed up, and in which form.
@@ -287,4 +284,4 @@ SETTINGS = {
 
 # Settings that have no effect any more, but that `vertex init`, the chart or an operator may have written. They only
 # cause a warning. The chart's values.schema.json must accept them too.
-RETIRED = ("VERTEX_WORKERS_UPGRADED",)
+RETIRED = ("VERTEX_CORRECTED_ONLY", "VERTEX_WORKERS_UPGRADED")

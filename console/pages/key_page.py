@@ -47,7 +47,7 @@ from keys.shares import bans
 from keys.shares.generations import generations_of, share_standing_for
 from keys.shares.wallet_facts import wallet_facts
 from mpc.identity import decode_keygen_id, encode_keygen_id
-from peers.models import Peer, PeerParty, Plan, SigningRequest
+from peers.models import PeerParty, Plan, SigningRequest
 from peers.schedule.status import status_of
 from reshare.ledger.decisions import HOLDER
 from reshare.ledger.losses import LOST
@@ -177,7 +177,6 @@ def context_of(request: HttpRequest, share: KeyShare) -> dict[str, Any]:
         "decisions": (decisions := waiting_for(share, newest, holders, limit=_WAITING + 1))[:_WAITING],
         "has_more_decisions": len(decisions) > _WAITING,
         "waiting_calls": SigningRequest.objects.filter(share__in=newest, history__step="wait").count(),
-        "of_old_release": Peer.objects.filter(name__in=holders, activity__corrected=False).order_by("name"),
         "signed": signatures.last_calls(share, events),
         "history": [(event.time, sentence(event, names, known)) for event in history],
         "may_propose": request.user.has_perm(PROPOSE),

@@ -41,7 +41,7 @@ from keys.models import KeyShare, Operation, Operator, ProtocolSession, Scheme, 
 from keys.safeguards import lost_periods
 from keys.selectors import public_key_hex
 from node.health import readiness
-from peers.alarms import UNFINISHED, alarming_peers, downgraded_signers
+from peers.alarms import UNFINISHED, alarming_peers
 from reshare.models import Reshare, ShareReport
 from reshare.orders.bulk_deletions import covered_items
 from reshare.orders.kept_backups import asked_reshares
@@ -120,7 +120,7 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
     """Add the page's content to the template's context. Django's admin calls this for its first page."""
     if not request.user.has_perm("audit.view_decision"):  # the operator is in no group, so has no rights
         return context | {"title": "Overview", "outsider": True}
-    work, downgraded = _work(request), downgraded_signers()
+    work = _work(request)
     stop, trouble = Stop.objects.first(), Trouble.read()
     return context | {
         "title": "Overview",
@@ -134,8 +134,6 @@ def overview(request: HttpRequest, context: dict[str, Any]) -> dict[str, Any]:
         "held": revived.held().count() if periods else 0,
         "trouble": trouble,
         "alarming_peers": [(peer, UNFINISHED) for peer in alarming_peers()],
-        "downgraded": downgraded[:_SHOWN],
-        "more_downgraded": len(downgraded[_SHOWN:]),
         "payments": Counter(status.state for status in unmined()),
         "losses": ledger.losses(),
         "lost_keys": lost_keys(),

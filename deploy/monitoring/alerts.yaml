@@ -376,13 +376,6 @@ groups:
           summary: "The keystore of {{ $labels.vertex }} was restored from a copy."
           description: Destroy the copy, because it may hold erased shares. Then decide on the reshare's page.
           manual: docs/run/console.md#a-restored-keystore
-      - alert: VertexSignerDowngraded
-        expr: max by (vertex) (vertex_downgraded_signers) > 0
-        labels: { severity: critical }
-        annotations:
-          summary: "A co-signer of {{ $labels.vertex }} downgraded to the old multiplication."
-          description: The console's overview shows which one. Ask its operators why, or reshare without it.
-          manual: docs/run/console.md#a-downgrade
       - alert: VertexSharesSuspended
         expr: max by (vertex) (vertex_suspended_shares) > 0
         labels: { severity: critical }

@@ -9,7 +9,6 @@ from keys.sessions.conflicts import check_share_is_free
 from keys.sessions.start import Participant, SessionSpec, join_room, session_transaction
 from keys.shares import bans
 from keys.shares.permissions import require
-from keys.signing.offers import refuse_old_partners
 from mpc.identity import decode_keygen_id
 from vertex.errors import ApiError
 
@@ -42,7 +41,6 @@ def start_keygen(party: Participant, request: KeygenRequest, import_params: Keyg
             f"this party and keygen_ids add up to {len(parties)} parties, but num_parties is {num_parties}",
         )
     bans.refuse_banned(share, parties)
-    refuse_old_partners(share, parties)
 
     spec = SessionSpec(
         kind="keygen" if import_params is None else "import",

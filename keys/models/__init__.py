@@ -5,7 +5,7 @@ from keys.models.boxes import BoxKey
 from keys.models.erasures import Erasure, ErasureClaim
 from keys.models.heads import PeerHead
 from keys.models.messages import Message, Recipient
-from keys.models.node import Inbox, LostPeriod, Node, PartyName, PartyOffer, Stop
+from keys.models.node import Inbox, LostPeriod, Node, PartyName, Stop
 from keys.models.own_addresses import KeyAddress
 from keys.models.people import ApiKey, ApiUser, ConsoleSession, Operator, Passkey
 from keys.models.policies import CountedRequest, Policy, Rule, RuleCount, RuleRequest
@@ -35,7 +35,6 @@ __all__ = [
     "PairState",
     "PartyIdentity",
     "PartyName",
-    "PartyOffer",
     "Passkey",
     "PeerHead",
     "Policy",

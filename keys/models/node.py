@@ -112,15 +112,3 @@ class PartyName(models.Model):
 
     def __str__(self) -> str:
         return self.name
-
-
-class PartyOffer(models.Model):
-    """The form of ECDSA's multiplication that another party has offered in its last signature with this vertex."""
-
-    party = models.BinaryField(primary_key=True, max_length=32)
-    corrected = models.BooleanField()
-    downgraded_at = models.DateTimeField(null=True)  # its last old offer after it was known as corrected
-
-    class Meta:
-        default_permissions = ()
-        indexes = [models.Index(fields=["downgraded_at"], name="offer_by_downgrade")]

@@ -4,20 +4,15 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from mpc.errors import ParameterMismatch
-from mpc.identity import encode_keygen_id
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
 # The causes that the other parties learn if this party has given up waiting for them, or was late itself.
 TIMED_OUT, TOO_LATE = "timed_out", "too_late"
 CANCELLED = "cancelled"  # by this party's user or operator, before the room was full
-# This cause is a sentence, because older vertices show it (40 characters) to their callers.
-OLD_FORM = "old_multiplication_upgrade_all_signers"
-OLD_FORM_EXPLAINED = (
-    "one signer supports only the old multiplication protocol, and another has VERTEX_CORRECTED_ONLY set: `vertex "
-    "doctor` lists the parties that must upgrade"
-)
-TO_ALLOW_OLD_FORM = "To allow the old protocol, set VERTEX_CORRECTED_ONLY=0"
+# The cause of a signature that has failed because a signer's hello doesn't offer the corrected multiplication.
+OLD_MULTIPLICATION = "old_multiplication_upgrade_all_signers"
+OLD_MULTIPLICATION_EXPLAINED = "a signer offers only the old multiplication protocol, and its vertex must upgrade"
 # The causes of a `CallMismatch`. Older vertices show only these codes (40 characters) to their callers.
 OTHER_ROOM_SIZE = "room_size_differs"
 PARTIES_DO_NOT_FIT = "parties_do_not_fit_room_size"
@@ -108,15 +103,3 @@ class PartyFault(WaitEnded):
 
 class ProvenFault(PartyFault):
     """The error for a fault in the other parties' signed messages. No relay can have caused it."""
-
-
-class OldFormRefused(PartyFault):
-    """The error for signers that offer only the old multiplication, if this vertex refuses it. It bans no party."""
-
-    def __init__(self, parties: Collection[bytes]) -> None:
-        names = ", ".join(sorted(map(encode_keygen_id, parties)))
-        text = (
-            "these signers support only the old multiplication protocol, which VERTEX_CORRECTED_ONLY disables here: "
-            f"{names}. Sign with other parties, or ask these to upgrade. {TO_ALLOW_OLD_FORM}"
-        )
-        super().__init__(text, OLD_FORM, parties)

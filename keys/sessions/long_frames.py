@@ -1,7 +1,6 @@
 """The split of a protocol's frame that is longer than a relay's message may be.
 
-Only a batch of more than 190 ECDSA signatures in the corrected form has such a frame, so older vertices get none.
-The frame's signature covers both parts.
+Only a batch of more than 190 ECDSA signatures has such a frame. The frame's signature covers both parts.
 """
 
 from collections.abc import Collection, Iterable, Iterator

@@ -3,12 +3,12 @@
 import re
 
 from keys.sessions.failure_notices import PartyFailed
-from keys.sessions.faults import HellosDiffer, NothingChanged, OldFormRefused, PartyFault, ProvenFault
+from keys.sessions.faults import OLD_MULTIPLICATION, HellosDiffer, NothingChanged, PartyFault, ProvenFault
 from keys.sessions.message_log import RolledBack
 from keys.sessions.runner import RefusedInRoom, TimedOut
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
-from mpc.errors import Abort, Blame, ParameterMismatch, ProtocolError
+from mpc.errors import Abort, Blame, ParameterMismatch, ProtocolError, UnsupportedSigners
 from mpc.identity import encode_keygen_id
 from relay.client import RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
@@ -34,6 +34,7 @@ TRANSIENT_ERRORS = (OSError, KeystoreUnavailable)
 _CAUSES = (
     (PartyFailed, "another_party_failed"),
     (Blame, "blames_a_party"),
+    (UnsupportedSigners, OLD_MULTIPLICATION),
     (ProtocolError, "protocol_aborted"),
     (RolledBack, "restored_or_upgraded"),
     (KeystoreError | ShareUnusable, "keystore_error"),
@@ -51,6 +52,10 @@ def api_error(error: Exception) -> ApiError:
     if isinstance(error, Blame):
         names = ", ".join(sorted(encode_keygen_id(culprit) for culprit in error.culprits))
         return ProvenFault(f"{error.reason}; to blame: {names}", "invalid_message", error.culprits)
+    if isinstance(error, UnsupportedSigners):
+        names = ", ".join(sorted(encode_keygen_id(signer) for signer in error.signers))
+        text = f"these signers offer only the old multiplication protocol, and must upgrade: {names}"
+        return ProvenFault(f"{text}. Until then, sign with other parties", OLD_MULTIPLICATION, error.signers)
     if isinstance(error, ParameterMismatch):
         field = PARAMETER_NAMES.get(error.field, error.field)
         if isinstance(error, HellosDiffer):
@@ -76,7 +81,7 @@ def api_error(error: Exception) -> ApiError:
 
 def cause_of(error: Exception) -> str:
     """Return the code that the other parties get. It has no details, because policies are each company's own matter."""
-    if isinstance(error, TimedOut | OldFormRefused):
+    if isinstance(error, TimedOut):
         return error.cause
     if isinstance(error, ParameterMismatch):
         return f"{re.split('[^a-z_]', error.field)[0]}_differs"

@@ -16,8 +16,8 @@ from keys.sessions.faults import (
     CANCELLED,
     CORRECT_THE_CALLS,
     MISMATCHES_EXPLAINED,
-    OLD_FORM,
-    OLD_FORM_EXPLAINED,
+    OLD_MULTIPLICATION,
+    OLD_MULTIPLICATION_EXPLAINED,
     PartyFault,
 )
 from keys.sessions.inboxes import inboxes_at
@@ -100,8 +100,8 @@ def refused_error(err_type: str, party: str | None = None) -> PartyRefused:
     text = f"another party refused the request for this room ({err_type[:40]}){named}"
     if err_type == CANCELLED:
         text = f"another party cancelled its request for this room{named}; nothing was changed"
-    elif err_type == OLD_FORM:
-        text += f"; {OLD_FORM_EXPLAINED}"
+    elif err_type == OLD_MULTIPLICATION:
+        text += f"; {OLD_MULTIPLICATION_EXPLAINED}"
     elif err_type in MISMATCHES_EXPLAINED:
         text += f"; {MISMATCHES_EXPLAINED[err_type]}. {CORRECT_THE_CALLS}"
     return PartyRefused(text, err_type, [bytes.fromhex(party)] if party else ())

@@ -23,7 +23,7 @@ from keys.sessions.evidence import blame_data, send_evidence
 from keys.sessions.failure_notices import send_notice
 from keys.sessions.faults import (
     CANCELLED,
-    OLD_FORM,
+    OLD_MULTIPLICATION,
     TIMED_OUT,
     TOO_LATE,
     Attendance,
@@ -302,7 +302,7 @@ def report_failure(
         first_round = HELLO_ROUND + 1 if goes_on else HELLO_ROUND
         if not send_notice(session, cause or error.err_type, round=first_round, sign=by_worker):
             return
-    refused = cause if cause in (TIMED_OUT, TOO_LATE, OLD_FORM, CANCELLED) else _refusal_code(error)
+    refused = cause if cause in (TIMED_OUT, TOO_LATE, OLD_MULTIPLICATION, CANCELLED) else _refusal_code(error)
     if not goes_on:
         leave(session, refused=refused)
 

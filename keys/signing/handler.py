@@ -41,7 +41,6 @@ from keys.shares.identities import identity_open
 from keys.shares.permissions import require
 from keys.shares.storage import pairs_open, share_open
 from keys.signing import queries
-from keys.signing.offers import check_offers
 from keys.signing.outcomes import Ending, Outcome, count, outcome_of
 from keys.signing.steps import SigningStep
 from mpc.batch import NOT_AGREED, batch_sign
@@ -49,7 +48,7 @@ from mpc.errors import Abort, Blame, CheckFailed
 from mpc.frost.signing import frost_sign
 from mpc.protocol import Checkpoint, Protocol, Release, Rng
 from mpc.schemes import scheme_of
-from mpc.sign import ClaimSid, Offered, PairCheck, SignRequest, sign
+from mpc.sign import ClaimSid, PairCheck, SignRequest, sign
 from vertex.errors import ApiError
 from vertex.locks import queued
 
@@ -96,8 +95,6 @@ class SignHandler(OneShotHandler):
         return frost_sign(me, opened, request, rng)
 
     def checkpoint(self, session: ProtocolSession, lease: Lease, checkpoint: Checkpoint) -> Any:
-        if isinstance(checkpoint, Offered):
-            return check_offers(checkpoint)
         if isinstance(checkpoint, ClaimSid):
             return begin(session, lease, checkpoint.sid)
         if isinstance(checkpoint, PairCheck):

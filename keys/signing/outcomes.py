@@ -17,7 +17,7 @@ from django.conf import settings
 from django.db import connection, transaction
 
 from keys.policies.check import Denied
-from keys.sessions.faults import OLD_FORM, PartyFault
+from keys.sessions.faults import PartyFault
 from keys.shares.permissions import possible_errors
 from vertex import metrics, redis_commands
 from vertex.errors import ApiError
@@ -31,7 +31,6 @@ Outcome = Literal["done", "refused", "failed"]
 SIGNER_REFUSED, SIGNER_WAITS = "signer_refused", "signer_waits"
 REFUSALS = frozenset(
     {
-        OLD_FORM,
         "access_denied",
         "bad_request_params",
         "batch_too_large",

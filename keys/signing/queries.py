@@ -1,6 +1,5 @@
 """The SQL of a signature's checkpoints."""
 
-from collections.abc import Mapping
 from uuid import UUID
 
 from keys.models import KeyShare, PairState
@@ -26,14 +25,3 @@ def find_pairs(share_id: UUID, peers: list[bytes], *, lock: bool = False) -> lis
     if lock:
         condition += " FOR UPDATE"
     return select(PairState, condition, [share_id, peers], without="sealed")
-
-
-def store_offers(corrected: Mapping[bytes, bool]) -> None:
-    """Store whether each party offers the corrected multiplication. An unchanged row is neither written nor locked."""
-    query = """
-        INSERT INTO keys_partyoffer (party, corrected)
-        SELECT * FROM unnest(%s::bytea[], %s::boolean[]) AS given (party, corrected)
-         WHERE corrected IS DISTINCT FROM (SELECT corrected FROM keys_partyoffer WHERE party = given.party)
-         ORDER BY party ON CONFLICT (party) DO UPDATE SET corrected = excluded.corrected
-    """
-    execute(query, [list(corrected), list(corrected.values())])

@@ -25,7 +25,6 @@ from mpc.identity import encode_keygen_id
 from node.health import readiness
 from node.notices.notice import Notice, quoted
 from node.notices.subjects import companies, holders_concerned, key_of_payment, listed, situation_in_words
-from peers.alarms import downgraded_signers
 from reshare.engine.alarms import HOLDING_ALARMS, missing_shares, suspended_shares
 from reshare.ledger.kits import lapsing_kits
 from reshare.ledger.selectors import ledgers_with_missing_shares
@@ -54,7 +53,6 @@ ALARMS = {
     "unsigned_receipt": ("a reshare receipt is missing its vertex's signature", 1),
     "disputed": ("a statement about a share or a copy was signed, but not by its vertex", 1),
     "old_quorum": ("old or unused shares of a key could still sign", 5),
-    "downgraded": ("a signer downgraded from the corrected multiplication to the old one", 0),
     "failing": ("signatures are failing", 1),
     "suspended": ("shares are suspended and won't sign until operators decide", 0),
     "share_missing": ("a new holder has lost its share, so a reshare is held", 0),
@@ -126,8 +124,6 @@ def _concerned(alarm: str, about: str) -> tuple[str, str]:
         return _titles(suspended_shares()), ""
     if alarm == "own_missing":
         return _titles(missing_shares()), ""
-    if alarm == "downgraded":
-        return "", quoted(about)
     if alarm == "stuck" and (payment := Payment.objects.filter(id__in=uuids_in([about])).first()):
         return listed(key_of_payment(payment)), ""
     if reshare := Reshare.objects.filter(id__in=uuids_in([about])).first():
@@ -204,7 +200,6 @@ def _standing() -> Iterator[tuple[str, str, str]]:
     for ledger in ledgers_with_missing_shares():  # each further missing share is a new alarm
         about = f"{ledger.share.identity_id}:{len(ledger.missing)}"
         yield "current_missing", about, f"keys/keyshare/{ledger.share.id}/change/"
-    yield from (("downgraded", signer, "") for signer in downgraded_signers())
     yield from (("stuck", str(status.id), f"payments/{status.id}/") for status in unmined() if status.state == "stuck")
 
 

@@ -37,7 +37,8 @@ class BadLetter(Exception):
 class Claims(msgspec.Struct, frozen=True):
     """The signed part of a letter. `aud` is the recipient's fingerprint, and `jti` is new for each letter.
 
-    `corrected`: the sender knows the corrected multiplication. It is only for `doctor`, and 0.2.0 ignores it.
+    `corrected` states that the sender has the corrected multiplication. This vertex ignores it, but always sends it,
+    because a peer on 0.7.0 raises an alarm if it is missing.
     """
 
     aud: str

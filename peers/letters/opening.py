@@ -5,14 +5,12 @@ from datetime import datetime, timedelta
 
 from django.conf import settings
 
-from keys.models import PartyOffer
-from keys.signing.offers import record_downgrade
 from peers.letters import queries
 from peers.letters.envelope import BadLetter
 from peers.letters.kinds import Content
 from peers.letters.refusals import count_refusal
 from peers.letters.sending import channel_to, send_if_possible
-from peers.models import Activity, Peer
+from peers.models import Peer
 from vertex import redis_commands
 
 MAX_SKEW = 900  # seconds by which a letter's time may differ from this vertex's
@@ -44,7 +42,7 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> ReceivedLetter | N
     found = queries.peer_of_letterbox(letterbox)
     if found is None:
         return None
-    peer, last_contact, corrected, now = found
+    peer, last_contact, now = found
     try:
         if peer.suspended_at is not None:
             raise BadLetter("suspended")
@@ -59,24 +57,6 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> ReceivedLetter | N
     received = ReceivedLetter(peer, relay, claims.content, claims.iat, now)
     if not received.is_timely:
         count_refusal(letterbox, "clock")
-    elif last_contact is None or last_contact < now - CONTACT_EVERY or corrected != claims.corrected:
-        _record_contact(peer, sent=claims.iat, was_corrected=corrected, corrected=claims.corrected)
+    elif last_contact is None or last_contact < now - CONTACT_EVERY:
+        queries.record_contact(peer.id)
     return received
-
-
-def _record_contact(peer: Peer, *, sent: int, was_corrected: bool | None, corrected: bool) -> None:
-    """Record a letter's arrival, and the form of the multiplication that it states."""
-    activity = Activity.objects.filter(peer=peer)
-    offers = PartyOffer.objects.filter(party__in=peer.parties.values("party"))
-    if corrected and not was_corrected:
-        activity.update(corrected_since=sent)
-    elif not corrected:
-        if activity.filter(corrected_since__gt=sent).exists():  # a relay has delayed it until after the peer's upgrade
-            return
-        knew = offers.filter(corrected=True).exists() if was_corrected is None else was_corrected
-        if knew or activity.exclude(downgraded_at=None).exists():
-            record_downgrade(activity, peer.actor)
-    queries.record_contact(peer.id, corrected=corrected)
-    if corrected != was_corrected:  # its parties' offers are those of another release, but their downgrades stay
-        offers.filter(downgraded_at=None).delete()
-        offers.update(corrected=corrected)

@@ -16,19 +16,19 @@ def peers_named(names: Collection[str]) -> list[tuple[Peer, datetime]]:
     return fetch(query, [list(names)], peer=Peer)
 
 
-def peer_of_letterbox(letterbox: str) -> tuple[Peer, datetime | None, bool | None, datetime] | None:
-    """Return the peer that writes to a letterbox, its last contact, `Activity.corrected`, and the database's time."""
+def peer_of_letterbox(letterbox: str) -> tuple[Peer, datetime | None, datetime] | None:
+    """Return the peer that writes to a letterbox, its last contact, and the database's time."""
     query = """
-        SELECT {peer:-card}, last_contact, corrected, clock_timestamp() FROM peers_peer AS peer
+        SELECT {peer:-card}, last_contact, clock_timestamp() FROM peers_peer AS peer
           JOIN peers_activity ON peer_id = peer.id WHERE letterbox = %s
     """
     return next(iter(fetch(query, [letterbox], peer=Peer)), None)
 
 
-def record_contact(peer_id: UUID, *, corrected: bool) -> None:
+def record_contact(peer_id: UUID) -> None:
     """Record that a valid letter of this peer has just arrived."""
-    query = "UPDATE peers_activity SET last_contact = statement_timestamp(), corrected = %s WHERE peer_id = %s"
-    execute(query, [corrected, peer_id])
+    query = "UPDATE peers_activity SET last_contact = statement_timestamp() WHERE peer_id = %s"
+    execute(query, [peer_id])
 
 
 def letterboxes_of_active_peers() -> list[tuple[str, str | None]]:

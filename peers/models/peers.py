@@ -72,11 +72,6 @@ class Activity(models.Model):
 
     peer = models.OneToOneField(Peer, primary_key=True, on_delete=models.CASCADE, related_name="activity")
     last_contact = models.DateTimeField(null=True)  # the last valid letter, or the last signature
-    corrected = models.BooleanField(
-        null=True
-    )  # whether its last letter stated that it knows the corrected multiplication
-    corrected_since = models.BigIntegerField(null=True)  # the time in its first letter with that statement
-    downgraded_at = models.DateTimeField(null=True)  # its last letter without that statement, after it knew that form
     invited_done = models.BigIntegerField(default=0)
     invited_refused = models.BigIntegerField(default=0)
     invited_failed = models.BigIntegerField(default=0)

@@ -45,11 +45,7 @@ _CODES = {
         "{vertex} enrolled the custodian {custodian} with a different owner: all vertices must agree on the owner",
     ),
     "old_release": (_BAD, "{vertex} runs release 0.2.0, which doesn't support recovery kits: upgrade it and try again"),
-    "old_form": (
-        _BAD,
-        "{about} supports only the old multiplication protocol, which {vertex} rejects: upgrade {about}. To allow the "
-        "old protocol, set VERTEX_CORRECTED_ONLY=0 at {vertex}",
-    ),
+    "old_form": (_BAD, "{about} offers only the old multiplication protocol, which {vertex} rejects: upgrade {about}"),
     "old_joiner": (
         _POLICY,
         "{vertex} requires signed requests, but {about} runs a release that can't verify them: upgrade {about} and "

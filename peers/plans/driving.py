@@ -14,7 +14,6 @@ from django.conf import settings
 from mpc.hashing import TH
 from mpc.hello import HELLO_ROUND
 from peers.letters.plan_kinds import Ask, AttemptRoom, Cause, PartyProof, Position, Stage, Start
-from peers.models import Activity
 from peers.plans import attempts, grants, own_part, pacing, party_proofs, relay_choice
 from peers.plans.causes import LetterRefused
 from peers.plans.state import IN_FLIGHT, IN_PROTOCOL, Heard, KeyState, PlanState
@@ -70,9 +69,6 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
                 state.halt(finished)
     if position.stage in ("refused", "rejected"):
         cause = msgspec.structs.replace(position.cause or Cause(vertex, "ended"), vertex=vertex)
-        of_old_release = Activity.objects.filter(peer=state.members.peers.get(vertex), corrected=False)
-        if (state.plan.kind, cause.code) == ("kit", "invalid") and of_old_release.exists():
-            cause = Cause(vertex, "old_release")
         if state.in_stage("idle", "starting", "joining"):
             state.halt(state.reported(cause, vertex, position.turn))
         return

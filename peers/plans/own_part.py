@@ -15,7 +15,7 @@ from peers.kits.checks import check_keys, custodian_refusal
 from peers.kits.handler import MAX_RELEASES, releases_of
 from peers.letters.plan_kinds import Position, Stage
 from peers.models import Plan
-from peers.plans import attempts, facts, grants, old_form, party_proofs, signatures
+from peers.plans import attempts, facts, grants, party_proofs, signatures
 from peers.plans.decisions import kind_of
 from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
@@ -45,7 +45,7 @@ def advance(state: PlanState) -> None:
     if plan.kind == "kit":
         check_keys(state)
     _check_may_go_on(state)
-    if plan.stop is None and old_form.check_partners(state) and state.in_stage("idle"):
+    if plan.stop is None and state.in_stage("idle"):
         _ask_operators(state)
     if (stop := state.stop) is not None:
         for key in state.in_stage("starting", "joining"):

@@ -2,15 +2,12 @@
 
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from functools import cached_property
 from typing import Any
 
 from django.conf import settings
 
-from audit.models import Kit
 from audit.peer_names import holders_of
 from keys.models import KeyShare
-from peers.models import Activity
 from peers.plans.causes import IF_GONE
 from peers.plans.facts import keygen_id
 from peers.plans.members import Members
@@ -121,7 +118,7 @@ class PartyHolders:
     def __init__(self, members: Members, shares: Collection[KeyShare]) -> None:
         by_name = {peer.name: vertex for vertex, peer in members.peers.items()}
         names = holders_of({keygen_id(party) for share in shares for party in share.parties})
-        self._members, self._shares = members, shares
+        self._members = members
         self._vertices = {party: members.own if name is None else by_name.get(name) for party, name in names.items()}
 
     def of(self, share: KeyShare) -> tuple[tuple[str, ...], list[str]]:
@@ -173,27 +170,10 @@ class PartyHolders:
             [vertex] = suspended.holders
             advice = f"Two operators can resume it. {IF_GONE}" if vertex in new else "List it as `absent`"
             raise ApiError(_BAD, f"the peer {members.name(vertex)} is suspended. {advice}")
-        self._check_knows_kits(share, {*new} - {*old})
         if few := _found(risks, RiskKind.TOO_FEW_TAKE_PART):
             text = f"absent: {few.limit} of this key's {len(share.parties)} holders must take part in the reshare"
             raise ApiError("bad_n_and_t_params", f"{text}, but only {few.number} would. {_FEW}")
         return Quorums(old, share.threshold or 0, new, threshold, tuple(sorted(away)), len(unnamed))
-
-    @cached_property
-    def _with_kits(self) -> set[bytes]:
-        kits = Kit.objects.filter(public_key__in=[share.public_key for share in self._shares])
-        return set(map(bytes, kits.values_list("public_key", flat=True)))
-
-    @cached_property
-    def _of_earlier_release(self) -> set[str]:
-        return set(Activity.objects.filter(corrected=False).values_list("peer__name", flat=True))
-
-    def _check_knows_kits(self, share: KeyShare, joining: Collection[str]) -> None:
-        for name in self._members.names(joining):
-            if bytes(share.public_key or b"") in self._with_kits and name in self._of_earlier_release:
-                raise ApiError(
-                    _BAD, f"this key has a recovery kit, which release 0.2.0 doesn't support: upgrade {name}"
-                )
 
     def _absent(self, name: str, old: Collection[str], new: Collection[str]) -> str:
         vertex = self._members.named(name, "absent")

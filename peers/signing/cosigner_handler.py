@@ -6,7 +6,7 @@ from uuid import UUID
 
 from keys.calls import operations
 from keys.models import ProtocolSession
-from keys.sessions.faults import OLD_FORM, OldFormRefused, PartyFault
+from keys.sessions.faults import PartyFault
 from keys.sessions.rooms import PartyRefused
 from keys.sessions.signing_requests import batch_answer, items_of, may_be_signed
 from keys.shares.generations import BEHIND
@@ -82,7 +82,7 @@ class CosignerHandler(SignHandler):
         for item in items_of(session):
             self.report_unsigned(session, item, error)
         _count(session, [error] * len(items_of(session)), ended)
-        refused = len(outcomes) if error.err_type in _REFUSALS or isinstance(error, OldFormRefused) else 0
+        refused = len(outcomes) if error.err_type in _REFUSALS else 0
         queries.count_asked_later(session.peer, refused=refused, failed=len(outcomes) - refused)
         count_unsigned(session.peer, len(outcomes), is_abandoned=not refused and _is_abandoned(session, error))
 
@@ -120,8 +120,6 @@ def _is_abandoned(session: ProtocolSession, error: ApiError) -> bool:
 
     An initiator may end a room before it is full, if this vertex is late or a third signer has refused.
     """
-    if isinstance(error, PartyFault) and error.cause == OLD_FORM and len(cosigner_params(session)["signers"]) > 2:
-        return False  # a third signer can be the old one
     has_waited = session.state == ProtocolSession.State.WAITING
     if isinstance(error, PartyRefused):
         return has_waited and len(cosigner_params(session)["signers"]) == 2

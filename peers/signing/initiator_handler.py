@@ -9,12 +9,12 @@ from django.conf import settings
 from django.db import transaction
 
 from keys.calls.caller import guard_token_later
-from keys.models import KeyShare, PartyOffer, ProtocolSession
+from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Denied, Permit, ask_rule_servers
 from keys.policies.counts import Planned
 from keys.safeguards.stopping import check_running
 from keys.sessions.attendance import describe, room_attendance
-from keys.sessions.faults import OLD_FORM, TIMED_OUT, TOO_LATE, Attendance, PartyFault, ProvenFault
+from keys.sessions.faults import OLD_MULTIPLICATION, TIMED_OUT, TOO_LATE, Attendance, PartyFault, ProvenFault
 from keys.sessions.lease import Lease
 from keys.sessions.params import SigningItem
 from keys.sessions.runner import ROUND_WAIT, TimedOut
@@ -243,10 +243,8 @@ def _suspects(
     # The reason in a room is unsigned. With one peer and one request, it can't be meant for another.
     if fault.cause == "policy_validation_failed" and len(peers) == 1 and not shared:
         return list(peers), PeerStatus("refused", fault.cause)
-    suspects = fault.suspects
-    if fault.cause == OLD_FORM:  # replace the old signer, not the one that has refused it
-        old = PartyOffer.objects.filter(party__in=list(map(bytes.fromhex, peers.values())), corrected=False)
-        suspects = frozenset(bytes(offer.party) for offer in old) or suspects
-    return [name for name, party in peers.items() if bytes.fromhex(party) in suspects], PeerStatus(
-        "failed", fault.cause
-    )
+    suspects = [name for name, party in peers.items() if bytes.fromhex(party) in fault.suspects]
+    if fault.cause == OLD_MULTIPLICATION and not isinstance(fault, ProvenFault):
+        # Another signer's refusal has arrived before the hellos. It names its sender, which is not the one to replace.
+        suspects = [name for name in peers if name not in suspects]
+    return suspects, PeerStatus("failed", fault.cause)

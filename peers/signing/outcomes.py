@@ -13,7 +13,7 @@ from django.conf import settings
 from keys.models import KeyShare
 from keys.policies.signed_by import mark_unsigned, sentence_of
 from keys.sessions import relays
-from keys.sessions.faults import OLD_FORM, OLD_FORM_EXPLAINED
+from keys.sessions.faults import OLD_MULTIPLICATION, OLD_MULTIPLICATION_EXPLAINED
 from peers.letters.opening import MAX_SKEW
 from peers.signing.history import NO_LETTERBOX, Candidates, History, PeerStatus
 from peers.signing.holders import Holders
@@ -37,7 +37,7 @@ _DID = {
     "not_asked": "was not asked",
 }
 _CAUSES = {
-    OLD_FORM: OLD_FORM_EXPLAINED,
+    OLD_MULTIPLICATION: OLD_MULTIPLICATION_EXPLAINED,
     NO_LETTERBOX: "it is down, has suspended this vertex, or has not accepted its card",
     "letterbox_full": "it is not reading its messages from the relay",
 }

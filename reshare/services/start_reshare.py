@@ -20,7 +20,6 @@ from keys.sessions.start import Participant, SessionSpec, join_room, session_tra
 from keys.shares import bans
 from keys.shares.kits import certificates_of_share
 from keys.shares.permissions import require
-from keys.signing.offers import refuse_old_partners
 from mpc.identity import encode_keygen_id
 from mpc.quorums import deletions_range
 from mpc.schemes import scheme_of
@@ -167,7 +166,6 @@ def _build_reshare(party: Participant, request: ReshareRequest) -> Reshare:
     resolve(party.room.relay_address)  # check the relay's address before any rule server is asked
     if request.role != Role.DEPARTING:
         bans.refuse_banned(share, parties)
-        refuse_old_partners(share, parties)
     new_parties = [each.hex() for each in parties]
     moved = approved_key(share, new_parties, request.new_threshold, refresh=request.is_refresh)
     if request.move_id is not None and (moved is None or moved.move_id != request.move_id):

@@ -49,7 +49,7 @@ def test_every_event_has_a_sentence() -> None:
     composed |= {f"holder.{step}" for step in HOLDER_STEPS}
     recorded = {*CALLS, *WORKER_EVENTS, *TESTED_ELSEWHERE, *composed}
     assert recorded - SENTENCES.keys() == set()
-    assert SENTENCES.keys() - recorded == {"reshare.drop_row"}, "only earlier releases record this kind"
+    assert SENTENCES.keys() - recorded == {"party.downgraded", "reshare.drop_row"}, "only stored logs have these kinds"
     assert {repeat.action for repeats in REPEATS.values() for repeat in repeats} <= recorded
 
 

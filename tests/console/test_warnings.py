@@ -10,7 +10,7 @@ from console.pages.policy_pages import page_url
 from console.toolkit.wording.summaries import Case, readings_of
 from keys.models import PartyName, Policy
 from keys.safeguards import stopping
-from peers.models import Activity, Peer, PeerParty
+from peers.models import Peer, PeerParty
 from tests.console import cases, daily_pages
 from tests.console.at_a import decision_page, operator
 from tests.console.pages import in_sight, visible
@@ -106,7 +106,6 @@ FAULTS = {
     "No rule limits": lambda share: cases.changed(share, policy=None),
     "anything signed": lambda share: Policy.objects.update(callers_sign_anything=True),
     "allow no payment": lambda share: share.policy.rules.add(rule("allowed_actions", actions=["refresh"])),
-    "downgraded": lambda share: Activity.objects.update(downgraded_at=timezone.now()),
     "has read a backup": lambda share: (cases.holding(share, "g", "backup"), Holding.objects.update(dispute="00")),
     "has an alarm": lambda share: cases.reshare(share, alarms=["hung"]),
     "Old shares or their backups": lambda share: cases.holding(share, "g", "share"),
@@ -143,12 +142,6 @@ def test_aborted_deletion_promises_no_new_shares(operator, scene):
 def test_leaver_is_not_shown_as_a_holder_and_is_warned_of_the_addresses(operator, scene):
     text = visible(operator.get(page_url(scene.key(state="superseded", public_key=GENERATOR).share)))
     assert ("can sign together" in text, text.count("Don't send funds")) == (False, 2)
-
-
-def test_older_release_is_mentioned_only_if_a_holder_runs_it(operator, scene):
-    url = page_url(scene.key().share)
-    Activity.objects.filter(peer__name__in="bd").update(corrected=False)
-    assert re.findall(r"(\w+) runs release 0.2.0", visible(operator.get(url))) == ["b"]
 
 
 def test_picture_names_companies_and_marks_a_name_that_is_not_verified(operator, scene):

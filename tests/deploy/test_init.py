@@ -98,15 +98,6 @@ def test_unusable_master_key_command_creates_nothing(tmp_path: Path, access: Pat
     assert ("--master-key-command" in capsys.readouterr().err, (tmp_path / "alpha").exists()) == (True, False)
 
 
-def test_only_a_new_vertex_refuses_the_old_multiplication(tmp_path: Path, access: Path) -> None:
-    make_vertex(tmp_path / "alpha", access)
-    file, line = tmp_path / "alpha/vertex.env", "VERTEX_CORRECTED_ONLY='1'\n"
-    assert line in file.read_text()
-    file.write_text(file.read_text().replace(line, ""))
-    assert (main(["update", "alpha"]), main(["vertex", "alpha", f"--relay={access}"])) == (0, 0)
-    assert "VERTEX_CORRECTED_ONLY" not in file.read_text()
-
-
 @pytest.mark.parametrize("file", ["deploy/compose.yaml", "relay/compose.yaml"])
 def test_services_have_limits_and_only_some_reach_the_databases(file: str) -> None:
     compose = yaml.safe_load((CHECKOUT / file).read_text())

@@ -15,7 +15,7 @@ ORDER = """
     keys_namedaddress audit_decision peers_awaiteddecision reshare_sharingorder
     keys_operator keys_passkey keys_operation peers_activity peers_refreshtry
     peers_custodian peers_removedcustodian peers_custodianchallenge peers_kitfile
-    wallets_account keys_partyname keys_partyoffer keys_keyaddress keys_webhookdelivery keys_webhookendpoint
+    wallets_account keys_partyname keys_keyaddress keys_webhookdelivery keys_webhookendpoint
     wallets_paymentcursor wallets_paymentrecord wallets_paymentterm wallets_paymentnote keys_recipient keys_message
     keys_erasure
     auth_group keys_consolesession audit_siemcursor audit_refusal audit_event audit_audithead event_log

@@ -140,7 +140,6 @@ CASES = [
     quiet("VertexErasureOverdue", "while the root key is lost", {"vertex_erasure_overdue": "1x30", LOST: "1x30"}),
     quiet("VertexRootKeyFault", "while the root key is lost", {"vertex_root_key_fault": "1x30", LOST: "1x30"}),
     fires("VertexRootKeyFault", "while the root key is there", {"vertex_root_key_fault": "1x30", LOST: "0x30"}),
-    *gauge("VertexSignerDowngraded", "vertex_downgraded_signers", good=0, bad=1),
     *gauge("VertexNewShareMissing", 'vertex_alarms{alarm="share_missing"}', good=0, bad=1),
     *gauge("VertexNewHolderSilent", 'vertex_alarms{alarm="holder_silent"}', good=0, bad=1),
     *gauge("VertexNewPairStateMissing", 'vertex_alarms{alarm="pair_state_missing"}', good=0, bad=1),

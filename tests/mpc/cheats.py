@@ -3,11 +3,20 @@
 from contextlib import contextmanager
 from unittest.mock import patch
 
-from mpc import sign
+from mpc import channel, sign
 from mpc.group import SECP256K1 as G
 from mpc.sign import _commit, _Signer
 from mpc.wire import Commitment, SignShare, encode
 from tests.mpc.simulator import equivocating, flipped
+
+
+def offering(role, *culprits):
+    """Let the culprits' hellos have this role. A signer with only the paper's multiplication has the role `party`."""
+
+    def open_session(me, protocol, own_role, *arguments, **options):
+        return channel.open_session(me, protocol, role if me.public in culprits else own_role, *arguments, **options)
+
+    return patch("mpc.signers.open_session", open_session)
 
 
 def theta_of_another_extension(culprit):

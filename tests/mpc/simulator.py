@@ -6,7 +6,7 @@ A malicious party runs the honest protocol, but `Lie` changes its messages. `del
 from __future__ import annotations
 
 import dataclasses
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field
 from functools import cache
@@ -18,7 +18,6 @@ from mpc.batch import BatchRequest, Request, batch_sign
 from mpc.channel import Session
 from mpc.errors import Abort, Blame, ProtocolError
 from mpc.export import ExportRequest, export
-from mpc.forms import CORRECTED, OLD
 from mpc.frost.signing import FrostRequest, frost_sign
 from mpc.hashing import TH
 from mpc.identity import Identity
@@ -282,24 +281,21 @@ def signing_parties(
     request: Request | BatchRequest,
     others: Mapping[bytes, Request | BatchRequest] | None = None,
     rngs: Mapping[bytes, Rng] | None = None,
-    old: Collection[bytes] = (),
 ) -> dict[bytes, Protocol[Any]]:
     """Return the protocol of each signer for this type of request.
 
     `results`: the results of keygen or reshare. `others`: the requests of signers that do not use `request`.
-    `old`: the signers that offer only the old multiplication.
     """
     protocols: dict[bytes, Protocol[Any]] = {}
     for me in signers:
         mine, own = results[me.public], (others or {}).get(me.public, request)
         rng = (rngs or {}).get(me.public, SystemRng())
-        offer = OLD if me.public in old else CORRECTED
         if isinstance(own, FrostRequest):
             protocols[me.public] = frost_sign(me, mine.share, own, rng)
         elif isinstance(own, SignRequest):
-            protocols[me.public] = sign(me, mine.share, mine.pairs, own, rng, offer)
+            protocols[me.public] = sign(me, mine.share, mine.pairs, own, rng)
         else:
-            protocols[me.public] = batch_sign(me, mine.share, mine.pairs, own, rng, offer)
+            protocols[me.public] = batch_sign(me, mine.share, mine.pairs, own, rng)
     return protocols
 
 

@@ -232,7 +232,6 @@ def test_checkpoints_are_reached_once_per_batch(scheme: str) -> None:
         others = tuple(other.public for other in PARTIES if other != one)
         sids.add(release.sid)
         if scheme == "ecdsa":  # a pair's OT state must be used only once for each session id
-            assert isinstance(pairs.pop(0), sign.Offered)
             assert pairs.pop(0) == ClaimSid(release.sid)
         assert [pair.peer for pair in pairs if isinstance(pair, PairCheck)] == (
             list(others) if scheme == "ecdsa" else []

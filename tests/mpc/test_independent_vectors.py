@@ -10,7 +10,6 @@ import numpy as np
 import pytest
 
 from mpc.errors import CheckFailed, Malformed
-from mpc.forms import CORRECTED, OLD
 from mpc.mul import MulReceiver, verify_extension
 from mpc.ot import base, pprf
 from mpc.ot.bits import unpack
@@ -33,9 +32,8 @@ def patched(message: bytes, case: dict[str, Any]) -> bytes:
     return bytes(changed)
 
 
-FORMS = {"corrected": CORRECTED, "old": OLD}
-HONEST = {(form, each["name"]): each for form in FORMS for each in load(f"multiplication-{form}")["honest"]}
-CHEATS = [each | {"form": form} for form in FORMS for each in load(f"multiplication-{form}")["cheats"]]
+HONEST = {each["name"]: each for each in load("multiplication")["honest"]}
+CHEATS = load("multiplication")["cheats"]
 ANSWERS = {"extension": "extension check fails", "mu": "mu check fails"}
 
 
@@ -50,9 +48,8 @@ def number(vector: dict[str, str], name: str) -> int:
 class Pair:
     """Alice and Bob of a test vector, with their oblivious-transfer states as objects of the product."""
 
-    def __init__(self, form: str, name: str) -> None:
-        vector = HONEST[form, name]
-        self.vector, self.form = vector, FORMS[form]
+    def __init__(self, name: str) -> None:
+        self.vector = vector = HONEST[name]
         self.psid, self.choices, delta = (bytes.fromhex(vector[name]) for name in ("psid", "choices", "delta"))
         data = hashlib.shake_128(bytes.fromhex(vector["leaves_seed"])).digest(64 * 4 * 16)
         leaves = np.frombuffer(data, np.uint8).reshape(64, 4, 16)
@@ -62,20 +59,20 @@ class Pair:
         self.bob, self.alice = BobState(leaves), AliceState(delta, known)
 
     def receiver(self) -> tuple[MulReceiver, bytes]:
-        return MulReceiver.start(self.bob, self.psid, lambda label, size: self.choices, self.form)
+        return MulReceiver.start(self.bob, self.psid, lambda label, size: self.choices)
 
     def product(self) -> tuple[tuple[int, int], bytes]:
-        sender = verify_extension(self.alice, self.psid, self.receiver()[1], self.form)
+        sender = verify_extension(self.alice, self.psid, self.receiver()[1])
         wide = bytes.fromhex(self.vector["a_hat"]).rjust(48, b"\0")
         return sender.multiply(number(self.vector, "a_1"), number(self.vector, "a_2"), lambda label, size: wide)
 
 
-@pytest.mark.parametrize(("form", "name"), HONEST)
-def test_honest_run_gives_the_same_bytes_as_the_vector(form: str, name: str) -> None:
-    vector, pair = HONEST[form, name], Pair(form, name)
-    rows, first = extend(pair.bob, pair.psid, pair.choices, pair.form)
+@pytest.mark.parametrize("name", HONEST)
+def test_honest_run_gives_the_same_bytes_as_the_vector(name: str) -> None:
+    vector, pair = HONEST[name], Pair(name)
+    rows, first = extend(pair.bob, pair.psid, pair.choices)
     assert (sha(first), sha(rows.tobytes())) == (vector["message_1_sha256"], vector["rows_t_sha256"])
-    assert sha(verify(pair.alice, pair.psid, first, pair.form).tobytes()) == vector["rows_w_sha256"]
+    assert sha(verify(pair.alice, pair.psid, first).tobytes()) == vector["rows_w_sha256"]
     receiver, _ = pair.receiver()
     shares, second = pair.product()
     assert sha(second) == vector["message_2_sha256"]
@@ -84,17 +81,17 @@ def test_honest_run_gives_the_same_bytes_as_the_vector(form: str, name: str) -> 
     )
 
 
-@pytest.mark.parametrize("cheat", CHEATS, ids=lambda cheat: f"{cheat['form']}, {cheat['base']}: {cheat['how']}")
+@pytest.mark.parametrize("cheat", CHEATS, ids=lambda cheat: f"{cheat['base']}: {cheat['how']}")
 def test_cheating_message_gets_the_same_answer_as_in_the_vector(cheat: dict[str, Any]) -> None:
     """A cheater that guesses right must pass the check, because a stricter check could reveal secrets."""
-    pair = Pair(cheat["form"], cheat["base"])
+    pair = Pair(cheat["base"])
     receiver, first = pair.receiver()
     message = patched(first if cheat["message"] == 1 else pair.product()[1], cheat)
     assert sha(message) == cheat["message_sha256"]
     output: dict[str, str] = {}
     try:
         if cheat["message"] == 1:
-            output = {"rows_w_sha256": sha(verify(pair.alice, pair.psid, message, pair.form).tobytes())}
+            output = {"rows_w_sha256": sha(verify(pair.alice, pair.psid, message).tobytes())}
         else:
             d_1, d_2 = receiver.finish(message)
             output = {"d_1": f"{d_1:064x}", "d_2": f"{d_2:064x}"}

@@ -10,10 +10,9 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from mpc.forms import CORRECTED
 from mpc.hashing import XOF
 from mpc.limbs import all_reduced, combination, inner_products, limbs, reduce, scalar_words, subset_sum
-from mpc.params import Q
+from mpc.params import XI, Q
 
 FOLD = 2**256 - Q
 ONES = 2**256 - 1
@@ -109,11 +108,11 @@ def test_combination_is_exact_for_any_values(coefficients, rows):
 @pytest.mark.parametrize("weight", [0, 1, Q - 1, ONES])
 @pytest.mark.parametrize("scalar", [0, 1, Q - 1, ONES])
 def test_inner_products_are_exact_for_equal_rows(weight, scalar):
-    weights = limbs(encoded([(weight,)] * CORRECTED.xi)).T
-    doubled = 2 * limbs(encoded([(scalar, ONES)] * CORRECTED.xi))  # doubled, to test limbs of 17 bits
+    weights = limbs(encoded([(weight,)] * XI)).T
+    doubled = 2 * limbs(encoded([(scalar, ONES)] * XI))  # doubled, to test limbs of 17 bits
     assert inner_products(weights, doubled) == [
-        2 * CORRECTED.xi * weight * scalar % Q,
-        2 * CORRECTED.xi * weight * ONES % Q,
+        2 * XI * weight * scalar % Q,
+        2 * XI * weight * ONES % Q,
     ]
 
 

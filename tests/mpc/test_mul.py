@@ -1,12 +1,10 @@
 """Tests of the multiplication against a simple implementation of the specification. Cheaters must fail the check."""
 
 import hashlib
-from contextlib import nullcontext
 
 import pytest
 
 from mpc.errors import CheckFailed, Malformed
-from mpc.forms import CORRECTED, OLD
 from mpc.hashing import TH, XOF
 from mpc.limbs import subset_sum
 from mpc.mul import MulReceiver, MulSender, gadget, verify_extension
@@ -138,16 +136,13 @@ def test_theta_of_another_extension_or_of_none_is_refused(at):
         receiver.finish(reference(rows, A, 7, hashed=[] if at is None else [flip(first, at)])[1])
 
 
-@pytest.mark.parametrize(("form", "is_noticed"), [(OLD, False), (CORRECTED, True)])
-def test_only_the_corrected_form_notices_an_answer_to_another_extension(form, is_noticed):
+def test_answer_to_another_extension_is_refused():
     """The two extensions differ only in the bits that hide Bob's choices, so both give Alice the same rows."""
-    pair, beta = set_up("mul"), BETA[: form.extended_length]
-    (receiver, first), (_, other) = (
-        MulReceiver.start(pair.bob, PSID, Draws("bob", {"beta": each}), form) for each in (beta, flip(beta, -1))
-    )
+    pair = set_up("mul")
+    (receiver, first), (_, other) = bob(), bob(beta=flip(BETA, -1))
     assert first != other
-    answer = verify_extension(pair.alice, PSID, other, form).multiply(*A, Draws("alice"))[1]
-    with pytest.raises(CheckFailed) if is_noticed else nullcontext():
+    answer = verify_extension(pair.alice, PSID, other).multiply(*A, Draws("alice"))[1]
+    with pytest.raises(CheckFailed):
         receiver.finish(answer)
 
 
@@ -244,7 +239,6 @@ def test_repr_shows_no_secret():
             vars(holder)
 
 
-def test_each_form_has_a_gadget_of_its_own():
+def test_gadget_is_the_specified_hash():
     gadget.cache_clear()
-    first = [subset_sum(gadget(form), unpack(b"\1".ljust(form.choices_length, b"\0"))) for form in (OLD, CORRECTED)]
-    assert first == [int.from_bytes(XOF(32, "gadget")), GADGET[0]]
+    assert subset_sum(gadget(), unpack(b"\1".ljust(XI // 8, b"\0"))) == GADGET[0]

@@ -82,8 +82,7 @@ PUBLIC = {
     "mpc.quorums": {"ReshareConfig"},
     "mpc.reshare": {"Promises"},
     "mpc.schemes": {"Scheme"},
-    "mpc.forms": {"Form"},
-    "mpc.sign": {"ClaimSid", "Offered", "SignRequest"},
+    "mpc.sign": {"ClaimSid", "SignRequest"},
     "mpc.signature": {"Signature"},
     "mpc.statements": {"ReshareRecord", "ReshareStatement"},
     "mpc.wire": {

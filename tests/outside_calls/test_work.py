@@ -31,7 +31,7 @@ WORK = {
     "moved key": Work(955, 656, 162, 39),
 }
 _WRITES = re.compile(r"\b(INSERT|UPDATE|DELETE|SHARE|audit_append)\b")
-_UNFLUSHED = ("'synchronous_commit', 'off'", "INTO keys_partyoffer")  # a signature's claim, and an unchanged offer
+_UNFLUSHED = "'synchronous_commit', 'off'"  # a signature's claim
 # The steps of a plan serve all its keys, and their number depends on how long operators take.
 _FOR_EACH_KEY = ("keys/sessions/", "keys/shares/", "keys/receipts/", "reshare/protocol/", "reshare/engine/")
 
@@ -48,7 +48,7 @@ def work_of(calls, counts=lambda call: True):
         found.update(exchanges=server == "relay", round_trips=server == "SQL")
         for statement in text.split("; ") if server == "SQL" else ():
             found["statements"] += 1
-            has_written |= bool(_WRITES.search(statement)) and not any(mark in statement for mark in _UNFLUSHED)
+            has_written |= bool(_WRITES.search(statement)) and _UNFLUSHED not in statement
             is_open = statement == "BEGIN" or (is_open and statement not in ("COMMIT", "ROLLBACK"))
             if not is_open:
                 found["flushed_commits"] += has_written and statement != "ROLLBACK"
@@ -78,7 +78,7 @@ def sign(world, users, callers, nonce):
 def test_lone_signature_takes_at_most_the_listed_work(installed, way, callers):
     world, users = installed
     with world.running("abc"):
-        sign(world, users, callers, nonce=0)  # fills the caches, and records offers and contacts
+        sign(world, users, callers, nonce=0)  # fills the caches, and records contacts
         world.seams.record(None)
         sign(world, users, callers, nonce=1)
         check_ceilings(work_of(world.seams.calls), way)

@@ -7,9 +7,6 @@ from typing import Any
 from django.db import transaction
 from django.test import override_settings
 
-from keys.signing.offers import check_offers
-from mpc.forms import CORRECTED, OLD
-from mpc.sign import Offered
 from peers.letters import refusals
 from peers.models import Activity, Peer
 from peers.models.peers import UNFINISHED_ALARM
@@ -40,11 +37,6 @@ def _left_unfinished() -> Act:
     return transaction.atomic(lambda: count_unsigned("beta", 1, is_abandoned=True))  # as in `session_fail`
 
 
-def _downgraded() -> Act:
-    check_offers(Offered({bytes(32): CORRECTED}))
-    return lambda: check_offers(Offered({bytes(32): OLD}))
-
-
 def _cancelled() -> Act:
     operation = waiting_call(new_key(new_user()))
     return lambda: operation_cancel(operation, actor="admin")
@@ -57,6 +49,5 @@ PEER_CHANGES: dict[str, Callable[[], Act]] = {
     "peer.removed": lambda: _by_one(peer_remove),
     "operation.cancelled": _cancelled,
     "letter.refused": _letter_refused,
-    "party.downgraded": _downgraded,
     "peer.unfinished": _left_unfinished,
 }

@@ -11,13 +11,12 @@ from django.utils import timezone
 
 from audit.models import Event
 from keys import clock
-from keys.models import PartyOffer
 from peers import delivery
-from peers.letters import envelope, opening
+from peers.letters import opening
 from peers.letters.envelope import MAX_LETTER
 from peers.letters.kinds import Answer, Content, Decided, Reply, Settled, WhichParties
 from peers.letters.opening import MAX_SKEW, ReceivedLetter, open_letter
-from peers.models import Activity, Peer, PeerParty
+from peers.models import Activity, Peer
 from tests.peers.letterbox import RELAY, Sender, beta
 from tests.peers.made import new_keys
 from tests.peers.test_envelope import INVITATION
@@ -49,18 +48,6 @@ def test_timely_letter_is_opened_and_counts_as_contact(beta: Sender, ahead: int)
     assert received is not None
     assert (received.peer, received.relay, received.content, received.is_timely) == (beta.peer, RELAY, CONTENT, True)
     assert (had_contact(beta), beta.refused()) == (True, {})
-
-
-def test_last_letter_shows_whether_the_peer_knows_the_corrected_multiplication(beta, monkeypatch):
-    new, claims = written(beta), envelope.Claims
-    monkeypatch.setattr(
-        envelope, "Claims", lambda *fields, **_: dict(zip(claims.__struct_fields__, fields, strict=False))
-    )
-    PeerParty.objects.create(party=bytes(32), peer=beta.peer)
-    for letter, known in ((written(beta), False), (new, True), (written(beta), False)):
-        PartyOffer.objects.create(party=bytes(32), corrected=not known)
-        opened(beta, letter)
-        assert (Activity.objects.get().corrected, PartyOffer.objects.count()) == (known, 0)
 
 
 BAD: dict[str, Callable[[Sender], bytes]] = {

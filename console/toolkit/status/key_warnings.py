@@ -10,7 +10,7 @@ from audit.risks import Risk, caution, danger, note
 from console.toolkit.status.trouble import Trouble
 from console.toolkit.wording.labels import bold, counted
 from keys.models import KeyShare, Stop
-from peers.alarms import UNFINISHED, downgraded_signers
+from peers.alarms import UNFINISHED
 from peers.models import Peer
 from reshare.models import Reshare
 from wallets.ethereum.payments.states import unmined
@@ -29,14 +29,12 @@ def operating_warnings(share: KeyShare, holders: Collection[str]) -> Iterator[Ri
         yield caution("This vertex is stopped, so it can't sign.", advice)
     if disputed().filter(key_id=share.identity_id).exists():
         yield danger("Somebody has read a backup of this key.", link("#ledger", "Remove its holder from the quorum"))
-    trouble, downgraded = Trouble.read(), downgraded_signers()
+    trouble = Trouble.read()
     if trouble.failures:
         text = f"{trouble.failed} at this vertex in the last hour, perhaps with this key."
         yield note(text, link(reverse("admin:index"), "See why"))
     for peer in Peer.objects.select_related("activity").filter(name__in=holders).order_by("name"):
         advice = link(reverse("admin:peers_peer_change", args=[peer.pk]), f"Look at {peer.name}")
-        if peer.name in downgraded:
-            yield danger(format_html("The holder {} downgraded to a weaker signing protocol.", bold(peer.name)), advice)
         if peer.activity.leaves_unfinished:
             yield danger(format_html("The holder {} {}.", bold(peer.name), UNFINISHED), advice)
         if peer.suspended_at is not None:

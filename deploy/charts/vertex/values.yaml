@@ -14,7 +14,6 @@ image:
 # Settings of all processes (docs/reference/settings.md), as strings. Secrets are refused here, because they belong in `files`.
 settings:
   VERTEX_PROXIES: "1" # your proxies that append to X-Forwarded-For
-  # Set VERTEX_CORRECTED_ONLY: "1" for a new vertex. As a default, it would make an upgrade refuse older signers.
 
 # Required: the existing Secret with the files below.
 secret: ""

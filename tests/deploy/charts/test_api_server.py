@@ -106,9 +106,6 @@ def test_guide_upgrades_the_first_charts_and_the_keystore_outlives_the_release(p
     (release.source / "charts").rename("charts")
     old = yaml.safe_load(Path("charts/vertex/Chart.yaml").read_text())["appVersion"]
     assert old != VERSION
-    values = yaml.safe_load(Path("alpha.yaml").read_text())
-    del values["settings"]["VERTEX_CORRECTED_ONLY"]  # that release's chart refuses this newer setting
-    Path("alpha.yaml").write_text(yaml.safe_dump(values))
     follow(prepared, lines_of("helm install alpha")[1:] + lines_of("helm install relay"))
     wait_for_pods(prepared, old, OF_GUIDE | {"relay": 1})
     claim = prepared.get("persistentvolumeclaims/alpha-keystore")["metadata"]["uid"]

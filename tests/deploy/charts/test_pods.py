@@ -88,7 +88,7 @@ def secret(node, name):
 def vertex_release(node, name="least", **changes):
     files = {"admin_token": True, "relay_certificate": True}
     values = {"url": url_of(node.folder / "alpha"), "relayUrl": RELAY_URL, "files": files}
-    return render(name, json.dumps(IMAGE | values | {"settings": {"VERTEX_CORRECTED_ONLY": "1"}} | changes))
+    return render(name, json.dumps(IMAGE | values | changes))
 
 
 @pytest.fixture(scope="module")

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import numpy as np
 
-from mpc.forms import CORRECTED
 from mpc.hashing import XOF
 from mpc.ot.bits import product, transpose
 from mpc.ot.extension import _check_matrix, _digest, _rows
@@ -22,7 +21,7 @@ def cheating(state: BobState, psid: bytes, group: int, value: int) -> bytes:
     """
     choices = XOF(73, "test/choices", psid)
     index = np.broadcast_to(np.arange(4, dtype=np.uint8), (64, 4))
-    seeds = _rows(psid, index, state.leaves, CORRECTED)
+    seeds = _rows(psid, index, state.leaves)
     corrections = np.bitwise_xor.reduce(seeds, axis=1) ^ np.frombuffer(choices, np.uint8)
     corrections[group, 0] ^= 1
     columns = np.stack((seeds[:, 2] ^ seeds[:, 3], seeds[:, 1] ^ seeds[:, 3]), axis=1)
@@ -30,7 +29,7 @@ def cheating(state: BobState, psid: bytes, group: int, value: int) -> bytes:
     columns[group, 1, 0] ^= value & 1
     rows = transpose(columns.reshape(128, 73))
     sent = corrections.tobytes()
-    matrix = _check_matrix(psid, sent, CORRECTED)
+    matrix = _check_matrix(psid, sent)
     honest = np.unpackbits(np.frombuffer(choices, np.uint8), bitorder="little")
     bits = np.unpackbits(matrix, axis=1, bitorder="little")
     check = np.packbits((bits @ honest[:456] + honest[456:]) % 2, bitorder="little")

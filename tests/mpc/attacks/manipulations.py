@@ -153,7 +153,7 @@ def _of_blob(field_type: str, group: Group) -> Changes:
         "last bit": lambda k: flipped(k.own),
         **_FROM_ELSEWHERE,
     }
-    if sized[1] == "CORRECTED.product_length":  # concatenated scalars, followed by a hash
+    if sized[1] == "PRODUCT_LENGTH":  # concatenated scalars, followed by a hash
         changes["lie"] = {**changes["lie"], "first scalar": lambda k: flipped(k.own, 31)}
         changes["invalid"] = {
             "first scalar q": lambda k: not_reduced(group) + k.own[32:],

@@ -1,17 +1,15 @@
 """`python -m tests.mpc.independent`: writes the files in vectors/. It always writes the same bytes."""
 
 import json
-from functools import partial
 from pathlib import Path
 
-from tests.mpc.independent import base_ot, kits, multiplication, reference
+from tests.mpc.independent import base_ot, kits, multiplication
 
 FOLDER = Path(__file__).with_name("vectors")
 FILES = {
     "base-ot.json": base_ot.vectors,
     "kits.json": kits.vectors,
-    "multiplication-corrected.json": partial(multiplication.vectors, reference.CORRECTED),
-    "multiplication-old.json": partial(multiplication.vectors, reference.OLD),
+    "multiplication.json": multiplication.vectors,
 }
 
 

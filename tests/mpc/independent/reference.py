@@ -2,17 +2,18 @@
 
 It is slow and not constant-time, so use it only in tests. cryptography.md (sections 4 to 6) explains the symbols.
 
-A column is stored as an integer, whose bit j belongs to row j. The number of rows, `xi`, also names the form.
+A column is stored as an integer, whose bit j belongs to row j.
 """
 
 import hashlib
 from typing import NamedTuple
 
 Q = 0xFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFFEBAAEDCE6AF48A03BBFD25E8CD0364141
-CORRECTED, OLD = 456, 416
+XI = 456  # ξ, the number of rows
 CHECKS, GROUPS = 128, 64
-EXTENSION_BYTES = {CORRECTED: 4720, OLD: 4400}
-MULTIPLICATION_BYTES = {CORRECTED: 43840, OLD: 40000}
+WIDTH = (XI + CHECKS) // 8  # bytes of a column
+EXTENSION_BYTES = 4720
+MULTIPLICATION_BYTES = 43840
 EXTENSION_FAILS, MU_FAILS, MALFORMED = "extension check fails", "mu check fails", "malformed"
 
 
@@ -50,10 +51,9 @@ def bits(data: bytes) -> list[int]:
     return [byte >> i & 1 for byte in data for i in range(8)]
 
 
-def gadget(xi: int) -> list[int]:
+def gadget() -> list[int]:
     """Return the public weights with which the rows are added up."""
-    parts = [xi.to_bytes(2, "big")] if xi == CORRECTED else []
-    return [value % Q for value in scalars(XOF(xi * 32, "gadget", *parts))]
+    return [value % Q for value in scalars(XOF(XI * 32, "gadget", XI.to_bytes(2, "big")))]
 
 
 # Punctured trees: Bob knows the 4 secrets (leaves) of each group, and Alice knows 3 of them
@@ -77,25 +77,20 @@ def puncture(leaves: list[list[bytes]], delta: bytes) -> list[dict[int, bytes]]:
 # OT extension
 
 
-def width(xi: int) -> int:
-    """Return the length of a column in bytes."""
-    return (xi + CHECKS) // 8
-
-
-def expand_leaf(xi: int, psid: bytes, g: int, y: int, leaf: bytes) -> int:
+def expand_leaf(psid: bytes, g: int, y: int, leaf: bytes) -> int:
     """Expand a leaf, a secret of 16 bytes, to a pseudorandom column."""
-    return int.from_bytes(XOF(width(xi), "row", psid, bytes([g]), bytes([y]), leaf), "little")
+    return int.from_bytes(XOF(WIDTH, "row", psid, bytes([g]), bytes([y]), leaf), "little")
 
 
-def check_matrix(xi: int, psid: bytes, u: bytes) -> list[int]:
+def check_matrix(psid: bytes, u: bytes) -> list[int]:
     """Return the check matrix, a hash of the first part of Bob's message (`u`). It has 128 rows of ξ bits."""
-    data = XOF(CHECKS * xi // 8, "check", psid, u)
-    return [int.from_bytes(data[xi // 8 * i :][: xi // 8], "little") for i in range(CHECKS)]
+    data = XOF(CHECKS * XI // 8, "check", psid, u)
+    return [int.from_bytes(data[XI // 8 * i :][: XI // 8], "little") for i in range(CHECKS)]
 
 
-def fold(xi: int, matrix: list[int], column: int) -> int:
+def fold(matrix: list[int], column: int) -> int:
     """Return the 128 check bits of a column, which are computed with the check matrix."""
-    return column >> xi ^ sum(((row & column).bit_count() & 1) << i for i, row in enumerate(matrix))
+    return column >> XI ^ sum(((row & column).bit_count() & 1) << i for i, row in enumerate(matrix))
 
 
 def transpose(columns: list[int], height: int) -> list[bytes]:
@@ -110,42 +105,42 @@ def check_digest(psid: bytes, folded: list[int]) -> bytes:
     return TH("tt", psid, b"".join(transpose(folded, CHECKS)))
 
 
-def bob_columns(xi: int, leaves: list[list[bytes]], psid: bytes, choices: bytes) -> tuple[bytes, list[int]]:
+def bob_columns(leaves: list[list[bytes]], psid: bytes, choices: bytes) -> tuple[bytes, list[int]]:
     """Return the first part of Bob's message, and his 128 columns."""
     u, columns = b"", []
     for g, group in enumerate(leaves):
-        r = [expand_leaf(xi, psid, g, y, leaf) for y, leaf in enumerate(group)]
-        u += (r[0] ^ r[1] ^ r[2] ^ r[3] ^ int.from_bytes(choices, "little")).to_bytes(width(xi), "little")
+        r = [expand_leaf(psid, g, y, leaf) for y, leaf in enumerate(group)]
+        u += (r[0] ^ r[1] ^ r[2] ^ r[3] ^ int.from_bytes(choices, "little")).to_bytes(WIDTH, "little")
         columns += [r[2] ^ r[3], r[1] ^ r[3]]
     return u, columns
 
 
-def bob_extend(xi: int, leaves: list[list[bytes]], psid: bytes, choices: bytes) -> tuple[bytes, list[bytes]]:
+def bob_extend(leaves: list[list[bytes]], psid: bytes, choices: bytes) -> tuple[bytes, list[bytes]]:
     """Return Bob's message and his rows. `choices`: his ξ choice bits, then 128 random bits for the check."""
-    u, columns = bob_columns(xi, leaves, psid, choices)
-    matrix = check_matrix(xi, psid, u)
-    x_tilde = fold(xi, matrix, int.from_bytes(choices, "little")).to_bytes(16, "little")
-    return u + x_tilde + check_digest(psid, [fold(xi, matrix, v) for v in columns]), transpose(columns, xi)
+    u, columns = bob_columns(leaves, psid, choices)
+    matrix = check_matrix(psid, u)
+    x_tilde = fold(matrix, int.from_bytes(choices, "little")).to_bytes(16, "little")
+    return u + x_tilde + check_digest(psid, [fold(matrix, v) for v in columns]), transpose(columns, XI)
 
 
-def alice_extend(xi: int, known: list[dict[int, bytes]], delta: bytes, psid: bytes, message: bytes) -> list[bytes]:
+def alice_extend(known: list[dict[int, bytes]], delta: bytes, psid: bytes, message: bytes) -> list[bytes]:
     """Check Bob's message and return Alice's rows. Raise CheckError if the check fails."""
-    if len(message) != EXTENSION_BYTES[xi]:
+    if len(message) != EXTENSION_BYTES:
         raise CheckError(MALFORMED)
     u, x_tilde, digest = message[:-48], int.from_bytes(message[-48:-32], "little"), message[-32:]
     columns = []
     for g, group in enumerate(known):
-        u_g = int.from_bytes(u[width(xi) * g :][: width(xi)], "little")
+        u_g = int.from_bytes(u[WIDTH * g :][:WIDTH], "little")
         for b in (0, 1):
             column = bits(delta)[2 * g + b] * u_g
             for y, leaf in group.items():
-                column ^= ((y ^ hidden_leaf(delta, g)) >> (1 - b) & 1) * expand_leaf(xi, psid, g, y, leaf)
+                column ^= ((y ^ hidden_leaf(delta, g)) >> (1 - b) & 1) * expand_leaf(psid, g, y, leaf)
             columns.append(column)
-    matrix = check_matrix(xi, psid, u)
-    folded = [fold(xi, matrix, w) ^ bit * x_tilde for w, bit in zip(columns, bits(delta), strict=True)]
+    matrix = check_matrix(psid, u)
+    folded = [fold(matrix, w) ^ bit * x_tilde for w, bit in zip(columns, bits(delta), strict=True)]
     if check_digest(psid, folded) != digest:
         raise CheckError(EXTENSION_FAILS)
-    return transpose(columns, xi)
+    return transpose(columns, XI)
 
 
 # Multiplication
@@ -159,9 +154,9 @@ def hash_rows(psid: bytes, rows: list[bytes]) -> list[list[int]]:
     ]
 
 
-def thetas(xi: int, psid: bytes, masked: bytes, first: bytes) -> list[int]:
-    """Return the two challenges, which hash the masked inputs, and in the corrected form Bob's message `first`."""
-    hashed = [hashlib.sha256(each).digest() for each in ([masked, first] if xi == CORRECTED else [masked])]
+def thetas(psid: bytes, masked: bytes, first: bytes) -> list[int]:
+    """Return the two challenges, which hash the masked inputs and Bob's message `first`."""
+    hashed = [hashlib.sha256(each).digest() for each in (masked, first)]
     return [value % Q for value in scalars(XOF(64, "theta", psid, *hashed))]
 
 
@@ -187,8 +182,8 @@ def alice_multiply(
 ) -> tuple[bytes, list[int]]:
     """Return Alice's answer to Bob's message `first`, and her shares of the two products."""
     alpha_0, masked = mask_inputs(delta, psid, rows, inputs)
-    shares = [-sum(g * row[k] for g, row in zip(gadget(len(rows)), alpha_0, strict=True)) % Q for k in range(2)]
-    return masked + prove_inputs(psid, alpha_0, thetas(len(rows), psid, masked, first), inputs), shares
+    shares = [-sum(g * row[k] for g, row in zip(gadget(), alpha_0, strict=True)) % Q for k in range(2)]
+    return masked + prove_inputs(psid, alpha_0, thetas(psid, masked, first), inputs), shares
 
 
 class BobShares(NamedTuple):
@@ -200,19 +195,18 @@ class BobShares(NamedTuple):
 
 def bob_multiply(psid: bytes, choices: bytes, rows: list[bytes], first: bytes, message: bytes) -> BobShares:
     """Check Alice's answer to `first` and return Bob's shares. Raise CheckError if a check fails."""
-    xi = len(rows)
-    if len(message) != MULTIPLICATION_BYTES[xi] or max(scalars(message[:-32])) >= Q:
+    if len(message) != MULTIPLICATION_BYTES or max(scalars(message[:-32])) >= Q:
         raise CheckError(MALFORMED)
     masked, eta, mu = scalars(message[:-64]), scalars(message[-64:-32])[0], message[-32:]
-    theta, beta = thetas(xi, psid, message[:-64], first), bits(choices)[:xi]
+    theta, beta = thetas(psid, message[:-64], first), bits(choices)[:XI]
     d_rows = [
         [(gamma[k] + beta[j] * masked[3 * j + k]) % Q for k in range(3)]
         for j, gamma in enumerate(hash_rows(psid, rows))
     ]
     if TH("mu", psid, pack([(combine(theta, row) - beta[j] * eta) % Q for j, row in enumerate(d_rows)])) != mu:
         raise CheckError(MU_FAILS)
-    g = gadget(xi)
+    g = gadget()
     return BobShares(
-        sum(g[j] * beta[j] for j in range(xi)) % Q,
-        [sum(g[j] * d_rows[j][k] for j in range(xi)) % Q for k in range(2)],
+        sum(g[j] * beta[j] for j in range(XI)) % Q,
+        [sum(g[j] * d_rows[j][k] for j in range(XI)) % Q for k in range(2)],
     )

@@ -76,10 +76,8 @@ def keys_of(scheme: str) -> dict[bytes, KeygenResult]:
     return made
 
 
-def _sign(scheme: str, request: Any, old: str = "") -> Parties:
-    return signing_parties(
-        keys_of(scheme), identities("AB"), request, rngs=FIXED, old=[one.public for one in identities(old)]
-    )
+def _sign(scheme: str, request: Any) -> Parties:
+    return signing_parties(keys_of(scheme), identities("AB"), request, rngs=FIXED)
 
 
 def _export(scheme: str) -> Parties:
@@ -95,9 +93,9 @@ def _import(scheme: str) -> Parties:
     return import_parties("A", "AB", 2, scalar_of(scheme, DIGEST).reveal(), scheme, rngs=_seeded("import"))
 
 
-def _batch(scheme: str, old: str = "") -> Parties:
+def _batch(scheme: str) -> Parties:
     """Return a batch that signs one message twice: with a derived key, and with the key itself."""
-    return _sign(scheme, batch_of(batch_item(scheme, 0, DIGEST, path=(0, 44)), batch_item(scheme, 1, DIGEST)), old)
+    return _sign(scheme, batch_of(batch_item(scheme, 0, DIGEST, path=(0, 44)), batch_item(scheme, 1, DIGEST)))
 
 
 def _reshare(scheme: str) -> Parties:
@@ -107,11 +105,8 @@ def _reshare(scheme: str) -> Parties:
 
 SCENARIOS: dict[str, Callable[[], Parties]] = {
     "ecdsa-keygen": lambda: _keygen("ecdsa"),
-    "ecdsa-sign": lambda: _sign("ecdsa", REQUEST, old="AB"),
-    "ecdsa-sign-mixed": lambda: _sign("ecdsa", REQUEST, old="A"),
-    "ecdsa-sign-corrected": lambda: _sign("ecdsa", REQUEST),
-    "ecdsa-batch": lambda: _batch("ecdsa", old="AB"),
-    "ecdsa-batch-corrected": lambda: _batch("ecdsa"),
+    "ecdsa-sign": lambda: _sign("ecdsa", REQUEST),
+    "ecdsa-batch": lambda: _batch("ecdsa"),
     "ecdsa-reshare": lambda: _reshare("ecdsa"),
     "ecdsa-kit": lambda: _kit("ecdsa"),
     "ecdsa-export": lambda: _export("ecdsa"),

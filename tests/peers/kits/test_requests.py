@@ -6,7 +6,7 @@ from audit.models import Decision, Event
 from keys.models import Operation, Policy
 from peers.kits.custodians import custodian_remove
 from peers.kits.requests import kit_request
-from peers.models import Activity, Custodian, Plan
+from peers.models import Custodian, Plan
 from peers.plans.content import KitCustodian, parse
 from tests.api import error_of
 from tests.peers.kits.made import Run, approved, content, enrol, enrolment, public, real_key, start
@@ -86,13 +86,11 @@ def test_peers_plan_is_refused_before_operators_are_asked(scene):
     assert not Decision.objects.exists()
 
 
-@pytest.mark.parametrize(("corrected", "error"), [(False, "b runs release 0.2.0"), (True, "b can't verify")])
-def test_peer_that_cannot_read_the_plan_is_named(scene, corrected, error):
+def test_peer_that_cannot_read_the_plan_is_named(scene):
     enrol(scene)
     [plan], _ = kit_request(scene.caller("kit"), shares=[scene.key().share])
-    Activity.objects.update(corrected=corrected)
     scene.report(plan, "b", "refused", cause=scene.cause("b", "invalid"))
-    assert error in Operation.objects.get().result["err_msg"]
+    assert "b can't verify" in Operation.objects.get().result["err_msg"]
 
 
 @pytest.mark.check

@@ -6,7 +6,6 @@ from msgspec.structs import replace
 from audit.models import Holding
 from audit.prospects import warnings_about
 from keys.shares.kits import record_kit
-from peers.models import Activity
 from peers.plans import moved_kits, requests
 from peers.plans.content import parse
 from tests.mpc.kits import kit
@@ -31,15 +30,12 @@ def test_joiner_sees_the_kits_and_the_restored_share_before_it_approves(scene):
         scene.approve(plan)
 
 
-def test_initiator_states_the_kits_in_plans_that_fit_and_asks_no_earlier_release(scene, monkeypatch):
+def test_initiator_states_the_kits_in_plans_that_fit(scene, monkeypatch):
     share, plain = scene.key(public_key=kit().header.public_key).share, scene.key().share
     about = {"key_id": share.identity_id, "gid": share.gid, "origin": share.gid, "since": share.created_at}
     Holding.objects.create(**about, threshold=2, is_old=False, party=bytes(32), kind="restored")
     record_kit(certificate(kit()))
-    Activity.objects.filter(peer__name="d").update(corrected=False)
     request = {"shares": [share, plain], "leaving": "c", "every": False}
-    with pytest.raises(ApiError, match=r"0\.2\.0 .* upgrade d"):
-        requests.replacement_request(scene.caller(), joining="d", **request)
     monkeypatch.setattr(moved_kits, "KITS_IN_PLAN", len(certificate(kit())))
     [first, second], _ = requests.replacement_request(scene.caller(), joining="e", **request)
     assert (parse(first.text).certificates, parse(first.text).restored) == ([certificate(kit())], [share.gid.hex()])

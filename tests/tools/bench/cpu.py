@@ -12,7 +12,6 @@ from functools import partial
 from typing import Any
 
 from cluster.in_memory import Run, run
-from mpc.forms import CORRECTED
 from mpc.hashing import TH
 from mpc.identity import Identity
 from mpc.keygen import KeygenConfig, KeygenResult, keygen
@@ -69,10 +68,7 @@ def run_sign(signers: list[Identity], keys: Results) -> Run:
     """Run a signature with these signers."""
     request = SignRequest(room="bench", size=len(signers), digest=bytes(range(32)))
     return run(
-        {
-            one.public: sign(one, keys[one.public].share, keys[one.public].pairs, request, SystemRng(), CORRECTED)
-            for one in signers
-        }
+        {one.public: sign(one, keys[one.public].share, keys[one.public].pairs, request, SystemRng()) for one in signers}
     )
 
 

@@ -87,7 +87,6 @@ PEER_STEPS = {
     "clock": "correct the clocks of both vertices",
     "suspended": "two operators can resume it: vertex-client peers resume NAME",
 }
-_OLD_FORM = "old_multiplication_upgrade_all_signers"
 _SIGN_REQUEST = "sign the request with enough of the listed keys: add --request-key FILE for each"
 
 
@@ -170,7 +169,7 @@ def print_failure(
         steps = [_SIGN_REQUEST, *steps]
     for peer in error.peers:
         lacks_signatures = is_unsigned and peer.err_type == "policy_validation_failed"
-        is_explained = peer.outcome == "refused" and (lacks_signatures or peer.err_type == _OLD_FORM)
+        is_explained = peer.outcome == "refused" and lacks_signatures
         step = None if is_explained else peer_steps.get(peer.outcome)
         console.print(printable(f"  {peer}: {step}" if step else f"  {peer}"))
     for step in (*steps, *also):
