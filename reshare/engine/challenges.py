@@ -165,7 +165,7 @@ def _is_challenge_due(
 ) -> bool:
     attempt, now = attempt_of(row), snapshot.now
     held, missed = snapshot.held.get(attempt.rid, ()), _missed_by_deadline(attempt, snapshot)
-    others = [holder for holder in holders if holder.answers_challenges and not holder.here]
+    others = [holder for holder in holders if not holder.here]
     if not others or not (held or missed or row.wants_proofs):
         return False
     if last is None or last.asked_at is None or last.asked_at > now:
@@ -215,7 +215,7 @@ def _ask(
     except ShareUnusable:
         return None
     message = messages.sign(identity, Challenge(me, bytes(row.digest or b""), serial, asked_at, os.urandom(32)))
-    asked = [holder.party for holder in holders if holder.answers_challenges and not holder.here]
+    asked = [holder.party for holder in holders if not holder.here]
     with transaction.atomic():
         fields = {"serial": serial, "message": message, "asked_at": now}
         challenge, _ = ProofChallenge.objects.update_or_create(reshare=row, party=me, defaults=fields)

@@ -14,7 +14,6 @@ from reshare.models import BulkDeletionItem, Move, Reshare
 from reshare.orders import queries
 from reshare.possession.selectors import with_shares
 from reshare.possession.status import NewHolder, holders_now
-from reshare.rule.types import HolderStatus
 from reshare.status.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
 from reshare.status.risks import PartyChange, attendances, risks_of
 
@@ -98,12 +97,11 @@ def _state(deletion: Deletion, row: Reshare | None, exported: Collection[UUID], 
 
 
 def _lacks_proof(holder: NewHolder) -> bool:
-    """Return whether a holder has failed to prove its share, or can't be asked to.
+    """Return whether a holder has failed to prove its share.
 
     A proof that has merely aged is no obstacle, because the vote itself asks for a fresh one and waits for it.
     """
-    is_unchecked = holder.status == HolderStatus.NOT_CHECKED or not holder.answers_challenges
-    return is_unchecked or holder.is_blocking or holder.warning is not None
+    return holder.is_blocking or holder.warning is not None
 
 
 def _change(statement: DeletionStatement, names: Mapping[str, str]) -> QuorumChange:

@@ -18,7 +18,8 @@ from mpc.schemes import group_of
 from mpc.shares import Share
 
 TAG: Final = "possession"
-ANNOUNCEMENT = "proofs"  # a field in the body of STORED, which is true if the holder answers challenges
+# A field in the body of STORED. An absent old holder on 0.7.0 challenges only the holders that set it.
+ANNOUNCEMENT = "proofs"
 MAX_BYTES = 1_024
 _Id = Annotated[bytes, msgspec.Meta(min_length=32, max_length=32)]
 _Number = Annotated[int, msgspec.Meta(ge=0, lt=1 << 57)]

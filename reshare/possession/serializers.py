@@ -35,7 +35,6 @@ class NewHolderAnswer(serializers.Serializer[Any]):
             silent="There is no recent proof. This is normal unless the holder is `unresponsive`, because the vertex "
             "asks only when it needs a proof.",
             lost="The share doesn't count. `loss` gives the reason.",
-            not_checked="The holder stored its share under a release without proofs. Nothing waits for this holder.",
         )
     )
     loss = serializers.CharField(

@@ -7,7 +7,6 @@ The first matching row applies:
 | lost | this party's own unreadable share, a signed "missing" with no later proof, or a loss that operators recorded |
 | proved | a proof that is at most `FRESH` old, unless it was seen expired or a later challenge has timed out |
 | pair state missing | the same, from a holder that lacks a pair state |
-| not checked | its STORED doesn't announce proofs, because an older release signed it |
 | silent | anything else, including an unreachable keystore |
 
 A proof's age runs from this party's own hello or challenge, because a relay can delay any message. Clocks can only
@@ -29,7 +28,7 @@ from keys.receipts.signed import STORED, Receipt
 from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import counted_receipts
 from reshare.models import Reshare, ShareReport
-from reshare.possession.messages import ANNOUNCEMENT, ShareState
+from reshare.possession.messages import ShareState
 from reshare.possession.outages import current_outages
 from reshare.rule.types import Holder, HolderStatus
 
@@ -72,7 +71,6 @@ class NewHolder:
     is_silent: bool  # its vertex may be gone, even if a waiver or a reported loss explains its new share
     is_overdue: bool  # it has not answered a challenge in time
     needs_repair: bool  # it lacks a pair state, and a vote waits until operators waive that
-    answers_challenges: bool
     warning: ShareState | None  # why it couldn't sign at its last report, although it had its share
 
     @property
@@ -192,9 +190,8 @@ def _holder(
     now: datetime,
 ) -> NewHolder:
     here = party == bytes(row.identity.public)
-    stored = [receipt for receipt in receipts if (receipt.kind, receipt.party) == (STORED, party)]
-    is_older_release = bool(stored) and not any(receipt.body.get(ANNOUNCEMENT) is True for receipt in stored)
-    proved_at = report.proved_at or (row.hello_at if stored and report.missing_at is None else None)
+    has_stored = any((receipt.kind, receipt.party) == (STORED, party) for receipt in receipts)
+    proved_at = report.proved_at or (row.hello_at if has_stored and report.missing_at is None else None)
     loss = Loss.RECORDED if party in recorded else _reported_loss(report)
     if (
         here
@@ -209,8 +206,6 @@ def _holder(
         status = HolderStatus.SILENT
     elif proved_at is not None and has_fresh_proof(row, report, now):
         status = HolderStatus.UNPAIRED if report.is_unpaired else HolderStatus.PROVED
-    elif not here and is_older_release:
-        status = HolderStatus.NOT_CHECKED
     else:
         status = HolderStatus.SILENT
 
@@ -231,7 +226,6 @@ def _holder(
         is_silent=is_silent,
         is_overdue=has_timed_out,
         needs_repair=report.is_unpaired and waived != HolderStatus.UNPAIRED and row.state in Reshare.OPEN,
-        answers_challenges=not is_older_release,
         warning=None if report.state in (ShareState.READY, ShareState.MISSING) else ShareState(report.state),
     )
 

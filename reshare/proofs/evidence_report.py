@@ -19,6 +19,11 @@ _STATUSES = {
 }
 
 
+def _passing(holders: Mapping[bytes, Holder]) -> int:
+    """Count the holders on which the erasing vertex relied. It counted those that it did not check."""
+    return sum(1 for holder in holders.values() if holder.passes or holder.status == HolderStatus.NOT_CHECKED)
+
+
 class EvidenceReport:
     """The evidence that the DELETED receipts of one attempt state, in words."""
 
@@ -34,14 +39,14 @@ class EvidenceReport:
     def problems(self) -> Iterator[str]:
         """Yield each erasure whose own evidence doesn't satisfy the commit rule."""
         for party, holders in self._before_completion():
-            if (passing := sum(1 for holder in holders.values() if holder.passes)) < self._about.new_t:
+            if (passing := _passing(holders)) < self._about.new_t:
                 yield f"{self._erasure(party)} with TOO LITTLE EVIDENCE: {self._of_needed(passing)} passed its check."
 
     def remarks(self) -> Iterator[str]:
         """Yield each erasure that relied on a waiver or an unchecked holder, or on a completion that isn't shown."""
         for party, holders in self._before_completion():
             proved = sum(1 for holder in holders.values() if holder.status in _PROVED)
-            if proved < self._about.new_t <= sum(1 for holder in holders.values() if holder.passes):
+            if proved < self._about.new_t <= _passing(holders):
                 yield f"{self._erasure(party)} with proofs from only {self._of_needed(proved)}."
         followers = [party for party, evidence in self._stated if evidence and evidence.after_completion]
         leaders = {party for party, evidence in self._stated if not (evidence and evidence.after_completion)}

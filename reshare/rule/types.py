@@ -168,8 +168,8 @@ class HolderStatus(StrEnum):
     LOST = "lost"
     PROVED = "proved"
     UNPAIRED = "pair_state_missing"  # it has proved its share, which signs once it is active and repaired
-    NOT_CHECKED = "not_checked"
     SILENT = "silent"
+    NOT_CHECKED = "not_checked"  # only in stored evidence for an erasure, whose signer did not ask this holder
 
 
 class Holder(NamedTuple):
@@ -183,7 +183,7 @@ class Holder(NamedTuple):
         """Whether its share counts towards the new threshold. A lost one never does."""
         if self.status == HolderStatus.SILENT:
             return self.is_waived
-        return self.status != HolderStatus.LOST
+        return self.status in (HolderStatus.PROVED, HolderStatus.UNPAIRED)
 
     @property
     def holds_vote(self) -> bool:

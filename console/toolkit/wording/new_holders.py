@@ -103,8 +103,6 @@ class NewHolderTexts:
             return "proved", "lacks a pair state"
         if holder.status == HolderStatus.PROVED:
             return "proved", ""
-        if holder.status == HolderStatus.NOT_CHECKED:
-            return "unknown", "an older release can't be asked"
         if not situation.observed.can_ask:
             return "unknown", "can't be asked from here"
         if holder.is_unresponsive and holder.asked_since is not None:

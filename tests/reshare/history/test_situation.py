@@ -32,9 +32,7 @@ def ids(names):
 
 def seen(state="voting", *, b="proved", d="proved", **changes):
     def holder(name, status):
-        proved = NewHolder(
-            name.encode() * 32, name == "a", HolderStatus.PROVED, False, *[None] * 3, *[False] * 3, True, None
-        )
+        proved = NewHolder(name.encode() * 32, name == "a", HolderStatus.PROVED, False, *[None] * 3, *[False] * 3, None)
         return replace(proved, **STATUSES[status])
 
     usual = {"me": IDS["a"], "old": ids("abc"), "required": 2, "new_threshold": 2, "keeps_old_share": True}

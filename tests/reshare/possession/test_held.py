@@ -46,6 +46,20 @@ def hold(sites, rows):
     assert (deletion_at(sites, rows, "a").held, old_states(sites, rows, "ab")) == ("confirmation", ["retiring"] * 2)
 
 
+@pytest.mark.parametrize(("has_share", "old_state"), [(False, "retiring"), (True, "erased")])
+def test_holder_whose_receipt_announces_no_proofs_must_prove_its_share(sites, monkeypatch, has_share, old_state):
+    monkeypatch.setattr(step_runner, "ANNOUNCEMENT", "other")
+    sites.generate("ab")
+    rows = sites.deal("ad")
+    age(sites)
+    if not has_share:
+        lose_new_share(sites, rows, "d")
+        sites.down.add("d")
+    sites.vote(rows, "a")
+    assert old_states(sites, rows, "ab") == [old_state] * 2
+    assert posted(sites, messages.Challenge)
+
+
 def test_prompt_reshare_sends_no_challenge(sites, rows):
     sites.vote(rows, "a")
     assert old_states(sites, rows, "ab") == ["erased"] * 2
@@ -247,9 +261,9 @@ def test_loss_after_the_votes_holds_the_erasure(sites):
     sites.down = {"b"}
     age(sites)
     lose_new_share(sites, rows, "d")
-    with pytest.MonkeyPatch.context() as older_release:
-        older_release.setattr("reshare.rule.view.survives", lambda holders, attempt: True)
-        older_release.setattr("reshare.rule.view.permits_vote", lambda holders, attempt: True)
+    with pytest.MonkeyPatch.context() as careless_holder:
+        careless_holder.setattr("reshare.rule.view.survives", lambda holders, attempt: True)
+        careless_holder.setattr("reshare.rule.view.permits_vote", lambda holders, attempt: True)
         sites.down = set("abd")
         sites.vote(rows, "c")
     sites.down.clear()

@@ -131,9 +131,9 @@ def test_operators_are_not_asked_to_destroy_backups_while_an_erasure_is_held(sit
     sites.vote(rows, "b")
     lose_new_share(sites, rows, "b")
     sites.run()
-    with monkeypatch.context() as older_release:
-        older_release.setattr("reshare.rule.view.survives", lambda holders, attempt: True)
-        older_release.setattr("reshare.rule.view.permits_vote", lambda holders, attempt: True)
+    with monkeypatch.context() as careless_holder:
+        careless_holder.setattr("reshare.rule.view.survives", lambda holders, attempt: True)
+        careless_holder.setattr("reshare.rule.view.permits_vote", lambda holders, attempt: True)
         sites.down = set("abd")
         sites.vote(rows, "c")
     sites.down.clear()

@@ -373,7 +373,7 @@ def test_only_the_expected_transitions_are_enabled(seen: View, expected: set[str
 # The holders of a new 2-of-3 quorum, and whether they permit the vote and the accept.
 EVIDENCE = {
     "all proved": ([PROVED, PROVED, PROVED], True, True),
-    "older releases": ([PROVED, UNCHECKED, UNCHECKED], True, True),
+    "unchecked holders": ([PROVED, UNCHECKED, UNCHECKED], False, False),
     "one silent": ([PROVED, PROVED, SILENT], False, True),
     "one lost": ([PROVED, PROVED, LOST], False, True),
     "two silent": ([PROVED, SILENT, SILENT], False, False),
