@@ -12,7 +12,7 @@ The old quorum has n parties, and any t of them can sign. The code uses these na
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
 from mpc.envelope import frame_of, open_body, pack_bodies, unpack_bodies, version_of
@@ -20,7 +20,7 @@ from mpc.errors import Abort, Malformed, ParameterMismatch
 from mpc.group import Group, Point
 from mpc.hashing import TH
 from mpc.hello import config_hash, hello_session, merge_fields, session_id
-from mpc.params import READABLE, VERSION
+from mpc.params import READABLE, RESHARE_PROTOCOLS, VERSION
 from mpc.protocol import Checkpoint
 from mpc.quorums import DEALS, ReshareConfig, deletions_range, description_in, verify_description
 from mpc.schemes import group_of, scheme_of
@@ -28,9 +28,8 @@ from mpc.shares import check_quorum
 from mpc.sharing import interpolate, lagrange, ranks
 from mpc.wire import MAX_K, MAX_K_STEP, Description, Hello, Participant, ReshareExtra, ReshareFields, decode
 
-# A party sends this among its hello's receipts if it accepts other deadlines than its own. Releases up to 0.5.0 ignore
-# it there, and would refuse a new field.
-OWN_DEADLINES = b"deadlines:own"
+# The parties need not agree on these. A deadline only lets its party vote to abort, which it may do at any time.
+_DEADLINES = ("store_by", "vote_by")
 
 
 @dataclass(frozen=True)
@@ -119,15 +118,6 @@ def expected_constant_terms(
     }
 
 
-def local_fields(extras: Iterable[ReshareExtra]) -> tuple[str, ...]:
-    """Return the names of the parameters on which the senders of these hellos need not agree.
-
-    A deadline only lets its party vote to abort, which that party may do at any time, so safety needs no common value.
-    But older releases refuse different values. If one takes part, all must fail with it, before anybody has promised.
-    """
-    return ("store_by", "vote_by") if all(OWN_DEADLINES in extra.receipts for extra in extras) else ()
-
-
 def complete_hellos(hellos: Mapping[bytes, Hello], bodies: tuple[bytes, ...], version: int = VERSION) -> HelloComplete:
     """Compute the parameters of the attempt from all hellos. Every party gets the same result.
 
@@ -135,14 +125,14 @@ def complete_hellos(hellos: Mapping[bytes, Hello], bodies: tuple[bytes, ...], ve
     begin, for example because a new party is missing.
     """
     extras = {party: decode(ReshareExtra, hello.extra) for party, hello in hellos.items()}
-    fields = merge_fields(hellos, ReshareFields, may_differ=local_fields(extras.values()))
+    fields = merge_fields(hellos, ReshareFields, may_differ=_DEADLINES)
     old = description_in(fields)
     if old is None:
         raise Abort("no party in the room knows the old quorum")
     public_shares = _check_description(old)
     _check_sorted_quorum("new", fields.new_t, fields.new_identities)
     allowed = deletions_range(len(old.identities), old.t)
-    # Old parties of protocol version 1 could leave out deletions_required. Then the default applies.
+    # Stored hellos of version 1 may all lack deletions_required. Then the default applies.
     d = allowed.start if fields.deletions_required is None else fields.deletions_required
     if d not in allowed:
         raise Abort("deletions_required is out of range for the old quorum")
@@ -274,7 +264,7 @@ def verify_hellos(hellos: bytes) -> HelloComplete:
             raise Malformed("a party did not sign its hello")
         hello = decode(Hello, content)
         fields = decode(ReshareFields, hello.fields)
-        if hello.protocol != "reshare" or body[3:35] != hello_session(fields.room, 0):
+        if hello.protocol not in RESHARE_PROTOCOLS or body[3:35] != hello_session(fields.room, 0):
             raise Malformed("a hello is for another protocol or room")
         if hello.role != "joining" and verify_description(frame.sender, hello) is None:
             raise Malformed("an old party sent a hello without a valid description of the old quorum")
@@ -282,4 +272,6 @@ def verify_hellos(hellos: bytes) -> HelloComplete:
         size = fields.size
     if not parsed or len(parsed) != size or list(parsed) != sorted(parsed):
         raise Malformed("there must be one hello message of each party in the room, sorted by party")
+    if len({hello.protocol for hello in parsed.values()}) > 1:
+        raise Malformed("the hellos state different protocols, so no party has begun this attempt")
     return complete_hellos(parsed, bodies, version)

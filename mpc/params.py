@@ -11,6 +11,10 @@ from typing import Final
 VERSION: Final = 2
 # Versions whose signed statements are still accepted, because an old party may receive them long after the reshare.
 READABLE: Final = (1, VERSION)
+# The names that reshares have stated in their hellos, oldest first. Parties deal only if all state the same name, so a
+# new one keeps out parties whose commit rule is unsafe, while they can still sign. Stored hellos may have any of them.
+RESHARE_PROTOCOLS: Final = ("reshare", "reshare/2")
+RESHARE_PROTOCOL: Final = RESHARE_PROTOCOLS[-1]
 # Version of hash tags and stored data. It never changes, because stored shares and receipts must stay readable.
 FORMAT: Final = 1
 

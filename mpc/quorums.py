@@ -11,6 +11,7 @@ from typing import Literal
 
 from mpc.errors import Malformed
 from mpc.identity import Identity, verify
+from mpc.params import RESHARE_PROTOCOL
 from mpc.schemes import group_of
 from mpc.shares import Share, check_quorum
 from mpc.wire import (
@@ -135,7 +136,7 @@ def make_hello(me: Identity, config: ReshareConfig, old: Description | None, non
         description=me.sign("description", encode(old)) if old else b"",
     )
     role = config.role + (DEALS if config.deals else "")
-    return Hello("reshare", nonce, ephemeral, role, encode(fields), encode(extra))
+    return Hello(RESHARE_PROTOCOL, nonce, ephemeral, role, encode(fields), encode(extra))
 
 
 def verify_description(sender: bytes, hello: Hello) -> Description | None:

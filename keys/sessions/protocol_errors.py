@@ -23,8 +23,6 @@ PARAMETER_NAMES = {
     "identities": "the keygen ids",
     "public_key": "the key that key_id refers to",
     "gid": "the generation of the share that key_id refers to",
-    "store_by": "VERTEX_STORE_BY, which must be equal while a party runs 0.5.0 or earlier",
-    "vote_by": "VERTEX_VOTE_BY, which must be equal while a party runs 0.5.0 or earlier",
     "new_t": "new_threshold",
     "new_identities": "the keygen ids",
     "deletions_required": "deletions_required (all parties that set it must use the same value)",

@@ -27,7 +27,6 @@ from keys.sessions.move_batches import commit_all, together
 from keys.shares import bans
 from keys.shares.identities import identity_open
 from keys.shares.storage import share_open
-from mpc.attempt import OWN_DEADLINES
 from mpc.errors import Abort, Blame, ProtocolError
 from mpc.identity import encode_keygen_id
 from mpc.protocol import Checkpoint, Frame, Protocol, Rng
@@ -51,7 +50,7 @@ from reshare.params import reshare_params
 from reshare.possession import messages
 from reshare.possession.status import FRESH
 from reshare.protocol import kits, mismatches, queries
-from reshare.protocol.hello import KNOWS_SIGNED_BY, check_joiners, completion_receipts, highest_k, old_quorum_of
+from reshare.protocol.hello import completion_receipts, highest_k, old_quorum_of
 from reshare.rule.types import Kind, RoomRead
 from reshare.signals import batch_finished
 from vertex.errors import ApiError
@@ -108,10 +107,9 @@ class ReshareHandler(ReplayedHandler):
             )
         _check_bans(row)
         params = reshare_params(session)
-        sent = [KNOWS_SIGNED_BY] if row.old_share is None else completion_receipts(row)
         params |= {
             "highest_k": highest_k(row),
-            "receipts": [receipt.hex() for receipt in [OWN_DEADLINES, *sent][:MAX_RECEIPTS]],
+            "receipts": [receipt.hex() for receipt in completion_receipts(row)[:MAX_RECEIPTS]],
             "store_by": settings.VERTEX_STORE_BY,
             "vote_by": settings.VERTEX_VOTE_BY,
             "rules": encode_rules(row.old_share).decode() if row.old_share is not None else "",
@@ -145,8 +143,6 @@ class ReshareHandler(ReplayedHandler):
         row = session.reshare
         try:
             _check_may_deal(session)
-            if row.old_share is not None and row.run != Run.THROUGH:
-                check_joiners(row.old_share, hello)
         except ApiError:
             # The other parties have all hellos too, and need the votes of old parties to abort the attempt.
             if row.old_share is not None:

@@ -2,41 +2,15 @@
 
 from keys.keygen.receipts import sid_of
 from keys.models import KeyShare
-from keys.policies.signed_by import shares_with_rule
 from keys.receipts import receipts
 from keys.receipts.storage_proofs import keygen_statement
-from mpc.identity import encode_keygen_id
 from mpc.keygen import verify_preimage
-from mpc.reshare import HelloComplete
 from mpc.wire import MAX_K_STEP, MAX_RECEIPT_BYTES, Description
 from reshare.evidence import acceptor_record, preimages
 from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
 from reshare.protocol import queries
 from reshare.rule.facts import tolerated_liars
-from vertex.error_codes import ErrorCode
-from vertex.errors import ApiError
-
-# A joining party sends this in place of receipts. Older releases ignore it there, and would refuse a new field.
-KNOWS_SIGNED_BY = b"rule:signed_by"
-
-
-def check_joiners(share: KeyShare, hello: HelloComplete) -> None:
-    """Raise ApiError if the share has the rule `signed_by`, and a joining party doesn't know that rule.
-
-    Such a party's release advises its operators to drop the rule.
-    """
-    joining = [party for party in hello.new_identities if party not in hello.old_identities]
-    too_old = [party for party in joining if KNOWS_SIGNED_BY not in hello.receipts[party]]
-    if too_old and shares_with_rule([share.id]):
-        parties = ", ".join(map(encode_keygen_id, too_old))
-        text = (
-            "this key requires signed requests, but these joining parties run a release that can't verify them: "
-            f"{parties}"
-        )
-        raise ApiError(
-            "policy_validation_failed", f"{text}. Ask them to upgrade", code=ErrorCode.SIGNED_REQUESTS_UNSUPPORTED
-        )
 
 
 def highest_k(row: Reshare) -> int:

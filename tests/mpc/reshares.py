@@ -4,6 +4,9 @@ from collections.abc import Mapping
 from itertools import combinations
 from typing import Any
 
+from msgspec.structs import replace
+
+from mpc.quorums import make_hello
 from mpc.sharing import interpolate, lagrange
 from tests.mpc.simulator import Network, identity, key, reshare_parties
 
@@ -15,6 +18,16 @@ PUBLIC_KEY = OLD[A].share.public_key
 
 def run(names: str, new: str, new_t: int, network: Network | None = None, **special: Any) -> dict[bytes, Any]:
     return (network or Network()).run(reshare_parties(OLD, names, new, new_t, special=special))
+
+
+def state_protocol(monkeypatch, protocol, parties):
+    """Let these parties state another reshare protocol in their hellos."""
+
+    def altered_hello(me, *arguments):
+        hello = make_hello(me, *arguments)
+        return replace(hello, protocol=protocol) if me.public in parties else hello
+
+    monkeypatch.setattr("mpc.reshare.make_hello", altered_hello)
 
 
 def assert_only_new_shares_give_the_key(old: Mapping[bytes, Any], new: Mapping[bytes, Any]) -> None:

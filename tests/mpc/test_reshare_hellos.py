@@ -5,14 +5,15 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from mpc.attempt import OWN_DEADLINES, HelloComplete, complete_hellos, verify_hellos
-from mpc.errors import Abort, ParameterMismatch
+from mpc.attempt import HelloComplete, complete_hellos, verify_hellos
+from mpc.envelope import pack_bodies, unpack_bodies
+from mpc.errors import Abort, Malformed, ParameterMismatch
 from mpc.group import SECP256K1 as G
 from mpc.quorums import deletions_range
 from mpc.reshare import ReshareResult
 from mpc.statements import verify_preimage
 from mpc.wire import Description, Hello, ReshareExtra, ReshareFields, encode
-from tests.mpc.reshares import OLD, PUBLIC_KEY, SORTED, A, B, C, run
+from tests.mpc.reshares import OLD, PUBLIC_KEY, SORTED, A, B, C, run, state_protocol
 from tests.mpc.simulator import Network, identity, key, reshare_parties
 
 pytestmark = pytest.mark.check
@@ -75,7 +76,7 @@ def test_two_attempts_have_different_ids() -> None:
     assert first.gid == second.gid
 
 
-DIFFERENT = {"store_by": 5, "vote_by": 5, "d": 3, "size": 4, "new_t": 3}
+DIFFERENT = {"d": 3, "size": 4, "new_t": 3}
 
 
 @pytest.mark.parametrize("name", DIFFERENT)
@@ -88,25 +89,36 @@ def test_different_parameters_are_named_after_the_hellos(name: str) -> None:
     assert not network.checkpoints
 
 
-@pytest.mark.parametrize("name", DIFFERENT)
-def test_only_deadlines_may_differ_if_all_parties_accept_that(name: str) -> None:
-    network, special = Network(), {party: {"receipts": (OWN_DEADLINES,)} for party in "ABC"}
-    special["A"] |= {name: DIFFERENT[name]}
-    outcomes = run("ABC", "ABC", 2, network, **special)
-    if name not in ("store_by", "vote_by"):
-        assert isinstance(outcomes[B], ParameterMismatch)
-        return
+@pytest.mark.parametrize("name", ["store_by", "vote_by"])
+def test_deadlines_may_differ(name: str) -> None:
+    network = Network()
+    outcomes = run("ABC", "ABC", 2, network, A={name: 5})
     complete = hello_complete(network, B)
     assert (getattr(complete.fields, name), verify_hellos(complete.hellos)) == (5, complete)
     assert {verify_preimage(outcome.preimage).rid for outcome in outcomes.values()} == {complete.rid}
 
 
-@pytest.mark.parametrize("older", "ABD")
-def test_deadlines_must_be_equal_if_one_party_runs_an_older_release(older: str) -> None:
-    network, special = Network(), {party: {"receipts": () if party == older else (OWN_DEADLINES,)} for party in "ABCD"}
-    special["A"] |= {"vote_by": 5}
-    assert {outcome.field for outcome in run("ABCD", "ABD", 2, network, **special).values()} == {"vote_by"}
+@pytest.mark.parametrize("outdated", "ACD", ids=["stayer", "leaver", "joiner"])
+def test_nobody_promises_or_deals_if_one_party_states_the_outdated_protocol(outdated, monkeypatch):
+    state_protocol(monkeypatch, "reshare", {identity(outdated).public})
+    outcomes = run("ABCD", "ABD", 2, network := Network())
+    assert [outcome.field for outcome in outcomes.values()] == ["protocol"] * 4
     assert not network.checkpoints
+
+
+def test_stored_hellos_verify_only_if_all_state_one_known_protocol(monkeypatch):
+    def hellos(protocol):
+        with monkeypatch.context() as patch:
+            state_protocol(patch, protocol, {A, B, C})
+            run("ABC", "ABC", 2, network := Network())
+        return unpack_bodies(hello_complete(network, A).hellos)
+
+    outdated, current, unknown = map(hellos, ("reshare", "reshare/2", "reshare/0"))
+    for bodies in (outdated, current):
+        assert verify_hellos(pack_bodies(bodies)).participants == SORTED
+    for bodies in (unknown, (outdated[0], *current[1:])):
+        with pytest.raises(Malformed, match="protocol"):
+            verify_hellos(pack_bodies(bodies))
 
 
 @pytest.mark.parametrize("liar", ["A", "D"], ids=["an old party", "a joining party"])

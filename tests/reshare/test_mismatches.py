@@ -12,7 +12,6 @@ from keys.models import KeyShare, Operation, ProtocolSession
 from keys.sessions import failover, failure_notices, replay, services, worker
 from keys.sessions.long_frames import to_messages
 from keys.shares.identities import identity_open
-from mpc.attempt import OWN_DEADLINES
 from mpc.identity import Identity
 from mpc.protocol import SystemRng
 from mpc.reshare import ReshareConfig, reshare
@@ -20,6 +19,7 @@ from relay.client import FAILURE_SLOT, Exchanged, Message, RelayRefused
 from reshare.models import Reshare
 from reshare.protocol.handler import ReshareHandler
 from tests.life import RELAY, Party, Vertex, in_parallel, keygen_request
+from tests.mpc.reshares import state_protocol
 from tests.reshare.requests import (
     departing_request,
     existing_request,
@@ -145,14 +145,13 @@ def test_every_caller_learns_what_differs_and_a_corrected_call_works(scene, name
     scene.assert_all_succeed(scene.fill_room())
 
 
-def set_deadlines(monkeypatch, settings, *, older=""):
-    """Give b longer deadlines than the others. The party `older` sends the hello of release 0.5.0."""
+def set_deadlines(monkeypatch, settings):
+    """Give b longer deadlines than the others."""
     begin = ReshareHandler.begin
 
     def begin_with_own_settings(handler, session):
         name = session.operation.caller
         settings.VERTEX_STORE_BY, settings.VERTEX_VOTE_BY = (300, 1_209_600) if name == "b" else (120, 604_800)
-        monkeypatch.setattr("reshare.protocol.handler.OWN_DEADLINES", b"" if name == older else OWN_DEADLINES)
         return begin(handler, session)
 
     monkeypatch.setattr(ReshareHandler, "begin", begin_with_own_settings)
@@ -166,11 +165,26 @@ def test_parties_with_different_deadlines_reshare_and_each_keeps_its_own(scene, 
     assert list(rows) == [usual, ("voting", 300, 1_209_600), usual, usual]
 
 
-@long
-def test_different_deadlines_fail_before_any_promise_if_a_party_is_older(scene, monkeypatch, settings):
-    set_deadlines(monkeypatch, settings, older="c")
-    scene.assert_all_fail(scene.fill_room(), "VERTEX_STORE_BY", "0.5.0", "300 at")
+@pytest.mark.parametrize("name", ["c", pytest.param("d", marks=long)], ids=["leaver", "joiner"])
+def test_reshare_with_an_outdated_party_names_it_and_succeeds_after_its_upgrade(scene, monkeypatch, name):
+    with monkeypatch.context() as before_upgrade:
+        state_protocol(before_upgrade, "reshare", {scene.parties[name].identity})
+        calls = scene.fill_room()
+        scene.assert_all_fail(calls, f"{scene.parties[name].keygen_id} must upgrade")
+    assert {call.result["err_code"] for call in calls} == {"upgrade_required"}
     assert set(Reshare.objects.values_list("state", "rid")) == {("failed", None)}
+    scene.assert_all_succeed(scene.fill_room())
+
+
+def test_hello_that_was_sent_before_the_upgrade_is_not_continued(scene, monkeypatch):
+    calls = scene.fill_room()
+    with monkeypatch.context() as before_upgrade:
+        state_protocol(before_upgrade, "reshare", {party.identity for party in scene.parties.values()})
+        run_worker(calls[0])
+    services.wake(ProtocolSession.objects.get(operation=calls[0]))
+    scene.assert_all_fail(calls, "upgrade")
+    assert set(Reshare.objects.values_list("state", "rid")) == {("failed", None)}
+    scene.assert_all_succeed(scene.fill_room())
 
 
 @pytest.mark.parametrize("size", [pytest.param(None, marks=long), 3])
@@ -225,20 +239,6 @@ def test_party_with_a_wrong_key_is_not_blamed_for_another_that_never_calls(scene
     missing = calls[0].result["err_msg"].split("; ")[1]
     assert missing.startswith("missing: 1 of ")
     assert {name for name, party in scene.parties.items() if party.keygen_id in missing} == {"b", "c"}
-
-
-@long
-@pytest.mark.parametrize("older", ["b", "acd"])
-def test_parties_that_compare_no_hellos_like_release_0_4_end_by_a_notice(scene, monkeypatch, older):
-    compare = replay.ReplayedRunner._compare_hellos
-
-    def compare_unless_older(runner, *args):
-        if runner._session.share.user.name not in older:
-            compare(runner, *args)
-
-    monkeypatch.setattr(replay.ReplayedRunner, "_compare_hellos", compare_unless_older)
-    scene.assert_all_fail([scene.reshare("b", key=SCHEME), *map(scene.reshare, "acd")], "differ")
-    scene.assert_all_succeed(scene.fill_room())
 
 
 @long

@@ -12,7 +12,6 @@ from audit.models import Decision, Event
 from keys.models import KeyShare, Policy
 from keys.policies import attaching, editing, received_rules
 from tests.decided import confirm
-from tests.keys.callers import TWO_OF_THREE
 from tests.life import Party, Vertex
 from tests.reshare.requests import new_parties, reshare
 from tests.reshare.test_policies import bind
@@ -103,17 +102,3 @@ def test_received_rules_wait_unless_the_share_has_the_same_rules(
     # One person can set an empty default policy. It must not replace the old quorum's rules.
     d = move_key(vertex, rules=True, prepared=prepared)[2]
     assert [policy["name"] for policy in d.share.received_policies] == (["message_prefix"] if waits else [])
-
-
-@pytest.mark.parametrize(("has_rule", "is_old"), [(True, False), (False, True), (True, True)])
-def test_holder_with_signed_by_deals_nothing_to_a_joiner_of_an_older_release(vertex, monkeypatch, has_rule, is_old):
-    old = vertex.keygen("ab", 2, "ed25519")
-    if has_rule:
-        bind(old[0], "signed_by", **TWO_OF_THREE)
-        Policy.objects.update(allows=["reshare"])
-    if is_old:
-        monkeypatch.setattr("reshare.protocol.handler.KNOWS_SIGNED_BY", b"")
-    holder, _, joiner = reshare(vertex, old, [vertex.party("d", "ed25519")], 2)
-    is_refused = (holder.session.operation.result or {}).get("err_code") == "signed_requests_unsupported"
-    assert (is_refused, joiner.digest is None) == (has_rule and is_old,) * 2
-    assert [party.state for party in old] == ["active"] * 2 or not is_refused
