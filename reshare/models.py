@@ -293,7 +293,7 @@ class ShareReport(models.Model):
     gid = models.BinaryField(max_length=32)
     party = models.BinaryField(max_length=32)
     state = models.CharField(max_length=20, default="ready")  # a `reshare.possession.messages.ShareState`
-    # The state is `UNPAIRED`. That is not stored in `state`, which release 0.6.0 must be able to read.
+    # The reported state is `UNPAIRED`, which `state` never holds.
     is_unpaired = models.BooleanField(default=False, db_default=False)
     serial = models.BigIntegerField(default=-1)  # of the report that gave the state
     reported_at = models.DateTimeField(null=True)

@@ -7,7 +7,7 @@ In an honest log, a later head never has a lower seq, and one seq never has two 
 otherwise prove that the log was cut, rewritten or restored.
 
 A party that was restored from a backup goes on at another vertex, which has another log. Its receipts have
-``restored_audit_head`` = [seq, hash, number, log] instead, so that earlier releases don't compare the two logs either.
+``restored_audit_head`` = [seq, hash, number, log] instead.
 Only heads of one log are compared. A party could name a new log to hide a cut, so each new log is recorded as an event.
 
 The journal numbers the heads because receipts arrive in any order and clocks can jump. Detecting a regrown log from

@@ -1,7 +1,6 @@
 """The journal's record of the evidence on which a party first accepted an attempt, which its DELETED receipts state.
 
-It is never computed again, so a receipt that is signed again after a crash or a restore says the same. It is separate
-from the acceptor record, because older releases refuse further fields there.
+It is never computed again, so a receipt that is signed again after a crash or a restore says the same.
 """
 
 import msgspec
@@ -16,7 +15,7 @@ def write(identity: bytes, rid: bytes, evidence: ErasureEvidence) -> None:
 
 
 def read(identity: bytes, rid: bytes) -> ErasureEvidence | None:
-    """Return the stored evidence, or None if the party accepted under an older release."""
+    """Return the stored evidence, or None if the party accepted without recording any."""
     data = keystore().journal.read(_name(identity, rid))
     return None if data is None else msgspec.msgpack.decode(data, type=ErasureEvidence)
 

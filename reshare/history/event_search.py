@@ -53,7 +53,7 @@ def _of_generations(row: Reshare) -> Iterator[int]:
             is_its = named == row.attempt
         elif event.data.get("what") == Holding.Kind.PARKED:  # the unused new share of one attempt
             is_its = declarations.parse(bytes.fromhex(event.data["declaration"])).gid in (row.new_gid, row.rid)
-        elif event.action == "reshare.erase":  # releases up to 0.5.0 name no attempt
+        elif event.action == "reshare.erase":  # a stored event of this kind may name no attempt
             is_its = event.subject == gids[0] and _has_erased(row)
         else:
             is_its = row.created_at <= event.time and (following is None or event.time < following.created_at)

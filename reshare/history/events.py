@@ -65,7 +65,7 @@ class NewSteps(NamedTuple):
 def unlogged_steps(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> NewSteps:
     """Return the steps that an attempt's receipts show, and that have no event yet."""
     if row.ended_at is not None and not row.logged_steps:
-        return NewSteps([], False)  # an earlier release has finished it, and new events would carry today's date
+        return NewSteps([], False)  # it ended without logging its steps, and new events would carry today's date
     holders = [event for event in _steps(row, snapshot, expected) if event.marker not in row.logged_steps]
     return NewSteps(holders, _is_commit_new(row, snapshot.view))
 

@@ -55,7 +55,7 @@ class OwnDecision:
 
 @dataclass(frozen=True)
 class GivenWaiver:
-    """The waiver of a new holder's proof. `decision` is None if an earlier release has deleted it."""
+    """The waiver of a new holder's proof. `decision` is None if it is no longer stored."""
 
     keygen_id: str
     status: str

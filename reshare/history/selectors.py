@@ -1,7 +1,7 @@
 """The account of a reshare as this vertex knows it.
 
-It is built from receipts, which are kept forever. So it also covers reshares of earlier releases, and those whose
-events were archived.
+It is built from receipts, which are kept forever. So it also covers reshares whose events were never
+written, or were archived.
 """
 
 from collections import defaultdict

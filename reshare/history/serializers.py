@@ -18,7 +18,7 @@ class ErasureFactAnswer(serializers.Serializer[Any]):
             done="The holder's vertex has verified it.",
             reported="Done, but inferred from the workers' database connections, as with Vault.",
             pending="Waiting for the workers' replacement, or for the next root key rotation.",
-            not_covered="The share was not always protected by a TPM, or an older release erased it.",
+            not_covered="The share was not always protected by a TPM, or its erasure has no record of this.",
         )
     )
     time = serializers.DateTimeField(allow_null=True, help_text="When it was `done` or `reported`. Otherwise null.")

@@ -22,7 +22,7 @@ class AbsentHolder:
 
     party: bytes
     is_told: bool  # its receipt or its vertex's letter shows that it knows the attempt
-    is_peer: bool  # letters tell it once it is online, but before the outcome only if it runs 0.7.0 or later
+    is_peer: bool  # letters tell it once it is online
 
     @property
     def keygen_id(self) -> str:
@@ -70,7 +70,7 @@ def absences_of(row: Reshare) -> Absences:
     receipts = counted_receipts(row, (receipt for _, receipt in find(bytes(row.rid or b""))))
     known = _parties_with_letters(row)
     reached = known.intersection(map(bytes.fromhex, row.reached))
-    # Every release passes on the receipts of a complete attempt.
+    # Before the outcome, count on letters only to peers that have answered one about this attempt.
     by_letter = known if row.completed_at is not None else reached
     told = {*map(bytes.fromhex, row.reached), *(receipt.party for receipt in receipts)}
     holders = [AbsentHolder(party, party in told, party in known) for party in sorted(absent - {me})]

@@ -45,10 +45,10 @@ class LedgerEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     receipts: _Signed = []
     declarations: _Signed = []
     kits: _Signed = []  # certificates
-    drills: _Signed = []  # without dates. Release 0.3.0 ignores the next two fields
+    drills: _Signed = []  # without dates
     dated_drills: _Signed = []
     drills_stored_on: _Days = {}  # by `KitDrill.id`
-    reports: _Signed = []  # of an open attempt's holders, that a share is missing or was found. 0.6.0 ignores them
+    reports: _Signed = []  # of an open attempt's holders, that a share is missing or was found
 
 
 @dataclass(frozen=True)
@@ -103,7 +103,7 @@ class GenerationEvidence:
 
     @cached_property
     def attempts_digest(self) -> str:
-        """A hash of the receipts and losses of the `stored` attempts, or "" without any. Release 0.6.0 lacks it."""
+        """A hash of the receipts and losses of the `stored` attempts, or "" without any."""
         signed = {
             (receipt.subject, receipt.party, receipt.kind, receipt.k)
             for row in self.stored
@@ -149,9 +149,7 @@ class GenerationEvidence:
 
     @cached_property
     def drill_days(self) -> str:
-        """A hash of the days from which drills count, or "" without drills. Release 0.3.0 computes only `digest`,
-        so with a single digest mixed peers would never agree, and would exchange letters for ever.
-        """
+        """A hash of the days from which drills count, or "" without drills."""
         days = sorted(
             (drill.id, drill.dated is not None, drill.counts_from)
             for standing in self.kits

@@ -20,9 +20,9 @@ def earlier_origins(row: Reshare) -> list[bytes]:
 def unaccounted_generations() -> list[tuple[UUID, bytes]]:
     """Return the keys and generations whose attempts the ledger doesn't reflect.
 
-    An earlier release has ended these attempts. A clean one has left nothing if each DELETED has `exports` = 0.
-    Releases up to 0.4.0 have also ended shares by the DELETED of a restored copy, or by one that no vertex had signed.
-    Releases up to 0.6.0 have ended them by a receipt that reports an absent data key.
+    Such an attempt has ended without holdings. A clean one has left nothing if each DELETED has `exports` = 0.
+    A stored holding may also have been ended by a DELETED that doesn't suffice: that of a restored copy, one that no
+    vertex has signed, or one that reports an absent data key.
     """
     query = """
         SELECT DISTINCT identity_id, gid FROM reshare_reshare AS attempt

@@ -1,7 +1,6 @@
 """The signed messages by which parties ask for proofs of possession, and give them. This needs no Django.
 
-A message is ``msgpack(["possession", payload, signature])``. Earlier releases take it for a malformed ledger entry,
-and ignore it.
+A message is ``msgpack(["possession", payload, signature])``.
 """
 
 import os
@@ -26,10 +25,7 @@ _Number = Annotated[int, msgspec.Meta(ge=0, lt=1 << 57)]
 
 
 class ShareState(StrEnum):
-    """A holder's word about its share. `MISSING` and `UNPAIRED` hold a reshare, and the others are warnings.
-
-    Release 0.6.0 can't parse `UNPAIRED`, so it takes such a holder for silent.
-    """
+    """A holder's word about its share. `MISSING` and `UNPAIRED` hold a reshare, and the others are warnings."""
 
     READY = "ready"
     STOPPED = "stopped"

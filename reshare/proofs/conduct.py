@@ -141,6 +141,6 @@ def _vote(signed: Sequence[Receipt], decisions: Sequence[PublicDecision]) -> Vot
         # The operators' decision is known here before a worker has signed the vote.
         return Vote.CONFIRMED if approvals and not signed else Vote.NONE
     if not flags:
-        lists_no_decisions = all(outcomes.FIELD not in receipt.body for receipt in signed)  # as up to release 0.2.0
+        lists_no_decisions = all(outcomes.FIELD not in receipt.body for receipt in signed)
         has_confirmed |= decisions[-1].approved if decisions else lists_no_decisions
     return Vote.CONFIRMED if has_confirmed else Vote.FOLLOWED

@@ -1,6 +1,6 @@
 """The evidence that an old holder had of the new shares when it decided to erase, as its DELETED receipt states it.
 
-Releases up to 0.6.0 neither write nor read this field of the receipt's body.
+A stored receipt may lack this field of its body.
 """
 
 from collections.abc import Collection

@@ -20,7 +20,7 @@ _Share = tuple[bytes, bytes]  # a generation and a party
 
 
 def erasure_blocks(report: KeyReport) -> Iterator[Block]:
-    """Yield the table of a key's erased shares, unless only releases up to 0.4.0 wrote the proof."""
+    """Yield the table of a key's erased shares, unless the proof has no `erasures`."""
     if report.key.erasures is None:
         return
     vertices, erased = _signers(report.key)

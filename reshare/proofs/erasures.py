@@ -32,7 +32,7 @@ def is_about_copy(deletion: Receipt) -> bool:
 def is_about_absent(deletion: Receipt, deletions: Iterable[Receipt]) -> bool:
     """Return whether a DELETED receipt, or another of its vertex about the same share, reports an absent data key.
 
-    A vertex signs one for each ballot, and an older release may not know of the absence.
+    A vertex signs one for each ballot, and a stored one may lack that check.
     """
     same = (other for other in deletions if (other.party, other.gid) == (deletion.party, deletion.gid))
     return any(reports_absence(other) and signer_of(other) == signer_of(deletion) for other in same)

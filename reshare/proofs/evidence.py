@@ -104,9 +104,9 @@ class KeyEvidence:
     named_reshares: set[str] = field(default_factory=set)  # the rids that the file must have
     named_parties: set[bytes] = field(default_factory=set)  # those that must occur in it
     writers: set[bytes] = field(default_factory=set)  # the parties of the vertices that wrote it
-    lists_reshares: bool = False  # false if only releases up to 0.3.0 wrote it
-    is_excerpt: bool = True  # it has only filtered proofs of 0.3.0, which lack the reshares that their ledgers name
-    erasures: list[Claim] | None = None  # None if only releases up to 0.4.0 wrote it
+    lists_reshares: bool = False  # false if none of its lines has `reshares`
+    is_excerpt: bool = True  # it has only filtered proofs without `reshares`, whose ledgers name other reshares
+    erasures: list[Claim] | None = None  # None if none of its lines has this field
     missing: list[tuple[Start, MissingShares]] = field(default_factory=list)  # each with its writer
     holders: list[tuple[Start, str, HolderClaims]] = field(default_factory=list)  # each with its writer and rid
 

@@ -20,7 +20,7 @@ from reshare.proofs.shares_left import deletions_of, erased_at, parties_with_new
 
 Doubt = Literal["absent", "restored", "unsigned"]  # why a DELETED receipt has not ended a share
 Place = tuple[bytes, bytes, str]  # party, gid and kind
-_NO_THRESHOLD = 1 << 16  # of a generation that only the ledger of an earlier release names
+_NO_THRESHOLD = 1 << 16  # of a generation that only a ledger names
 
 
 @dataclass(frozen=True)

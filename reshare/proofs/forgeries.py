@@ -43,7 +43,7 @@ class Signers:
         return needs_outcome and outcomes.FIELD not in receipt.body and self._has_earlier_outcome(attempt, receipt)
 
     def _has_earlier_outcome(self, attempt: VerifiedAttempt, receipt: Receipt) -> bool:
-        """Release 0.3.0 signs outcomes, but no receipts."""
+        """Return whether the party has signed an outcome before. Its vertex may sign those but not its receipts."""
         stated = attempt.parties[receipt.party]
         votes = [vote for vote in stated.receipts if vote.kind != DELETED]
         if receipt.kind == DELETED and any(outcomes.FIELD in vote.body for vote in votes):

@@ -87,7 +87,7 @@ def _named_generations(key: KeyEvidence) -> Iterator[Gap]:
     moves = (attempt.statement for attempt in key.completed)
     has_joined = any(key.writers.intersection(about.new_identities).difference(about.old.identities) for about in moves)
     for gid, parties in sorted(named.items()):
-        # A joiner of release 0.3.0 wrote the declarations that it had inherited, but not their reshares.
+        # A joiner's proof without `reshares` has the declarations that it inherited, but not their reshares.
         is_inherited = not key.lists_reshares and has_joined and gid not in held
         lacks = f"the reshares of generation {short(gid)}, which its ledger names"
         yield Gap(lacks, parties, is_out_of_scope=is_inherited or (key.is_excerpt and gid not in standing))

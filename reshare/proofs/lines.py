@@ -125,7 +125,7 @@ class HolderClaims(Struct, frozen=True):
 class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
     """A key, the names of its parties, its ledger, and the `rid` of each of its attempts in this proof.
 
-    Release 0.3.0 writes no `reshares`. Its names and its ledger can be about reshares that its filter leaves out.
+    In a line without `reshares`, the names and the ledger can be about reshares that the proof's filter leaves out.
     """
 
     public_key: Hex
@@ -135,8 +135,8 @@ class KeyLine(_Line, frozen=True, tag="key", omit_defaults=True):
     held: list[Held]
     kits: list[Hex] = []  # certificates
     reshares: list[Id] | None = None
-    erasures: list[Claim] | None = None  # releases up to 0.4.0 neither write nor read them
-    missing: MissingShares | None = None  # releases up to 0.5.0 neither write nor read this
+    erasures: list[Claim] | None = None
+    missing: MissingShares | None = None
 
 
 class GivenReason(Struct, frozen=True):
@@ -162,9 +162,9 @@ class ReshareLine(_Line, frozen=True, tag="reshare"):
     decisions: dict[Id, list[DecisionRecord]] = {}
     unsigned_decisions: list[DecisionRecord] = []
     unsigned: list[Id] = []
-    new_holders: HolderClaims | None = None  # releases up to 0.5.0 neither write nor read this
-    asked_by: str | None = None  # nor this
-    reasons: list[GivenReason] = []  # nor these, which are about the deletion
+    new_holders: HolderClaims | None = None
+    asked_by: str | None = None
+    reasons: list[GivenReason] = []  # about the deletion
 
     @property
     def is_given_up(self) -> bool:
@@ -194,7 +194,7 @@ class MoveLine(_Line, frozen=True, tag="move", omit_defaults=True):
     unsigned_decisions: list[DecisionRecord]
     keys: list[MovedLine]
     request_reason: RequestReason | None = None
-    reasons: list[GivenReason] = []  # releases up to 0.5.0 neither write nor read these
+    reasons: list[GivenReason] = []
 
 
 class End(_Line, frozen=True, tag="end"):

@@ -3,7 +3,7 @@
 An outcome travels in that party's receipt. The vertex signs the party, and the party signs the vertex's key, so neither
 can claim the other alone. The relay can read receipts, so an outcome has only a salted hash of the operators' names.
 
-Receipts already reach every party, even through older releases, but a rejection can't be proved unless a reshare
+Receipts already reach every party, but a rejection can't be proved unless a reshare
 follows. Encrypting the names under the chain code would reveal them to a relay that has the `xpub`.
 """
 
@@ -91,7 +91,7 @@ class VertexOutcome(Struct, frozen=True):
 
 
 def belongs_in(kind: str, *, joins: bool) -> bool:
-    """Return whether a receipt of this kind has an outcome, unless 0.2.0 or an earlier release has signed it."""
+    """Return whether a receipt of this kind should have an outcome. A stored one may lack it."""
     return kind in ((receipts.STORED,) if joins else (receipts.CONFIRMED, receipts.ABORTED, receipts.DELETED))
 
 

@@ -92,8 +92,7 @@ def is_overridden(view: View, attempt: Attempt) -> bool:
 def may_abort(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     """Return whether this party may vote to abort.
 
-    The new holders destroy their shares on these votes, also those of older releases. So each vote must be evidence
-    that an old share exists.
+    The new holders destroy their shares on these votes, so each vote must be evidence that an old share exists.
     """
     accepted = view.acceptor.accepted
     keeps_key = vouches_for_old_share(view) and not v.is_short(attempt, view.old_losses)
@@ -155,8 +154,8 @@ def new_shares_suffice(view: View, attempt: Attempt) -> bool:
 def may_accept(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     """Return whether this party may accept the ballot, after which it must erase its old share.
 
-    Another party's DELETED is no evidence that the new shares exist. It may come from an older release, or from a party
-    whose share was already gone.
+    Another party's DELETED is no evidence that the new shares exist. It may come from a party that relied on a waiver,
+    or whose share was already gone.
     """
     accepted = view.acceptor.accepted
     return (

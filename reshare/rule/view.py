@@ -108,7 +108,7 @@ def survives(holders: Sequence[Holder], attempt: Attempt) -> bool:
 def permits_vote(holders: Sequence[Holder], attempt: Attempt) -> bool:
     """Return whether no new holder holds the vote, and the key survives.
 
-    The second condition matters because a party of an older release erases its share on the votes alone.
+    The second condition matters because a vote is final, and a party that can't ask for proofs may erase on it.
     """
     return not any(holder.holds_vote for holder in holders) and survives(holders, attempt)
 

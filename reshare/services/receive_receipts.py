@@ -28,8 +28,7 @@ def bundle_of(rid: bytes) -> Bundle:
     """Return all receipts about an attempt that this vertex has, and the signed description of the attempt.
 
     The receipts include the old parties' PROMISED receipts for other attempts to replace the same shares. While
-    a holder is outside the room of an open attempt, they also include the reports of missing shares. An older release
-    then refuses the bundle, which keeps it from erasing its share unchecked.
+    a holder is outside the room of an open attempt, they also include the reports of missing shares.
     """
     row = Reshare.objects.filter(rid=rid).first()
     known = receipts.find(rid) + (other_attempts.promises_to_others(row) if row is not None else [])

@@ -32,7 +32,7 @@ from reshare.models import Reshare
 from reshare.proofs.conduct import ErasureCause, OldShare, Vote
 from reshare.status.observing import situation_of
 
-_CLAIM_EXPECTED = timedelta(minutes=10)  # after a peer's erasure; older releases never send one
+_CLAIM_EXPECTED = timedelta(minutes=10)  # after a peer's erasure
 _ROLES = {"remaining": "stays", "joining": "joins", "departing": "leaves"}
 # The text and the colour of each badge.
 VOTES = {

@@ -204,7 +204,7 @@ def asker(actor: str, names: Mapping[str, str]) -> Text:
 
 
 def with_canceller(reason: str) -> Text:
-    """Return the reason for a plan's end. Releases up to 0.4.0 stored a canceller's id, so show the name."""
+    """Return the reason for a plan's end. If the stored text has a canceller's id, show the name."""
     before, by, actor = reason.removesuffix(UNCERTAIN).partition("it was cancelled by ")
     if before or not actor.startswith(("operator:", "user:")):
         return reason
