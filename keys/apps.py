@@ -11,9 +11,9 @@ class KeysConfig(AppConfig):
 
         from keys.accounts.logins import login_failure_record, login_record, logout_record
         from keys.safeguards import keystore_errors  # noqa: F401 - registers its counter
-        from keys.safeguards.migrating import check_way_back, update_groups
+        from keys.safeguards.migrating import refuse_downgrade, update_groups
 
-        pre_migrate.connect(check_way_back, sender=self)
+        pre_migrate.connect(refuse_downgrade, sender=self)
         post_migrate.connect(update_groups, sender=self)
         user_logged_in.connect(login_record)
         user_logged_out.connect(logout_record)

@@ -1,11 +1,7 @@
 from django.db import migrations, models
 from django.db.models import F
-from django.db.models.functions import Coalesce
 
 from audit import chain
-
-# The kinds of decisions that exist before this migration, with the same facts.
-KEPT = ("lift_bans", "supersede", "carry", "agree", "discard")
 
 
 def digest(tag, statement):
@@ -42,27 +38,6 @@ def state_of(deletion):
         return "rejected" if deletion.confirmed_at is None else "taken"
     waits = deletion.state == "pending" or (deletion.state == "aborted" and deletion.aborted_at < deletion.proposed_at)
     return "proposed" if waits and bytes(deletion.proposed_hash) == bytes(deletion.statement_hash) else "void"
-
-
-def decisions_to_proposals(apps, schema_editor):
-    """Move the proposals of deletions back into the ledger, and make void what the older tables can't hold."""
-    Decision, Deletion = apps.get_model("audit", "Decision"), apps.get_model("audit", "Deletion")
-    proposals = Decision.objects.filter(kind="deletion", state__in=["proposed", "taken"]).exclude(proposed_by=None)
-    newest = {each.subject: each for each in proposals.order_by("created_at")}
-    for deletion in Deletion.objects.iterator():
-        deletion.statement_hash = digest("deletion", deletion.statement)
-        deletion.approved_hash = deletion.statement_hash if deletion.decided_at is not None else None
-        proposal = newest.get(str(deletion.id))
-        if proposal is not None and proposal.statement == deletion.statement:
-            deletion.proposed_by, deletion.proposed_at = proposal.proposed_by, proposal.created_at
-            deletion.proposed_hash, deletion.reason = deletion.statement_hash, proposal.reason
-        deletion.save()
-    Decision.objects.filter(kind="deletion").delete()
-    Decision.objects.filter(proposed_by=None).update(proposed_by=Coalesce("decided_by", "asked_by"))
-    # The older release marks no approval as used, so none may be valid after the next upgrade. The event log keeps
-    # who decided what.
-    others = Decision.objects.exclude(kind__in=KEPT, state__in=["proposed", "taken"])
-    others.update(state="void", decided_by=None, decided_at=None)
 
 
 class Migration(migrations.Migration):
@@ -123,13 +98,7 @@ class Migration(migrations.Migration):
             name='state',
             field=models.CharField(choices=[('proposed', 'Proposed'), ('taken', 'Taken'), ('used', 'Used'), ('rejected', 'Rejected'), ('void', 'Void'), ('expired', 'Expired')], default='proposed', max_length=8),
         ),
-        # On the way back the column must be empty at first.
-        migrations.AlterField(
-            model_name='deletion',
-            name='statement_hash',
-            field=models.BinaryField(max_length=32, null=True),
-        ),
-        migrations.RunPython(proposals_to_decisions, decisions_to_proposals),
+        migrations.RunPython(proposals_to_decisions),
         migrations.RemoveField(
             model_name='deletion',
             name='approved_hash',

@@ -7,12 +7,10 @@ from django.utils import timezone
 # Subject and facts come from the running code, because it must recognise the repeated call.
 from audit.services import statement_hash
 from keys.policies.approvals import arguments_of, subject_of
-from keys.policies.as_approval import request_digest
 from keys.policies.request import GuardedCall
 from keys.policies.statements import statement_of
 
 DECISION_STATE = {"pending": "proposed", "approved": "taken", "denied": "rejected", "used": "used", "expired": "expired"}
-APPROVAL_STATE = {new: old for old, new in DECISION_STATE.items()} | {"void": "expired"}
 
 
 def approvals_to_decisions(apps, schema_editor):
@@ -55,39 +53,6 @@ def call_of(approval):
     return GuardedCall(approval.share, approval.action, approval.request)
 
 
-def decisions_to_approvals(apps, schema_editor):
-    """Make an approval of each decision about a held call, unless its rule or its key was deleted."""
-    Approval, Decision = apps.get_model("keys", "Approval"), apps.get_model("audit", "Decision")
-    Rule, KeyShare = apps.get_model("keys", "Rule"), apps.get_model("keys", "KeyShare")
-    calls, unused = Decision.objects.filter(kind="call"), set()
-    for decision in calls.order_by("-created_at").iterator():
-        arguments, state = decision.arguments, APPROVAL_STATE[decision.state]
-        by_name = {"name": arguments["rule"], "created_at__lte": decision.created_at}
-        rule = Rule.objects.filter(**({"id": arguments["rule_id"]} if "rule_id" in arguments else by_name)).first()
-        share = KeyShare.objects.filter(id=arguments["key_id"]).first()
-        if rule is None or share is None:
-            continue
-        digest = request_digest(arguments)
-        if state in ("pending", "approved"):  # only the newest approval of a call can be in these states
-            state = "expired" if (rule.id, digest) in unused else state
-            unused.add((rule.id, digest))
-        Approval.objects.create(
-            id=decision.id,
-            rule=rule,
-            share=share,
-            user_id=share.user_id,
-            action=arguments["action"],
-            request=arguments["request"] | arguments.get("room", {}),
-            digest=digest,
-            state=state,
-            decided_by=decision.decided_by or arguments.get("decided_by", ""),
-            decided_at=decision.decided_at or arguments.get("decided_at"),
-            reason=decision.reason,
-        )
-        Approval.objects.filter(id=decision.id).update(created_at=decision.created_at)
-    calls.delete()
-
-
 class Migration(migrations.Migration):
 
     dependencies = [
@@ -126,7 +91,7 @@ class Migration(migrations.Migration):
                 'constraints': [models.CheckConstraint(condition=models.Q(('id', 1)), name='one_stop')],
             },
         ),
-        migrations.RunPython(approvals_to_decisions, decisions_to_approvals),
+        migrations.RunPython(approvals_to_decisions),
         migrations.DeleteModel(
             name='Approval',
         ),

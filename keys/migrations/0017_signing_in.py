@@ -4,22 +4,6 @@ import django.db.models.deletion
 from django.conf import settings
 from django.db import migrations, models
 
-# The table of `django.contrib.sessions`, and the record of that app's migration, so that the older release doesn't
-# create the table again. `migrate` grants the application's role its rights at its end.
-DJANGO_SESSION = """
-CREATE TABLE django_session (
-    session_key varchar(40) NOT NULL PRIMARY KEY,
-    session_data text NOT NULL,
-    expire_date timestamp with time zone NOT NULL
-);
-CREATE INDEX django_session_session_key_c0390e0f_like ON django_session (session_key varchar_pattern_ops);
-CREATE INDEX django_session_expire_date_a5c62663 ON django_session (expire_date);
-INSERT INTO django_migrations (app, name, applied) SELECT 'sessions', '0001_initial', now()
- WHERE NOT EXISTS (SELECT FROM django_migrations WHERE app = 'sessions');
-"""
-# Without its scope, a token could do all that its operator may do.
-REVOKE_LIMITED = "UPDATE keys_apikey SET revoked_at = now() WHERE scope <> 'act' AND revoked_at IS NULL"
-
 
 class Migration(migrations.Migration):
 
@@ -29,13 +13,12 @@ class Migration(migrations.Migration):
 
     operations = [
         # Django's own table had the sessions' keys in clear. Everybody signs in again.
-        migrations.RunSQL("DROP TABLE IF EXISTS django_session", DJANGO_SESSION),
+        migrations.RunSQL("DROP TABLE IF EXISTS django_session"),
         migrations.AddField(
             model_name='apikey',
             name='scope',
             field=models.CharField(choices=[('read', 'read only'), ('protect', 'read, stop the vertex, reject and revoke'), ('act', 'do all that I may do with a token')], db_default='act', default='act', max_length=7),
         ),
-        migrations.RunSQL(migrations.RunSQL.noop, REVOKE_LIMITED),
         migrations.AddField(
             model_name='operator',
             name='provider_id',

@@ -41,5 +41,4 @@ class Migration(migrations.Migration):
             name='rule',
             field=models.ForeignKey(null=True, on_delete=django.db.models.deletion.SET_NULL, related_name='counts', to='keys.rule'),
         ),
-        migrations.RunSQL(migrations.RunSQL.noop, 'DELETE FROM keys_rulecount WHERE rule_id IS NULL'),
     ]

@@ -1,66 +1,37 @@
-"""The steps of `migrate` around the migrations: it refuses an unsafe way back, and updates the groups."""
+"""The steps of `migrate` around the migrations: it refuses a downgrade, and updates the groups."""
 
 from collections.abc import Sequence
 from typing import Any
 
 from django.apps import apps as installed
-from django.apps.registry import Apps
 from django.contrib.auth.management import create_permissions
 from django.core.management.base import CommandError
 from django.db import connection
 from django.db.migrations import Migration
 from django.db.migrations.executor import MigrationExecutor
-from django.db.models import Q
+from django.db.migrations.loader import MigrationLoader
 
 from keys.accounts.operators import groups_ensure
-from mpc.errors import Malformed
-from mpc.statements import ReshareRecord
-from mpc.wire import decode
-
-# The migrations that can't be reversed while certain rows exist: the rows' model and condition, and the reason.
-_NEEDED = {
-    ("keys", "0013_authority"): (
-        "keys.Stop",
-        Q(),
-        "this vertex is stopped, and the older release would sign again: start the vertex first",
-    ),
-    ("keys", "0014_received"): (
-        "keys.KeyShare",
-        ~Q(received_policies=[]) & ~Q(state__in=["erased", "discarded"]),
-        "a share is waiting for its policy, and the older release would sign without one: attach the received policy "
-        "first",
-    ),
-    ("audit", "0004_growth"): (
-        "audit.Segment",
-        Q(),
-        "events were moved to sealed files, and the older release can't verify such a log: restore an earlier database",
-    ),
-}
 
 
-def check_way_back(*, plan: Sequence[tuple[Migration, bool]], apps: Apps, **_: Any) -> None:
-    """Raise CommandError if reversing the planned migrations would lift a protection, or break the event log.
+def refuse_downgrade(*, plan: Sequence[tuple[Migration, bool]], **_: Any) -> None:
+    """Raise CommandError if migrations would be reversed, or if a later release has migrated the database.
 
-    Django calls this before the first migration, so a refusal changes nothing.
+    Reversing drops data and protections, such as an emergency stop, and this code would ignore those that a later
+    release has stored. Django calls this before the first migration, so a refusal changes nothing.
     """
-    reversed_ = {(migration.app_label, migration.name) for migration, backwards in plan if backwards}
-    for migration, (model, rows, error) in _NEEDED.items():
-        if migration in reversed_ and apps.get_model(model).objects.filter(rows).exists():
-            raise CommandError(f"nothing was changed, because {error}")
-    if ("keys", "0013_authority") in reversed_:
-        preimages = apps.get_model("keys.Statement").objects.values_list("preimage", flat=True)
-        if any(_is_newer_reshare(bytes(preimage)) for preimage in preimages.iterator()):
-            raise CommandError(
-                "nothing was changed, because this vertex has taken part in a reshare or refresh that the first "
-                "release can't read: stay with this release, or go back to 15820cbd"
-            )
-
-
-def _is_newer_reshare(preimage: bytes) -> bool:
-    try:
-        return decode(ReshareRecord, preimage).version > 1
-    except Malformed:  # it describes a key generation, which all releases can read
-        return False
+    if any(backwards for _, backwards in plan):
+        raise CommandError(
+            "nothing was changed, because reversing migrations would lose data, and Vertex can't be downgraded. "
+            "To start a development cluster again, run `make dev ARGS=--reset`"
+        )
+    loader = MigrationLoader(connection)
+    unknown = loader.applied_migrations.keys() - loader.disk_migrations.keys()
+    if later := sorted(f"{app}.{name}" for app, name in unknown if app in loader.migrated_apps):
+        raise CommandError(
+            f"nothing was changed, because a later release has migrated this database ({later[-1]}), and Vertex can't "
+            "be downgraded: install that release again"
+        )
 
 
 def update_groups(**_: Any) -> None:

@@ -1,7 +1,6 @@
 """Tests of the root key's rotation beside writers, copies, other keystores and failing TPMs."""
 
 import base64
-import json
 import os
 import shutil
 import signal
@@ -336,33 +335,23 @@ def test_root_key_needs_both_passwords_and_firmware_can_still_clear_it(disk, tpm
 
 
 OLD_RELEASE = f"""
-import json, pathlib, sys
+import pathlib, sys
 from keystore.files import FileKeystore, MasterKeys
 keys = FileKeystore(pathlib.Path(sys.argv[1]), MasterKeys({MASTER!r})).keys
-for ref, sealed in json.load(sys.stdin).items():
-    assert keys.unwrap(ref, bytes.fromhex(sealed), b"") == {SECRET!r}
 print(ref := keys.make(), keys.wrap(ref, {SECRET!r}, b"").hex())
 """
 
 
-def test_keystore_of_0_4_0_opens_unchanged_and_returns_to_it_once_the_tpm_is_off(tpm, tmp_path):
+def test_keystore_of_0_4_0_opens_unchanged_and_moves_to_the_tpm(tpm, tmp_path):
     release, disk = export("828711d7", tmp_path / "release"), Disk(tmp_path / "keystore", tpm.address)
-
-    def run_release():
-        shares = json.dumps({ref: sealed.hex() for ref, sealed in disk.shares.items()})
-        command = release.command("-c", OLD_RELEASE, disk.path)
-        return subprocess.run(command, input=shares, capture_output=True, text=True, check=False)
-
-    ref, sealed = run_release().stdout.split()
+    ref, sealed = subprocess.check_output(release.command("-c", OLD_RELEASE, disk.path), text=True).split()
     disk.shares[ref] = bytes.fromhex(sealed)
     files = {path: path.read_bytes() for path in disk.path.rglob("*") if path.is_file()}
     disk.check()
     assert {path: path.read_bytes() for path in disk.path.rglob("*") if path.is_file()} == files
     rotate(disk.open())
     disk.add_share()
-    assert "KeystoreClosed" in run_release().stderr
-    rotate(disk.open(), use_tpm=False)
-    assert run_release().returncode == 0
+    disk.check()
 
 
 INTERRUPTED_ROTATION = f"""

@@ -66,10 +66,10 @@ def pass_time(**duration):
 
 
 @contextmanager
-def last_release():
-    """Yield the payments in the last release's schema, and then upgrade."""
+def last_release(migration="0006_refused_at"):
+    """Yield the payments in the schema of an earlier migration, and then upgrade."""
     try:
-        old = MigrationExecutor(connection).migrate([("wallets", "0006_refused_at")]).apps
+        old = MigrationExecutor(connection).migrate([("wallets", migration)]).apps
         yield old.get_model("wallets", "Payment").objects
     finally:
         executor = MigrationExecutor(connection)
@@ -414,6 +414,16 @@ def test_payments_of_the_last_release_pay_at_most_once_after_the_upgrade(scene, 
     assert {name: recipients.count(to[name]) for name in names} == dict.fromkeys(names, 1) | unusual
     final = dict.fromkeys(names[6:9], "new_key") | dict.fromkeys(names[-2:], "check")
     assert advice == dict.fromkeys(names) | final
+
+
+def test_refusal_that_only_the_dropped_column_records_stays_final(scene):
+    scene.lies["eth_getBalance"] = lambda truth: BUSY
+    scene.pay("refused"), scene.pay("open")
+    scene.lies = {}
+    with last_release("0008_old_keys"), connection.cursor() as cursor:
+        cursor.execute("UPDATE wallets_payment SET refused_at = now() WHERE idempotency_key LIKE '%refused'")
+    assert (scene.pay("refused"), scene.advice, scene.signed) == ("executor_result", "check", [])
+    assert scene.pay("open") == scene.mined[0].hash
 
 
 @pytest.mark.parametrize("key", ["K", None])

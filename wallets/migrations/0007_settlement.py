@@ -83,7 +83,7 @@ class Migration(migrations.Migration):
             ['SET CONSTRAINTS ALL IMMEDIATE', NUMBER_IDENTICAL_PAYMENTS, SETTLE_UNSIGNED_PAYMENTS],
             migrations.RunSQL.noop,
         ),
-        # The column stays, so that 0.5.0 can still run on this database.
+        # 0009 drops the column.
         migrations.SeparateDatabaseAndState(
             state_operations=[migrations.RemoveField(model_name='payment', name='refused_at')]
         ),
