@@ -8,7 +8,7 @@ import sys
 import pytest
 from vertex_client import read_wallet_key
 from vertex_client.cli import importing
-from vertex_client.wallets.encodings import from_base58, to_base58, with_checksum
+from vertex_client.wallets.libraries import from_base58, to_base58check
 
 from mpc.importing import scalar_of
 from tests.client import wallet_keys as known
@@ -72,7 +72,7 @@ def changed(text, place, value):
     """Return a WIF or an extended key with one other byte, and a right checksum."""
     payload = bytearray(from_base58(text)[:-4])
     payload[place] = value
-    return to_base58(with_checksum(bytes(payload)))
+    return to_base58check(bytes(payload))
 
 
 # For each case: the arguments of `read_wallet_key`, and a part of the refusal.
@@ -86,6 +86,7 @@ REFUSED = {
     "pair as a scalar": ((known.SOLANA_PAIR, None, "scalar"), "key format only"),
     "pair of two keys": ((known.HEX + known.HEX,), "second half"),
     "mistyped WIF": ((known.WIF[:-1] + "t", "ecdsa"), "checksum is wrong"),
+    "only Electrum's label": (("p2pkh:", "ecdsa"), "has 0 bytes"),
     "mistyped hex": ((known.HEX[:9] + "O" + known.HEX[10:], "ecdsa"), "character 10 .* hex digit"),
     "no Base58": ((known.WIF[:9] + "0" + known.WIF[10:], "ecdsa"), "character 10 .* not Base58"),
     "short hex": ((known.HEX[1:], "ecdsa"), "63 hex digits"),
@@ -212,7 +213,8 @@ def test_second_import_must_be_asked_for(run):
     assert run(cluster, *WORDS, "--expect", known.XPUB, "--again", input=known.XPRV).exit_code == 0
 
 
-def test_missing_library_is_named(run, monkeypatch):
-    monkeypatch.setitem(sys.modules, "coincurve", None)
+@pytest.mark.parametrize("library", ["coincurve", "wallycore"])
+def test_missing_library_is_named(run, monkeypatch, library):
+    monkeypatch.setitem(sys.modules, library, None)
     ran = run(vertices(), *WORDS, input=known.XPRV)
-    assert (ran.exit_code, "coincurve" in ran.stderr, "[cli,import]" in ran.stderr) == (2, True, True)
+    assert (ran.exit_code, library in ran.stderr, "[cli,import]" in ran.stderr) == (2, True, True)

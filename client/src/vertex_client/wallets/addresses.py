@@ -6,13 +6,14 @@ from collections.abc import Sequence
 from typing import Literal
 
 from vertex_client.wallets import libraries
-from vertex_client.wallets.encodings import segwit_address, to_base58, with_checksum
+from vertex_client.wallets.libraries import hash160, segwit_address, to_base58check
 
 Kind = Literal["Ethereum", "Bitcoin legacy", "Bitcoin nested SegWit", "Bitcoin SegWit", "Bitcoin taproot"]
 Network = Literal["mainnet", "testnet"]
 
 # For each network: the version bytes of P2PKH and of P2SH, and the prefix of SegWit addresses.
 PREFIXES = {"mainnet": (b"\x00", b"\x05", "bc"), "testnet": (b"\x6f", b"\xc4", "tb")}
+_P2WPKH, _P2TR = b"\x00\x14", b"\x51\x20"  # how a script begins: the witness version, and the program's length
 
 
 def address(kind: Kind, public_key: bytes, network: Network) -> str:
@@ -22,15 +23,15 @@ def address(kind: Kind, public_key: bytes, network: Network) -> str:
         case "Ethereum":
             return _ethereum(public_key)
         case "Bitcoin legacy":
-            return to_base58(with_checksum(key_hash + _hash160(public_key)))
+            return to_base58check(key_hash + hash160(public_key))
         case "Bitcoin nested SegWit":
-            return to_base58(with_checksum(script_hash + _hash160(b"\x00\x14" + _hash160(public_key))))
+            return to_base58check(script_hash + hash160(_P2WPKH + hash160(public_key)))
         case "Bitcoin SegWit":
-            return segwit_address(segwit, 0, _hash160(public_key))
+            return segwit_address(segwit, _P2WPKH + hash160(public_key))
         case "Bitcoin taproot":  # without a script tree (BIP86)
             tag, x = hashlib.sha256(b"TapTweak").digest(), public_key[1:]
             output = libraries.secp256k1_tweaked(b"\x02" + x, hashlib.sha256(tag + tag + x).digest())
-            return segwit_address(segwit, 1, output[1:])
+            return segwit_address(segwit, _P2TR + output[1:])
 
 
 def child(public_key: bytes, chain_code: bytes, path: Sequence[int]) -> bytes:
@@ -46,7 +47,3 @@ def _ethereum(public_key: bytes) -> str:
     digits = libraries.keccak256(libraries.secp256k1_uncompressed(public_key)[1:])[-20:].hex()
     marks = libraries.keccak256(digits.encode()).hex()
     return "0x" + "".join(digit.upper() if mark >= "8" else digit for digit, mark in zip(digits, marks, strict=False))
-
-
-def _hash160(data: bytes) -> bytes:
-    return libraries.ripemd160(hashlib.sha256(data).digest())

@@ -1,7 +1,8 @@
-"""Curves and hashes from the libraries of the extra `import`. Each library is loaded when a key needs it."""
+"""Curves, hashes and encodings from the libraries of the extra `import`. Each library is loaded when a key needs it."""
 
 from collections.abc import Iterator
 from contextlib import contextmanager
+from typing import Any
 
 
 @contextmanager
@@ -60,8 +61,32 @@ def keccak256(data: bytes) -> bytes:
     return keccak.new(data=data, digest_bits=256).digest()
 
 
-def ripemd160(data: bytes) -> bytes:
-    """Return the RIPEMD-160 hash, which hashlib lacks with some versions of OpenSSL."""
-    with _needs("pycryptodome"):
-        from Crypto.Hash import RIPEMD160
-    return RIPEMD160.new(data).digest()
+def hash160(data: bytes) -> bytes:
+    """Return the RIPEMD-160 of the SHA-256, which hashlib lacks with some versions of OpenSSL."""
+    return bytes(_wally().hash160(data))
+
+
+def to_base58(data: bytes) -> str:
+    """Return bytes in Base58, without a checksum."""
+    return str(_wally().base58_from_bytes(data, 0))
+
+
+def to_base58check(payload: bytes) -> str:
+    """Return a payload and its checksum in Base58."""
+    return str(_wally().base58check_from_bytes(payload))
+
+
+def from_base58(text: str) -> bytes:
+    """Return the bytes of a Base58 text, including any checksum. Raises ValueError for an empty or another text."""
+    return bytes(_wally().base58_to_bytes(text, 0))
+
+
+def segwit_address(prefix: str, script: bytes) -> str:
+    """Return the address of a witness script: Bech32 for version 0 (BIP173), otherwise Bech32m (BIP350)."""
+    return str(_wally().addr_segwit_from_bytes(script, prefix, 0))
+
+
+def _wally() -> Any:
+    with _needs("wallycore"):
+        import wallycore
+    return wallycore

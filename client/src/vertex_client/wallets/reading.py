@@ -15,11 +15,11 @@ from vertex_input.values import unquoted
 from vertex_client.answers import SCHEMES, Scheme
 from vertex_client.wallets import libraries
 from vertex_client.wallets.addresses import Kind, Network, address, child
-from vertex_client.wallets.encodings import BASE58, from_base58, to_base58, with_checksum
 from vertex_client.wallets.key import KeyFormat, Secret, WalletKey
 
 MAX_EXPORT = 8_192  # characters
 KEY, PAIR, EXTENDED = 32, 64, 78  # bytes
+BASE58 = "123456789ABCDEFGHJKLMNPQRSTUVWXYZabcdefghijkmnopqrstuvwxyz"
 SHORTEST_PHRASE = 11  # words; a phrase has 12 or more, but one may be missing
 ACCOUNT_DEPTH = 3  # of m/44'/60'/0'; the steps after it are not hardened
 FORMS = "64 hex digits, a WIF, an xprv, or a Solana key pair"
@@ -100,7 +100,7 @@ def _recognised(text: str, scheme: Scheme | None, key_format: KeyFormat | None) 
             raise InputError(f"character {place + 1} of the private key is not a hex digit: copy it again")
         if not is_hex and place >= start and character not in BASE58:
             raise InputError(f"character {place + 1} of the private key is not Base58: give {FORMS}")
-    return _of_base58(from_base58(text[start:]), WIF_LABELS.get(label), scheme)
+    return _of_base58(text[start:], WIF_LABELS.get(label), scheme)
 
 
 def _of_vertex(fields: dict[str, Any], scheme: Scheme | None) -> WalletKey:
@@ -150,7 +150,8 @@ def _of_bytes(data: bytes, form: str, scheme: Scheme | None, key_format: KeyForm
     return _ed25519(data, f"{key_format}, {form}", key_format)
 
 
-def _of_base58(data: bytes, kind: Kind | None, scheme: Scheme | None) -> WalletKey:
+def _of_base58(text: str, kind: Kind | None, scheme: Scheme | None) -> WalletKey:
+    data = libraries.from_base58(text) if text else b""
     if len(data) == PAIR:
         return _of_bytes(data, "Base58", scheme, None)
     if len(data) in (KEY, 25):
@@ -158,7 +159,7 @@ def _of_base58(data: bytes, kind: Kind | None, scheme: Scheme | None) -> WalletK
     payload = data[:-4]
     if len(payload) not in (1 + KEY, 2 + KEY, EXTENDED):
         raise InputError(f"this Base58 text has {len(data)} bytes, so a part may be missing: give {FORMS}")
-    if with_checksum(payload) != data:
+    if libraries.to_base58check(payload) != text:
         raise InputError("the private key's checksum is wrong, so a character is mistyped or missing: copy it again")
     return _extended(payload, scheme) if len(payload) == EXTENDED else _wif(payload, kind, scheme)
 
@@ -193,7 +194,7 @@ def _extended(payload: bytes, scheme: Scheme | None) -> WalletKey:
     public_key = libraries.secp256k1_public_key(secret)
     steps = [0] if depth > ACCOUNT_DEPTH else [0, 0]
     first = _addresses(child(public_key, chain_code, steps), key.scheme, network, kinds)
-    xpub = to_base58(with_checksum(bytes.fromhex(public_version) + payload[4:45] + public_key))
+    xpub = libraries.to_base58check(bytes.fromhex(public_version) + payload[4:45] + public_key)
     hardened = (
         "Vertex can't derive hardened child keys. If the wallet uses a path like m/44'/60'/0'/0/0, "
         "import the account key (depth 3) instead."
@@ -240,5 +241,5 @@ def _ed25519(secret: bytes, form: str, key_format: KeyFormat) -> WalletKey:
         public_key = (libraries.ed25519_of_seed if key_format == "seed" else libraries.ed25519_of_scalar)(secret)
     except ValueError:
         raise InputError("this is not a valid Ed25519 private key, because it is 0: copy it again") from None
-    addresses = {"Solana": to_base58(public_key)}
+    addresses = {"Solana": libraries.to_base58(public_key)}
     return WalletKey("ed25519", form, public_key.hex(), addresses, Secret(secret), key_format=key_format)
