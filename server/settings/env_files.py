@@ -1,4 +1,9 @@
-"""Files such as `.env`, and `${NAME}` in their values, read as Docker Compose reads them."""
+"""Files such as `.env`, and `${NAME}` in their values, read as Docker Compose reads them.
+
+The dotenv libraries would silently give a secret or `VERTEX_NAME` another value than the containers get. python-dotenv
+1.2 expands `${B}` even in single quotes, and halves the backslashes there. django-environ 0.14 keeps a comment as part
+of the value, and skips `A = 1`. Neither expands `$B` or `$$`, or refuses a line whose quote is not closed.
+"""
 
 import re
 from collections.abc import Mapping

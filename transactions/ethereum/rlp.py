@@ -1,4 +1,9 @@
-"""Canonical RLP (Ethereum Yellow Paper, appendix B), in which each transaction has exactly one encoding."""
+"""Canonical RLP (Ethereum Yellow Paper, appendix B), in which each transaction has exactly one encoding.
+
+The `rlp` package limits neither the depth nor the number of items, and anyone who can request a signature chooses the
+input. Within `MAX_SIZE`, its version 5.0 took 110 MB of memory for 900 nested lists, raised RecursionError for 1,800,
+and needed over 40 times as long as this module for 131,000 items. Checking those limits first would be a decoder too.
+"""
 
 from collections.abc import Iterator, Sequence
 from itertools import count
