@@ -14,6 +14,7 @@ def saved_forms(text):
         "CRLF": windows.encode(),
         "UTF-16": windows.encode("utf-16"),
         "UTF-16, big-endian": codecs.BOM_UTF16_BE + text.encode("utf-16-be"),
+        "UTF-16 without a byte-order mark": windows.encode("utf-16-le"),
         "blank lines and spaces": untidy.encode(),
         "no last line break": text.rstrip("\n").encode(),
         "all at once": untidy.replace("\n", "\r\n").encode("utf-16"),
@@ -31,7 +32,7 @@ def unreadable_files(folder):
         "empty": (b"", "is empty"),
         "blank": (codecs.BOM_UTF8 + b"\r\n \r\n", "is empty"),
         "picture": (b"\x89PNG\r\n\x1a\n\0\0", "not UTF-8"),
-        "unmarked": ('{"a":1}\n'.encode("utf-16-le"), "UTF-16 without a byte-order mark"),
+        "cut": ('{"a":1}'.encode("utf-16")[:-1], "damaged UTF-16"),
         "page": (b"<html>\n<p>Sign in</p>\n", "is not a"),
         "refusal": (b'{"err_type":"access_denied"}\n', "is not a"),
     }

@@ -23,10 +23,11 @@ _COMMAND = re.compile(r"\$\([^\s()]+ .*\)|\A\$\(<?[\w./-]+\)\Z|\A`[^`]+`\Z")
 _ADDED_WORDS = re.compile(r"_(ENABLED?|REQUIRED?|SECONDS)(?=_|$)", re.IGNORECASE)
 # Scripts that call several vertices have variables such as VERTEX_A_ADMIN_TOKEN.
 _ONE_OF_SEVERAL = re.compile(r"[A-Z]+(_[A-Z0-9]|[0-9])_")
-# Kubernetes' service links, and variables of the compose files and of deployment scripts.
-_HARMLESS = re.compile(r".*_(SERVICE_(HOST|PORT\w*)|PORT(_[0-9]+_\w+)?)|VERTEX_(NAMESPACE\w*|BACKUP_PASSWORD(_FILE)?)")
-# Settings after which scripts name variables of their own, such as VERTEX_BACKUP_DIR.
-_COMMON_WORDS = ("VERTEX_NAME", "VERTEX_BACKUP", "VERTEX_KEYSTORE", "VERTEX_EXPORT", "VERTEX_DEBUG")
+# Safeguards that would silently keep a weaker default under a longer name, such as VERTEX_RATE_LIMIT.
+_SAFEGUARD = re.compile(
+    r"VERTEX_(TWO_PERSON|PASSKEYS|PASSWORDS|OIDC_GROUPS|APPROVAL_LIFE|ETHEREUM_MAX_FEE|(GUESS_|PASSWORD_)?RATE)"
+    r"(?!.*_(PORT|SERVICE_HOST))"  # Kubernetes' service links
+)
 
 
 @dataclass(frozen=True)
@@ -72,9 +73,6 @@ class Environment:
                 self.problems[name] = str(error)
         for name, meant in mistyped(settings, variables):
             self.problems[name] = f"{name!a} is not a setting: rename it to {meant}, or remove it"
-        for name, meant in _extended(settings, variables):
-            if name not in self.problems:
-                self.warnings.append(f"{name!a} is not a setting and is ignored: check whether you meant {meant}")
 
     def __call__(self, name: str) -> Any:
         return self.values[name]
@@ -131,14 +129,13 @@ def one_line(text: str) -> str:
 
 
 def mistyped(settings: Mapping[str, Setting], variables: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield each variable whose name is a near miss of a setting's name, or surely extends it, with that name."""
-    # Scripts keep further secrets under names such as VERTEX_ADMIN_TOKEN_ALPHA.
-    unsure = {name for name, setting in settings.items() if setting.secret or name in _COMMON_WORDS}
-    longer = {name: meant for name, meant in _extended(settings, variables) if meant not in unsure}
+    """Yield each variable whose name is a near miss of a setting's, or extends a safeguard's, with that name."""
     known = {*settings, *(f"{name}_FILE" for name in settings)}
     for name in sorted(variables.keys() - known):
         shortened = _ADDED_WORDS.sub("", name)
-        meant = shortened if shortened in known else near_miss(shortened, known) or longer.get(name)
+        meant = (
+            shortened if shortened in known else near_miss(shortened, known) or _unset_safeguard(name, known, variables)
+        )
         if meant is None or _ONE_OF_SEVERAL.match(name):
             continue
         # A required setting that is set was not mistyped. So DATABASE_URI then belongs to another program.
@@ -147,12 +144,12 @@ def mistyped(settings: Mapping[str, Setting], variables: Mapping[str, str]) -> I
             yield name, meant
 
 
-def _extended(settings: Mapping[str, Setting], variables: Mapping[str, str]) -> Iterator[tuple[str, str]]:
-    """Yield each variable whose name is that of an unset setting with a suffix, and the name of this setting."""
-    for name in sorted(variables):
-        meant = max((each for each in settings if name.startswith(each)), key=len, default=None)
-        if meant and not variables.keys() & {meant, f"{meant}_FILE"} and not _HARMLESS.fullmatch(name):
-            yield name, meant
+def _unset_safeguard(name: str, known: set[str], variables: Mapping[str, str]) -> str | None:
+    """Return the safeguard whose name begins this variable's name, unless it is set too."""
+    found = _SAFEGUARD.match(name)
+    if found is None or found[0] not in known or variables.keys() & {found[0], f"{found[0]}_FILE"}:
+        return None
+    return found[0]
 
 
 def about_file(path: Path, error: InputError) -> str:
@@ -166,15 +163,14 @@ def _file_of(name: str, variables: Mapping[str, str]) -> Path | None:
 
 
 def _saved(name: str, path: Path, *, keep_mark: bool) -> str:
-    """Return the text in a setting's file. With `keep_mark`, the byte-order mark of UTF-8 and Ctrl-Z stay."""
+    """Return the text in a setting's file. With `keep_mark`, the byte-order mark of UTF-8 stays."""
     try:
         data = files.read_bytes(path)
         text = files.decode(data, str(path))
     except InputError as error:
         raise InputError(f"{name}_FILE {about_file(path, error)}") from None
     mark = "\ufeff" if keep_mark and data.startswith("\ufeff".encode()) else ""
-    end = files.CTRL_Z if keep_mark and data.endswith(files.CTRL_Z.encode()) else ""
-    return (mark + text + end).strip()
+    return (mark + text).strip()
 
 
 def _value(name: str, setting: Setting, written: str, variables: Mapping[str, str], *, is_literal: bool) -> Any:
@@ -203,16 +199,18 @@ def _flaw(name: str, setting: Setting, written: str, variables: Mapping[str, str
         return "has a byte-order mark: save it as UTF-8 without one"
     if (setting.exact or setting.binds) and text != written.removeprefix("\ufeff"):
         return "has quotes, spaces or a line break (CR) around it, which could be part of it: remove them"
-    # An installation of 0.1.0 may rely on `$X` standing for the variable X, or for the setting's default.
+    # Data may be stored under the value that django-environ gives `$X`: the variable X, or the setting's default.
     was_replaced = text.lstrip("$") in variables or (setting.binds and setting.default is not REFUSED)
     if _PLACEHOLDER.fullmatch(text) or (text.startswith("$") and was_replaced):
         return "looks like the name of another variable: write the value itself"
     if _COMMAND.search(text):
         return f"looks like a shell command, which is never run: write the value itself, or name a file in {name}_FILE"
-    if text.startswith(_CURLY_QUOTES) and text.endswith(_CURLY_QUOTES):
-        return "has curly quotes around it: remove them"
-    if re.search(r"\s#|^#.*\s", text):
-        return "contains a comment (#), which would be part of the value: remove it"
+    # A comment would be a guessable secret, a wrong PIN can lock the HSM, and a bound value can never be corrected.
+    if setting.secret or setting.binds:
+        if text.startswith(_CURLY_QUOTES) and text.endswith(_CURLY_QUOTES):
+            return "has curly quotes around it: remove them"
+        if re.search(r"\s#|^#.*\s", text):
+            return "contains a comment (#), which would be part of the value: remove it"
     if not re.sub(r"[\t\r\n]", "", text).isprintable():
         return "contains an invisible character: type it again"
     return None

@@ -98,16 +98,13 @@ def test_junk_does_not_hide_a_changed_event(run, saved, junk):
     assert (code, "event 1: was changed" in printed) == (1, True)
 
 
-def test_log_joined_by_copy_is_intact(run, saved):
-    assert run(saved(LOG.encode() + b"\x1a"), "--key", KEY) == run(STORED, "--key", KEY)
-
-
 def test_line_that_is_no_json_leaves_the_log_unverified(run, saved):
     wrapped = "".join(f"{line[at : at + 120]}\n" for line in LOG.splitlines() for at in range(0, len(line), 120))
     for data, line in (
         (b"Container a Running\n" + LOG.encode(), 1),
         (wrapped.encode(), 2),
         (LOG[:-50].encode(), 7),
+        (LOG.encode() + b"\x1a", 8),
         (LOG.encode() + LOG.encode("utf-16"), 8),
         (LOG.encode().replace(b"actor", b"act\0r"), 2),
         (LOG.replace('"seq":2,', '"seq":2').encode(), 3),

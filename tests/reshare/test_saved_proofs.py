@@ -61,7 +61,6 @@ def test_junk_in_a_proof_fails_the_check(run):
 
 
 def test_line_that_is_no_json_leaves_the_proof_unverified(run):
-    assert run(PROOF.encode() + b"\x1a") == run(STORED)
     for data, line in (
         (b"Container a Running\n" + PROOF.encode(), 1),
         (f"{PROOF[:120]}\n{PROOF[120:]}".encode(), 1),

@@ -195,7 +195,6 @@ INVALID_JSON = {
     b'{"a": NaN}': "NaN",
     b'"{\\"a\\": 1}"': "encoded twice",
     b'{"a": 1, "a": 2}': "twice: a",
-    '{"a": 1}'.encode("utf-16-le"): "byte-order mark",
     '{\n"a": "é"}'.encode("latin-1"): "line 2 is not UTF-8",
 }
 

@@ -11,6 +11,7 @@ SAVED = {
     "CR": lambda text: text.replace("\n", "\r").encode(),
     "UTF-16 of PowerShell": lambda text: ("\ufeff" + text.replace("\n", "\r\n")).encode("utf-16-le"),
     "UTF-16 big-endian": lambda text: ("\ufeff" + text).encode("utf-16-be"),
+    "UTF-16 without a byte-order mark": lambda text: text.encode("utf-16-le"),
     "UTF-32": lambda text: text.encode("utf-32"),
     "blank lines": lambda text: ("\n" + text.replace("\n", "\n \n")).encode(),
     "spaces": lambda text: (" " + text.replace("\n", " \t\n")).encode(),
@@ -38,10 +39,19 @@ def test_lines_keep_their_numbers_in_joined_files(path):
     assert list(files.read_lines(path)) == [(1, "a"), (3, "b")]
 
 
+def test_lines_before_a_bad_byte_are_read(path):
+    path.write_bytes(b"one\ntwo\n\xff\n")
+    lines = files.read_lines(path)
+    assert [next(lines), next(lines)] == [(1, "one"), (2, "two")]
+    with pytest.raises(InputError, match="line 3 is not UTF-8"):
+        next(lines)
+
+
 @pytest.mark.parametrize(
     ("data", "cause"),
     [
-        ("secret".encode("utf-16-le"), "byte-order mark"),
+        (b"secret\n\n\0", "line 3 is not UTF-8"),
+        (b"\0\1\2secret", "is not text"),
         ("secret".encode("utf-16")[:-1], "damaged"),
         ("\nsecret é".encode("cp1252"), "line 2 is not UTF-8"),
     ],

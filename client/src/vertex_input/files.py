@@ -2,10 +2,15 @@
 
 Editors and shells add byte-order marks, CRLF, blank lines and spaces, and PowerShell writes UTF-16. None of these
 changes what a file means. Each function raises InputError with the file's name and the cause.
+
+`json.detect_encoding`, with which `json.loads` reads bytes, chooses the encoding. It follows a byte-order mark, and
+otherwise means UTF-8 unless one of the first two bytes is NUL (RFC 4627, section 3). Unlike `webencodings`, it adds no
+dependency to the client, or to the copy of `audit.verify` that auditors run.
 """
 
-import codecs
 import io
+import json
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -15,15 +20,7 @@ from vertex_input.values import unquoted
 
 MAX_FILE = 4 << 20  # bytes of a file that is read whole
 MAX_LINE = 16 << 20  # characters of one line
-CTRL_Z = "\x1a"  # `copy a+b` on Windows ends a file with it
-
-# UTF-32 comes first, because its little-endian mark begins like that of UTF-16.
-MARKS = (
-    (codecs.BOM_UTF32_LE, "utf-32"),
-    (codecs.BOM_UTF32_BE, "utf-32"),
-    (codecs.BOM_UTF16_LE, "utf-16"),
-    (codecs.BOM_UTF16_BE, "utf-16"),
-)
+_NOT_TEXT = re.compile(r"[\0\ud800-\udfff]")  # a surrogate stands for a byte that is not UTF-8
 
 
 def read_bytes(path: Path, limit: int = MAX_FILE) -> bytes:
@@ -57,37 +54,36 @@ def read_lines(path: Path, limit: int = MAX_LINE) -> Iterator[tuple[int, str]]:
 
 
 def lines_of(file: io.BufferedReader, name: str, limit: int = MAX_LINE) -> Iterator[tuple[int, str]]:
-    """Yield the lines of an open file, such as standard input, like `read_lines`. `name` names it in errors."""
-    text = io.TextIOWrapper(file, encoding_of(file.peek(4)[:4]), errors="surrogateescape")
-    try:
+    """Yield the lines of an open file, like `read_lines`. `name` names it in errors."""
+    with _as_text(file, name) as text:
         for number, line in enumerate(iter(lambda: text.readline(limit + 1), ""), 1):
             if len(line.removesuffix("\n")) > limit:
                 raise InputError(f"{name}, line {number} is longer than the limit of {limit:,} characters")
             _check_text(line, name, number)
             # Files that were joined with `cat` have a mark at the start of each part.
-            if line := line.removeprefix("\ufeff").removesuffix(CTRL_Z).strip():
+            if line := line.removeprefix("\ufeff").strip():
                 yield number, line
-    except UnicodeError:
-        raise _damaged(name) from None
-    finally:
-        if not text.closed:
-            text.detach()
 
 
 def decode(data: bytes, name: str) -> str:
     """Return the text of saved bytes, like `read_text`. `name` names them in errors."""
-    try:
-        text = data.decode(encoding_of(data), "surrogateescape")
-    except UnicodeError:
-        raise _damaged(name) from None
-    text = text.removesuffix(CTRL_Z).replace("\r\n", "\n").replace("\r", "\n")
+    with _as_text(io.BufferedReader(io.BytesIO(data)), name) as file:
+        text = file.read()
     _check_text(text, name, 1)
     return text
 
 
-def encoding_of(start: bytes) -> str:
-    """Return the encoding of a file that begins with these bytes."""
-    return next((encoding for mark, encoding in MARKS if start.startswith(mark)), "utf-8-sig")
+@contextmanager
+def _as_text(file: io.BufferedReader, name: str) -> Iterator[io.TextIOWrapper]:
+    """Decode a file, and close it afterwards. The caller must pass all that it reads to `_check_text`.
+
+    Strict decoding would fail for a whole buffer, so a bad byte could hide a forgery in the lines before it.
+    """
+    try:
+        with io.TextIOWrapper(file, json.detect_encoding(file.peek(4)), "surrogateescape") as text:
+            yield text
+    except UnicodeError:
+        raise InputError(f"{name} is not text, or is damaged UTF-16: save it as UTF-8") from None
 
 
 @contextmanager
@@ -100,17 +96,6 @@ def _opened(path: Path) -> Iterator[io.BufferedReader]:
 
 
 def _check_text(text: str, name: str, first_line: int) -> None:
-    """Refuse NUL, and the surrogates that stand for bytes which are not UTF-8."""
-    if "\0" in text:
-        line = first_line + text.count("\n", 0, text.index("\0"))
-        place = f"{name}, line {line}" if line > 1 else name
-        raise InputError(f"{place} is not text, or is UTF-16 without a byte-order mark: save it as UTF-8")
-    try:
-        text.encode()
-    except UnicodeEncodeError as error:
-        line = first_line + text.count("\n", 0, error.start)
-        raise InputError(f"{name}, line {line} is not UTF-8: save the file as UTF-8") from None
-
-
-def _damaged(name: str) -> InputError:
-    return InputError(f"{name} looks like UTF-16 or UTF-32, but is damaged: save it as UTF-8")
+    if found := _NOT_TEXT.search(text):
+        line = first_line + text.count("\n", 0, found.start())
+        raise InputError(f"{name}, line {line} is not UTF-8 text: save the file as UTF-8")

@@ -100,14 +100,8 @@ class Lines:
             raise self._unreadable(error) from error
 
     def contains(self, *marks: str) -> bool:
-        """Return whether one of these texts occurs in the first MiB, even if the input is damaged."""
-        try:
-            with self._path.open("rb") as file:
-                start = file.read(_CHUNK)
-        except OSError as error:
-            raise self._unreadable(error) from error
-        text = start.decode(files.encoding_of(start), "replace")
-        return any(mark in text for mark in marks)
+        """Return whether a line has one of these texts. The lines after the first such line are not read."""
+        return any(mark in line for _, line in self for mark in marks)
 
     def _copy(self, path: Path) -> None:
         folder = mkdtemp()

@@ -116,7 +116,7 @@ SPELLINGS = {
     | each(("postgresql://h/v&sslmode=require", "postgresql://h/v?sslmode=disable&sslmode=require"), NO),
 }
 # Spellings that no setting accepts.
-NEVER = ("${VERTEX_A_VARIABLE_THAT_NOTHING_REPLACED}", "1 # on", "“1”", "1\u200b", "1\x1b[0m", "\udcff", "a\0")
+NEVER = ("${VERTEX_A_VARIABLE_THAT_NOTHING_REPLACED}", "1\u200b", "1\x1b[0m", "\udcff", "a\0")
 
 
 def kind_of(name):

@@ -17,6 +17,7 @@ SAVED = {
     "CRLF": lambda text: f"{text}\n".replace("\n", "\r\n").encode(),
     "blank lines": lambda text: f"\n\n  {text} \n\n".encode(),
     "UTF-16": lambda text: f"{text}\r\n".encode("utf-16"),
+    "UTF-16 without a byte-order mark": lambda text: f"{text}\r\n".encode("utf-16-le"),
     "UTF-16, big-endian": lambda text: f"\ufeff{text}\r\n".encode("utf-16-be"),
 }
 # Quotes and white space could be part of these values. Stored data depends on the first three.
@@ -46,9 +47,18 @@ def test_spelling_has_its_meaning_or_is_refused(name, tmp_path):
     assert {form: from_file(save(text)) for form, save in SAVED.items()} == dict.fromkeys(SAVED, meant)
     assert from_file(f"{text}\r\n".encode("utf-8-sig")) == (NO if name in BOUND else meant)
     assert from_file(f'"{text}"\n'.encode()) == (NO if name in EXACT else meant)
-    assert from_file(text.encode("utf-16-le")) is NO
+    assert from_file(f"{text}\r\n\x1a".encode()) is NO
     assert from_file(b"s3cr3t\xff") is NO
     assert meaning(name, {f"{name}_FILE": "s3cr3t"}) is NO
+
+
+def test_comment_or_curly_quotes_never_become_part_of_a_secret_a_bound_value_or_a_switch():
+    for name, setting in SETTINGS.items():
+        if setting.secret or setting.binds or kind_of(name) not in ("one_line", "path", "key_command", "items"):
+            text, _ = valid(name)
+            for written in (f"{text} # set by Ann", "# generate this with openssl rand -hex 32", f"“{text}”"):
+                assert meaning(name, {name: written}) is NO, (name, written)
+    assert meaning("VERTEX_PKCS11_TOKEN", {"VERTEX_PKCS11_TOKEN": "HSM #1"}) == "HSM #1"
 
 
 def test_empty_value_is_refused_or_changes_nothing(tmp_path):
@@ -89,7 +99,7 @@ def test_each_variable_reaches_its_setting():
 
 
 def test_one_message_names_all_bad_variables():
-    message = refusal(**dict.fromkeys(variables.SETTINGS, "s3cr3t # comment"))
+    message = refusal(**dict.fromkeys(variables.SETTINGS, "$(echo s3cr3t)"))
     assert sorted(line.split()[1] for line in message.splitlines()[1:]) == sorted(variables.SETTINGS)
     assert "s3cr3t" not in message
 
@@ -118,6 +128,7 @@ def test_no_setting_bypasses_the_reader():
         for folder in folders
         for path in (CHECKOUT / folder).rglob("*.py")
         if path not in (CHECKOUT / "vertex/command.py", CHECKOUT / "vertex/dotenv.py")  # they only fill the environment
+        if path != CHECKOUT / "server/settings/environment.py"  # the reader itself
         for found in re.findall(r"\w*\(?os\.(?:environ|getenv)[.\w]*(?:[(\[]\"\w+)?|from os import", path.read_text())
         if "DJANGO_SETTINGS_MODULE" not in found
     }

@@ -115,15 +115,11 @@ def test_variables_of_other_programs_are_ignored():
     assert load(**dict.fromkeys((*links, *others), "tcp://192.0.2.1:8000"))["VERTEX_TWO_PERSON"] is True
 
 
-def test_longer_name_that_may_belong_to_a_script_causes_only_a_warning(caplog):
-    harmless = ("VERTEX_NAMESPACE", "VERTEX_NAME_SERVICE_HOST", "VERTEX_RATE_PORT_80_TCP", "VERTEX_BACKUP_PASSWORD")
-    load(**dict.fromkeys(harmless, "a"), VERTEX_RATE="10/min", VERTEX_RATE_LIMIT="a")
-    assert caplog.messages == []
-    load(VERTEX_BACKUP_DIR="a", VERTEX_ADMIN_TOKEN_ALPHA=SECRET)
-    assert caplog.messages == [
-        "'VERTEX_ADMIN_TOKEN_ALPHA' is not a setting and is ignored: check whether you meant VERTEX_ADMIN_TOKEN",
-        "'VERTEX_BACKUP_DIR' is not a setting and is ignored: check whether you meant VERTEX_BACKUP",
-    ]
+def test_longer_name_is_refused_only_for_a_safeguard_that_is_not_set():
+    scripts = ("VERTEX_NAMESPACE", "VERTEX_BACKUP_DIR", "VERTEX_ADMIN_TOKEN_ALPHA", "VERTEX_RATE_PORT_80_TCP")
+    assert load(**dict.fromkeys(scripts, "a"), VERTEX_PASSKEYS="1", VERTEX_PASSKEYS_ONLY="a")["VERTEX_PASSKEYS"]
+    for name in ("VERTEX_PASSKEYS", "VERTEX_PASSWORDS", "VERTEX_TWO_PERSON", "VERTEX_ETHEREUM_MAX_FEE"):
+        assert f"rename it to {name}," in refusal(**{f"{name}_ONLY": "1"})
 
 
 def test_line_of_an_env_file_is_no_value(tmp_path):
@@ -133,10 +129,12 @@ def test_line_of_an_env_file_is_no_value(tmp_path):
         assert ("begins with its own name" in message, SECRET in message) == (True, False)
 
 
-def test_ctrl_z_is_ignored_unless_stored_data_may_depend_on_it(tmp_path):
-    (tmp_path / "secret").write_text(f"{SECRET}\r\n\x1a")
-    assert load(VERTEX_ADMIN_TOKEN_FILE=str(tmp_path / "secret"))["VERTEX_ADMIN_TOKEN"] == SECRET
-    assert "VERTEX_LITERAL" in refusal(VERTEX_SECRET_KEY="", VERTEX_SECRET_KEY_FILE=str(tmp_path / "secret"))
+@pytest.mark.parametrize("value", [f"\ufeff{SECRET}", f"{SECRET}\x1a", f"“{SECRET}” # é"])
+def test_literal_setting_keeps_each_character_of_its_file(tmp_path, value):
+    (tmp_path / "secret").write_bytes(f"{value}\r\n".encode())
+    given = {"VERTEX_SECRET_KEY": "", "VERTEX_SECRET_KEY_FILE": str(tmp_path / "secret")}
+    assert "VERTEX_LITERAL" in refusal(**given)
+    assert load(**given, VERTEX_LITERAL="VERTEX_SECRET_KEY")["SECRET_KEY"] == value
 
 
 def test_database_password_may_contain_a_number_sign():
