@@ -15,7 +15,6 @@ from console.summaries.quorum_risks import (
     OTHER_SIZE,
     UNUSUAL,
     forecast_warnings,
-    owner_advice,
     planned_move_warnings,
     terms_warnings,
 )
@@ -88,7 +87,6 @@ def new_key_summary(case: Case) -> Summary:
         replaces=_SHOWN,
         asked_by=plan["asked_by"],
         until=datetime.fromisoformat(plan["until"]),
-        advice=owner_advice(statement) if case.is_open else (),
     )
 
 
@@ -105,7 +103,7 @@ def planned_move_summary(case: Case) -> Summary:
         _facts(case),
         _ids(case),
         replaces=(*_SHOWN, *_OF_MOVES, CHANGED_KEYS),
-        advice=chain(left_out_advice(case.subject), owner_advice(statement)) if case.is_open else (),
+        advice=left_out_advice(case.subject) if case.is_open else (),
         asked_by="" if paused else plan["asked_by"],
         until=None if paused else datetime.fromisoformat(plan["until"]),
         changes=_changes(statement),

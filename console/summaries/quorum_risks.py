@@ -14,9 +14,7 @@ from console.toolkit.wording.labels import Text, bold, counted, joined, quoted
 from console.toolkit.wording.parties import digits_label, holder_label
 from console.toolkit.wording.plans import absent_text, listed, only_asks_itself
 from console.toolkit.wording.policy_change import unchecked_warnings
-from keys.models import ApiUser
 from keys.names import unverified_label
-from keys.users import api_keys_issued
 from peers.plans.quorums import planned_risks
 from reshare.orders.move_decision import CHANGED_KEYS
 from reshare.status.quorum_risks import WORDS, QuorumRisk, RiskKind
@@ -112,7 +110,14 @@ def terms_warnings(statement: Statement) -> Iterator[Risk]:
         yield caution("The other holders' rules won't apply here.", "Check that your own policy is strict enough.")
     yield from _only_signed_by(statement)
     if issued := terms.get("api_keys_of_owner"):
-        yield _api_keys(terms["owner"], issued)
+        yield caution(
+            format_html(
+                "The owner {} has API keys, whose holders can ask for signatures. They were given to: {}.",
+                bold(terms["owner"]),
+                ", ".join(sorted(set(issued.values()))),
+            ),
+            "Choose another owner if they should not use this key.",
+        )
     if (closed := terms["keys_without_callers"]) and not only_asks_itself(statement["plan"]):
         which = f": {closed} of {keys} keys" if closed < keys else ""
         advice = "To accept some, change the settings: tick the peers, and choose a policy that checks what is signed."
@@ -160,23 +165,9 @@ def forecast_warnings(statement: Statement) -> Iterator[Risk]:
         yield caution(text, "If that company makes the payments, ask the new holders to give it permission.")
 
 
-def owner_advice(statement: Statement) -> Iterator[Risk]:
-    """Yield the warning about the owner's API keys if the statement lacks them, as those of 0.2.0 do."""
-    if (terms := statement.get("terms")) and "api_keys_of_owner" not in terms:
-        owner = ApiUser.objects.filter(name=terms["owner"]).first()
-        if owner is not None and (issued := api_keys_issued(owner)):
-            yield _api_keys(owner.name, issued)
-
-
 def _waiver(callers: list[str]) -> Risk:
     text = format_html("{} can get anything signed that no rule refuses.", listed(callers))
     return danger(text, "Reject unless you trust them with all funds.")
-
-
-def _api_keys(owner: str, issued: Mapping[str, str]) -> Risk:
-    text = "The owner {} has API keys, whose holders can ask for signatures. They were given to: {}."
-    holders = ", ".join(sorted(set(issued.values())))
-    return caution(format_html(text, bold(owner), holders), "Choose another owner if they should not use this key.")
 
 
 def _only_signed_by(statement: Statement) -> Iterator[Risk]:

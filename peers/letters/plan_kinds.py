@@ -70,7 +70,8 @@ class Ask(Letter, frozen=True, tag="plan"):
     `stages` are those of all vertices, for people. With `wants_proofs`, the answer must have the recipient's party
     proofs. `request_id` comes with `text`. It is the caller's X-Request-Id, which the recipient must validate.
     With `queued`, the plan waits for the driver's other plans, so the next question may take minutes.
-    `equal_deadlines` are the vertices whose release refuses different reshare deadlines. Such a driver sends None.
+    `equal_deadlines` are the vertices whose position lacks `own_deadlines`. Unless it is an empty list, the recipient
+    refuses the plan, because they or the driver run an unsupported release.
     """
 
     plan: UUID
@@ -96,7 +97,7 @@ class Position(Letter, frozen=True, tag="position"):
     With the stage `ready`, it is about their old backups, and ends at `until` (Unix seconds).
     `busy` are the keys that can't begin an attempt now, and `done` the finished ones. `driver` has this `turn`.
     With `no_grant`, the sender joins on terms under which the initiator can't ask it to sign with some key.
-    With `own_deadlines`, its release accepts reshare deadlines that differ from its own.
+    Supported releases set `own_deadlines` once they have stored the plan, and the driver refuses a vertex without it.
     """
 
     plan: UUID

@@ -2,7 +2,6 @@
 
 A vertex gets a signature if t - 1 other holders sign for it. A holder without a statement may sign for anybody.
 
-Statements are fields of existing letters, because release 0.2.0 rejects unknown kinds but ignores unknown fields.
 Holders report an absent party's last statement under their own signatures, since a joining vertex may lack its card.
 Spending counts aren't passed on, because they could be false, late or missing.
 """
@@ -30,7 +29,7 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     * `former`, `threshold`: the number of further parties that have held the key today, and today's smallest t.
     * `refused`: those that are missing in the last statement of a holder that the plan doesn't name.
     * `refresh_days`, `confirms_refresh`: its schedule, and whether a refresh deletes its share without an operator.
-    * `knows_signed_by`: whether a joining vertex can enforce that rule.
+    * `knows_signed_by`: set by every joining vertex. Only peers on 0.7.0 read it, before they pass on that rule.
     """
 
     callers: list[int] = []
@@ -94,7 +93,7 @@ class Access:
         if holder in self.chosen:
             return caller in self.chosen[holder]
         if (grant := self.stated.get(holder)) is None:
-            return None if holder in self.plan.old else True  # the default of 0.2.0
+            return None if holder in self.plan.old else True  # a driver can withhold a joiner's statement
         is_default = holder not in self.plan.old and caller in self.default_callers
         return is_default or self._number[caller] in (*grant.callers, *grant.adds)
 

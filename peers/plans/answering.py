@@ -238,9 +238,8 @@ def _on_question(received: ReceivedLetter, sender: str, letter: Ask, state: Plan
         return
     _confirm_decision(state, as_of=state.now)
     state.heard[sender].queued = letter.queued
-    older = [sender] if letter.equal_deadlines is None else letter.equal_deadlines
-    for vertex, heard in state.heard.items():
-        heard.equal_deadlines = vertex in older
+    if letter.equal_deadlines != []:
+        state.refuse_unsupported(letter.equal_deadlines[0] if letter.equal_deadlines else sender)
     for vertex, stage in letter.stages.items():
         if vertex in state.heard:
             state.heard[vertex].stage, state.heard[vertex].decision = stage, None

@@ -19,8 +19,9 @@ _POLICY, _CONFLICT, _BAD, _FAILED = (
     "executor_result",
 )
 IF_GONE = "If a vertex or its share is lost, reshare without that vertex, and list it as `absent`"
-# Released clients match on these words, and release 0.4.0 stored them without `PlanRefusal.uncertain`.
+# A stored refusal may end with these words and lack `PlanRefusal.uncertain`, so don't change them.
 UNCERTAIN = ". Others may have finished the move without this vertex"
+_UNSUPPORTED = "{about} runs a release that {vertex} doesn't support: upgrade {about} and try again"
 # The error type and the sentence for each code.
 _CODES = {
     "rejected": (_POLICY, "the operators of {vertex} rejected the request"),
@@ -37,20 +38,18 @@ _CODES = {
     "custodian": (
         _BAD,
         "{vertex} has not enrolled the custodian {custodian}, or has removed them: enrol them there, starting with "
-        "`vertex-client custodians challenge`. If {vertex} runs 0.3.0, all new custodians must be enrolled there first",
+        "`vertex-client custodians challenge`",
     ),
     "custodian_name": (_BAD, "{vertex} already has another custodian named {custodian}: choose a different name"),
     "custodian_owner": (
         _BAD,
         "{vertex} enrolled the custodian {custodian} with a different owner: all vertices must agree on the owner",
     ),
-    "old_release": (_BAD, "{vertex} runs release 0.2.0, which doesn't support recovery kits: upgrade it and try again"),
-    "old_form": (_BAD, "{about} offers only the old multiplication protocol, which {vertex} rejects: upgrade {about}"),
-    "old_joiner": (
-        _POLICY,
-        "{vertex} requires signed requests, but {about} runs a release that can't verify them: upgrade {about} and "
-        "try again",
-    ),
+    "unsupported": (_BAD, _UNSUPPORTED),
+    # Only stored plans and the letters of peers have these three codes.
+    "old_release": (_BAD, "{vertex} runs a release that doesn't support recovery kits: upgrade it and try again"),
+    "old_form": (_BAD, _UNSUPPORTED),
+    "old_joiner": (_POLICY, _UNSUPPORTED),
     "many_kits": (
         _BAD,
         "this key already has the maximum number of kits that a quorum change supports: try again with the custodians "

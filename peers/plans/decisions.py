@@ -100,8 +100,7 @@ class NewKey(PlanDecision):
             "policies": facts.passed_on(state)[0],
             **facts.reason_of(state),
         }
-        if state.callers:  # a plan that 0.2.0 has stored has none
-            statement["plan"]["outlook"] = grants.forecast_of(state, state.keys[0])
+        statement["plan"]["outlook"] = grants.forecast_of(state, state.keys[0])
         return _question(statement, Offer(state))
 
     def carry_out(self, decision: Decision) -> None:

@@ -57,7 +57,6 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
         state.changed()
     heard.stage, heard.decision, heard.unreachable = position.stage, position.decision, False
     heard.no_grant, heard.until = position.no_grant, position.until
-    heard.equal_deadlines = not position.own_deadlines and position.stage not in ("unknown", "refused")
     heard.busy, heard.done, heard.at = position.busy, position.done, state.now.timestamp()
     for index, cause in position.left_out.items():
         if index < count and state.keys[index].stage == "idle":
@@ -71,6 +70,9 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
         cause = msgspec.structs.replace(position.cause or Cause(vertex, "ended"), vertex=vertex)
         if state.in_stage("idle", "starting", "joining"):
             state.halt(state.reported(cause, vertex, position.turn))
+        return
+    if position.stage != "unknown" and not position.own_deadlines:
+        state.refuse_unsupported(vertex)
         return
     try:
         for index, proof in position.proofs.items():
@@ -242,7 +244,7 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
         request_id=plan.request_id if is_new else "",
         callers=state.callers if opens else {},
         queued=is_queued(state),
-        equal_deadlines=[other for other in state.others if state.heard[other].equal_deadlines],
+        equal_deadlines=[],
     )
 
 

@@ -11,7 +11,6 @@ from keys.models import ApiUser, KeyShare, Rule
 from keys.policies.callers import callers_by_share, callers_under, judges_content
 from keys.policies.received_rules import why_unusable
 from keys.policies.schedules import refresh_days
-from keys.policies.signed_by import SignedBy
 from peers.day_holders import day_holders
 from peers.letters.plan_kinds import Callers
 from peers.parties.statements import last_statements
@@ -144,20 +143,6 @@ def withdrawn(state: PlanState) -> list[KeyState]:
         if not {keeping[position] for position in stated[key.index].callers if position in keeping}
         <= callers[key.share_id]
     ]
-
-
-def joiner_without_signed_by(state: PlanState, key: KeyState) -> str | None:
-    """Return a joining vertex that can't enforce a rule `signed_by` which this vertex passes on, or None.
-
-    This spares operators a decision. The reshare itself also refuses such a party, whatever the driver has withheld.
-    """
-    rules = state.rules.get(state.own)
-    passed = [rules.policies[position] for position in rules.by_key[key.index]] if rules is not None else []
-    if not any(rule.kind == SignedBy.name for policy in passed for rule in policy.rules):
-        return None
-    stated = access_of(state, key).stated
-    heard = (vertex for vertex in state.content.joining if state.drives or vertex in stated)
-    return next((vertex for vertex in heard if not stated.get(vertex, Grant()).knows_signed_by), None)
 
 
 def forecast_of(state: PlanState, key: KeyState) -> dict[str, Any]:

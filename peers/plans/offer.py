@@ -8,7 +8,6 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from audit.models import Decision
 from keys.models import ApiUser, Policy, Rule
 from keys.policies.admission import check_rules_of_new_key
 from keys.policies.callers import effective_callers, judges_content, lock_callers
@@ -76,18 +75,8 @@ class Offer:
             return self.terms.callers
         if self.policy is not None and self.policy.callers:
             return sorted(self.policy.callers)
-        default = access_of(self.state, key).default_callers | self._earlier_callers
+        default = access_of(self.state, key).default_callers
         return self.state.members.names(default - {self.state.own})
-
-    @cached_property
-    def _earlier(self) -> Decision | None:
-        return earlier_decision(self.state)
-
-    @cached_property
-    def _earlier_callers(self) -> set[str]:
-        """The new quorum's vertices that stay default callers, because operators were asked about them before."""
-        shown = self._earlier.statement["terms"]["callers"] if self._earlier is not None else ()
-        return {*self.state.members.vertices({*shown} - self._callers_of_owner)} & {*self.state.content.new}
 
     def _schedule(self, key: KeyState) -> tuple[int | None, bool]:
         """Return the schedule and the grant that come with a key's rules. A policy of this vertex keeps its grants."""
@@ -191,8 +180,6 @@ class Offer:
             "keys_a_day": self.terms.keys_a_day,
             "problems": self.problems,
         }
-        if self._earlier is not None and still_holds(self._earlier, terms, self.owner):
-            return dict(self._earlier.statement["terms"])
         return {name: value for name, value in self._further_facts(callers).items() if value} | terms
 
     def _further_facts(self, callers: Sequence[tuple[list[str], list[KeyState]]]) -> dict[str, Any]:
@@ -252,31 +239,3 @@ class Offer:
         return policy_with_rules(
             policy, about=about, held=held, known=known, received=group.received, made=made, actor=actor
         )
-
-
-def earlier_decision(state: PlanState) -> Decision | None:
-    """Return the newest decision about a plan that 0.2.0 has stored, or None for other plans.
-
-    Such a plan has no statements about callers. That release had other default callers, and showed fewer facts.
-    """
-    if state.callers:
-        return None
-    about = Decision.objects.filter(kind__in=("new_key", "move"), subject=str(state.plan.id))
-    return about.filter(statement__has_key="terms").order_by("created_at").last()
-
-
-def still_holds(decision: Decision, terms: dict[str, Any], owner: ApiUser | None) -> bool:
-    """Return whether a decision has shown these terms, and no further person has got access to their owner since."""
-    if _normalised(decision.statement["terms"]) != _normalised(terms):
-        return False
-    if owner is None:
-        return True
-    if owner.owner_name and owner.created_at >= decision.created_at:
-        return False
-    issued = owner.api_keys.filter(public_id__in=list(api_keys_issued(owner)))
-    return not issued.filter(created_at__gte=decision.created_at).exists()
-
-
-def _normalised(terms: dict[str, Any]) -> dict[str, Any]:
-    """Return terms without the differences between releases that have no effect."""
-    return terms | ({"callers": sorted(terms["callers"])} if terms["callers"] else {"keys_without_callers": None})

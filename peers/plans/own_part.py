@@ -15,7 +15,7 @@ from peers.kits.checks import check_keys, custodian_refusal
 from peers.kits.handler import MAX_RELEASES, releases_of
 from peers.letters.plan_kinds import Position, Stage
 from peers.models import Plan
-from peers.plans import attempts, facts, grants, party_proofs, signatures
+from peers.plans import attempts, facts, party_proofs, signatures
 from peers.plans.decisions import kind_of
 from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
@@ -132,8 +132,6 @@ def open_plan(state: PlanState) -> None:
         holding = {holders.get(facts.keygen_id(party)) or STRANGER for party in unproven}
         if holding & keeping or not all(vertex in proofs for vertex in old):
             state.leave_out(key, state.own_refusal("invalid"))
-        elif joiner := grants.joiner_without_signed_by(state, key):
-            state.leave_out(key, state.own_refusal("old_joiner", about=joiner))
         else:
             unverified, names = unverified | (set(plan.old) - proofs.keys()), names | holding
     if not state.joins:  # the initiator's word on who holds these parties proves nothing

@@ -17,11 +17,9 @@ from peers.kits.decision import MakeKit
 from peers.models import Plan
 from peers.plans.decisions import NewKey, PlannedMove
 from peers.plans.progress import plan_detail
-from peers.plans.state import read
 from reshare.models import Move, MovedKey
 from reshare.orders.bulk_decision import DeleteShares
 from vertex.errors import ApiError
-from vertex.variables import SETTINGS
 
 KINDS_OF_REQUESTS = (NewKey.name, PlannedMove.name, MakeKit.name)
 _AT_A_JOINER = (
@@ -33,7 +31,6 @@ _ENDS: dict[str, str] = {
     Decision.State.VOID: "the request has ended",
     Decision.State.EXPIRED: "nobody approved it in time",
 }
-_DEADLINES = ("VERTEX_STORE_BY", "VERTEX_VOTE_BY")
 _NAMED = 5  # maximum number of operators that a sentence names
 
 
@@ -41,27 +38,7 @@ def notes_while_open(subject: str) -> dict[str, Any]:
     """Return the template's variables for a request that operators can approve now."""
     keys = MovedKey.objects.filter(move=UUID(subject), move__plan=None)
     joins = keys.exists() and not keys.exclude(facts__gid="").exists()
-    return {"deadlines_note": _deadlines_note(subject)} | ({"meaning": _AT_A_JOINER} if joins else {})
-
-
-def _deadlines_note(subject: str) -> str:
-    """Return a warning if a vertex of this reshare needs equal deadlines. Older releases don't tell theirs."""
-    plan = Plan.objects.filter(id=UUID(subject), kind="move").first()
-    if plan is not None:
-        state = read(plan)
-        older = state.members.names([vertex for vertex in state.others if state.heard[vertex].equal_deadlines])
-        cause = f"Because of an older release at {get_text_list(older, 'and')}" if older else ""
-    else:  # in a room the releases are unknown, but deadlines can differ only if somebody has changed them
-        is_changed = any(getattr(settings, name) != SETTINGS[name].default for name in _DEADLINES)
-        is_move = Move.objects.filter(id=UUID(subject)).exists()
-        cause = "If a vertex runs 0.5.0 or earlier" if is_changed and is_move else ""
-    if not cause:
-        return ""
-    return (
-        f"{cause}, this reshare fails unless all vertices have the same deadlines. "
-        f"This vertex has VERTEX_STORE_BY={settings.VERTEX_STORE_BY} and "
-        f"VERTEX_VOTE_BY={settings.VERTEX_VOTE_BY} (seconds). Compare them with the other companies before you approve."
-    )
+    return {"meaning": _AT_A_JOINER} if joins else {}
 
 
 def notes_when_closed(subject: str, last: Decision | None) -> dict[str, Any]:

@@ -49,7 +49,7 @@ class MadeKey:
 class Other:
     """A peer, with its private keys. It passes `policies` on for each key.
 
-    `states` returns its statement about each key of a plan. Without it, the peer runs 0.2.0.
+    `states` returns its statement about each key of a plan. Without it, the peer makes no statement.
     """
 
     peer: Peer

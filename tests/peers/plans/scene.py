@@ -70,6 +70,7 @@ class Scene:
         self.relay = ""  # the URL of the relay that delivers the peers' letters, if that is not the default one
         self.declined: list[str] = []  # the rooms to which this vertex has said that it won't come
         self.joined: dict[str, list[str]] = {}  # the keygen ids of the new quorum, for each room that it has joined
+        self.unsupported: set[str] = set()  # the peers whose letters lack the fields that supported releases send
         self._made: dict[str | None, MadeKey] = {}
 
     def vertices(self, names: Iterable[str]) -> list[str]:
@@ -81,7 +82,7 @@ class Scene:
         return [name for name in self.others if self.ids[name] in vertices]
 
     def signs_for(self, **callers: str | None) -> None:
-        """Let these peers state these callers. None stands for a peer of 0.2.0."""
+        """Let these peers state these callers. With None, a peer's statement is missing."""
         for name, own in callers.items():
             stated = lambda content, own=own: Grant(numbers(content, self.vertices(own)), judges=True)  # noqa: E731
             self.others[name].states = None if own is None else stated
@@ -132,6 +133,10 @@ class Scene:
     def deliver(self, sender: str, letter: Any, *, age: int = 0) -> list[tuple[str, Any]]:
         """Handle a peer's letter, which it has written `age` seconds ago. Return the letters that this causes."""
         other, before = self.others[sender], len(self.sent)
+        if isinstance(letter, Ask) and sender not in self.unsupported:
+            letter = msgspec.structs.replace(letter, equal_deadlines=self.vertices(self.unsupported))
+        if isinstance(letter, Position):
+            letter = msgspec.structs.replace(letter, own_deadlines=sender not in self.unsupported)
         sealed = channel_between(other.keys, own_keys()).write(letter, now=int(time.time()) - age)
         claims = channel_to(other.peer).read(sealed)
         received = ReceivedLetter(
@@ -155,7 +160,7 @@ class Scene:
         stages: dict[str, Stage] = {self.ids[name]: "approval" for name in present}
         letter = Ask(content.id, 0, absent=self.vertices(absent), open=True, proofs=proofs, rules=rules, stages=stages)
         callers = {self.ids[name]: stated for name in present if (stated := self.others[name].callers(content))}
-        return msgspec.structs.replace(letter, **{"callers": callers, "equal_deadlines": []} | changes)
+        return msgspec.structs.replace(letter, **{"callers": callers} | changes)
 
     def asked(self, content: PlanContent, absent: str = "") -> Plan:
         """Let a peer's plan arrive, and let all vertices check it."""
@@ -175,7 +180,7 @@ class Scene:
             position = Position(
                 plan.id, stage, driver=self.ids[OWN], proofs=proofs, rules=rules, callers=other.callers(content)
             )
-            self.deliver(name, msgspec.structs.replace(position, **{"own_deadlines": True} | changes))
+            self.deliver(name, msgspec.structs.replace(position, **changes))
         plan.refresh_from_db()
 
     def checked(self, plan: Plan) -> Plan:

@@ -34,7 +34,7 @@ DEFAULTS = {
     "all could ask": (("cd", "bd", "bc"), "bc"),
     "one holder objects": (("c", "b", "b"), "b"),
     "the initiator's own word": (("bc", "", "c"), "c"),
-    "an older holder is not heard": (("c", "b", None), "bc"),
+    "a holder without a statement is not heard": (("c", "b", None), "bc"),
     "only the caller itself has made a statement": ((None, "bc", None), "b"),
     "no statements": ((None, None, None), "b"),
 }
@@ -90,12 +90,12 @@ def test_forged_statement_opens_no_decision(scene, fault):
 # This vertex grants nobody. The quorums, the peers' statements, and who newly gets signatures without this vertex.
 NEW_CALLERS = {
     "replacement": ("abc", 2, "abd", 2, {"b": "a", "c": "a"}, ""),
-    "joiner of an older release": ("abc", 2, "abd", 2, {"b": "a", "c": "a", "d": None}, "b"),
+    "joiner without a statement": ("abc", 2, "abd", 2, {"b": "a", "c": "a", "d": None}, "b"),
     "joiner whose owner grants a peer": ("abc", 2, "abd", 2, {"b": "a", "c": "a", "d": "b"}, "b"),
     "joiner that a policy names already": ("abc", 2, "abd", 2, {"b": "ad", "c": "a"}, "d"),
     "lower threshold": ("abc", 3, "abc", 2, {"b": "a", "c": "ab"}, "b"),
-    "holder of an older release": ("abc", 3, "abc", 2, {"b": None, "c": "a"}, "c"),
-    "holders of an older release, same threshold": ("abcd", 2, "abc", 2, dict.fromkeys("bcd"), ""),
+    "holder without a statement": ("abc", 3, "abc", 2, {"b": None, "c": "a"}, "c"),
+    "holders without a statement, same threshold": ("abcd", 2, "abc", 2, dict.fromkeys("bcd"), ""),
 }
 
 

@@ -15,7 +15,7 @@ pytestmark = pytest.mark.check
 
 MONTHLY = {"refresh_every_days": 30}
 UNATTENDED = MONTHLY | {"confirms_refresh": True}
-# The statements of b, c and the leaver d, and the joiner's schedule. None stands for a vertex of 0.2.0.
+# The statements of b, c and the leaver d, and the joiner's schedule. None stands for no statement.
 JOINED = {
     "only the leaver has a schedule": ([(None, True), (None, True), (30, True)], UNATTENDED),
     "one holder asks its operators": ([(30, True), (90, False), (None, True)], MONTHLY),

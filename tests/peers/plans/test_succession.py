@@ -6,10 +6,7 @@ import pytest
 
 from keys.models import ApiUser, Policy
 from peers.models import Peer
-from peers.plans.access import Grant
 from peers.plans.decisions import PlannedMove
-from tests.keys.callers import TWO_OF_THREE
-from tests.keys.policed import policy_of, rule
 from tests.peers.plans.callers import approved, callers, complete, granting
 from tests.peers.plans.scene import Role, Scene
 
@@ -93,13 +90,3 @@ def test_other_vertex_under_the_joiners_name_gets_nothing(scene: Scene) -> None:
     Peer.objects.filter(name="d").delete()
     Peer.objects.filter(name="e").update(name="d")
     assert callers(complete(plan)) == "b"
-
-
-@pytest.mark.parametrize("role", ["staying", "leaving"])
-@pytest.mark.parametrize("knows", [True, False])
-def test_holder_with_signed_by_asks_no_operator_about_a_joiner_of_an_older_release(scene, role, knows):
-    scene.others["d"].states = lambda content: Grant(knows_signed_by=knows)
-    plan = scene.waiting("move", role, policy=policy_of(rule("signed_by", **TWO_OF_THREE)))
-    [key] = scene.state(plan).keys
-    assert (plan.decision is not None, key.refusal is None) == (knows, knows)
-    assert knows or "upgrade d" in key.refusal.text
