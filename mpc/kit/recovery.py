@@ -43,7 +43,7 @@ class Drill(Message):
 
 
 class DatedDrill(Message):
-    """A drill, and a second proof that also covers its day, `days` after 1970-01-01. 0.3.0 gets only `drill`."""
+    """A drill, and a second proof that also covers its day, `days` after 1970-01-01."""
 
     drill: Drill
     days: Annotated[int, Meta(ge=0, le=_LAST_DAY)]

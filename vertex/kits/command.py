@@ -68,14 +68,13 @@ def _parser(prog: str) -> ArgumentParser:
     subparser = add("drill", pieces.drill, "Verify kits, and prove that a custodian can open them.", _kits, _own_key)
     _expected(subparser, required=False)
     subparser.add_argument("--out", **_FILE, help="new file for the proofs, which an operator then submits to a vertex")
-    subparser.add_argument("--undated", action="store_true", help="write undated proofs, for a vertex running 0.3.0")
 
     subparser = add(
         "open", pieces.open_pieces, "Seal a custodian's pieces to the recovering machine.", _kits, _own_key, _to
     )
     subparser.add_argument("--out", **_FILE, help="new file for the sealed pieces")
     subparser.add_argument("--drill", action="store_true", help="run a drill instead, like the `drill` command")
-    subparser.set_defaults(undated=False, custodian=[], threshold=None)
+    subparser.set_defaults(custodian=[], threshold=None)
 
     subparser = add(
         "recover", pieces.recover, "Combine custodians' pieces, and write the keys.", _kits, _own_key, _output

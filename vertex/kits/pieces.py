@@ -42,8 +42,7 @@ def drill(options: Namespace) -> Iterator[str]:
         yield "To check who else can open these kits, run `drill` with --public-key, --threshold and each --custodian."
     if options.out:
         yield f"The drill passed. Give {options.out} to an operator. It contains no secrets."
-        if not options.undated:
-            yield f"It is dated {_today()} by this machine's clock, and is valid for one year from that date."
+        yield f"It is dated {_today()} by this machine's clock, and is valid for one year from that date."
     else:
         yield "The drill passed. To record it on a vertex, you need a proof: use --out to write one."
 
@@ -141,7 +140,7 @@ def _open(options: Namespace, kits: Iterable[SavedKit], machine: bytes | None) -
             piece = recovery.open_piece(kit, key)
         notes = {"key": saved.title, "custodian": own}
         if machine is None:
-            blocks.append(_drill_block(kit, piece, None if options.undated else _today(), notes))
+            blocks.append(_drill_block(kit, piece, _today(), notes))
         else:
             blocks.append(block(PIECE, seal(machine, encode(piece), PURPOSE), **notes, machine=fingerprint(machine)))
         yield f"{saved.title}: opened as custodian {piece.number} ({checksum(kit)})"
@@ -153,8 +152,6 @@ def _today() -> date:
     return datetime.now(UTC).date()
 
 
-def _drill_block(kit: Kit, piece: recovery.Piece, day: date | None, notes: dict[str, str]) -> str:
-    if day is None:
-        return block(DRILL, encode(recovery.prove_drill(kit, piece)), **notes)
+def _drill_block(kit: Kit, piece: recovery.Piece, day: date, notes: dict[str, str]) -> str:
     with faults_of("the drill can't be dated"):
         return block(DRILL, encode(recovery.prove_dated_drill(kit, piece, days_at(day))), **notes, date=day.isoformat())

@@ -83,11 +83,9 @@ def test_only_named_keys_are_opened_and_recovered():
 def test_both_forms_of_a_drill_give_proofs_that_a_vertex_counts():
     ok("drill ecdsa.txt --key custodian-1.txt --out 1")
     ok("open ecdsa.txt --drill --key custodian-2.txt --out 2")
-    ok("drill ecdsa.txt --undated --key custodian-1.txt --out 3")
     for name in "12":
         check_dated_drill(verified(DATA).header, dated := decode(DatedDrill, *blocks_at(Path(name), DRILL)))
         assert (dated.drill.number, abs(day_of(dated) - datetime.now(UTC).date()).days <= 1) == (int(name), True)
-    check_drill(verified(DATA).header, decode(Drill, *blocks_at(Path("3"), DRILL)))
 
 
 def test_frozen_drills_are_valid():
