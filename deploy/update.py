@@ -159,8 +159,7 @@ def _after_conversion(directory: Path) -> list[str]:
     return [
         f"Then run this once, so that the new `backup` service can read the database: {ADD_BACKUP_ROLE}",
         f"The volumes, ports and relay are the same as in the first release: see {first_release.OVERRIDE}.",
-        f"{directory / ORIGINALS} contains the old files, including the master key. "
-        "Delete it once the vertex works.",
+        f"{directory / ORIGINALS} contains the old files, including the master key. Delete it once the vertex works.",
     ]
 
 

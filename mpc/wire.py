@@ -301,8 +301,7 @@ class Promise(Message):
     The dealer promises to take no further part in earlier attempts at this reshare. Participants that are not dealers
     broadcast this message with an empty commitment and receipt.
 
-    ``kits``: the certificates of the key's recovery kits that the sender knows. Without kits the field is not encoded,
-    so that release 0.2.0 can read the message. That release must not join a key with a kit, because it would forget it.
+    ``kits``: the certificates of the key's recovery kits that the sender knows. Without kits the field is not encoded.
     """
 
     commitment: Annotated[bytes, Meta(max_length=32)]

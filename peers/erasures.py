@@ -1,7 +1,7 @@
 """The letters by which a vertex tells a key's other holders when an erased share left its memory and snapshots.
 
-Each change of the facts is queued for each holder, and sent until that peer answers. Releases up to 0.4.0 answer too,
-without reading the claims. Claims are only displayed: neither the ledger nor the commit rule reads them.
+Each change of the facts is queued for each holder, and sent until that peer answers. Claims are only displayed:
+neither the ledger nor the commit rule reads them.
 """
 
 from collections import defaultdict
@@ -34,7 +34,7 @@ from reshare.models import Reshare
 from vertex.celery import enqueue
 from vertex.scheduling import age_backoff_expression, claim_due
 
-CURSOR = "erasures"  # marks these letters and their answers, because all releases repeat a question's cursor
+CURSOR = "erasures"  # marks these letters and their answers, because an answer repeats its question's cursor
 GIVE_UP_AFTER = timedelta(days=30)
 
 

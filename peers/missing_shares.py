@@ -1,7 +1,7 @@
 """The letters by which a vertex tells a key's other holders that its share is missing, or was found again.
 
 They reach holders that share no open room with it. A report is repeated without waiting for an acknowledgement, so it
-also reaches a peer whose database was restored. Releases up to 0.5.0 ignore it.
+also reaches a peer whose database was restored.
 """
 
 from collections import defaultdict
@@ -53,7 +53,7 @@ def missing_shares_task() -> None:
         for name in set(holders[bytes(report.gid)].values()) if due_at and report.message else ():
             by_peer[name].append(bytes(report.message or b""))
     for peer in Peer.objects.filter(name__in=by_peer.keys() - {None}):
-        # With this cursor, every release answers the letter without acting on it.
+        # With this cursor, the peer doesn't treat the letter as a question about parties.
         send_if_possible(peer.name, WhichParties(uuid4(), {}, erasures.CURSOR, share_reports=by_peer[peer.name]))
 
 

@@ -5,7 +5,7 @@ they have signed it. For a plan, the usual letters between the driver and the ot
 
 If peers don't respond within 90 s, operators see the decision with a `restore_warning`, and the vertex keeps asking.
 
-The wait is limited, because a silent or older peer never responds and must not block operators.
+The wait is limited, because a silent peer must not block operators.
 """
 
 from collections import defaultdict

@@ -23,7 +23,7 @@ class RequestedSignature(Struct, frozen=True, omit_defaults=True):
 
     With `may_wait`, the request stays open until `not_after` if operators must approve it. `request_id` is the
     caller's X-Request-Id, which the recipient must validate. `request_signatures` stand beside `body`, because
-    release 0.3.0 refuses a body with an unknown field.
+    they are not part of what is signed.
     """
 
     id: UUID
@@ -79,7 +79,7 @@ class Decided(Letter, frozen=True, tag="decided"):
     """The news that these decisions of the sender's operators no longer wait. It is repeated until `Settled` comes.
 
     After a restore, the sender asks whether the recipient still waits for the decisions `revived`, and whether it has
-    signed the sender's `requests`. Release 0.3.0 ignores both fields.
+    signed the sender's `requests`.
     """
 
     decisions: Decisions
@@ -120,8 +120,7 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     """The question which of these parties are the recipient's. Each comes with a proof that the sender shares its key.
 
     The answer repeats `cursor`. Both have `statements` about the keys of which their recipient is a known holder.
-    `ledger` begins an exchange of `LedgerEvidence`. Release 0.2.0 ignores that field, and would refuse a new kind of
-    letter.
+    `ledger` begins an exchange of `LedgerEvidence`.
     """
 
     topic: UUID
@@ -132,7 +131,7 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     drill_days: Digests = {}  # as in `LedgerEvidence`
     attempts: Digests = {}  # the same
     possession: Annotated[list[bytes], Meta(max_length=MAX_POSSESSION)] = []  # see `reshare.ledger.proofs_by_letter`
-    erasures: Annotated[list[Claim], Meta(max_length=MAX_LISTED)] = []  # see `peers.erasures`; 0.4.0 ignores them
+    erasures: Annotated[list[Claim], Meta(max_length=MAX_LISTED)] = []  # see `peers.erasures`
     share_reports: Annotated[list[bytes], Meta(max_length=MAX_LISTED)] = []  # see `peers.missing_shares`
 
 
@@ -150,10 +149,10 @@ class LedgerEvidence(Letter, frozen=True, tag="accounts"):
     """The sender's evidence about generations on which two ledgers differ, and its own digest for each, by `gid`.
 
     An empty digest asks for the recipient's evidence. `turn` counts the letters of this exchange. `drill_days` has
-    second digests, of the days from which drills count. Release 0.3.0 neither sends nor compares them.
+    second digests, of the days from which drills count.
 
     `attempts` has third digests, which include the open attempts. Only a letter with one gets those attempts in
-    response, because an absent holder of release 0.6.0 would erase its share without asking for proofs.
+    response, because a holder that sends none would erase its share without asking for proofs.
     """
 
     turn: Annotated[int, Meta(ge=1)]

@@ -1,6 +1,6 @@
 """Plans, their keys, and standing approvals of new keys.
 
-References to calls and shares have no constraint, because an earlier release must be able to delete old ones.
+References to calls and shares have no constraint, so a plan can outlive them.
 """
 
 import uuid
@@ -35,7 +35,7 @@ class Plan(models.Model):
     turn = models.PositiveIntegerField(default=0)
     relay = models.CharField(max_length=300, null=True)  # the driver's relay, or null before its first step
     relays = models.JSONField(default=dict, db_default={})  # the driver's `peers.plans.state.RelayRecord`, by URL
-    # The reason in `text`. It is empty if 0.3.0 has stored the plan, so that an upgrade changes no open decision.
+    # The reason in `text`. Operators read only this copy, which is empty in a plan that was stored without it.
     reason = models.CharField(max_length=200, default="", db_default="", blank=True)
     absent = models.JSONField(default=list)
     # The vertices that had signed no party when operators were asked, and the true holders' names.

@@ -6,7 +6,7 @@ from django.db import models
 class RefreshTry(models.Model):
     """The schedule's last try to refresh one key. It counts only while the key has the share `share_id`.
 
-    The ids have no constraint, because an earlier release must be able to delete their rows.
+    The ids have no constraint, so their rows may no longer exist.
     """
 
     class Cause(models.TextChoices):

@@ -131,7 +131,7 @@ def make_parties(state: PlanState) -> None:
     names = _Names(state, owner)
     hashes: dict[UUID | None, str] = {}
     shown = _shown_ids(lacking)
-    # See `awaited_keys`. Older releases don't protect such a policy, so a move's first batch still checks the hash.
+    # See `awaited_keys`. The first batch checks the hash, in case the policy changed before it counted as in use.
     has_begun = state.plan.kind == "move" and any(key.row.share_id for key in state.keys)
     for number, key in enumerate(lacking):
         row, about = key.row, state.content.keys[key.index]

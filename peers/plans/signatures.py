@@ -83,8 +83,8 @@ def enclosed_callers(rules: Rules) -> Callers | None:
 def sign_rules(digest: bytes, by_key: Sequence[Sequence[Mapping[str, Any]]], callers: Callers | None = None) -> Rules:
     """Return the signed policies of each key of a plan. Equal policies are stated once, and grants are dropped.
 
-    `callers` are enclosed as a policy that no key has, which 0.2.0 forwards and ignores. A joining vertex needs the
-    rules, so no driver can keep that statement from it.
+    `callers` are enclosed as a policy that no key has. A joining vertex needs the rules, so no driver can keep that
+    statement from it.
     """
     positions: dict[bytes, int] = {}
     listed = [

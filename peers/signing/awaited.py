@@ -40,5 +40,5 @@ def sweep() -> None:
 
 @shared_task(name="peers.decided")
 def decided_task(peer: str, _relay: str, decisions: list[str]) -> None:
-    """Inform a peer through all relays that these decisions no longer wait. Earlier releases use only `_relay`."""
+    """Inform a peer through all relays that these decisions no longer wait. Queued tasks have `_relay`."""
     send_if_possible(peer, Decided(list(map(UUID, decisions))))

@@ -50,7 +50,7 @@ class PeerStatus(Struct, frozen=True, omit_defaults=True):
     stored: Outcome = field(name="outcome")
     err_type: str = ""
     out: bool = False
-    is_changing: bool = False  # a flag, because 0.2.0 can't read a stored request with another outcome
+    is_changing: bool = False  # `changing` is stored as `failed` with this flag
     cause: str = ""  # as in `Reply`
 
     @classmethod

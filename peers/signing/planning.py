@@ -216,7 +216,7 @@ class _Plan:
         self._changes.keep(request)
 
     def _await_change(self, request: Request) -> None:
-        """Let a request wait for the news of a new share. The pause is for lost letters, and for older releases."""
+        """Let a request wait for the news of a new share. The pause is for lost letters."""
         self._pause(request, min(SHORTEST_PAUSE, (request.history.retry_pause() or SHORTEST_PAUSE) / 8))
 
     def _pause(self, request: Request, pause: timedelta) -> None:

@@ -335,7 +335,7 @@ class StandingApprovalListAnswer(serializers.Serializer[Any]):
 class RefreshedAnswer(KeyIdAnswer):
     """The new share, and the state of the old ones. Poll `GET /operations/{operation_id}` for updates."""
 
-    # The stored answers of 0.2.0 and earlier lack these fields.
+    # A stored answer may lack these fields.
     rid = Hex(32, required=False, help_text=help_texts.RID)
     reshare_state = serializers.ChoiceField(
         choices=Reshare.State.choices, required=False, help_text=help_texts.RESHARE_STATE

@@ -66,4 +66,3 @@ def test_page_leads_with_what_its_reader_needs(scene, operator, settings, name):
         Path(folder, name).write_text(answer.text)
     assert re.search(".*".join(map(re.escape, leading)), in_sight(answer)), in_sight(answer)
     assert [text for text in folded if text in in_sight(answer) or text not in visible(answer)] == []
-    assert "0.2.0" not in visible(answer)

@@ -171,7 +171,6 @@ def test_peer_with_an_erased_share_is_ahead_only_during_a_reshare(key, own, stat
     key.ask(signers=["b"])
     refuse("b", "share_erased")
     assert (Operation.objects.get().state, blamed()) == (state, ["b"] * (state == "failed"))
-    assert not SigningRequest.objects.filter(history__status__b__outcome="changing"), "0.2.0 could not read it"
 
 
 def test_invited_vertex_reports_its_new_share_and_takes_the_same_request_again(key, monkeypatch):
@@ -203,12 +202,12 @@ def held(key):
     return key
 
 
-@pytest.mark.parametrize("approved", ["before", "afterwards", "by 0.2.0"])
+@pytest.mark.parametrize("approved", ["before", "afterwards", "under the share's id"])
 def test_approval_of_a_signature_survives_and_is_used_once(held, approved):
     assert denial(held.old).waits
     if approved != "afterwards":
         decide_waiting_call(approve=True)
-    if approved == "by 0.2.0":
+    if approved == "under the share's id":
         call, holding = (
             GuardedCall.from_fields(held.old, "sign", SIGN),
             held.old.policy.rules.get(name="operator_approval"),

@@ -111,7 +111,7 @@ def test_silent_older_or_other_peer_holds_a_decision_only_for_a_while(key, opera
     decision = asked_by(key, "peer:beta")
     restore()
     assert list(questions()) == ["beta"]
-    deliver("beta", Settled([], is_receipt=True))  # the answer of 0.3.0
+    deliver("beta", Settled([], is_receipt=True))  # an answer that ignores the question
     deliver("gamma", Settled([decision.id], awaited=[decision.id]))
     assert state_of(decision) == ("proposed", True, True)
     assert Decision.objects.get().held_until < timezone.now() + timedelta(minutes=2)

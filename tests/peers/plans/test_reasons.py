@@ -79,6 +79,6 @@ def test_peer_refuses_a_request_with_a_long_or_unprintable_reason(scene, reason)
 def test_upgrade_adds_no_reason_to_a_decision_that_is_open(scene):
     content = CONTENTS["move"](scene, REASON)
     scene.deliver("b", scene.question(content))
-    Plan.objects.update(reason="")  # as 0.3.0 has stored it
+    Plan.objects.update(reason="")  # a plan that was stored without this copy
     scene.deliver("b", scene.opening(content))
     assert REQUEST_REASON not in scene.decision(Plan.objects.get()).statement
