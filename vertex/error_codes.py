@@ -33,7 +33,7 @@ class ErrorCode(StrEnum):
     PEER_UNAVAILABLE = "peer_unavailable"
     #: The request lacks enough valid request signatures. See docs/use/signed-requests.md.
     REQUEST_SIGNATURES_REQUIRED = "request_signatures_required"
-    #: The key requires signed requests, but a joining vertex runs a release that can't verify them.
+    #: Only in stored results: a joining vertex could not verify the key's signed requests.
     SIGNED_REQUESTS_UNSUPPORTED = "signed_requests_unsupported"
     #: The request has ended because a party or an operator did not respond in time.
     TIMED_OUT = "timed_out"

@@ -16,6 +16,7 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PublicKey
 from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat, load_pem_public_key
 
 from mpc.hashing import TH
+from mpc.params import RESHARE_PROTOCOL, RESHARE_PROTOCOLS
 from mpc.sealing import SealError, seal, unseal
 from peers.letters.fields import Time
 from peers.letters.kinds import Content
@@ -46,6 +47,7 @@ class Claims(msgspec.Struct, frozen=True):
     jti: UUID
     content: Content
     corrected: bool = False
+    reshare_protocol: str = RESHARE_PROTOCOLS[0]  # lets a plan fail before operators are asked
 
 
 _CLAIMS = msgspec.json.Decoder(Claims)
@@ -71,9 +73,9 @@ class Channel:
 
     def write(self, content: Content, *, now: int) -> bytes:
         """Return a letter to the peer. `now` is in Unix seconds."""
-        claims = msgspec.json.encode(Claims(self.fingerprint, now, uuid4(), content, corrected=True))
+        claims = Claims(self.fingerprint, now, uuid4(), content, corrected=True, reshare_protocol=RESHARE_PROTOCOL)
         key = jwt.Key.load(self.own.identity, "ES256")
-        return self.seal(jwt.api_jws.encode(claims, key, headers={"typ": TYPE}).encode())
+        return self.seal(jwt.api_jws.encode(msgspec.json.encode(claims), key, headers={"typ": TYPE}).encode())
 
     def seal(self, signed: bytes) -> bytes:
         """Encrypt a JWS for the peer."""

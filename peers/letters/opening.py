@@ -5,6 +5,7 @@ from datetime import datetime, timedelta
 
 from django.conf import settings
 
+from mpc.params import RESHARE_PROTOCOL
 from peers.letters import queries
 from peers.letters.envelope import BadLetter
 from peers.letters.kinds import Content
@@ -26,6 +27,7 @@ class ReceivedLetter:
     content: Content
     sent: int
     now: datetime
+    reshare_protocol: str = RESHARE_PROTOCOL
 
     @property
     def is_timely(self) -> bool:
@@ -54,7 +56,7 @@ def open_letter(relay: str, letterbox: str, letter: bytes) -> ReceivedLetter | N
     except BadLetter as bad:
         count_refusal(letterbox, bad.reason)
         return None
-    received = ReceivedLetter(peer, relay, claims.content, claims.iat, now)
+    received = ReceivedLetter(peer, relay, claims.content, claims.iat, now, claims.reshare_protocol)
     if not received.is_timely:
         count_refusal(letterbox, "clock")
     elif last_contact is None or last_contact < now - CONTACT_EVERY:

@@ -70,8 +70,6 @@ class Ask(Letter, frozen=True, tag="plan"):
     `stages` are those of all vertices, for people. With `wants_proofs`, the answer must have the recipient's party
     proofs. `request_id` comes with `text`. It is the caller's X-Request-Id, which the recipient must validate.
     With `queued`, the plan waits for the driver's other plans, so the next question may take minutes.
-    `equal_deadlines` are the vertices whose position lacks `own_deadlines`. Unless it is an empty list, the recipient
-    refuses the plan, because they or the driver run an unsupported release.
     """
 
     plan: UUID
@@ -88,7 +86,6 @@ class Ask(Letter, frozen=True, tag="plan"):
     request_id: str = ""
     callers: dict[Hex32, Callers] = {}
     queued: bool = False
-    equal_deadlines: Vertices | None = None
 
 
 class Position(Letter, frozen=True, tag="position"):
@@ -97,7 +94,6 @@ class Position(Letter, frozen=True, tag="position"):
     With the stage `ready`, it is about their old backups, and ends at `until` (Unix seconds).
     `busy` are the keys that can't begin an attempt now, and `done` the finished ones. `driver` has this `turn`.
     With `no_grant`, the sender joins on terms under which the initiator can't ask it to sign with some key.
-    Supported releases set `own_deadlines` once they have stored the plan, and the driver refuses a vertex without it.
     """
 
     plan: UUID
@@ -114,7 +110,6 @@ class Position(Letter, frozen=True, tag="position"):
     no_grant: bool = False
     callers: Callers | None = None
     until: Annotated[int, Meta(ge=0, lt=1 << 36)] | None = None
-    own_deadlines: bool = False
 
 
 class AttemptRoom(Struct, frozen=True):

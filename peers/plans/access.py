@@ -29,7 +29,6 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     * `former`, `threshold`: the number of further parties that have held the key today, and today's smallest t.
     * `refused`: those that are missing in the last statement of a holder that the plan doesn't name.
     * `refresh_days`, `confirms_refresh`: its schedule, and whether a refresh deletes its share without an operator.
-    * `knows_signed_by`: set by every joining vertex. Only peers on 0.7.0 read it, before they pass on that rule.
     """
 
     callers: list[int] = []
@@ -41,7 +40,6 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     refused: list[int] = []
     refresh_days: Annotated[int, Meta(ge=1, le=Policy.MAX_REFRESH_DAYS)] | None = None
     confirms_refresh: bool = False
-    knows_signed_by: bool = False
 
 
 @dataclass(frozen=True)

@@ -28,6 +28,7 @@ from peers.plans.state import PlanState
 from peers.plans.steps import step
 from peers.plans.storing import plan_store
 from reshare.models import Move
+from reshare.protocol.upgrades import is_outdated
 from vertex.http import is_too_deep
 from vertex.liveness import reconciled
 from vertex.locks import locked_fairly
@@ -238,8 +239,7 @@ def _on_question(received: ReceivedLetter, sender: str, letter: Ask, state: Plan
         return
     _confirm_decision(state, as_of=state.now)
     state.heard[sender].queued = letter.queued
-    if letter.equal_deadlines != []:
-        state.refuse_unsupported(letter.equal_deadlines[0] if letter.equal_deadlines else sender)
+    state.heard[sender].is_outdated = is_outdated(received.reshare_protocol)
     for vertex, stage in letter.stages.items():
         if vertex in state.heard:
             state.heard[vertex].stage, state.heard[vertex].decision = stage, None
@@ -283,6 +283,7 @@ def _on_position(received: ReceivedLetter, sender: str, letter: Position, state:
         if letter.driver == state.own:
             plan.turn = max(plan.turn, letter.turn)  # this vertex's database may have been restored
         relay_choice.record_answer(state, sender, received.relay)
+        state.heard[sender].is_outdated = is_outdated(received.reshare_protocol)
         driving.record(state, sender, letter)
         _confirm_decision(
             state, as_of=datetime.fromtimestamp(min(state.heard[vertex].at for vertex in state.others), UTC)

@@ -9,6 +9,7 @@ from peers.letters.plan_kinds import Cause
 from peers.models import Custodian
 from peers.plans.content import KitCustodian
 from peers.plans.members import Members
+from reshare.protocol.upgrades import upgrade_advice
 from vertex.error_codes import ErrorCode
 from vertex.kits.custodians import fingerprint
 
@@ -45,7 +46,7 @@ _CODES = {
         _BAD,
         "{vertex} enrolled the custodian {custodian} with a different owner: all vertices must agree on the owner",
     ),
-    "unsupported": (_BAD, _UNSUPPORTED),
+    "upgrade": (_FAILED, upgrade_advice("{about}")),
     # Only stored plans and the letters of peers have these three codes.
     "old_release": (_BAD, "{vertex} runs a release that doesn't support recovery kits: upgrade it and try again"),
     "old_form": (_BAD, _UNSUPPORTED),
@@ -82,6 +83,7 @@ _ERROR_CODES = {
     "finished": ErrorCode.DONE_ELSEWHERE,
     "late": ErrorCode.TIMED_OUT,
     "old_joiner": ErrorCode.SIGNED_REQUESTS_UNSUPPORTED,
+    "upgrade": ErrorCode.UPGRADE_REQUIRED,
     "went_on": ErrorCode.DONE_ELSEWHERE,
 }
 

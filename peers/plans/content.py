@@ -26,6 +26,7 @@ MAX_PROOFS = 1_000  # keys times vertices of one plan, so that all party proofs 
 MAX_BROUGHT_NAME = 31  # characters. A longer name could show operators the fingerprint that they must type
 MAX_REQUEST_REASON = 200  # characters
 Kind = Literal["key", "move", "refresh", "kit"]
+RESHARE_KINDS: tuple[Kind, ...] = ("move", "refresh")
 
 
 class KeyInPlan(Struct, frozen=True, omit_defaults=True):

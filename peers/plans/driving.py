@@ -71,9 +71,6 @@ def record(state: PlanState, vertex: str, position: Position) -> None:
         if state.in_stage("idle", "starting", "joining"):
             state.halt(state.reported(cause, vertex, position.turn))
         return
-    if position.stage != "unknown" and not position.own_deadlines:
-        state.refuse_unsupported(vertex)
-        return
     try:
         for index, proof in position.proofs.items():
             if index < count and state.keys[index].stage == "idle":
@@ -244,7 +241,6 @@ def _question(state: PlanState, vertex: str, heard: Heard, *, opens: bool) -> As
         request_id=plan.request_id if is_new else "",
         callers=state.callers if opens else {},
         queued=is_queued(state),
-        equal_deadlines=[],
     )
 
 

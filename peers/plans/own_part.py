@@ -3,6 +3,8 @@
 from contextlib import suppress
 from uuid import UUID
 
+from django.utils.text import get_text_list
+
 from audit import services as audit
 from audit.models import Decision
 from audit.peer_names import holders_of
@@ -16,6 +18,7 @@ from peers.kits.handler import MAX_RELEASES, releases_of
 from peers.letters.plan_kinds import Position, Stage
 from peers.models import Plan
 from peers.plans import attempts, facts, party_proofs, signatures
+from peers.plans.content import RESHARE_KINDS
 from peers.plans.decisions import kind_of
 from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
@@ -24,6 +27,7 @@ from peers.plans.storing import backups_of, open_refreshes_of
 from reshare.models import Move
 from reshare.orders.kept_backups import Waiting, waiting_decision
 from reshare.orders.moves import CHANGED
+from reshare.protocol.upgrades import upgrade_advice
 from vertex.errors import ApiError
 
 
@@ -96,7 +100,6 @@ def position(state: PlanState, *, with_proofs: bool) -> Position:
         done=[key.index for key in state.in_stage("done")],
         no_grant=state.joins and stage == "ready" and not _grants_initiator(state),
         callers=state.callers.get(state.own) if with_proofs else None,
-        own_deadlines=True,
     )
 
 
@@ -165,8 +168,22 @@ def _check_may_go_on(state: PlanState) -> None:
         state.halt(state.own_refusal("revoked"))
     elif plan.kind == "kit" and (refusal := custodian_refusal(state)):
         state.halt(refusal)
+    elif outdated := _must_upgrade(state):
+        text = upgrade_advice(get_text_list(sorted(state.members.names(outdated)), "and"))
+        state.halt(state.own_refusal("upgrade", text, about=outdated[0]))
     elif content.scheduled and plan.kind == "refresh":
         _check_scheduled(state)
+
+
+def _must_upgrade(state: PlanState) -> list[str]:
+    """Return the vertices whose hellos would be refused, so that no operator is asked to approve a reshare in vain.
+
+    The driver waits until all have answered, so that its caller learns all names at once.
+    """
+    is_waiting = state.drives and any(state.heard[vertex].stage == "unknown" for vertex in state.others)
+    if state.plan.kind not in RESHARE_KINDS or is_waiting:
+        return []
+    return [vertex for vertex in state.others if state.heard[vertex].is_outdated]
 
 
 def _check_scheduled(state: PlanState) -> None:

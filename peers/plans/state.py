@@ -40,7 +40,7 @@ _R = Reshare.State
 class Heard(msgspec.Struct, omit_defaults=True):
     """The last position of another vertex. Times are Unix seconds.
 
-    Only the driver has more than `stage` and `queued`.
+    Only the driver has more than `stage`, `queued` and `is_outdated`.
     """
 
     stage: Stage = "unknown"
@@ -54,6 +54,7 @@ class Heard(msgspec.Struct, omit_defaults=True):
     no_grant: bool = False
     queued: bool = False  # of the driver: its last letter has said that the plan waits for slots
     until: int | None = None
+    is_outdated: bool = False  # its last letter about this plan stated an outdated reshare protocol
 
 
 class RelayRecord(msgspec.Struct, omit_defaults=True):
@@ -247,14 +248,6 @@ class PlanState:
         if self.plan.stop is None and self.plan.ended_at is None:
             self.plan.stop = msgspec.to_builtins(refusal)
             self.changed()
-
-    def refuse_unsupported(self, vertex: str) -> None:
-        """Let no further attempt begin, because a vertex's letters lack a field that all supported releases send.
-
-        Such a vertex may ignore a key's kits, its callers or its rule `signed_by`.
-        """
-        if self.in_stage("idle", "starting", "joining"):
-            self.halt(self.own_refusal("unsupported", about=vertex))
 
     def update(self, key: KeyState, **fields: Any) -> None:
         """Store fields of a key, by the names of their columns."""

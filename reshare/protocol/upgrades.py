@@ -28,5 +28,5 @@ def upgrade_advice(names: str) -> str:
     """Return the sentence that tells a caller who must upgrade."""
     return (
         f"{names} must upgrade Vertex before this reshare, because the reshare protocol there is outdated and can lose "
-        "a key. No new share was made, and the key still signs. A holder that leaves can be absent instead"
+        "a key. The key still signs. If such a holder is leaving, you can also reshare without it"
     )

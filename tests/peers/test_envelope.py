@@ -188,3 +188,8 @@ def test_formats_of_card_letter_key_letterboxes_and_letter_are_fixed() -> None:
     letter = way.read(base64.b64decode(FIXED_LETTER))
     assert letter.aud == "dc0ce633dbcc913dafafa4b89ac44d8ce683fdfc3f60c8bdf21213b9f2b534ba"
     assert (letter.iat, letter.content) == (NOW, Settled([]))
+
+
+def test_letter_states_its_reshare_protocol_and_one_without_it_is_outdated():
+    written, without = AT_B.read(A_TO_B.write(SETTLED, now=NOW)), AT_B.read(sealed(claims()))
+    assert (written.reshare_protocol, without.reshare_protocol) == ("reshare/2", "reshare")

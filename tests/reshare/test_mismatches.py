@@ -6,6 +6,7 @@ from uuid import uuid4
 
 import msgspec
 import pytest
+from django.urls import reverse
 
 from keys.calls import operations
 from keys.models import KeyShare, Operation, ProtocolSession
@@ -18,6 +19,8 @@ from mpc.reshare import ReshareConfig, reshare
 from relay.client import FAILURE_SLOT, Exchanged, Message, RelayRefused
 from reshare.models import Reshare
 from reshare.protocol.handler import ReshareHandler
+from tests.audit.console import client_of
+from tests.console.pages import visible
 from tests.life import RELAY, Party, Vertex, in_parallel, keygen_request
 from tests.mpc.reshares import state_protocol
 from tests.reshare.requests import (
@@ -166,14 +169,17 @@ def test_parties_with_different_deadlines_reshare_and_each_keeps_its_own(scene, 
 
 
 @pytest.mark.parametrize("name", ["c", pytest.param("d", marks=long)], ids=["leaver", "joiner"])
-def test_reshare_with_an_outdated_party_names_it_and_succeeds_after_its_upgrade(scene, monkeypatch, name):
+def test_reshare_with_an_outdated_party_names_it_and_succeeds_after_its_upgrade(scene, operators, monkeypatch, name):
     with monkeypatch.context() as before_upgrade:
         state_protocol(before_upgrade, "reshare", {scene.parties[name].identity})
         calls = scene.fill_room()
         scene.assert_all_fail(calls, f"{scene.parties[name].keygen_id} must upgrade")
     assert {call.result["err_code"] for call in calls} == {"upgrade_required"}
     assert set(Reshare.objects.values_list("state", "rid")) == {("failed", None)}
+    page = reverse("admin:keys_keyshare_change", args=[scene.parties["a"].key_id])
+    assert f"{scene.parties[name].keygen_id} must upgrade" in visible(client_of("approver").get(page))
     scene.assert_all_succeed(scene.fill_room())
+    assert "must upgrade" not in visible(client_of("approver").get(page))
 
 
 def test_hello_that_was_sent_before_the_upgrade_is_not_continued(scene, monkeypatch):

@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Iterator
 
+import msgspec
 from django.urls import reverse
 from django.utils.html import format_html
 
@@ -11,8 +12,11 @@ from console.toolkit.status.trouble import Trouble
 from console.toolkit.wording.labels import bold, counted
 from keys.models import KeyShare, Stop
 from peers.alarms import UNFINISHED
-from peers.models import Peer
+from peers.models import Peer, PlannedKey
+from peers.plans.causes import PlanRefusal
+from peers.plans.content import RESHARE_KINDS
 from reshare.models import Reshare
+from vertex.error_codes import ErrorCode
 from wallets.ethereum.payments.states import unmined
 from wallets.models import Account
 
@@ -41,6 +45,9 @@ def operating_warnings(share: KeyShare, holders: Collection[str]) -> Iterator[Ri
             yield caution(format_html("The holder {} is suspended here.", bold(peer.name)), advice)
         elif any(late.how == "missing" for late in trouble.of_peer(peer.name).late):
             yield caution(format_html("The holder {} failed to respond within the last hour.", bold(peer.name)), advice)
+    if refusal := _refusal_until_upgrade(share):
+        advice = "Tell that company's operators. No reshare or refresh with it can succeed until then."
+        yield caution(format_html("The last reshare or refresh was refused: {}.", refusal), advice)
     for reshare_id in (
         Reshare.objects.filter(identity=share.identity_id).exclude(alarms=[]).values_list("id", flat=True)
     ):
@@ -53,3 +60,18 @@ def operating_warnings(share: KeyShare, holders: Collection[str]) -> Iterator[Ri
         yield caution(
             f"Stuck: {counted(len(stuck), 'payment')}.", link(reverse("unmined_payments"), "Speed up or cancel")
         )
+
+
+def _refusal_until_upgrade(share: KeyShare) -> str:
+    """Return the error of the share's last reshare or refresh, if it says who must upgrade. Otherwise return ""."""
+    attempt = (
+        Reshare.objects.filter(old_share=share).order_by("created_at").values("created_at", "session__error").last()
+    )
+    planned = PlannedKey.objects.filter(share=share, plan__kind__in=RESHARE_KINDS)
+    if attempt is not None:
+        planned = planned.filter(plan__created_at__gt=attempt["created_at"])
+    if (last := planned.order_by("plan__created_at").values("refusal").last()) is not None:
+        refusal = msgspec.convert(last["refusal"], PlanRefusal | None)
+        return refusal.reason if refusal and refusal.err_code == ErrorCode.UPGRADE_REQUIRED else ""
+    error = attempt["session__error"] if attempt is not None else None
+    return error["err_msg"] if error and error.get("err_code") == ErrorCode.UPGRADE_REQUIRED else ""

@@ -68,9 +68,9 @@ class Scene:
         self.ids = {OWN: Members.read().own} | {name: other.id for name, other in self.others.items()}
         self.sent: list[tuple[str, Any]] = []
         self.relay = ""  # the URL of the relay that delivers the peers' letters, if that is not the default one
+        self.outdated = ""  # the peers whose letters state no reshare protocol
         self.declined: list[str] = []  # the rooms to which this vertex has said that it won't come
         self.joined: dict[str, list[str]] = {}  # the keygen ids of the new quorum, for each room that it has joined
-        self.unsupported: set[str] = set()  # the peers whose letters lack the fields that supported releases send
         self._made: dict[str | None, MadeKey] = {}
 
     def vertices(self, names: Iterable[str]) -> list[str]:
@@ -133,15 +133,11 @@ class Scene:
     def deliver(self, sender: str, letter: Any, *, age: int = 0) -> list[tuple[str, Any]]:
         """Handle a peer's letter, which it has written `age` seconds ago. Return the letters that this causes."""
         other, before = self.others[sender], len(self.sent)
-        if isinstance(letter, Ask) and sender not in self.unsupported:
-            letter = msgspec.structs.replace(letter, equal_deadlines=self.vertices(self.unsupported))
-        if isinstance(letter, Position):
-            letter = msgspec.structs.replace(letter, own_deadlines=sender not in self.unsupported)
         sealed = channel_between(other.keys, own_keys()).write(letter, now=int(time.time()) - age)
         claims = channel_to(other.peer).read(sealed)
-        received = ReceivedLetter(
-            other.peer, self.relay or relays.resolve(None), claims.content, claims.iat, timezone.now()
-        )
+        relay = self.relay or relays.resolve(None)
+        protocol = "reshare" if sender in self.outdated else claims.reshare_protocol
+        received = ReceivedLetter(other.peer, relay, claims.content, claims.iat, timezone.now(), protocol)
         answering.handle(received, claims.content)
         return self.sent[before:]
 

@@ -97,7 +97,7 @@ class LiarsPlan(Plan):
 
     def _ask(self, proofs: Proofs, **fields: Any) -> Ask:
         old = {vertex: {0: proof} for vertex, proof in self._by_vertex(proofs).items() if vertex in self.content.old}
-        return Ask(self.content.id, 0, proofs=old, wants_proofs=True, equal_deadlines=[], **fields)
+        return Ask(self.content.id, 0, proofs=old, wants_proofs=True, **fields)
 
     def first_letter(self) -> Ask:
         """Return the letter that brings the plan."""
