@@ -20,11 +20,8 @@ from keys.notifications.messages.sending import send_messages_task
 from keys.notifications.webhooks.sending import send_until_done
 from keys.party_lists import answer_with_list
 from keys.policies.external import question_task
-from keys.safeguards.host_changes import check_rules
 from keys.safeguards.keystore_watch import watch_keystore  # starts with the worker
 from keys.sessions.turns import run_protocol
-from keys.sessions.worker import run_next_session
-from vertex.liveness import reconciled
 
 
 @shared_task(name="protocol.keygen")
@@ -45,16 +42,9 @@ def export_task(session_id: str) -> None:
     run_protocol("export", session_id)
 
 
-@shared_task(name="keys.session_run")
-def next_session_task(queue: str) -> None:
-    """Run the next session of a queue. Release 24741f1 sends this task, so an upgraded worker can find it queued."""
-    if reconciled():
-        run_next_session(queue)
-
-
 @shared_task(name="keys.key_create")
-def key_create_task(operation_id: str, scheme: str = "") -> None:
-    """Create the key for a pending call, in a worker. `scheme` is ignored, but a queued task may contain it."""
+def key_create_task(operation_id: str) -> None:
+    """Create the key for a pending call, in a worker."""
     key_create(operation_id=UUID(operation_id))
 
 

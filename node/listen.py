@@ -23,7 +23,6 @@ from node.news import follow_relay, keep_letterboxes, relay_urls
 from node.notices.watching import watch_notices
 from node.safely import call_safely
 from node.siem import feed_siem
-from peers.letters.letterboxes import check_letterboxes
 from vertex import contacts, metrics, probe
 from vertex.liveness import record_interruption, set_reconciled, start_heartbeat
 from vertex.locks import ProcessLock
@@ -94,7 +93,6 @@ def listen(inboxes: dict[str, list[str]], lock: ProcessLock) -> None:
             Thread(target=follow_relay, args=[url, address, stop], name="listen", daemon=True).start()
         Thread(target=keep_letterboxes, args=[url, stop], name="letterboxes", daemon=True).start()
     try:
-        call_safely(check_letterboxes)
         for number in count():
             if _terminated.is_set() or contacts.yields(ROLE):
                 return

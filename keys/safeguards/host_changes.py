@@ -14,7 +14,6 @@ from typing import NoReturn
 
 import msgspec
 import structlog
-from celery import shared_task
 from django.conf import settings
 from django.db import connections, transaction
 
@@ -64,7 +63,6 @@ class MarkKeeper:
             self.try_update()
 
 
-@shared_task(name="keys.check_rules")  # `listen` of earlier releases queues this task
 def check_rules() -> bool:
     """Stop the vertex if the database lacks the marked event. Then mark the last event and the last stopping one.
 

@@ -8,9 +8,7 @@ Binding addresses to API keys instead would allow squatting and complicate key r
 
 from functools import lru_cache
 
-from django.conf import settings
-
-from keys.models import Inbox, ProtocolSession
+from keys.models import Inbox
 from keys.models.node import new_address
 from keys.sessions import relays
 from mpc.hashing import TH
@@ -36,7 +34,7 @@ def inboxes_at(url: str) -> list[str]:
 def separate_inboxes() -> None:
     """Give a vertex with several relays another inbox at each. That lasts, because a removed relay knows the old one.
 
-    Only `listen` calls this, so that no process uses the new inboxes while an older `listen` doesn't read them.
+    Only `listen` calls this, so that no process uses the new inboxes before `listen` reads them.
     """
     if _stored().secret is None and len(relays.urls()) > 1:
         Inbox.objects.filter(secret=None).update(secret=new_address())
@@ -44,15 +42,4 @@ def separate_inboxes() -> None:
 
 @lru_cache(maxsize=1)
 def _stored() -> Inbox:
-    return Inbox.objects.get_or_create(defaults={"address": _first_address()})[0]
-
-
-def _first_address() -> str:
-    """Return the address for a vertex that has not stored one.
-
-    The first release computed its address. If it has left open sessions, the vertex keeps that address, because the
-    relay gives a party's place in a room only to the inbox that took it.
-    """
-    if ProtocolSession.objects.filter(finished_at=None).exists():
-        return TH("inbox", settings.VERTEX_NAME.encode(), settings.SECRET_KEY.encode()).hex()
-    return new_address()
+    return Inbox.objects.get_or_create()[0]

@@ -19,12 +19,6 @@ def request_letterboxes() -> None:
     enqueue(letterboxes_task)
 
 
-def check_letterboxes() -> None:
-    """Have a worker check the stored addresses, because 0.3.0 keeps a letterbox's secret when it replaces a card."""
-    if Peer.objects.exists():
-        request_letterboxes()
-
-
 @shared_task(name="peers.letterboxes")
 def letterboxes_task() -> None:
     """Do what `request_letterboxes` asks for. If a relay fails, `listen` registers the letterboxes later."""
@@ -40,8 +34,8 @@ def letterboxes_task() -> None:
 def open_letterboxes(relay: str) -> dict[str, str]:
     """Return the addresses at which the active peers may write at a relay, each with its letterbox's common address.
 
-    A peer needs the common address if it runs 0.3.0 or older, or knows the relay by another name. So the common
-    addresses come first if an inbox has no room for all.
+    A peer needs the common address if it knows the relay by another name. So the common addresses come first
+    if an inbox has no room for all.
     """
     found = queries.letterboxes_of_active_peers()
     derived = [(address_at(relay, secret), common) for common, secret in found if secret]

@@ -26,8 +26,7 @@ def reconciled_vertex(settings):
 @pytest.fixture
 def sweep(monkeypatch):
     """A function that runs the loop of `listen` with these jobs, for a number of sweeps."""
-    for name in ("Thread", "check_letterboxes"):
-        monkeypatch.setattr(listen, name, Mock())
+    monkeypatch.setattr(listen, "Thread", Mock())
     monkeypatch.setattr("node.safely.connections", Mock())
 
     def run(*table, times=1):

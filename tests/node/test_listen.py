@@ -15,7 +15,7 @@ from vertex import liveness
 @pytest.mark.parametrize("interrupted", ["stand_by", "run_jobs"])
 def test_sigterm_ends_the_process_even_if_the_database_fails_at_the_same_moment(monkeypatch, settings, interrupted):
     settings.VERTEX_SWEEP = 0
-    for name in ("ProcessLock", "Thread", "check_letterboxes", "connections", "metrics", "probe"):
+    for name in ("ProcessLock", "Thread", "connections", "metrics", "probe"):
         monkeypatch.setattr(listen, name, Mock())
     monkeypatch.setattr(listen.contacts, "start", Mock())
     for name in ("record_interruption", "separate_inboxes", "set_reconciled", "start_heartbeat"):

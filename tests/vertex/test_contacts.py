@@ -131,7 +131,7 @@ def test_reader_leaves_entries_to_a_replica_until_it_resumes(monkeypatch):
 
 def test_listen_gives_up_its_lock_and_takes_it_again_only_when_it_resumes(monkeypatch, settings):
     settings.VERTEX_SWEEP = 0
-    for name in ("Thread", "check_letterboxes", "run_jobs", "probe"):
+    for name in ("Thread", "run_jobs", "probe"):
         monkeypatch.setattr(listen, name, Mock())
     monkeypatch.setattr("node.safely.connections", Mock())
     monkeypatch.setattr(listen, "RETRY_IN", 0)
@@ -146,7 +146,7 @@ def test_listen_gives_up_its_lock_and_takes_it_again_only_when_it_resumes(monkey
 
 def test_listen_that_is_cut_off_does_not_blame_silent_peers(monkeypatch, settings, heartbeats):
     settings.VERTEX_SWEEP = 0
-    for name in ("Thread", "check_letterboxes", "run_jobs"):
+    for name in ("Thread", "run_jobs"):
         monkeypatch.setattr(listen, name, Mock())
     monkeypatch.setattr("node.safely.connections", Mock())
     monkeypatch.setattr(liveness, "_is_late", lambda left: False)

@@ -5,7 +5,7 @@ If events were sealed (`audit_seal`), name the segments' files in order, or the 
 The exit status is 0 for a correct log, 1 for a bad one, and 2 if the log was not checked.
 """
 
-from argparse import SUPPRESS, ArgumentParser
+from argparse import ArgumentParser
 from pathlib import Path
 from typing import Any
 
@@ -30,8 +30,6 @@ class Command(BaseCommand):
             "--file", type=Path, help="verify an exported log instead of the database; use - for standard input"
         )
         add_checks(parser, key="--pubkey")
-        # Django offers this flag only to commands with system checks. Scripts for earlier releases pass it.
-        parser.add_argument("--skip-checks", action="store_true", help=SUPPRESS)
 
     def handle(
         self,

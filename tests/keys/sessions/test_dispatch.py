@@ -8,7 +8,7 @@ import pytest
 from keys.models import ProtocolSession
 from keys.sessions import dispatch, sweep, turns
 from keys.sessions.turns import Turns
-from keys.tasks import keygen_task, next_session_task
+from keys.tasks import keygen_task
 from vertex import liveness
 from vertex.celery import app
 
@@ -47,13 +47,12 @@ def test_signature_is_no_task(vertex):
     assert vertex.tasks == [("signature", [str(session)])]
 
 
-@pytest.mark.parametrize("task", [lambda id_: keygen_task(str(id_)), lambda _: next_session_task("protocol")])
-def test_task_runs_a_session_only_after_reconciliation(keygens, reconciled, task):
+def test_task_runs_a_session_only_after_reconciliation(keygens, reconciled):
     liveness.set_reconciled(False)
-    task(keygens[0].id)
+    keygen_task(str(keygens[0].id))
     assert [each.state for each in keygens.all()] == ["ready", "ready"]
     liveness.set_reconciled(True)
-    task(keygens[0].id)
+    keygen_task(str(keygens[0].id))
     assert sorted(each.state for each in keygens.all()) == ["ready", "running"]
 
 

@@ -11,9 +11,6 @@ from relay.client import RELEASES_DIFFER, TOO_OLD, Message, RelayRefused
 from tests.life import RELAY
 from vertex.errors import ApiError
 
-# The inbox that 24741f1 computes for the name "a" and a secret key of 32 times "k".
-FIRST_INBOX = "198da068a5c51b2927ef292c8ba3b320f46cfab8d6a3cf6a0585066ea05bcaa6"
-
 
 def keygen_with_hello(vertex, version, *, signed=True):
     """Run a key generation whose other party sends a hello of this version, with content that is unreadable here."""
@@ -70,14 +67,8 @@ def test_key_generation_fails_if_the_relay_is_too_old(vertex):
     assert refused.value.err_type == "executor_result"
 
 
-@pytest.mark.parametrize("open_session", [True, False])
-def test_vertex_keeps_the_inbox_of_the_first_release_only_for_open_sessions(vertex, settings, open_session):
-    made = [vertex.party(name) for name in "ab"]
-    if open_session:
-        vertex.ask_keygen(made[0], made, 2, vertex.room(2))
-    Inbox.objects.all().delete()
-    settings.VERTEX_NAME, settings.SECRET_KEY = "a", "k" * 32
+def test_inbox_is_random_and_keeps_its_address(vertex):
     address = inboxes._stored.__wrapped__().address
-    assert (address == FIRST_INBOX) is open_session
-    settings.SECRET_KEY = "another key" * 3
     assert inboxes._stored.__wrapped__().address == address
+    Inbox.objects.all().delete()
+    assert inboxes._stored.__wrapped__().address != address
