@@ -140,7 +140,7 @@ def receipt_type(kind: str) -> str:
 def present_type(action: str, data: Mapping[str, Any]) -> str:
     """Return the type that has a stored event's meaning.
 
-    Releases up to 0.5.0 also used `reshare.aborted` and `reshare.failed` for receipts. Only those have a ballot (`k`).
+    A stored `reshare.aborted` or `reshare.failed` with a ballot (`k`) is about a receipt, not about the reshare.
     """
     if action in ("reshare.aborted", "reshare.failed") and "k" in data:
         return receipt_type(action.removeprefix("reshare.").upper())

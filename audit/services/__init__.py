@@ -2,7 +2,6 @@
 
 from audit.services.decisions import LIFE as PROPOSAL_LIFE
 from audit.services.decisions import (
-    AliasEvent,
     DecisionKind,
     OperatorAnswer,
     Question,
@@ -34,7 +33,6 @@ from audit.services.siem_settings import adopt_siem
 
 __all__ = [
     "PROPOSAL_LIFE",
-    "AliasEvent",
     "DecisionKind",
     "DeleteShare",
     "NotSent",

@@ -85,14 +85,6 @@ class FactsChanged(ApiError):
         super().__init__("bad_request_params", "the facts have changed since you saw them: review them again")
 
 
-class AliasEvent(NamedTuple):
-    """A second event about a step of a decision, for programs that know the step under another name."""
-
-    action: str
-    subject: str
-    data: dict[str, Any]
-
-
 class DecisionKind(ABC):
     """One kind of decision, such as the deletion of a share.
 
@@ -127,9 +119,9 @@ class DecisionKind(ABC):
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         """Do what a rejection requires, such as a vote to abort a reshare. By default do nothing."""
 
-    def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
-        """Return the event to record after the event `action`, such as `decision.taken`. By default there is none."""
-        return None
+    def event_data(self, decision: Decision) -> dict[str, Any]:
+        """Return further facts for the decision's events, which outlive its row. By default there are none."""
+        return {}
 
 
 DECISION_KINDS: dict[str, DecisionKind] = {}
@@ -333,7 +325,7 @@ def _propose(decision: Decision, answer: OperatorAnswer, agreement: Agreement) -
 def _end(decision: Decision, state: Decision.State, answer: OperatorAnswer) -> None:
     """Set the fields of the last answer. The caller saves them."""
     decision.state, decision.decided_by, decision.decided_at = state, answer.actor, queries.now()
-    if decision.proposed_by is not None:  # an earlier release may have stored the proposal
+    if decision.proposed_by is not None:  # a stored proposal may lack `proposed_reason`
         decision.proposed_reason = decision.proposed_reason or decision.reason
     decision.reason = answer.reason or decision.reason
 
@@ -346,6 +338,7 @@ def _record(action: str, decision: Decision, actor: str, proof: Proof | None = N
         "asked_by": decision.asked_by,
         "proposed_by": decision.proposed_by,
         "reason": decision.reason,
+        **DECISION_KINDS[decision.kind].event_data(decision),
         **more,
     }
     if decision.decided_by is not None and decision.proposed_reason:
@@ -354,7 +347,4 @@ def _record(action: str, decision: Decision, actor: str, proof: Proof | None = N
         data["exports_destroyed"] = False
     if proof is not None:
         data["passkey"] = msgspec.to_builtins(proof)
-    alias = DECISION_KINDS[decision.kind].alias_event(action, decision)
     record(action=action, actor=actor, subject=decision.subject, data=data)
-    if alias is not None:
-        record(action=alias.action, actor=actor, subject=alias.subject, data=alias.data)

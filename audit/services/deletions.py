@@ -13,7 +13,6 @@ from django.utils import timezone
 from audit import queries, signals
 from audit.models import Decision, Deletion
 from audit.services.decisions import (
-    AliasEvent,
     DecisionKind,
     OperatorAnswer,
     Question,
@@ -135,13 +134,6 @@ class DeleteShare(DecisionKind):
 
     def reject(self, subject: str, answer: OperatorAnswer) -> None:
         deletion_reject(deletion_id=UUID(subject), actor=answer.actor, reason=answer.reason)
-
-    def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
-        if action != "decision.proposed":
-            return None
-        data = _facts(Deletion.objects.get(pk=decision.subject))
-        data |= {"proposed_by": decision.proposed_by, "reason": decision.reason}
-        return AliasEvent("deletion.proposed", decision.subject, data)
 
 
 @transaction.atomic

@@ -1,4 +1,4 @@
-"""Decisions about calls in the form of approvals, for the routes `/approvals` and the events `approval.*`.
+"""Decisions about calls in the form of approvals, for the routes `/approvals` and the event log.
 
 A decision is an approval if the rule `operator_approval` holds its call. Both have the same id.
 """
@@ -18,12 +18,6 @@ from mpc.hashing import TH
 
 STATES = ("pending", "approved", "denied", "used", "expired")
 _STATE_OF = {"proposed": "pending", "taken": "approved", "rejected": "denied", "used": "used"}
-_EVENT_OF = {
-    "decision.asked": "approval.asked",
-    "decision.taken": "approval.approved",
-    "decision.rejected": "approval.denied",
-    "decision.used": "approval.used",
-}
 
 
 def approvals() -> QuerySet[Decision]:
@@ -53,18 +47,17 @@ def approval_of(decision: Decision) -> dict[str, Any]:
     }
 
 
-def approval_event(action: str, decision: Decision) -> audit.AliasEvent | None:
-    """Return the event `approval.*` that follows the event `action` of a decision, or None if there is none."""
+def call_facts(decision: Decision) -> dict[str, Any]:
+    """Return the key, action, rule and request hash for an approval's events. Other decisions have none."""
     arguments = decision.arguments
-    if action not in _EVENT_OF or (decision.kind != "call" and "rule_id" not in arguments):
-        return None
-    data = {
-        "approval": str(decision.id),
-        "rule": _rule_id(decision),
+    if decision.kind != "call" and "rule_id" not in arguments:
+        return {}
+    return {
+        "key_id": arguments["key_id"],
         "action": arguments["action"],
+        "rule_id": _rule_id(decision),
         "request": request_digest(arguments).hex(),
     }
-    return audit.AliasEvent(_EVENT_OF[action], arguments["key_id"], data)
 
 
 def request_digest(arguments: Mapping[str, Any]) -> bytes:

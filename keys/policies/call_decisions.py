@@ -6,9 +6,9 @@ from uuid import UUID
 
 from audit import services as audit
 from audit.models import Decision
-from audit.services import AliasEvent, DecisionKind, Question
+from audit.services import DecisionKind, Question
 from keys.models import ApiKey, KeyShare
-from keys.policies.as_approval import approval_event
+from keys.policies.as_approval import call_facts
 from keys.policies.statements import statement_of
 from keys.shares.generations import present_share
 from vertex.errors import ApiError
@@ -45,8 +45,8 @@ class _Call(DecisionKind):
             involved |= set(ApiKey.objects.filter(user=share.user).values_list("issued_to", flat=True))
         return Question(statement_of(share, arguments), user_id=share.user_id, involved=involved)
 
-    def alias_event(self, action: str, decision: Decision) -> AliasEvent | None:
-        return approval_event(action, decision)
+    def event_data(self, decision: Decision) -> dict[str, Any]:
+        return call_facts(decision)
 
 
 class PassCall(_Call):

@@ -137,11 +137,11 @@ def test_deletion_needs_a_second_operator_who_may_approve(
     deletion = ready_deletion(owner=owner)
     proposed = confirm(deletion, first)
     assert (proposed.state, proposed_by(deletion), proposed.decided_by) == ("pending", first, None)
-    assert actions() == ["decision.proposed", "deletion.proposed"]
+    assert actions() == ["decision.proposed"]
     if outcome == "confirmed":
         decided = confirm(deletion, second)
         assert (decided.state, decided.decided_by) == ("confirmed", second)
-        assert actions() == ["decision.proposed", "deletion.proposed", "decision.taken", "deletion.confirmed"]
+        assert actions() == ["decision.proposed", "decision.taken", "deletion.confirmed"]
         assert Event.objects.get(action="deletion.confirmed").data["proposed_by"] == first
     else:
         with assert_refused("policy_validation_failed", deletion):
@@ -175,7 +175,6 @@ def test_events_of_a_rejected_proposal_name_the_share_and_the_proposer() -> None
     facts["statement"] = current_hash(deletion).hex()
     events = Event.objects.filter(action__startswith="deletion.", subject=str(deletion.id)).order_by("seq")
     assert [(each.action, each.data) for each in events] == [
-        ("deletion.proposed", facts | {"reason": "planned"}),
         ("deletion.rejected", facts | {"reason": "too early", "proposed_reason": "planned"}),
     ]
 

@@ -202,7 +202,7 @@ def test_wrong_passwords_are_recorded_and_end_the_session() -> None:
     for _ in range(5):
         client.post(url(deletion), form(deletion, password="guess"))
     *refused, end = Event.objects.order_by("seq").values_list("action", flat=True)
-    assert (refused, end) == (["decision.password_refused", "deletion.password_refused"] * 5, "operator.logged_out")
+    assert (refused, end) == (["decision.password_refused"] * 5, "operator.logged_out")
     client.post(url(deletion), form(deletion))
     assert state(deletion) == "pending"
     assert client.get(url(deletion)).status_code == 302

@@ -15,7 +15,7 @@ from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind
 from tests.reshare.full_disk import WORKER_EVENTS, FullDisk
-from tests.reshare.test_events_fail import CALLS, TESTED_ELSEWHERE, isolated
+from tests.reshare.test_events_fail import CALLS, ONLY_STORED, TESTED_ELSEWHERE, isolated
 
 pytestmark = pytest.mark.long
 
@@ -49,8 +49,8 @@ def test_every_event_has_a_sentence() -> None:
     composed |= {f"holder.{step}" for step in HOLDER_STEPS}
     recorded = {*CALLS, *WORKER_EVENTS, *TESTED_ELSEWHERE, *composed}
     assert recorded - SENTENCES.keys() == set()
-    assert SENTENCES.keys() - recorded == {"party.downgraded", "reshare.drop_row"}, "only stored logs have these kinds"
-    assert {repeat.action for repeats in REPEATS.values() for repeat in repeats} <= recorded
+    assert SENTENCES.keys() - recorded == ONLY_STORED
+    assert {repeat.action for repeats in REPEATS.values() for repeat in repeats} <= SENTENCES.keys()
 
 
 @pytest.mark.parametrize(
@@ -60,6 +60,12 @@ def test_every_event_has_a_sentence() -> None:
         ("reshare.aborted", {"k": 1}, "This vertex voted to abort it"),  # as releases up to 0.5.0 recorded a vote
         ("reshare.failed", {"k": 1}, "This vertex reported that it could not store its new share, in it"),
         ("reshare.voted_abort", {"k": 1, "step": "abort_late"}, "This vertex voted to abort it because it timed out"),
+        ("approval.denied", {"action": "sign"}, "This vertex rejected a call (sign) with it"),
+        (
+            "decision.rejected",
+            {"kind": "call", "action": "sign", "key_id": "id"},
+            "This vertex rejected: Approve this call, a call (sign) with it",
+        ),
         ("reshare.book", {"ledger": "aborted"}, "The list of old shares was updated for it"),
     ],
 )

@@ -629,13 +629,11 @@ TESTED_ELSEWHERE = {
     "operator.logged_in",
     "operator.emergency_login",
     "operator.login_failed",
-    # Aliases, each recorded in the transaction of an event above. See test_approval_routes.py and tests/audit.
-    "approval.asked",
-    "approval.approved",
-    "approval.denied",
-    "approval.used",
-    "deletion.proposed",
-    "deletion.password_refused",
+}
+# Nothing records these types any more, but stored events have them.
+ONLY_STORED = {
+    *("approval.asked", "approval.approved", "approval.denied", "approval.used"),
+    *("deletion.proposed", "deletion.password_refused", "party.downgraded", "reshare.drop_row"),
 }
 
 

@@ -130,7 +130,6 @@ class DecisionForm(forms.Form):
                 record(action="decision.passkey_refused", **about)
             else:
                 record(action="decision.password_refused", **about)
-                record(action="deletion.password_refused", **about)  # an alias, for programs that know this name
         wrong = request.session.get(_WRONG, 0) + 1
         request.session[_WRONG] = wrong
         if wrong >= MAX_WRONG:

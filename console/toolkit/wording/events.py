@@ -50,6 +50,7 @@ SENTENCES: dict[str, str] = {
     "address.removed": "{actor} removed the name “{name}” of the address {whole_subject}",
     "api_key.created": "{actor} created an API key for {subject}",
     "api_key.revoked": "{actor} revoked the API key {subject}",
+    # Nothing records `approval.*` any more, but stored events have these types.
     "approval.approved": "{actor} approved a call ({action}) with {subject}",
     "approval.asked": "{actor} requested approval for a call ({action}) with {subject}",
     "approval.denied": "{actor} rejected a call ({action}) with {subject}",
@@ -213,6 +214,8 @@ def sentence(event: Event, names: Mapping[str, str], known: Mapping[str, Vocabul
         text = _DENIED_BY_NO_RULE
     if event.action == "policy.denied" and event.data.get("waits"):
         text = _WAITS if event.data.get("rule") is not None else _WAITS_BY_NO_RULE
+    if event.action.startswith("decision.") and "key_id" in event.data:  # the subject is only the call's hash
+        text = text.replace("{subject}", "a call ({action}) with {key_id}")
     if event.action == "plan.ended" and event.data.get("kits"):
         text = _KITS_ENDED
     if event.data.get("key_absent"):

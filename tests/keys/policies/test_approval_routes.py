@@ -65,16 +65,17 @@ def test_approved_call_passes_once_and_each_step_has_its_event(key: KeyShare, ho
     assert not passes(key)
     used, denied = listed(admin)
     assert (used["state"], denied["state"]) == ("used", "denied")
-    events = Event.objects.filter(action__startswith="approval.").order_by("seq")
+    events = Event.objects.filter(action__startswith="decision.").order_by("seq")
     user = f"user:{key.user_id}"
-    assert [(each.action, each.actor, each.data["approval"]) for each in events] == [
-        ("approval.asked", user, used["approval_id"]),
-        ("approval.approved", "admin", used["approval_id"]),
-        ("approval.used", user, used["approval_id"]),
-        ("approval.asked", user, denied["approval_id"]),
-        ("approval.denied", "admin", denied["approval_id"]),
+    assert [(each.action, each.actor, each.data["decision"]) for each in events] == [
+        ("decision.asked", user, used["approval_id"]),
+        ("decision.taken", "admin", used["approval_id"]),
+        ("decision.used", user, used["approval_id"]),
+        ("decision.asked", user, denied["approval_id"]),
+        ("decision.rejected", "admin", denied["approval_id"]),
     ]
-    about = {(each.subject, each.data["rule"], each.data["action"], len(each.data["request"])) for each in events}
+    facts = events.values_list("data", flat=True)
+    about = {(data["key_id"], data["rule_id"], data["action"], len(data["request"])) for data in facts}
     assert about == {(str(key.id), str(holding.id), "sign", 64)}
 
 
@@ -126,7 +127,7 @@ def test_decision_that_no_rule_holds_is_no_approval(key: KeyShare, admin: Api) -
         policy_check(share=key, action="export", fields={}, operators=True)
     assert listed(admin) == []
     assert error_of(admin.call(f"POST /approvals/{refused.value.decision_id}/approve", {})) == (404, "not_found")
-    assert not Event.objects.filter(action__startswith="approval.").exists()
+    assert "rule_id" not in Event.objects.get(action="decision.asked").data
 
 
 def test_stored_decision_with_only_the_name_of_its_rule_is_listed(

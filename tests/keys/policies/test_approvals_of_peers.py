@@ -75,7 +75,7 @@ def test_routes_webhooks_and_events_name_the_peer(held: KeyShare, alice: Api, ad
     assert admin.call(f"POST /approvals/{approval['approval_id']}/approve", {}).status_code == 200
     assert denial(held, "b") is None
     named = set(Event.objects.filter(actor="peer:b").values_list("action", flat=True))
-    assert named == {"policy.denied", "decision.asked", "approval.asked", "decision.used", "approval.used"}
+    assert named == {"policy.denied", "decision.asked", "decision.used"}
 
 
 def test_refusal_waits_only_while_its_decision_is_open(held: KeyShare, monkeypatch: pytest.MonkeyPatch) -> None:

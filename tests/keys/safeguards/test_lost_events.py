@@ -12,10 +12,10 @@ from reshare.history.events import HOLDER_STEPS
 from reshare.models import Reshare
 from reshare.rule.table import TABLE
 from reshare.rule.types import Kind
-from tests.reshare.test_events_fail import CHECKOUT
+from tests.reshare.test_events_fail import CHECKOUT, ONLY_STORED
 
 APPS = ("audit", "keys", "reshare", "peers", "wallets", "node", "console", "server", "vertex")
-RECORDER = re.compile(r"\b(_?record|record_each|record_refusal|record_change|AliasEvent)\(")
+RECORDER = re.compile(r"\b(_?record|record_each|record_refusal|record_change)\(")
 NAME = re.compile(r"(?!\w+\.(add|change|delete|view|propose|approve|export)_)[a-z_]+(\.[a-z_]+)+")  # no permission
 TASK = re.compile(r"^@shared_task\(.*\)$", re.MULTILINE)  # its name looks like a kind
 # The values of each expression from which the source composes a kind.
@@ -55,5 +55,5 @@ def test_every_kind_of_event_has_one_class() -> None:
     assert (recorded | SENTENCES.keys()) - classed == set(), (
         "give these kinds a class in keys/safeguards/lost_events.py"
     )
-    assert classed - recorded == {"reshare.drop_row"}, "only earlier releases record this kind"
+    assert classed - recorded == ONLY_STORED
     assert STOPPING.keys() & HARMLESS.keys() == set()

@@ -82,7 +82,7 @@ def test_flood_of_requests_for_approval_stops_no_signature_and_opens_a_hundred_d
         sign_with_victim(wallet)
     actions = Counter(action for action, _, _ in events() if not action.startswith("sign."))
     assert liar.open_decisions() == actions["decision.asked"] == 100
-    assert actions <= Counter({"decision.asked": 100, "approval.asked": 100, "policy.denied": 2, "letter.refused": 2})
+    assert actions <= Counter({"decision.asked": 100, "policy.denied": 2, "letter.refused": 2})
     assert liar.invite(liar.invitation()) == [Reply("refused", "policy_validation_failed")]
     error = liar.wallet.ask(liar.wallet.body(signers=[VICTIM]), HONEST).body
     assert [peer["outcome"] for peer in error["peers"] if peer["name"] == VICTIM] == ["approval"]
