@@ -142,7 +142,7 @@ def unreachable_peers() -> Iterator[str]:
         if exposed := [name for name in lacking if name not in absent]:
             yield (
                 f"another relay's operator can block messages to {', '.join(exposed)} at {relays.name_of(url)}: "
-                "ask them to upgrade, and to use this name for that relay"
+                "ask them to use this name for that relay"
             )
 
 

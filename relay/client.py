@@ -7,7 +7,6 @@ until the signatures in it have been checked.
 import math
 import time
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
 from http import HTTPStatus
 from typing import Any
 
@@ -17,7 +16,6 @@ from relay.connection import ConnectionFailed
 from relay.transport import (
     TIMEOUT,
     TOO_OLD,
-    UPGRADE_NEEDED,
     RelayRefused,
     RelayUnavailable,
     Transport,
@@ -26,7 +24,6 @@ from relay.transport import (
     failing_fast,
 )
 from relay.wire import (
-    CLOCK_MARGIN,
     FAILURE_SLOT,
     INBOX,
     LETTER_LIFE,
@@ -139,10 +136,8 @@ class Relay:
             raise RelayUnavailable(str(error)) from None
         if status == HTTPStatus.UNAUTHORIZED:
             raise RelayRefused("access_denied", "the relay does not recognise this API key")
-        # Two releases had no `/version`. Only the later one has the route of exchanges, and refuses the method.
-        found = version or {404: 1, 405: 2}.get(status)
-        if found is not None and found < api_version:
-            text = f"the relay is too old: it has API version {found}, but this vertex needs {api_version}"
+        if version is not None and version < api_version:
+            text = f"the relay is too old: it has API version {version}, but this vertex needs {api_version}"
             raise RelayRefused(TOO_OLD, text)
 
     def ping(self) -> None:
@@ -190,22 +185,21 @@ class Relay:
         gets the time that is left, so its own clock doesn't matter.
 
         Only parties that name the same `group` (hex) can join the room, or refuse to join it. `signers` are the parties
-        of the key that signs. If one of them joins with protocol 1, which has no groups, the relay refuses the room
-        with `RELEASES_DIFFER`."""
+        of the key that signs, for `SIGNERS_HEADER`."""
         body = {
             "party": party,
             "inbox": inbox,
             "kind": kind,
-            "until": until + CLOCK_MARGIN,  # for relays that ignore the header
+            "until": until,
             "min_size": min_size,
             "max_size": max_size,
             "group": group,
-            **_if_given(room_size=room_size, messages=messages),
+            "room_size": room_size,
+            "messages": messages,
         }
         named = ",".join(each[:SIGNER_DIGITS] for each in signers[:MAX_SIGNERS])
         path, headers = f"{_room(room)}/join", [f"{SIGNERS_HEADER}: {named}"] if named else []
-        if (seconds := math.ceil(until - time.time())) > 0:
-            headers.append(f"{SECONDS_HEADER}: {seconds}")
+        headers.append(f"{SECONDS_HEADER}: {max(1, math.ceil(until - time.time()))}")
         if milliseconds := min(int(1000 * self.round_trip), MAX_ROUND_TRIP):
             headers.append(f"{ROUND_TRIP_HEADER}: {milliseconds}")
         return self._transport.call(
@@ -261,7 +255,7 @@ class Relay:
 
         They learn `party`, unless it is `NOBODY`. The report is unsigned, so it proves nothing to them. `room_size`
         creates the room if there is none. Without `repeat`, don't wait for a relay that restarts."""
-        body = {"party": party, "err_type": err_type, "group": group, **_if_given(room_size=room_size)}
+        body = {"party": party, "err_type": err_type, "group": group, "room_size": room_size}
         path, headers = f"{_room(room)}/refuse", [f"{NAMED_HEADER}: 1"] if party != NOBODY else []
         self._transport.call("POST", path, _EMPTY, body=msgspec.json.encode(body), headers=headers, repeat=repeat)
 
@@ -270,9 +264,7 @@ class Relay:
         self._transport.call_json("POST", f"{_room(room)}/done", {"party": party}, _EMPTY)
 
     def parties(self, room: str, *, party: str) -> Parties:
-        """Return the parties of a room that this party has joined. Older relays refuse this with `not_found`.
-
-        The call doesn't wait for a relay that restarts."""
+        """Return the parties of a room that this party has joined, without waiting for a relay that restarts."""
         return self._transport.call("GET", f"{_room(room)}/parties?party={party}", _PARTIES, repeat=False)
 
     def inbox(self, inbox: str, *, after: str = "", wait: int = 0) -> Inbox:
@@ -281,7 +273,7 @@ class Relay:
         If there are none, wait up to `wait` ms (≤ 10 s) for one. The inbox gets the events of all rooms that a party
         joined with this inbox, and the letters of its letterboxes. The relay deletes the letters that `after` covers.
         """
-        position, _, number = after.partition("/")  # older relays ignore the header, but would refuse such a cursor
+        position, _, number = after.partition("/")
         headers = [f"{LETTERS_HEADER}: {number or 0}"]
         return self._transport.call(
             "GET", _inbox(inbox), _INBOX, wait=wait, query=f"&after={position}", headers=headers
@@ -292,15 +284,12 @@ class Relay:
 
         A letterbox belongs to the inbox that has named it last. The call doesn't wait for a relay that restarts."""
         path, body = f"{_inbox(inbox)}/letterboxes", msgspec.json.encode({"letterboxes": list(letterboxes)})
-        with _needs_letterboxes():
-            self._transport.call("PUT", path, _EMPTY, body=body, repeat=False)
+        self._transport.call("PUT", path, _EMPTY, body=body, repeat=False)
 
     def registered(self, letterboxes: Sequence[str]) -> list[str]:
         """Return those of these letterboxes (up to `MAX_LETTERBOXES`) that an inbox has registered."""
-        with _needs_letterboxes():
-            return self._transport.call_json(
-                "POST", "/relay/letterboxes/find", Letterboxes(list(letterboxes)), _LETTERBOXES
-            ).letterboxes
+        asked = Letterboxes(list(letterboxes))
+        return self._transport.call_json("POST", "/relay/letterboxes/find", asked, _LETTERBOXES).letterboxes
 
     def post_letters(self, letters: Sequence[Letter]) -> list[str | None]:
         """Post letters in their order, with as few requests as possible. Return None or an error type for each.
@@ -308,8 +297,7 @@ class Relay:
         The types are `letterbox_not_found`, `letterbox_full`, `too_large` and `too_many_bytes`. A letter may arrive
         twice if a connection breaks. If the call raises, some letters may have been posted."""
         fitting = [each for each in letters if len(each.body) <= MAX_LETTER]
-        with _needs_letterboxes():
-            results = iter([result for part in _requests(fitting) for result in self._post_letters(part)])
+        results = iter([result for part in _requests(fitting) for result in self._post_letters(part)])
         return [next(results) if len(each.body) <= MAX_LETTER else "too_large" for each in letters]
 
     def _post_letters(self, letters: list[Letter]) -> list[str | None]:
@@ -326,17 +314,6 @@ class Relay:
         if len(results) != len(letters):
             raise RelayUnavailable("the relay's response does not have one result for each letter")
         return results
-
-
-@contextmanager
-def _needs_letterboxes() -> Iterator[None]:
-    """Turn the answer of a relay without the routes of letters into the refusal `TOO_OLD`."""
-    try:
-        yield
-    except RelayRefused as refusal:
-        if refusal.err_type == "not_found":
-            raise RelayRefused(TOO_OLD, UPGRADE_NEEDED) from None
-        raise
 
 
 def _api_version(status: int, body: bytes) -> int | None:
@@ -360,11 +337,6 @@ def _requests(letters: Sequence[Letter]) -> Iterator[list[Letter]]:
         size += len(letter.body)
     if part:
         yield part
-
-
-def _if_given(**fields: Any) -> dict[str, Any]:
-    """Return the fields that are not empty. Relays of earlier versions refuse fields that they don't know."""
-    return {name: value for name, value in fields.items() if value}
 
 
 def _room(room: str) -> str:

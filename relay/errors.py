@@ -9,11 +9,6 @@ ERRORS: dict[str, tuple[int, str]] = {
     "method_not_allowed": (405, "this path does not support the method"),
     "room_size": (409, "the room has a different size"),
     "room_kind": (409, "the room is in use for a different kind of session"),
-    "other_release": (
-        409,
-        "the parties run different releases, one with protocol version 1 and one with a later version: "
-        "upgrade all parties",
-    ),
     "room_full": (409, "the room is full"),
     "room_used": (409, "the room has already been used and is closed"),
     "party_taken": (409, "the party has already joined with a different inbox"),

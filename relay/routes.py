@@ -1,7 +1,6 @@
 """The routes of rooms, inboxes and letters. Handlers validate the request and return types of `relay.wire`."""
 
 import re
-import time
 from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
@@ -12,20 +11,16 @@ from relay.settings import Settings
 from relay.store import JoinHeaders, Store
 from relay.wakes import Waiter
 from relay.wire import (
-    CLOCK_MARGIN,
     INBOX,
     LETTER_NUMBER,
     LETTERS_HEADER,
     MAX_BATCH,
     MAX_JSON,
     MAX_LETTERBOXES,
-    MAX_SIGNERS,
     NAMED_HEADER,
     ROOM,
     ROUND_TRIP_HEADER,
     SECONDS_HEADER,
-    SIGNER_DIGITS,
-    SIGNERS_HEADER,
     Batch,
     Done,
     ExchangeQuery,
@@ -47,7 +42,6 @@ _LETTERS: msgspec.msgpack.Decoder[Letters] = msgspec.msgpack.Decoder(Letters)
 _LETTER_NUMBER = re.compile(LETTER_NUMBER.encode())
 _SECONDS = re.compile(rb"[1-9][0-9]{0,12}")
 _ROUND_TRIP = re.compile(rb"[0-9]{1,3}")
-_SIGNERS = re.compile(rb"([0-9a-f]{%d},?){0,%d}" % (SIGNER_DIGITS, MAX_SIGNERS))
 
 
 class Request(msgspec.Struct, frozen=True):
@@ -91,34 +85,18 @@ async def join(request: Request) -> tuple[object, bytes]:
     query = read_query(request.scope, JoinQuery)
     body = await request.json(Join)
     request.check(body.messages, body.party)
-    signers = header(request.scope, SIGNERS_HEADER.lower().encode()) or b""
-    if not _SIGNERS.fullmatch(signers):
-        raise Refusal("bad_request_params", f"the {SIGNERS_HEADER} header is malformed")
+    seconds = header(request.scope, SECONDS_HEADER.lower().encode()) or b""
+    if not _SECONDS.fullmatch(seconds):
+        raise Refusal("bad_request_params", f"the {SECONDS_HEADER} header must be a positive integer")
     round_trip = header(request.scope, ROUND_TRIP_HEADER.lower().encode()) or b"0"
     if not _ROUND_TRIP.fullmatch(round_trip):
         raise Refusal("bad_request_params", f"the {ROUND_TRIP_HEADER} header must be a whole number below 1000")
-    headers = JoinHeaders(signers.decode(), _seconds_of(request, body), int(round_trip))
+    headers = JoinHeaders(int(seconds), int(round_trip))
     asked = request.api_key, request.name, body, headers
     if not (query.wait or body.messages):
         return await request.store.join(*asked), JSON
     with Waiter(request.receive) as waiter:
         return await request.store.join_and_wait(*asked, query.wait, waiter), JSON
-
-
-def _seconds_of(request: Request, body: Join) -> int:
-    """Return the seconds for which a party waits. Older vertices send only `until`, by a clock that may be slow."""
-    stated = header(request.scope, SECONDS_HEADER.lower().encode())
-    if stated is not None:
-        if not _SECONDS.fullmatch(stated):
-            raise Refusal("bad_request_params", f"the {SECONDS_HEADER} header must be a positive integer")
-        return int(stated)
-    seconds = body.until + CLOCK_MARGIN - int(time.time())
-    if seconds <= 0:
-        text = (
-            f"until is more than {CLOCK_MARGIN} seconds in the past: synchronise the clocks of the vertex and the relay"
-        )
-        raise Refusal("bad_request_params", text)
-    return seconds
 
 
 async def exchange(request: Request) -> tuple[object, bytes]:

@@ -45,9 +45,8 @@ _SLOT = msgspec.msgpack.Decoder(tuple[str, int, str, str])
 
 
 class JoinHeaders(NamedTuple):
-    """A join's `SIGNERS_HEADER` (or empty), the seconds for which the party waits, and its `ROUND_TRIP_HEADER`."""
+    """The seconds for which a joining party waits, and its `ROUND_TRIP_HEADER`."""
 
-    signers: str
     seconds: int
     round_trip: int = 0
 
@@ -124,13 +123,11 @@ class Store:
             join.max_size,
             lives.LONGEST_WAIT,
             full_life(join.kind),
-            join.group or "",
+            join.group,
             self.signatures.process,
             int(waits),
             self._checked(join.room_size),
             self._settings.max_rooms,
-            int(join.group is msgspec.UNSET),
-            headers.signers,
             headers.round_trip,
         )
         err_type, refused_by = split_refusal(refused)

@@ -15,7 +15,7 @@ from typing import TypeVar
 import msgspec
 
 from relay.connection import Connection, ConnectionFailed, idle_connections
-from relay.wire import CLOCK_MARGIN, MAX_WAIT, Error
+from relay.wire import MAX_WAIT, Error
 
 TIMEOUT = 5.0  # seconds without any data after which a call fails, not counting the wait for messages
 MAX_ERR_MSG = 500  # characters of an error message that are kept
@@ -23,8 +23,7 @@ REPEAT_FOR = 2.0  # seconds for which a failed call is repeated; a relay restart
 RECOVERED_AFTER = 5.0  # seconds without a failure that end an outage in the log; a full relay fails only some calls
 REPEAT_EVERY = 0.1
 WARM = 2  # connections that `ping` keeps open; one is free while it uses the other
-TOO_OLD = "relay_too_old"  # the error type for a relay that doesn't know the route or a field of the request
-UPGRADE_NEEDED = "the relay is too old for this vertex: its operator must upgrade it"
+TOO_OLD = "relay_too_old"  # the error type for a relay whose API version is lower than this vertex needs
 _GATEWAY = (502, 503, 504)  # a proxy's answers while the relay restarts
 _ANY = msgspec.json.Decoder()
 T = TypeVar("T")
@@ -71,12 +70,6 @@ def decode_response(status: int, body: bytes, decoder: _Decoder[T]) -> T:
 def exception_for(status: int, error: Error) -> RelayRefused | RelayUnavailable:
     """Return the exception for an error response."""
     message = "".join(filter(str.isprintable, error.err_msg[:MAX_ERR_MSG]))
-    if error.err_type == "bad_request_params" and "unknown field" in message:
-        return RelayRefused(TOO_OLD, UPGRADE_NEEDED)
-    if message == "until is in the past":  # only older relays compare their clock with the vertex's
-        message = (
-            f"the clocks of this vertex and the relay differ by more than {CLOCK_MARGIN} seconds: synchronise them"
-        )
     if 400 <= status < 500 and status != HTTPStatus.TOO_MANY_REQUESTS:
         return RelayRefused(error.err_type, message)
     return (_Restarting if status in _GATEWAY else RelayUnavailable)(f"the relay returned {status}: {message}")

@@ -3,7 +3,7 @@
 import re
 from typing import Annotated, Literal
 
-from msgspec import UNSET, Meta, Struct, UnsetType
+from msgspec import Meta, Struct
 
 MAX_WAIT = 10_000  # milliseconds that one request may wait for messages or events
 MAX_BATCH = 4096  # maximum number of messages in one exchange
@@ -18,17 +18,16 @@ LETTER_LIFE = 600  # maximum seconds for which a letter is kept
 
 PROTOCOL_SLOT = "protocol"  # the `session` of a protocol's messages; receipts and evidence have other names
 FAILURE_SLOT = "failure"  # the `session` of a party's notice that it has failed; it ends the waits of the others
-# The refusal that the relay itself makes. It is a sentence, because older vertices show it (40 characters) to callers.
+# The refusal that the relay itself makes, if the parties' hellos have different protocol versions.
 RELEASES_DIFFER = "releases_differ_upgrade_all_parties"
-# A header of `join` that names a key's parties by the first digits of their ids. Older relays refuse unknown fields of
-# the body, but ignore headers.
+# A header of `join` that names a key's parties by the first digits of their ids. This relay ignores it, but one of
+# 0.7.0 reads it.
 SIGNERS_HEADER, SIGNER_DIGITS, MAX_SIGNERS = "Vertex-Signers", 16, 128
-# A header of `join` with the seconds for which the party waits. It replaces `until`, which depends on two clocks.
+# A header of `join` with the seconds for which the party waits. It is a duration, so that clocks need not agree.
 SECONDS_HEADER = "Vertex-Seconds"
 # A header of `join` with the milliseconds of the party's round trip to the relay, which `Parties` passes on.
 ROUND_TRIP_HEADER, MAX_ROUND_TRIP = "Vertex-Round-Trip", 999
-CLOCK_MARGIN = 600  # seconds that are added to `until` if only one side knows that header
-# A header of `refuse`, by which a vertex lets the relay pass `party` on. Older vertices send a secret in that field.
+# A header of `refuse`, by which a vertex lets the relay pass `party` on.
 NAMED_HEADER = "Vertex-Named"
 # A header of a read of an inbox, without which it gets no letters: the number of the last letter received, or 0.
 LETTERS_HEADER = "Vertex-Letters"
@@ -81,12 +80,11 @@ class RoomSize(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Join(Struct, frozen=True, forbid_unknown_fields=True):
-    """A party's request to join a room. The party waits until `until` (Unix seconds) for the others.
+    """A party's request to join a room. The relay ignores `until` (Unix seconds) in favour of `SECONDS_HEADER`.
 
     The request is refused if the room's size is not between `min_size` and `max_size`. If there is no such room,
     `room_size` creates it. `messages` are posted once the room is full, but only if this request still waits then.
-
-    Only vertices of protocol 1 leave out `group`. It then counts as empty."""
+    """
 
     party: Identity
     inbox: Annotated[str, Meta(pattern=rf"\A{INBOX.pattern}\Z")]
@@ -94,7 +92,7 @@ class Join(Struct, frozen=True, forbid_unknown_fields=True):
     until: Annotated[int, Meta(ge=0, le=1 << 40)]
     min_size: Annotated[int, Meta(ge=0, le=1 << 16)]
     max_size: Annotated[int, Meta(ge=0, le=1 << 16)]
-    group: Group | UnsetType = UNSET
+    group: Group = ""
     room_size: Annotated[int, Meta(ge=0, le=1 << 16)] = 0
     messages: Batch = ()
 

@@ -27,7 +27,7 @@ from keys.sessions.relays import relay
 from keys.validation.key_ids import KeyId
 from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
-from relay.client import RELEASES_DIFFER, TOO_OLD, Joined, Message, Parties, RelayRefused, RelayUnavailable
+from relay.client import RELEASES_DIFFER, Joined, Message, Parties, RelayRefused, RelayUnavailable
 from vertex.errors import ApiError
 from vertex.version import PROTOCOL_VERSION, VERSION
 
@@ -150,10 +150,6 @@ def join(
                 messages=messages,
             )
     except RelayRefused as refusal:
-        if refusal.err_type == TOO_OLD:
-            raise RoomRefused("executor_result", refusal.message) from refusal
-        if refusal.err_type == "other_release":  # the relay says this only of protocol 1
-            raise RoomRefused("executor_result", releases_differ(1)) from refusal
         if messages and refusal.err_type not in ROOM_REFUSALS:
             raise
         message = ROOM_REFUSALS.get(refusal.err_type, refusal.message)
@@ -189,7 +185,7 @@ def _until(left: timedelta) -> int:
 def ask_for_parties(session: ProtocolSession) -> Parties | None:
     """Return the relay's unsigned list of the room's parties. It is empty if this party has not joined.
 
-    Return None if the relay is too old or has lost the room. Raise RelayUnavailable if it doesn't answer.
+    Return None if the relay has lost the room. Raise RelayUnavailable if it doesn't answer.
     """
     step_aside()
     try:

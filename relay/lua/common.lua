@@ -1,7 +1,6 @@
 -- This code precedes every script. Scripts compute the names of their keys, so a Redis Cluster is not supported.
 -- INBOX_LIFE, UNJOINED_LIFE (seconds), INBOX_NEWS, ROOM_FORMAT and RELEASES_DIFFER are set by scripts.py.
--- A script returns {'', ...} if it succeeds, and {err_type} if it refuses. A script that refuses has changed no room, but for `messages_lost`
--- and `other_release`.
+-- A script returns {'', ...} if it succeeds, and {err_type} if it refuses. A script that refuses has changed no room, but for `messages_lost`.
 
 -- The epoch changes when Redis loses its data. Cursors contain it, so that a cursor from an earlier epoch reads from the start.
 local function epoch(candidate)

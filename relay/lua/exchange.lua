@@ -68,7 +68,7 @@ if #fresh > 0 then
   if #names > 0 then wake(names) end
 end
 
--- Compare the hellos, not the parties' releases, because parties of all releases can exchange receipts.
+-- Compare only the hellos, because parties with different protocol versions can still exchange receipts.
 if PROTOCOL ~= '' and not room.protocol then
   redis.call('HSET', ROOM, 'protocol', PROTOCOL)
 elseif PROTOCOL ~= '' and PROTOCOL ~= room.protocol and not refused then

@@ -1,8 +1,7 @@
 -- Arguments: uuid, party, inbox, kind, seconds that the party waits, smallest and largest size, longest wait,
 -- seconds that a full room lives,
 -- group, id of the relay's process, 1 if the request waits in this process until the room is full or else 0,
--- size of the room to create if there is none or else 0, limit on rooms, 1 if the party speaks protocol 1 or else 0,
--- the beginnings of the ids of the key's parties (comma separated), the party's round trip (ms) or 0
+-- size of the room to create if there is none or else 0, limit on rooms, the party's round trip (ms) or 0
 -- Returns: size, joined, filled or '', refused or '', then the result of `claim` if the party has filled a signature's room
 local PROCESS, state = ARGV[11], {}
 if not room.size and ARGV[13] ~= '0' then
@@ -11,16 +10,6 @@ if not room.size and ARGV[13] ~= '0' then
   if why then return {why} end
 end
 if not room.size then return {'room_not_found'} end
-local SPEAKS_1, SIGNERS = ARGV[15] == '1', ARGV[16]
-if room.kind == 'sign' and ARGV[4] == 'sign' and room.group ~= ARGV[10] and (SPEAKS_1 or room.protocol == '1') then
-  -- Protocol 1 has no groups, so its signers never meet later ones. A stranger must not end a group's signature
-  -- in this way. So the party must be one that the group has named.
-  local named = (room.signers or ''):find(ARGV[2]:sub(1, 16), 1, true)
-  if (named or room.group == '') and not (room.filled or room.ended or room['refused:' .. room.group]) then
-    refuse(room.group, RELEASES_DIFFER)
-  end
-  return {'other_release'}
-end
 local refused = refusal(ARGV[10])
 if room.ended and (room.filled or not refused) then return {'room_used'} end
 if room.kind and (room.kind ~= ARGV[4] or room.group ~= ARGV[10]) then return {'room_kind'} end
@@ -30,27 +19,12 @@ local inbox = redis.call('HGET', PARTIES, ARGV[2])
 if inbox and inbox ~= ARGV[3] then return {'party_taken'} end
 if not inbox and room.filled then return {'room_full'} end
 
-if inbox and not room['by:' .. ARGV[2]] then
-  -- The first release has stored this party. Count what it has sent for its API key, and have it read the room again.
-  local bytes = #ARGV[2] + #ARGV[3] + #USED
-  for _, entry in ipairs(redis.call('XRANGE', LOG, '-', '+')) do
-    local slot, sender = entry[2][2], entry[2][4]
-    if sender == ARGV[2] then bytes = bytes + #slot + redis.call('HSTRLEN', BODIES, slot) end
-  end
-  count(bytes)
-  redis.call('HSET', ROOM, 'by:' .. ARGV[2], USED)
-  if room.filled then notify(inbox, '{"room":"' .. UUID .. '","event":"message"}') end
-end
-
 if not refused then
   if not inbox then
     redis.call('HSET', PARTIES, ARGV[2], ARGV[3])
     redis.call('HSET', ROOM, 'kind', ARGV[4], 'group', ARGV[10], 'at:' .. ARGV[2], clock[1] .. string.format('%03d', math.floor(clock[2] / 1000)))
-    if ARGV[17] ~= '0' then redis.call('HSET', ROOM, 'trip:' .. ARGV[2], ARGV[17]) end
-    count(#ARGV[2] + #ARGV[3] + #USED + #SIGNERS)
-    if ARGV[4] == 'sign' and not room.kind then
-      redis.call('HSET', ROOM, unpack(SPEAKS_1 and {'protocol', 1} or {'signers', SIGNERS}))
-    end
+    if ARGV[15] ~= '0' then redis.call('HSET', ROOM, 'trip:' .. ARGV[2], ARGV[15]) end
+    count(#ARGV[2] + #ARGV[3] + #USED)
   end
   if room.process and room['by:' .. ARGV[2]] ~= USED then wake_parties() end
   room['by:' .. ARGV[2]] = USED -- only the API key that knows the inbox acts for the party

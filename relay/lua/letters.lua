@@ -1,5 +1,5 @@
 -- This code precedes every script for letters. scripts.py sets LETTERBOX_LETTERS, LETTERBOX_BYTES and LETTER_LIFE.
--- Letters are not in the inbox's stream, so they push out no news, and older relays can read that stream.
+-- Letters are not in the inbox's stream, so they push out no news.
 --
 -- relay:letterbox:ADDRESS          the inbox that has registered the letterbox
 -- relay:letterbox:ADDRESS:letters  list of the entries of its letters, oldest first

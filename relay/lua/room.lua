@@ -15,13 +15,6 @@ end
 
 local room = pairs_of(ROOM)
 if tonumber(room.format or 0) > ROOM_FORMAT then return {'room_format'} end
--- The first release stored no groups, which is the same as the empty group. Nor did it store the parties' API keys.
--- So each party of such a room gets `not_joined`, until it has joined again with its inbox.
-if room.kind and not room.group then
-  room.group = ''
-  if room.kind == 'sign' then room.protocol = '1' end
-end
-room['refused:'] = room['refused:'] or room.refused
 
 -- Wake all requests that wait in this room. The name 'changed' makes each process read the state of its signatures' rooms again.
 local function wake_parties()

@@ -1,4 +1,4 @@
-"""Tests that probes, `doctor` and the relay's client recognise a relay that is too old."""
+"""Tests that probes and `doctor` recognise a relay that is too old."""
 
 import json
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -7,12 +7,10 @@ from threading import Thread
 import pytest
 
 from node import doctor, health
-from relay.client import Relay, RelayRefused
 
 # What each relay answers to `GET /version`, and to `GET /relay/exchanges` with the API key.
 RELAYS = {
-    "24741f1": ((401, {}), 404),
-    "15820cbd": ((401, {}), 405),
+    "too old": ((200, {"relay_api_version": 1}), 405),
     "today's": ((200, {"relay_api_version": 2}), 405),
     "a later one": ((200, {"relay_api_version": 3}), 404),
     "behind a proxy's page": ((200, "welcome"), 405),
@@ -29,11 +27,7 @@ class Answers(BaseHTTPRequestHandler):
 
     def do_POST(self):
         self.rfile.read(int(self.headers["Content-Length"]))
-        if self.path.endswith("/join"):
-            message = "the body is malformed: Object contains unknown field `group`"
-            self.answer(400, {"err_type": "bad_request_params", "err_msg": message})
-        else:
-            self.answer(404, {"err_type": "room_not_found", "err_msg": ""})
+        self.answer(404, {"err_type": "room_not_found", "err_msg": ""})
 
     def answer(self, status, body):
         self.send_response(status)
@@ -52,24 +46,16 @@ def server(settings, monkeypatch):
         server.shutdown()
 
 
-def test_vertex_is_not_ready_with_the_relay_of_the_first_release(server, anonymous):
-    server.release = "24741f1"
+def test_vertex_is_not_ready_with_a_relay_of_a_lower_api_version(server, anonymous):
+    server.release = "too old"
     assert anonymous.call("GET /health/ready").json()["err_msg"] == "not ready: relay (too old: upgrade it)"
     [fault] = doctor.CHECKS["relay"]()
     assert all(part in fault.what for part in ("too old", "version 1", "needs 2"))
     assert "upgrade" in fault.mend
 
 
-@pytest.mark.parametrize("release", [name for name in RELAYS if name != "24741f1"])
+@pytest.mark.parametrize("release", [name for name in RELAYS if name != "too old"])
 def test_other_relays_are_not_called_too_old(server, release):
     server.release = release
     assert health.readiness.failing() == []
     assert list(doctor.CHECKS["relay"]()) == []
-
-
-def test_unknown_field_means_that_the_relay_is_too_old(server, settings):
-    room, party = "00000000-0000-0000-0000-000000000000", "0" * 64
-    with pytest.raises(RelayRefused, match="relay_too_old"):
-        Relay(settings.VERTEX_RELAY_URL, "key").join(
-            room, party=party, inbox=party, kind="sign", until=1, min_size=2, max_size=2
-        )

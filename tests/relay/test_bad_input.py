@@ -26,7 +26,8 @@ EXCHANGE = f"/relay/rooms/{ROOM}/exchange"
 
 @pytest.fixture
 def http(server: Server) -> Iterator[httpx.Client]:
-    with httpx.Client(base_url=server.url, headers={"Authorization": server.api_key}, timeout=20) as client:
+    headers = {"Authorization": server.api_key, "Vertex-Seconds": "60"}
+    with httpx.Client(base_url=server.url, headers=headers, timeout=20) as client:
         yield client
 
 
@@ -80,7 +81,6 @@ BAD_JSON: list[tuple[str, str, Any]] = [
             {"kind": "sign\n"},
             {"kind": "a" * 33},
             {"until": "tomorrow"},
-            {"until": 1},
             {"until": -1},
             {"until": 1 << 41},
             {"until": time.time() + 60.5},

@@ -390,12 +390,6 @@ def put_letterbox(relay: Relay) -> None:
     relay.put_letterboxes(ME, [OTHER])
 
 
-@pytest.mark.parametrize("call", [post_letter, put_letterbox])
-def test_relay_without_letterboxes_is_too_old(fake_relay: FakeRelay, call: Callable[[Relay], object]) -> None:
-    with pytest.raises(RelayRefused, match=f"^{client.TOO_OLD}:"):
-        call(fake_relay.answers_with(404, b'{"err_msg": "this path does not exist", "err_type": "not_found"}'))
-
-
 @pytest.mark.parametrize("results", [[], [None, None], ["No Type"]], ids=["too few", "too many", "invalid"])
 def test_invalid_results_of_letters_are_refused(fake_relay: FakeRelay, results: list[str | None]) -> None:
     with pytest.raises(RelayUnavailable):

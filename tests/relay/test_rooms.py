@@ -75,7 +75,6 @@ def test_parallel_joins_can_not_exceed_the_size_of_a_room(relay: Relay) -> None:
         ({"kind": "keygen"}, "room_kind"),
         ({"min_size": 4}, "room_size"),
         ({"max_size": 2}, "room_size"),
-        ({"until": 1}, "bad_request_params"),
         ({"kind": "Sign!"}, "bad_request_params"),
         ({"inbox": "short"}, "bad_request_params"),
     ],

@@ -53,7 +53,8 @@ def test_party_gets_news_after_its_connection_broke(
     body = {"party": alice.id, "inbox": alice.inbox, "kind": "sign", "min_size": 1, "max_size": 9}
     with closing(HTTPConnection("127.0.0.1", server.port)) as connection:
         sent = json.dumps(body | {"until": int(time.time()) + 60})
-        connection.request("POST", f"/relay/rooms/{room}/join?wait={LONG}", sent, {"Authorization": server.api_key})
+        headers = {"Authorization": server.api_key, "Vertex-Seconds": "60"}
+        connection.request("POST", f"/relay/rooms/{room}/join?wait={LONG}", sent, headers)
         server.until_waiting(1)
     server.until_waiting(0)
     bob.join(room)

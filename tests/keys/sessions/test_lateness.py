@@ -35,7 +35,7 @@ from vertex import metrics, redis_commands
 pytestmark = pytest.mark.long
 
 SCHEME = "ed25519"
-OLD_RELAY = RelayRefused("not_found", "this path does not exist")
+LOST_ROOM = RelayRefused("room_not_found", "the room is unknown or has expired")
 
 
 @pytest.fixture(autouse=True)
@@ -142,8 +142,8 @@ UNFILLED = {
     "all sign": ("sign", "ac", 3, None, f"missing: b; answered: c{BY_RELAY}", "b"),
     "any two sign": ("sign", "a", 2, None, f"missing: 1 of b, c; answered: no other party{BY_RELAY}", ""),
     "export": ("export", "ab", 3, None, f"missing: c; answered: b{BY_RELAY}", "c"),
-    "old relay, two": ("sign", "a", 2, OLD_RELAY, None, ""),
-    "old relay, three": ("keygen", "ac", 3, OLD_RELAY, None, ""),
+    "lost room, two": ("sign", "a", 2, LOST_ROOM, None, ""),
+    "lost room, three": ("keygen", "ac", 3, LOST_ROOM, None, ""),
 }
 
 
@@ -224,7 +224,7 @@ def test_party_that_fills_the_room_after_the_deadline_is_missing(vertex, late_by
 
 FIRST_ROUND = {
     "relay names it": (lambda a, b, c: {a: 1, b: 1}, f"missing: b; answered: no other party{BY_RELAY}", "b"),
-    "old relay": (None, "missing: 1 of b, c; answered: no other party", ""),
+    "lost room": (None, "missing: 1 of b, c; answered: no other party", ""),
     "relay names too many": (lambda a, b, c: {a: 1, b: 1, c: 1}, "missing: 1 of b, c; answered: no other party", ""),
     "relay names another": (lambda a, b, c: {a: 1, c: 1}, f"missing: c; answered: no other party{BY_RELAY}", "c"),
 }
@@ -236,7 +236,7 @@ def test_signer_without_a_first_message_is_named_but_not_banned(vertex, monkeypa
     a, b, c = parties = as_peers(vertex.keygen("abc", 2))
     room = ask(vertex, "sign", parties, "ab", 2)
     join_without_worker(b)
-    answer = Parties(2, joined(*(each.identity.hex() for each in parties))) if joined else OLD_RELAY
+    answer = Parties(2, joined(*(each.identity.hex() for each in parties))) if joined else LOST_ROOM
     vertex.relay.parties = Mock(side_effect=lambda *_, **__: answer) if joined else Mock(side_effect=answer)
     pairs = list(PairState.objects.order_by("pk").values())
     monkeypatch.setattr(SignHandler, "fail_calls", spy := Mock(wraps=SignHandler().fail_calls))

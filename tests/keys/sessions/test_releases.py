@@ -1,4 +1,4 @@
-"""Tests of the errors that callers get if another party or the relay runs a release that doesn't fit."""
+"""Tests of the errors that callers get if another party has another protocol version, and of the inbox's address."""
 
 import pytest
 
@@ -7,9 +7,8 @@ from keys.sessions import inboxes, services
 from mpc.envelope import make_body, make_header
 from mpc.identity import Identity
 from mpc.protocol import BROADCAST
-from relay.client import RELEASES_DIFFER, TOO_OLD, Message, RelayRefused
+from relay.client import RELEASES_DIFFER, Message
 from tests.life import RELAY
-from vertex.errors import ApiError
 
 
 def keygen_with_hello(vertex, version, *, signed=True):
@@ -40,31 +39,6 @@ def test_waiting_call_explains_the_refusal_of_the_relay(vertex):
     services.room_refused(url=RELAY, room=room, err_type=RELEASES_DIFFER)
     operation.refresh_from_db()
     assert operation.result["err_msg"].startswith("the parties run different releases")
-
-
-def test_signer_names_the_parties_and_explains_a_refused_join(vertex, monkeypatch):
-    parties, named = vertex.keygen("ab", 2, "ed25519"), []
-    for err_type, expected in {"other_release": "protocol version 1 at another party", TOO_OLD: "too old"}.items():
-
-        def join(room, err_type=err_type, **asked):
-            named.append(set(asked["signers"]))
-            raise RelayRefused(err_type, "the relay is too old")
-
-        monkeypatch.setattr(vertex.relay, "join", join)
-        operation = vertex.ask_sign(parties[0], vertex.room(2), room_size=2)
-        vertex.run_signers()
-        operation.refresh_from_db()
-        assert expected in operation.result["err_msg"]
-        assert "did not deliver" not in operation.result["err_msg"]
-    assert named == [{party.identity.hex() for party in parties}] * 2
-
-
-def test_key_generation_fails_if_the_relay_is_too_old(vertex):
-    made, room = [vertex.party(name) for name in "ab"], vertex.room(2)
-    vertex.relay.down = RelayRefused(TOO_OLD, "the relay is too old")
-    with pytest.raises(ApiError, match="the relay is too old") as refused:
-        vertex.ask_keygen(made[0], made, 2, room)
-    assert refused.value.err_type == "executor_result"
 
 
 def test_inbox_is_random_and_keeps_its_address(vertex):
