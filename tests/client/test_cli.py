@@ -22,8 +22,12 @@ RID = "ab" * 32
 KEY = Key("ecdsa", PUBLIC, 2, (Share("a", "k-a", "id-a", "active"), Share("b", "k-b", "id-b", "active")))
 
 
+SITUATION = {"phase": "voting", "text": "It is waiting for votes.", "advice": "", "needed": 1, "since": None}
+SITUATION |= dict.fromkeys(("waits_for", "actions", "untold", "carry_file_to"), ())
+
+
 def progress(**fields: Any) -> Progress:
-    view = reshare([party("id-a", "remaining", here=True, stored=True)], **fields)
+    view = reshare([party("id-a", "remaining", here=True, stored=True)], situation=SITUATION, **fields)
     return Progress.from_views(RID, {"a": read(Reshare)(view)}, {})
 
 
@@ -145,13 +149,9 @@ def test_advice_is_about_the_cause_alone(monkeypatch: pytest.MonkeyPatch) -> Non
 
 
 def test_repetition_is_advised_only_if_a_party_did_not_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    for message, is_advised in {
-        "round 1: 2 messages from other parties did not arrive in time": True,
-        "timed out before round 0: not all 3 parties joined room r in time; nothing was changed": True,
-        "aborted, nobody is to blame: a private key must not be 0 or 1": False,
-    }.items():
-        ran = Ran(monkeypatch, Scripted(keys=VertexError("executor_result", message)), "keys")
-        assert ("once all parties" in ran.err) == is_advised, message
+    for code, is_advised in {"timed_out": True, None: False}.items():
+        ran = Ran(monkeypatch, Scripted(keys=VertexError("executor_result", "it failed", err_code=code)), "keys")
+        assert ("once all parties" in ran.err) == is_advised, code
 
 
 def test_failures_are_printed_as_json(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -188,7 +188,8 @@ def test_progress_table_shows_the_steps_of_each_party(monkeypatch: pytest.Monkey
         party("id-c", "departing"),
         party("id-dddddddd", "joining"),
     ]
-    merged = Progress.from_views(RID, {"a": read(Reshare)(reshare(parties))}, {"b": Unreachable("gone")})
+    view = read(Reshare)(reshare(parties, situation=SITUATION))
+    merged = Progress.from_views(RID, {"a": view}, {"b": Unreachable("gone")})
     ran = Ran(monkeypatch, Scripted(progress=merged), "status", RID)
     lines = [line.split() for line in ran.out.splitlines()]
     assert lines[0] == ["reshare", RID, "voting", "confirmed", "1", "of", "2,", "erased", "1", "of", "2"]
@@ -196,7 +197,7 @@ def test_progress_table_shows_the_steps_of_each_party(monkeypatch: pytest.Monkey
     assert ["…id-c", "departing", "·", "–", "–", "·"] in lines
     assert ["…dddddddd", "joining", "–", "·", "·", "–"] in lines
     assert ["b:", "unreachable:", "gone"] in lines
-    assert ran.out.endswith("…dddddddd to store the new share\n")
+    assert ran.out.endswith("at a: It is waiting for votes.\n")
 
 
 def test_progress_is_shown_before_a_vote_is_confirmed(monkeypatch: pytest.MonkeyPatch) -> None:

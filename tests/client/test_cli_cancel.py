@@ -13,7 +13,7 @@ from tests.client.test_cli_peers import APPROVAL, EXAMPLE, SIGN, SIGNED, vertex
 from tests.client.vertices import ADMIN_TOKEN, API_KEY, Cluster, Memory, accepted, operation, refusal
 
 CANCEL = "/operations/0a/cancel"
-CANCELLED = {"err_type": "executor_result", "err_msg": "cancelled by admin"}
+CANCELLED = {"err_type": "executor_result", "err_code": "cancelled", "err_msg": "cancelled by admin"}
 BATCH = {"state": "done", "action": "ecdsa.batch-sign"}
 # For each case: the operation's fields, the exit code, and a part of the output.
 ANSWERS = {
@@ -73,7 +73,10 @@ def test_interrupted_wait_prints_how_to_cancel(run: Any, monkeypatch: pytest.Mon
 
 # For each case: the error's fields, and a part of the advice.
 ENDS = {
-    "the time is over": ({"err_msg": "no quorum has signed in time", "peers": APPROVAL}, "longer --wait and a new"),
+    "the time is over": (
+        {"err_code": "timed_out", "err_msg": "late", "peers": APPROVAL},
+        "longer --wait and a new",
+    ),
     "rejected": ({"err_msg": "an operator rejected this call", "decision_id": "M"}, "once the cause"),
     "cancelled": (CANCELLED, "still want"),
 }

@@ -24,17 +24,28 @@ ROUTES = {
 }
 # For each command: the number of lines that it prints, and the last one.
 COMMANDS = {
-    "decisions list": (2, "own move proposed 2026-11-25 12:00 peer:a"),
     "decisions list --all": (3, "own move proposed 2026-11-25 12:00 peer:a"),
-    "decisions list --kind move --state proposed": (2, "own move proposed 2026-11-25 12:00 peer:a"),
-    "decisions list --kind call": (1, "no decisions"),
-    "decisions list --state void": (1, "no decisions"),
     "decisions show own": (5, "statement hash ab12"),
     "decisions approve own --yes": (1, "decision own is approved"),
     "decisions reject own --yes": (1, "decision own is rejected"),
     "standing-approvals list": (2, "s a ecdsa 2 of a, b 1 of 9 yes"),
     "standing-approvals end s": (1, "the standing approval has ended"),
 }
+
+
+@pytest.mark.parametrize(
+    ("options", "filters", "printed"),
+    [
+        ("", {"state": "proposed"}, "no pending decisions"),
+        ("--all", {}, "no decisions"),
+        ("--kind call", {"state": "proposed", "kind": "call"}, "no decisions"),
+        ("--state void", {"state": "void"}, "no decisions"),
+    ],
+)
+def test_vertex_filters_the_list(options, filters, printed, run):
+    cluster = Cluster(a={"/decisions": {"results": [], "next": None}})
+    assert run(cluster, "decisions", "list", *options.split()).stdout.strip() == printed
+    assert dict(cluster.memories["a"].requests[0].url.params) == {"limit": "1000", **filters}
 
 
 @pytest.mark.parametrize("command", COMMANDS)

@@ -62,21 +62,6 @@ def test_approval_asks_for_the_new_custodians_that_no_option_names(run, owner_is
     assert sent(cluster) == [{"statement_hash": "ab12", "custodians": typed}] * requests
 
 
-@pytest.mark.parametrize(
-    ("words", "message", "advice"),
-    [
-        ((*MAKE, f"ann:a:{PUBLIC}"), 'custodians: "ann" is not enrolled here', "too old for --new-custodian"),
-        ((*MAKE, f"ann:a:{PUBLIC}"), 'custodians: "bob" is not enrolled here', ""),
-        (("kits", "add-drills", CORPUS / "drill-dated.txt"), "a drill is not valid here: not a Drill", "--undated"),
-    ],
-)
-def test_advice_fits_the_refusal(run, words, message, advice):
-    answer = httpx.Response(400, json={"err_type": "bad_request_params", "err_msg": message})
-    names = {"/card": {"card": "", "name": "a", "digits": ""}, "/peers": {"results": []}}
-    ran = run(Cluster(a=names | {"/kits": answer, "/ledger/drills": answer}), *map(str, words))
-    assert (ran.exit_code, advice in ran.stderr, "→" in ran.stderr) == (1, True, bool(advice))
-
-
 def ledger(*kit_ids):
     kit = {"threshold": 2, "protects": False, "custodians": []}
     kits = [kit | {"kit_id": kit_id, "since": f"2026-01-0{day}T00:00:00Z"} for day, kit_id in enumerate(kit_ids, 1)]

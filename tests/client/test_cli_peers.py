@@ -152,10 +152,6 @@ FAILURES = {
     "a broken connection": (httpx.ReadError("reset"), [LOST]),
     "a failure of the vertex": (error("not_ready", 503), [LOST]),
     "a proxy's page": (httpx.Response(504, text="late"), [LOST]),
-    "an older vertex": (
-        error("bad_request_params", err_msg="room_uuid: This field is required."),
-        ["→ this vertex is"],
-    ),
 }
 
 
@@ -305,11 +301,6 @@ def test_former_cards_are_printed_as_the_verifier_reads_them(run: Any, tmp_path:
     ran = run(Cluster(a={"/peers": {"results": [], "former_cards": former}}), "peers", "former-cards")
     (file := tmp_path / "cards").write_text(ran.stdout)
     assert read_cards([file]) == {card.digits: name for name, card in cards.items()}
-
-
-def test_older_vertex_is_not_said_to_have_no_former_cards(run: Any) -> None:
-    ran = run(Cluster(a={"/peers": {"results": []}}), "peers", "former-cards")
-    assert (ran.exit_code, "too old" in ran.stderr) == (2, True)
 
 
 @pytest.mark.parametrize(("options", "sent"), [([], {}), (["--replace"], {"replace": True})])

@@ -99,11 +99,10 @@ LOST = "the vertex may have received the request: rerun the command with --idemp
 # For each case: the answer to the request, and the advice.
 REFUSALS = {
     "an unknown peer": (
-        httpx.Response(400, json={"err_type": "bad_request_params", "err_msg": 'parties: there is no peer "d"'}),
+        httpx.Response(400, json={"err_type": "bad_request_params", "err_code": "invalid_vertex", "err_msg": "d"}),
         "this vertex is named alpha, and its peers are b",
     ),
     "a reshare in flight": (error("reshare_conflict"), "`vertex-client moves`"),
-    "an older vertex": (NO_SUCH, "this vertex is too old"),
     "a broken connection": (httpx.ReadError("reset"), LOST),
     "a proxy's page": (httpx.Response(504, text="late"), LOST),
 }
@@ -238,17 +237,6 @@ def test_move_without_an_approval_is_not_listed_as_rejected_by_operators(run):
     assert " rejected or ended " in run(Cluster(a={"/moves": {"results": [cancelled], "next": None}}), "moves").stdout
 
 
-def test_older_vertex_is_asked_only_about_its_newest_moves_and_a_failure_loses_no_row(run: Any) -> None:
-    moves = [planned_move("done", "moved") | {"move_id": f"m{number}"} for number in range(30)]
-    lines = [{name: value for name, value in each.items() if name != "stages"} for each in moves]
-    details = {f"/moves/{each['move_id']}": each for each in moves} | {"/moves/m28": NO_SUCH}
-    cluster = Cluster(a={"/moves": {"results": lines, "next": None}, **details})
-    ran = run(cluster, "moves")
-    _, *rows, advice = ran.stdout.splitlines()
-    assert [row.split()[-1] for row in rows] == [*["unknown"] * 20, *["moved"] * 8, "unknown", "moved"]
-    assert (ran.exit_code, len(cluster.memories["a"].requests), "watch MOVE" in advice) == (0, 11, True)
-
-
 def test_failure_of_a_later_page_of_moves_loses_no_earlier_one(run: Any) -> None:
     pages = [
         {"results": [planned_move("done", "moved")], "next": "/moves?after=m&limit=1000"},
@@ -258,9 +246,16 @@ def test_failure_of_a_later_page_of_moves_loses_no_earlier_one(run: Any) -> None
     assert (ran.exit_code, "1 moved" in ran.stdout) == (failures.FAILED, True)
 
 
-CANCELLED = {"err_type": "executor_result", "err_msg": "no key has moved: it was cancelled by admin"}
-WENT_ON = CANCELLED | {"err_msg": "b has gone on without this vertex: ask it for the outcome"}
-UNCERTAIN = CANCELLED | {"err_msg": "it is late. Others may have finished the move without this vertex"}
+CANCELLED = {
+    "err_type": "executor_result",
+    "err_code": "cancelled",
+    "err_msg": "no key has moved: it was cancelled by admin",
+}
+WENT_ON = CANCELLED | {"err_code": "done_elsewhere", "err_msg": "b has gone on without this vertex"}
+UNCERTAIN = CANCELLED | {
+    "err_code": "may_be_done_elsewhere",
+    "err_msg": "it is late. Others may have finished the move without this vertex",
+}
 # For each case: the operation after the call, the seconds to wait for its end, the exit code, and a part of the output.
 CANCELLATIONS = {
     "a worker ends it": (operation(action="move", state="failed", error=CANCELLED), 10, 0, "no key has moved"),
@@ -286,9 +281,9 @@ def test_cancel_waits_for_the_end_of_a_move(
     assert (ran.exit_code, text in ran.stdout) == (code, True)
 
 
-@pytest.mark.parametrize(("message", "asks_again"), [(WENT_ON["err_msg"], False), (UNCERTAIN["err_msg"], True)])
-def test_move_that_others_may_have_finished_points_to_the_present_quorum(message, asks_again, run):
-    failed = operation(state="failed", error=CANCELLED | {"err_msg": message}, move_ids=["m"])
+@pytest.mark.parametrize(("problem", "asks_again"), [(WENT_ON, False), (UNCERTAIN, True)])
+def test_move_that_others_may_have_finished_points_to_the_present_quorum(problem, asks_again, run):
+    failed = operation(state="failed", error=problem, move_ids=["m"])
     ran = run(Cluster(a=vertex(failed, **{"/moves/m": planned_move("failed", "waiting")})), *RESHARE.split())
     assert ("current quorum" in ran.stderr, "send a new request" in ran.stderr) == (True, asks_again)
 

@@ -9,7 +9,7 @@ import httpx
 import pytest
 from vertex_client.cli import failures, psbt_files
 
-from tests.client.vertices import Cluster, accepted, key_share, ok, operation, refusal
+from tests.client.vertices import Cluster, accepted, key_share, ok, operation
 from tests.transactions.bitcoin import samples
 from transactions.bitcoin import MAX_PSBT, with_signatures
 
@@ -157,7 +157,6 @@ def test_refusal_leaves_no_file_and_a_wait_gets_the_signature(run: Any, no_pause
     waits = httpx.Response(400, json={"err_type": "policy_validation_failed", "err_msg": "m", "decision_id": "D"})
     ran = run(Cluster(a=vertex(waits)), "psbt", "pay.psbt")
     assert (ran.exit_code, "--wait 2h" in ran.stderr, list(files())) == (failures.FAILED, True, ["pay.psbt"])
-    assert "too old" in run(Cluster(a=vertex(refusal(404, "not_found"))), "psbt", "pay.psbt").stderr
     states = [operation(), operation(state="done", status=200, result=ANSWER)]
     ran = run(Cluster(a=vertex(accepted()) | {"/operations/O": states}), "psbt", "pay.psbt", "--wait", "2h")
     assert (ran.exit_code, files()["pay-signed.psbt"]) == (0, SIGNED)

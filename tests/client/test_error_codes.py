@@ -1,60 +1,30 @@
-"""The client prefers `err_code`, and derives it from the messages of releases that send none."""
+"""Tests that the client takes `err_code` and `retry_key` from the vertex's fields, and never from its message."""
 
+import httpx
 import pytest
-from vertex_client.answers import Problem
+from vertex_client import _error_codes
 from vertex_client.errors import VertexError
 
-from keys.policies.signed_by import CAUSES
 from keys.sessions.faults import TIMED_OUT, WaitEnded
-from peers.letters.plan_kinds import Cause
-from peers.plans.causes import _CODES, UNCERTAIN, PlanRefusal
+from tests.client.vertices import Memory
+from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
-FAILED, POLICY, BAD = "executor_result", "policy_validation_failed", "bad_request_params"
-# Parts of messages as the releases word them. Never update these.
-RELEASED = [
-    (FAILED, "reports it as done", "done_elsewhere"),
-    (FAILED, "has gone on without this vertex", "done_elsewhere"),
-    (FAILED, ". Others may have finished the move without this vertex", "may_be_done_elsewhere"),
-    (FAILED, "cancelled by ", "cancelled"),
-    (POLICY, "the request is not signed", "request_signatures_required"),
-    (POLICY, "a request signature has expired", "request_signatures_required"),
-    (POLICY, "too few of the listed keys have signed the request", "request_signatures_required"),
-    (POLICY, "requires signed requests", "signed_requests_unsupported"),
-    (FAILED, "the call may go on: see /operations/", "in_progress"),
-    (FAILED, "the call was not finished in time, but its work goes on", "in_progress"),
-    (FAILED, "did not arrive in time", "timed_out"),
-    ("not_ready", "no quorum has signed in time, because", None),
-    (BAD, "room_uuid: it is required, because this vertex has no peers", "room_required"),
-    (BAD, "parties: add this vertex", "invalid_vertex"),
-    (BAD, "of this key belongs to no peer", "invalid_vertex"),
-]
+MESSAGE = "not finished in time: see /operations/1, or use the same Idempotency-Key"
 
 
-@pytest.mark.parametrize(("err_type", "message", "code"), RELEASED)
-def test_code_is_derived_from_a_released_message(err_type, message, code):
-    assert VertexError(err_type, message).err_code == Problem(err_type, message).err_code == code
+@pytest.mark.parametrize("fields", [{}, {"err_code": "in_progress", "retry_key": "same"}])
+def test_code_and_retry_key_are_those_of_the_response(fields):
+    response = httpx.Response(400, json={"err_type": "executor_result", "err_msg": MESSAGE, **fields})
+    with pytest.raises(VertexError) as raised:
+        Memory([response]).client().key("K")
+    assert (raised.value.err_code, raised.value.retry_key) == (fields.get("err_code"), fields.get("retry_key"))
 
 
-def test_retry_key_is_derived_from_a_released_message():
-    message = "signing was not finished in time, and goes on: see /operations/1, or use the same Idempotency-Key"
-    assert [VertexError("may_be_signed", text).retry_key for text in (message, "a party failed")] == ["same", None]
-
-
-def test_code_from_the_vertex_wins_over_the_message():
-    assert VertexError(FAILED, "cancelled by a", err_code="timed_out").err_code == "timed_out"
+def test_client_acts_only_on_codes_that_a_vertex_sends():
+    known = {value for name, value in vars(_error_codes).items() if name.isupper()}
+    assert known - set(ErrorCode) == {_error_codes.CERTIFICATE_UNTRUSTED}
 
 
 def test_code_survives_storage():
     assert ApiError.from_body(WaitEnded("late", TIMED_OUT).body).body["err_code"] == "timed_out"
-
-
-@pytest.mark.parametrize("cause", ["finished", "went_on", "late", "old_joiner"])
-def test_plan_errors_keep_the_words_that_released_clients_match_on(cause):
-    err_type, message = _CODES[cause]
-    assert VertexError(err_type, message).err_code == PlanRefusal(Cause("a", cause), message).err_code is not None
-
-
-def test_other_errors_keep_the_words_that_released_clients_match_on():
-    assert {VertexError(POLICY, message).err_code for message in CAUSES.values()} == {"request_signatures_required"}
-    assert UNCERTAIN == ". Others may have finished the move without this vertex"

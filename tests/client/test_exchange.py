@@ -12,7 +12,7 @@ import httpx
 import pytest
 from vertex_client import AsyncVertex, BadAnswer, Unreachable, Vertex, VertexError
 from vertex_client import vertex as vertex_module
-from vertex_client.answers import Backup, NewApiKey, Page, PrivateKey, Rule
+from vertex_client.answers import Backup, NewApiKey, PrivateKey
 from vertex_client.calls import Call
 from vertex_client.decoding import read
 from vertex_client.exchange import Access, exchange
@@ -232,8 +232,8 @@ def test_asynchronous_client_keeps_a_transport_that_serves_both(monkeypatch: pyt
     assert [request.url.path for request in memory.requests] == ["/keys/K"]
 
 
-def test_asynchronous_client_warns_of_a_transport_that_it_cannot_use() -> None:
-    with pytest.warns(RuntimeWarning, match="can't use your blocking transport"):
+def test_asynchronous_client_refuses_a_transport_that_it_cannot_use() -> None:
+    with pytest.raises(TypeError, match="can't use your blocking transport"):
         Vertex(URL, API_KEY, transport=httpx.HTTPTransport()).asynchronous()
 
 
@@ -265,9 +265,3 @@ def test_the_exchange_does_no_io() -> None:
 def test_unknown_value_of_a_newer_vertex_is_kept() -> None:
     backup = read(Backup)({"export_type": "threshold", "key_share": "00"})
     assert backup.export_type == "threshold"
-
-
-def test_answers_that_are_dicts_too_are_built_whole_inside_other_types() -> None:
-    rule = {"rule_id": "r", "name": "n", "kind": "rate", "parameters": {"max": 1}}
-    [found] = read(Page[Rule])({"results": [rule], "next": None}).results
-    assert (type(found), found.name, dict(found)) == (Rule, "n", rule)

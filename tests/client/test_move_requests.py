@@ -16,7 +16,7 @@ LINE = {"state": "waiting", "decision_id": "d", "vertices": {}, "approved_at": N
 SHARED = [{"name": "shared", "kind": "ethereum", "parameters": paying(1000)}]
 
 
-def ask(count: int, rules: list[Any], *, older: bool = False, limit: int = 2_097_152) -> tuple[list[Any], list[str]]:
+def ask(count: int, rules: list[Any], *, limit: int = 2_097_152) -> tuple[list[Any], list[str]]:
     """Ask for a move from `a` to `d`. Return the requests that `d` has accepted, and the keys that have failed."""
     accepted: list[Any] = []
 
@@ -27,8 +27,8 @@ def ask(count: int, rules: list[Any], *, older: bool = False, limit: int = 2_097
             return ok({"results": [], "next": None})
         keys = json.loads(request.content)["keys"]
         if "policies" in keys[0]:
-            if len(request.content) > limit or (older and b"same_as" in request.content):
-                return refusal(413 if len(request.content) > limit else 400, "bad_request_params")
+            if len(request.content) > limit:
+                return refusal(413, "bad_request_params")
             accepted.append(keys)
         moved = {"keygen_ids": [], "stage": "waiting", "rid": None, "waits_for": [], "reason": None}
         facts = {"policies": [{"name": "p", "rules": rules}]}
@@ -57,12 +57,6 @@ def test_keys_that_share_a_large_rule_need_one_request() -> None:
     [keys], failed = ask(50, SHARED)
     first, *others = rules_in(keys)
     assert ([first], len(others), len({rule["same_as"] for rule in others}), failed) == (SHARED, 49, 1, [])
-
-
-@pytest.mark.parametrize(("limit", "sizes"), [(2_097_152, [25, 25]), (1_000_000, [13, 12, 13, 12])])
-def test_older_vertex_gets_whole_rules_in_several_requests(limit: int, sizes: list[int]) -> None:
-    requests, failed = ask(50, SHARED, older=True, limit=limit)
-    assert ([rules_in(keys) for keys in requests], failed) == ([SHARED * size for size in sizes], [])
 
 
 def test_key_whose_request_is_too_large_alone_is_a_failure() -> None:

@@ -59,7 +59,7 @@ BODIES = {
         Vertex.set_default_user_policy("U", "p", callers_sign_anything=True),
         {"user_id": "U", "policy_id": "p", "callers_sign_anything": True},
     ),
-    "a policy without callers, as older vertices take it": (Vertex.create_policy("n"), {"name": "n"}),
+    "a policy without callers": (Vertex.create_policy("n"), {"name": "n"}),
 }
 
 
@@ -69,13 +69,13 @@ def test_request_has_only_the_given_fields(call: Any, body: dict[str, Any]) -> N
 
 
 @pytest.mark.parametrize("room", [None, "", " "])
-def test_empty_room_is_refused_as_before_and_nothing_is_sent(room: Any) -> None:
+def test_empty_room_is_refused_and_nothing_is_sent(room: Any) -> None:
     memory = Memory([ok(SIGNED)])
-    with pytest.raises(VertexError, match="omit the argument") as caught:
+    with pytest.raises(ValueError, match="omit it"):
         memory.client().sign_ed25519(ToSign("K", b"m", room))
-    with pytest.raises(VertexError):
+    with pytest.raises(ValueError, match="omit it"):
         memory.client().batch_sign("ed25519", [ToSign("K", b"m", room)])
-    assert (caught.value.err_type, caught.value.status, memory.requests) == ("bad_request_params", 400, [])
+    assert memory.requests == []
 
 
 CLUMSY = {
@@ -193,4 +193,4 @@ def test_new_fields_are_read_and_may_be_absent() -> None:
     assert (old.party_names, new.party_names, len({old, new})) == ({}, {"id-b": "b"}, 2)
     sent = {"policy_id": "p", "name": "n", "rules": [], "confirms_deletion": False, "allows": []}
     granted = sent | {"callers": ["b"], "callers_sign_anything": False}
-    assert (read(Policy)(sent), read(Policy)(granted), read(Policy)(granted).callers) == (sent, granted, ("b",))
+    assert (read(Policy)(sent).callers, read(Policy)(granted).callers) == (None, ("b",))

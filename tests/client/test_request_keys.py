@@ -75,7 +75,8 @@ def test_mistake_is_refused_before_any_call(error):
 
 @pytest.mark.parametrize("cause", CAUSES)
 def test_advice_after_a_refusal_names_the_option_and_no_operators(capsys, cause):
-    error = VertexError("policy_validation_failed", f"2 parties must sign: b refused ({CAUSES[cause]})")
+    message = f"2 parties must sign: b refused ({CAUSES[cause]})"
+    error = VertexError("policy_validation_failed", message, err_code="request_signatures_required")
     error.peers = (PeerOutcome(name="b", outcome="refused", err_type="policy_validation_failed"),)
     print_failure(error, [], False)
     print_failures(error_console(), {"a": error}, False)

@@ -11,7 +11,6 @@ import pytest
 from vertex_client import AsyncQuorum, AsyncVertex, Quorum, ToSign, Vertex
 from vertex_client.answers import SCHEMES, Receipts
 from vertex_client.calls import Call, Route
-from vertex_client.compat.names import RENAMED
 from vertex_client.routes import Routes
 
 from tests.client.vertices import ADMIN_TOKEN, API_KEY, URL, Memory, key_share, ok
@@ -348,8 +347,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "deliveries": (Vertex.deliveries("W"), "GET /webhooks/W/deliveries", None),
     "test_webhook": (Vertex.test_webhook("W"), "POST /webhooks/W/test", {}),
 }
-ALIASES = {earlier for _, earlier, _ in RENAMED}
-ROUTES = {name for name, member in inspect.getmembers_static(Routes) if isinstance(member, Route)} - ALIASES
+ROUTES = {name for name, member in inspect.getmembers_static(Routes) if isinstance(member, Route)}
 
 
 def test_the_table_has_every_method() -> None:

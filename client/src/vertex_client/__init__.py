@@ -1,6 +1,5 @@
 """Python client for the Vertex API. `Vertex` and `AsyncVertex` call one vertex; `Quorum` and `AsyncQuorum`, several."""
 
-from vertex_client.compat.names import add_earlier_names as _add_earlier_names
 from vertex_client.errors import BadAnswer, MoveRejected, QuorumError, StillPending, Unreachable, VertexError
 from vertex_client.quorum import AsyncQuorum, Key, Progress, Quorum, Reshared, Share
 from vertex_client.request_keys import RequestKey, sign_request
@@ -31,5 +30,3 @@ __all__ = [
     "read_wallet_key",
     "sign_request",
 ]
-
-_add_earlier_names()

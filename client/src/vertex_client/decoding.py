@@ -5,7 +5,6 @@ from typing import Any, TypeVar, cast
 
 import msgspec
 
-from vertex_client.compat.answers import from_stand_ins, with_stand_ins
 from vertex_client.errors import BadAnswer
 
 T = TypeVar("T")
@@ -22,9 +21,7 @@ def read_nothing(data: Any) -> None:
 
 def decode(kind: Any, value: Any, where: str) -> Any:
     """Convert parsed JSON into the type `kind`. Raises BadAnswer. `where` names the value in the error message."""
-    plain = with_stand_ins(kind)
     try:
-        converted = msgspec.convert(value, plain)
+        return msgspec.convert(value, kind)
     except msgspec.ValidationError as error:
         raise BadAnswer(f"{where} has an unexpected format: {error}") from error
-    return converted if plain == kind else from_stand_ins(converted)

@@ -3,7 +3,6 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
-from vertex_client._error_codes import derived_code, derived_retry_key
 from vertex_client.answers.common import PeerOutcome
 
 UNREACHABLE = "unreachable"
@@ -45,8 +44,8 @@ class VertexError(Exception):
         super().__init__(f"{err_type}: {err_msg}")
         self.err_type = err_type
         self.err_msg = err_msg
-        self.err_code = err_code or derived_code(err_type, err_msg)
-        self.retry_key = retry_key or derived_retry_key(err_msg)
+        self.err_code = err_code
+        self.retry_key = retry_key
         self.status = status
         self.request_id = request_id
         if request_id:
@@ -114,6 +113,14 @@ class QuorumError(Exception):
 
 class Unanswered(QuorumError, ValueError):
     """A key or a share that was not found, perhaps because the vertices in `failures` did not list their shares."""
+
+
+class TooFewSigners(QuorumError, ValueError):
+    """A key with fewer usable shares than its threshold. `failures` are the vertices that did not list their shares."""
+
+    def __init__(self, message: str, failures: Mapping[str, VertexError]) -> None:
+        super().__init__("sign", failures)
+        self.args = ("; ".join([message, *(f"{name}: {error}" for name, error in failures.items())]),)
 
 
 class MoveRejected(ValueError):

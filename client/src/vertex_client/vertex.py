@@ -3,7 +3,6 @@
 import asyncio
 import copy
 import time
-import warnings
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import replace
 from os import PathLike
@@ -172,15 +171,13 @@ class Vertex(_Client, Blocking):
             yield move
 
     def asynchronous(self) -> "AsyncVertex":
-        """Return an asynchronous client of the same vertex. Warn if it can't use this client's `transport`."""
+        """Return an asynchronous client of the same vertex. Raise TypeError if its `transport` is blocking."""
         if isinstance(self._transport, httpx.AsyncBaseTransport):
             return AsyncVertex(**vars(self.access), transport=self._transport)
-        if self._transport is not None:  # no error, because programs for earlier releases must keep working
-            warnings.warn(
+        if self._transport is not None:
+            raise TypeError(
                 "Quorum and asynchronous() can't use your blocking transport, with its proxy and certificates: "
-                "give an asynchronous transport to AsyncVertex, and use AsyncQuorum",
-                RuntimeWarning,
-                stacklevel=2,
+                "give an asynchronous transport to AsyncVertex, and use AsyncQuorum"
             )
         return AsyncVertex(**vars(self.access))
 

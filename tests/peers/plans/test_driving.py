@@ -7,7 +7,6 @@ from uuid import uuid4
 
 import pytest
 from django.utils import timezone
-from vertex_client._error_codes import derived_code
 
 from audit.models import Decision
 from keys.models import ApiKey, KeyShare
@@ -107,7 +106,7 @@ def test_restored_driver_ends_a_move_once_a_peer_reports_all_its_keys_as_done(sc
     assert ([key.stage for key in scene.state(plan).keys], plan.ended_at) == (["left_out", "idle"], None)
     scene.report(plan, "b", "ready", done=[0, 1])
     assert (plan.ended_at is not None, plan.stop["cause"]["code"]) == (True, "finished")
-    assert derived_code("", plan.stop["text"]) == "done_elsewhere"
+    assert "reports it as done" in plan.stop["text"]
 
 
 def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: Scene, alice: Api) -> None:
@@ -117,7 +116,7 @@ def test_absent_initiators_call_says_that_the_keys_have_moved_without_it(scene: 
     scene.deliver("b", End(scene.checked(Plan.objects.get()).id, 1, scene.cause("b", "went_on")))
     error = alice.call(f"GET /operations/{call['operation_id']}").json()["error"]
     assert error["err_msg"].startswith("b has gone on without this vertex")
-    assert error["err_code"] == derived_code("", error["err_msg"]) == "done_elsewhere"
+    assert error["err_code"] == "done_elsewhere"
 
 
 UNKNOWN, NONE = "this vertex can't confirm that any key has moved: ", "no key has moved: "
@@ -290,5 +289,5 @@ def test_operation_names_the_decision_about_backups_at_a_peer(scene: Scene) -> N
 
 
 def may_be_done_elsewhere(text):
-    """Return whether a released client reads this in the text."""
-    return derived_code("", text) in ("done_elsewhere", "may_be_done_elsewhere")
+    """Return whether a reason says that other vertices have, or may have, finished the move."""
+    return any(words in text for words in ("reports it as done", "has gone on without", "Others may have finished"))

@@ -3,7 +3,6 @@
 import io
 import json
 import re
-from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -69,10 +68,6 @@ def test_api_and_client_name_the_holder_that_a_confirmation_waits_for(sites, hel
         assert text in printed.getvalue()
     [effect] = effect_lines(progress, "reject", ["a", "b"])
     assert effect.plain == "at a alone: Rejecting is no veto: if b confirms, your old share is erased too."
-
-    older = Progress.from_views(view.rid, {"a": replace(view, situation=None)}, {})
-    Console(file=(printed := io.StringIO()), width=200).print(progress_table(older))
-    assert "a: confirmation held until the new shares are proved" in printed.getvalue()
 
 
 def test_client_and_notifications_name_a_lost_old_share_before_and_after_its_erasure(sites, admin):  # noqa: F811

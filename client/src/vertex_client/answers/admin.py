@@ -124,7 +124,7 @@ class Health:
 
 @dataclass(frozen=True)
 class Version:
-    """The version of the vertex's software. Release 0.1.0 states neither its protocol nor the relay API it needs."""
+    """The version of the vertex's software and protocol, and the lowest relay API version that it needs."""
 
     version: str
     protocol_version: int | None = None

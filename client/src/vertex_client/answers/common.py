@@ -5,8 +5,6 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Generic, Literal, TypeVar
 
-from vertex_client._error_codes import derived_code
-
 T = TypeVar("T")
 
 Scheme = Literal["ecdsa", "ed25519", "bip340"]
@@ -97,6 +95,3 @@ class Problem:
     peers: tuple[PeerOutcome, ...] = ()
     err_code: str | None = None
     retry_key: str | None = None
-
-    def __post_init__(self) -> None:
-        object.__setattr__(self, "err_code", self.err_code or derived_code(self.err_type, self.err_msg))

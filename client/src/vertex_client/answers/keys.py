@@ -26,8 +26,8 @@ class NewKey:
 class KeyId:
     """A share's id at this vertex.
 
-    Only a refresh has the other fields, and only at a vertex after 0.2.0. `awaited` names the vertices that had not
-    erased their old shares when it was answered. `reshare(rid)` has the present state."""
+    Only a refresh has the other fields. `awaited` names the vertices that had not erased their old shares
+    when it was answered. `reshare(rid)` has the present state."""
 
     key_id: str
     rid: str | None = field(default=None, compare=False)
@@ -128,8 +128,8 @@ class PrivateKey:
     """An exported private key. `private_key` is None if another party receives the key. `repr` hides it."""
 
     private_key: str | None = field(default=None, repr=False)
-    chain_code: str | None = field(default=None, repr=False)  # derived addresses need it; older vertices omit it
-    scheme: str | None = None  # older vertices omit these two
+    chain_code: str | None = field(default=None, repr=False)  # derived addresses need it
+    scheme: str | None = None
     public_key: str | None = None
 
 
@@ -233,7 +233,7 @@ class Operation:
 
     A pending call without a room waits for its `peers`, and for this vertex's `decision_id`. `move_ids` are the moves
     that it has begun. Lists have none of these three. With `until`, the decision is about a move's old backups, and
-    that is its deadline. `progress` comes with `move_ids`, unless the vertex runs 0.4.0 or earlier.
+    that is its deadline. `progress` comes with `move_ids`.
     """
 
     operation_id: str

@@ -71,7 +71,7 @@ class LedgerKit:
 class Survival:
     """The number of further `lost_vertices` that a key survives. `backups` counts the present shares with a backup.
 
-    `condition` is `works`, `needs_reshare`, `signs_only`, `needs_recovery` or `lost`, and None at a vertex of 0.3.0.
+    `condition` is `works`, `needs_reshare`, `signs_only`, `needs_recovery` or `lost`.
     `after_next_loss` is the worst condition after the loss of one more vertex. `missing` counts the vertices that
     report their share as missing, besides those in `recorded_lost`.
     """
@@ -120,5 +120,5 @@ class KeyLedger:
     generations: tuple[Remains, ...]
     kits: tuple[LedgerKit, ...] = ()
     survives: Survival | None = None
-    erasures: tuple[Erasure, ...] = field(default=(), kw_only=True)  # only from `key_ledger`, since 0.5.0
+    erasures: tuple[Erasure, ...] = field(default=(), kw_only=True)  # only from `key_ledger`
     erasures_truncated: bool = field(default=False, kw_only=True)  # whether older generations are left out

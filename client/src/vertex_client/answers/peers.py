@@ -58,10 +58,10 @@ class FormerCard:
 
 @dataclass(frozen=True)
 class Peers:
-    """All peers of a vertex, and the cards that peers have had. `former_cards` is None up to release 0.3.0."""
+    """All peers of a vertex, and the cards that peers have had."""
 
     results: tuple[Peer, ...]
-    former_cards: tuple[FormerCard, ...] | None = None
+    former_cards: tuple[FormerCard, ...] = ()
 
 
 @dataclass(frozen=True)

@@ -5,11 +5,10 @@ from datetime import datetime
 from typing import Any
 
 from vertex_client.answers.common import LostPeriod
-from vertex_client.compat.answers import AlsoDecisionOption, JsonDict
 
 
 @dataclass(frozen=True)
-class RuleId(JsonDict):
+class RuleId:
     """A new rule's id."""
 
     rule_id: str
@@ -25,14 +24,14 @@ class Rule(RuleId):
 
 
 @dataclass(frozen=True)
-class Rules(JsonDict):
+class Rules:
     """All rules of a vertex."""
 
     rules: tuple[Rule, ...]
 
 
 @dataclass(frozen=True)
-class PolicyId(JsonDict):
+class PolicyId:
     """A new policy's id."""
 
     policy_id: str
@@ -40,9 +39,7 @@ class PolicyId(JsonDict):
 
 @dataclass(frozen=True)
 class Policy(PolicyId):
-    """A policy. `rules` are the ids of its rules. `create_policy` explains the other fields.
-
-    `callers` and `callers_sign_anything` are None if the vertex is too old to have peers."""
+    """A policy. `rules` are the ids of its rules. `create_policy` explains the other fields."""
 
     name: str
     rules: tuple[str, ...]
@@ -55,21 +52,21 @@ class Policy(PolicyId):
 
 
 @dataclass(frozen=True)
-class Policies(JsonDict):
+class Policies:
     """All policies of a vertex."""
 
     policies: tuple[Policy, ...]
 
 
 @dataclass(frozen=True)
-class PolicyChange(JsonDict):
+class PolicyChange:
     """The answer to a change of policies. If `decision_id` is set, the change waits for another operator's approval."""
 
     decision_id: str | None = None
 
 
 @dataclass(frozen=True)
-class Verdict(JsonDict):
+class Verdict:
     """One rule's result for a call. `reason` says why the call does not pass."""
 
     policy_id: str
@@ -80,7 +77,7 @@ class Verdict(JsonDict):
 
 
 @dataclass(frozen=True)
-class Evaluation(JsonDict):
+class Evaluation:
     """The results of all rules for a call. `passes` is True if the call passes every rule.
 
     A chain's message also has `effects`, a `sentence` and `warnings`, or else the reason why it is `unreadable`.
@@ -95,7 +92,7 @@ class Evaluation(JsonDict):
 
 
 @dataclass(frozen=True)
-class Decision(metaclass=AlsoDecisionOption):
+class Decision:
     """A decision of operators. `state` is `proposed` until operators approve the decision, then `taken`.
 
     A decision about a readable signature has `effects`, a `sentence` and `warnings`, as an Evaluation does."""

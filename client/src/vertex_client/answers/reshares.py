@@ -22,7 +22,7 @@ class PartyView:
     vote: Literal["confirmed", "aborted"] | None
     deleted: bool | None
     completed: bool | None
-    digits: str | None = field(default=None, kw_only=True)  # to compare by telephone; None for vertices before 0.7.0
+    digits: str | None = field(default=None, kw_only=True)  # to compare by telephone
 
 
 @dataclass(frozen=True)
@@ -183,7 +183,7 @@ class DecisionOption:
 class Reshare(ReshareLine):
     """A reshare as one vertex knows it: both quorums, the progress of each party, and the steps that are missing.
 
-    * `new_holders`: empty unless the reshare is open, and for vertices before 0.6.0.
+    * `new_holders`: empty unless the reshare is open.
     * `held`: the vertex's step that waits for evidence. A held `confirmation` or `rejection` has not voted yet.
     * `old_quorum_short`: too few old shares remain to sign after `old_losses`, so rejections and deadlines wait.
     * `vote_deadline`: the time at which the old holders that have not voted abort the reshare.
@@ -212,18 +212,18 @@ class Reshare(ReshareLine):
     waiting: str | None
     error: Any
     party_names: dict[str, str] = field(default_factory=dict, kw_only=True)  # as in KeyShare
-    old_holders: tuple[OldHolder, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.5.0
+    old_holders: tuple[OldHolder, ...] = field(default=(), kw_only=True)
     timeline: tuple[TimelineEntry, ...] = field(default=(), kw_only=True)
     new_holders: tuple[NewHolder, ...] = field(default=(), kw_only=True)
     held: Literal["confirmation", "erasure", "rejection"] | str | None = field(default=None, kw_only=True)
-    old_losses: tuple[OldLoss, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.7.0
+    old_losses: tuple[OldLoss, ...] = field(default=(), kw_only=True)
     old_quorum_short: bool = field(default=False, kw_only=True)
     vote_deadline: datetime | None = field(default=None, kw_only=True)
     asked_by: str | None = field(default=None, kw_only=True)
-    own_decisions: tuple[OwnDecision, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.6.0
-    risks: tuple[QuorumRisk, ...] = field(default=(), kw_only=True)  # empty for vertices before 0.7.0
+    own_decisions: tuple[OwnDecision, ...] = field(default=(), kw_only=True)
+    risks: tuple[QuorumRisk, ...] = field(default=(), kw_only=True)
     waivers: tuple[Waiver, ...] = field(default=(), kw_only=True)
-    situation: Situation | None = field(default=None, kw_only=True)  # None for vertices before 0.7.0
+    situation: Situation | None = field(default=None, kw_only=True)
 
 
 @dataclass(frozen=True)
@@ -240,7 +240,7 @@ class MoveLine:
     * `vertices`: the digits that identify each vertex's key, and the API user there, by the vertex's name.
     * `decision_id`: None if the vertex refused all keys, so that operators have nothing to decide.
     * `peer_names`: the names of the peers among `vertices`, by their names there.
-    * `stages`: the number of keys in each stage. It is empty in the lists of releases up to 0.3.0.
+    * `stages`: the number of keys in each stage.
     """
 
     move_id: str

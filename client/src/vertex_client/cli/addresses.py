@@ -29,7 +29,7 @@ def print_addresses(session: Session, quorum: Quorum, typed: str, through: str |
         if value:
             session.line(printable(f"{name:<11}{value}"))
     if not share.addresses:
-        session.line("no addresses: not all parties have stored this key, or the vertex is too old to show them")
+        session.line("no addresses: not all parties have stored this key")
 
 
 def _facts(share: KeyShare) -> dict[str, Any]:

@@ -13,7 +13,6 @@ import typer
 from vertex_input.files import read_text
 from vertex_input.values import items
 
-from vertex_client import _error_codes as codes
 from vertex_client.answers import Decision
 from vertex_client.arguments import printable
 from vertex_client.calls import without_none
@@ -48,9 +47,7 @@ kits = typer.Typer(
 Name = Annotated[str, typer.Argument(help="The custodian's name at this vertex")]
 PublicKey = Annotated[str, typer.Argument(help="The custodian's public key, which `vertex kit show` prints")]
 STEPS = {name: NEXT_STEPS[name] for name in ("bad_answer", "access_denied", "you_have_to_be_admin")} | {
-    "not_found": "check the name or id, and that the kit is finished. Kits require Vertex 0.3.0 or newer",
-    codes.DATED_DRILLS_UNSUPPORTED: "Vertex 0.3.0 can't read dated drills: add them at a newer peer, "
-    "or ask the custodians to run `vertex kit drill --undated`",
+    "not_found": "check the name or id, and that the kit is finished",
 }
 
 

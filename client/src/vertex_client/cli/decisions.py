@@ -46,9 +46,8 @@ def list_decisions(
     """List pending decisions, oldest first. Without an admin token, only those about your keys are listed."""
     session: Session = context.obj
     with vertex_at(session, at, STEPS) as vertex:
-        listed = vertex.each(replace(Vertex.decisions(limit=1000, state=state, kind=kind), as_admin=True))
-        wanted = state or (None if all else "proposed")  # an older vertex has no filters
-        found = [each for each in listed if wanted in (None, each.state) and kind in (None, each.kind)]
+        wanted = state or (None if all else "proposed")
+        found = list(vertex.each(replace(Vertex.decisions(limit=1000, state=wanted, kind=kind), as_admin=True)))
         if session.json:
             session.line(as_json(found))
         elif found:

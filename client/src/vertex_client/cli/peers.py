@@ -22,7 +22,7 @@ app = typer.Typer(help="Manage a vertex's peers.", no_args_is_help=True, cls=Com
 Name = Annotated[str, typer.Argument(help="The peer's name at this vertex")]
 Holder = Annotated[str, typer.Argument(help="The peer's name at this vertex, or the keygen id of one party")]
 STEPS = NEXT_STEPS | {
-    "not_found": "check the name with `vertex-client peers list`. If that fails too, the vertex is too old for peers",
+    "not_found": "check the name with `vertex-client peers list`",
     "unreachable": "start the vertex or correct its url, then see `vertex-client peers list`",
 }
 
@@ -66,8 +66,6 @@ def former_cards(context: typer.Context, at: AtOne = None) -> None:
     session: Session = context.obj
     with _vertex(session, at) as vertex:
         cards = vertex.peers().former_cards
-        if cards is None:
-            raise ValueError("this vertex is too old to list former cards: see `peer.accepted` in its event log")
         if session.json:
             session.line(as_json(cards))
         else:

@@ -25,14 +25,6 @@ STEPS = NEXT_STEPS | {
     "executor_result": "once the cause is fixed, rerun the command, with a new --idempotency-key if you gave one",
     "reshare_conflict": "`vertex-client moves` and `vertex-client status` show what is open: wait for it, or end it",
 }
-TOO_OLD = (
-    "this vertex is too old to coordinate this request with its peers: upgrade it, "
-    "or add the other vertices to the configuration"
-)
-ENROL_FIRST = (
-    "this vertex is too old for --new-custodian: upgrade it, or enrol all custodians at each vertex first, "
-    "beginning with `vertex-client custodians challenge`"
-)
 
 
 @dataclass(frozen=True)
@@ -131,18 +123,12 @@ def _begin(request: Request, call: Call[Any]) -> Any:
     try:
         return vertex.send(replace(call, prefer="respond-async", idempotency_key=key, read=lambda data: data))
     except VertexError as error:
-        print_failure(error, _steps(vertex, call, error), json, peer_steps=PLAN_PEER_STEPS, at=at)
+        print_failure(error, _steps(vertex, error), json, peer_steps=PLAN_PEER_STEPS, at=at)
         raise typer.Exit(FAILED) from error
 
 
-def _steps(vertex: Vertex, call: Call[Any], error: VertexError) -> list[str]:
+def _steps(vertex: Vertex, error: VertexError) -> list[str]:
     """Return what to do after the vertex has refused a request at once."""
-    if error.err_type == "not_found" or error.err_code == codes.ROOM_REQUIRED:
-        return [TOO_OLD]
-    if codes.ignores_new_custodians(
-        error.err_msg, (new["name"] for new in (call.body or {}).get("new_custodians", ()))
-    ):
-        return [ENROL_FIRST]
     if error.err_code == codes.INVALID_VERTEX:
         return _known_names(vertex)
     return [STEPS[error.err_type]] if error.err_type in STEPS else []

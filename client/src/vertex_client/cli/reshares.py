@@ -315,7 +315,7 @@ def _ask_to_waive(progress: Progress, at: list[str]) -> dict[str, str]:
             )
         if (option := open_waiver(view)) is None:
             reasons = (each.why_not for each in view.decisions if each.decision == "waive")
-            raise ValueError(printable(f"{name} can't waive a proof: {next(reasons, 'its release has no waivers')}"))
+            raise ValueError(printable(f"{name} can't waive a proof: {next(reasons, 'it offers no waiver')}"))
         hashes[name] = option.statement_hash
         for holder in view.new_holders:
             if holder.is_blocking and (holder.loss or not holder.here):

@@ -159,7 +159,7 @@ def _holders(progress: Progress) -> Iterator[Text]:
 
 
 def _standing(progress: Progress, refresh: bool) -> Iterator[Text]:
-    """Yield what the reshare waits for. Only if a vertex runs an older release does the client work that out."""
+    """Yield what the reshare waits for."""
     if progress.lost:
         yield Text("finished: the remaining shares are recorded as lost", style="yellow")
     elif refresh and progress.state == "voting" and progress.waiting_for and not (progress.held or progress.blocking):
@@ -168,22 +168,6 @@ def _standing(progress: Progress, refresh: bool) -> Iterator[Text]:
         yield from situation_lines(progress)
     elif progress.waiting_for:
         yield Text(f"waiting for {progress.waiting_for}", style="yellow")
-        yield from _holds(progress)
-
-
-def _holds(progress: Progress) -> Iterator[Text]:
-    for name, step in progress.held.items():
-        if step == "rejection":
-            yield Text(printable(f"{name}: rejection held because of lost old shares, so it has not voted"), "yellow")
-            continue
-        if step == "confirmation" and _are_all_proved(progress.views[name]):
-            yield Text(printable(f"{name}: confirmation held, for example because it is stopped or paused"), "yellow")
-            continue
-        effect = "it has not voted yet" if step == "confirmation" else "it keeps its old share"
-        yield Text(printable(f"{name}: {step} held until the new shares are proved, so {effect}"), style="yellow")
-    if progress.blocking and not _depends_on_new_shares(progress):
-        deadline = f". Otherwise it is aborted at {utc(time)} UTC" if (time := progress.vote_deadline) else ""
-        yield Text(f"  the reshare continues only if the shares are proved{deadline}")
 
 
 def _commands(progress: Progress) -> Iterator[Text]:
@@ -198,11 +182,6 @@ def _commands(progress: Progress) -> Iterator[Text]:
             yield Text(f"  to {action}: vertex-client {command} {progress.rid} {' '.join(names)}")
     if not rejecting:
         yield Text("  to replace this reshare: supersede it in the console")
-
-
-def _are_all_proved(view: Reshare) -> bool:
-    """Return whether a vertex waits for no new holder."""
-    return all(not holder.is_blocking and holder.asked_since is None for holder in view.new_holders)
 
 
 def open_waiver(view: Reshare) -> DecisionOption | None:

@@ -12,9 +12,8 @@ _WAITING = ("running", "voting", "committed", "complete")
 
 
 def has_situations(progress: Progress) -> bool:
-    """Return whether the vertices say what the reshare waits for. Those before 0.7.0 don't."""
-    is_waiting = progress.state in _WAITING and not progress.lost
-    return is_waiting and all(view.situation is not None for view in progress.views.values())
+    """Return whether the reshare waits for something, which the vertices' situations then explain."""
+    return progress.state in _WAITING and not progress.lost
 
 
 def situation_lines(progress: Progress) -> Iterator[Text]:

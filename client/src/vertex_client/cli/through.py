@@ -80,14 +80,14 @@ def chosen_vertex(quorum: Quorum, option: str, typed: str | None) -> ChosenVerte
 def vertex_at(session: Session, at: str | None, steps: Mapping[str, str]) -> Iterator[Vertex]:
     """Yield the client of the chosen vertex. If the `with` block fails, print the error with its step, and exit.
 
-    `steps` has the advice by an error's code, or by its type.
+    `steps` has the advice by an error's type.
     """
     with session.quorum(only=at) as quorum:
         chosen = chosen_vertex(quorum, "--at", at)
         try:
             yield chosen.vertex
         except VertexError as error:
-            step = steps.get(error.err_code or "") or steps.get(error.err_type)
+            step = steps.get(error.err_type)
             print_failure(error, [step] if step else [], session.json, at=chosen.at)
             raise typer.Exit(FAILED) from error
 
@@ -290,8 +290,4 @@ def _steps(error: VertexError, idempotency_key: str | None, *, waited: bool) -> 
         return [*own, f"{again} after the approvals, or with --wait 2h to wait for them"]
     if error.err_type in ("executor_result", "policy_validation_failed"):
         return [f"nothing was signed: once the cause is fixed, {again}"]
-    if error.err_type == "not_found":
-        return ["this vertex is too old for this request: upgrade it, or check its url"]
-    if error.err_code == codes.ROOM_REQUIRED:
-        return ["this vertex is too old to sign with peers: upgrade it, or add the other signers to the configuration"]
     return [NEXT_STEPS[error.err_type]] if error.err_type in NEXT_STEPS else []

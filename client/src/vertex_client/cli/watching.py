@@ -23,7 +23,6 @@ Admin = Annotated[bool, typer.Option("--admin", help="Use the admin token to acc
 STEPS = {name: NEXT_STEPS[name] for name in ("unreachable", "bad_answer", "access_denied", "vertex_stopped")} | {
     "not_found": "check the id and the vertex (vertex-client moves). Another user's request needs --admin"
 }
-_ASKED_SINGLY = 10  # the newest moves of an older vertex, whose list has no stages
 
 
 def moves(context: typer.Context, at: AtOne = None, admin: Admin = False) -> None:
@@ -39,7 +38,7 @@ def moves(context: typer.Context, at: AtOne = None, admin: Admin = False) -> Non
             lines.extend(listed)
         finally:  # a later page's failure loses no earlier page
             if lines:
-                _print_moves(session, _with_stages(chosen.vertex, lines))
+                _print_moves(session, lines)
         if not lines:
             session.line("no moves" if admin else "this user has no moves; add --admin to list all users' moves")
 
@@ -130,28 +129,13 @@ def _finds(vertex: Vertex, call: Call[Any]) -> bool:
     return True
 
 
-def _with_stages(vertex: Vertex, lines: Sequence[MoveLine]) -> list[MoveLine]:
-    """Ask an older vertex for the stages of its newest moves. A move whose request fails stays without them."""
-    found = {line.move_id: line for line in lines}
-    for line in reversed([each for each in lines[-_ASKED_SINGLY:] if not each.stages]):
-        try:
-            found[line.move_id] = vertex.move(line.move_id)
-        except VertexError as error:
-            if error.err_type == "unreachable":
-                break
-    return list(found.values())
-
-
 def _print_moves(session: Session, lines: Sequence[MoveLine]) -> None:
     def row(line: MoveLine) -> tuple[str, ...]:
         vertices = ", ".join(sorted(line.peer_names.get(name, name) for name in line.vertices))
-        stages = stage_counts(line.stages) if line.stages else "unknown"
         # The API also says `rejected` if a move was cancelled, or has expired, before operators decided.
         decision = "rejected or ended" if line.state == "rejected" else line.state
-        return line.move_id, utc(line.created_at), decision, vertices, stages
+        return line.move_id, utc(line.created_at), decision, vertices, stage_counts(line.stages)
 
     table = text_table(("move", "asked (UTC)", "decision here", "vertices", "keys"), map(row, lines))
     table.columns[0].no_wrap = True  # people copy the id
     session.console.print(table)
-    if not all(line.stages for line in lines):
-        session.line("to see the keys of one move, run: vertex-client watch MOVE --timeout 0")

@@ -30,7 +30,6 @@ class MoveRequests:
         self.moves: list[Move] = []
         self.too_large: dict[str, str] = {}
         self._vertex, self._party_lists = vertex, party_lists
-        self._knows_same_as = True
 
     async def send(self, keys: Sequence[WantedKey]) -> None:
         """Ask for the move of these keys, in few requests."""
@@ -39,7 +38,7 @@ class MoveRequests:
 
     async def _send(self, keys: Sequence[WantedKey]) -> None:
         lists = await self._party_lists(keys)
-        sent = _without_repetitions(keys) if self._knows_same_as else keys
+        sent = _without_repetitions(keys)
         size = len(json.dumps({"keys": sent, "party_lists": lists}))
         if size > MAX_BODY and len(keys) > 1:
             await self._split(keys, size // MAX_BODY + 1)
@@ -51,9 +50,6 @@ class MoveRequests:
                 await self._split(keys, 2)
             elif error.status == HTTPStatus.REQUEST_ENTITY_TOO_LARGE:
                 self.too_large[keys[0]["key_id"]] = f"the key's policies are too large for a request: {error}"
-            elif error.err_type == "bad_request_params" and sent != keys:  # an older vertex demands all parameters
-                self._knows_same_as = False
-                await self._send(keys)
             else:
                 raise
 

@@ -6,8 +6,7 @@ from typing import Any
 
 from vertex_client import arguments
 from vertex_client.answers import Problem, Signature
-from vertex_client.compat.errors import TooFewSigners
-from vertex_client.errors import DISAGREEMENT
+from vertex_client.errors import DISAGREEMENT, TooFewSigners
 from vertex_client.quorum.keys import Key
 from vertex_client.quorum.members import Members, new_room, require_agreement
 from vertex_client.request_keys import RequestSigner

@@ -92,7 +92,7 @@ class AdminRoutes:
         subject: str | None = None,
         rid: str | None = None,
     ) -> Call[EventPage]:
-        """List the events of the event log in order of `seq`. Vertices before 0.6.0 ignore `rid`, a reshare's id."""
+        """List the events of the event log in order of `seq`. `rid` selects those of one reshare."""
         query = without_none(after=after, limit=limit, action=action, subject=subject, rid=rid)
         return Call("GET", "/audit/events", read(EventPage), query=query, as_admin=True, idempotent=True)
 

@@ -82,7 +82,7 @@ class PaymentRoutes:
 
 
 def _new_version(route: str, fees: dict[str, object], idempotency_key: str | None) -> Call[Payment]:
-    """Return the call. It gets no random Idempotency-Key, because a vertex of 0.3.0 would sign each retry."""
+    """Return the call. It is retried only if the caller has chosen an Idempotency-Key."""
     key = arguments.idempotency_key("idempotency_key", idempotency_key)
     return Call("POST", route, read(Payment), fees, creates=key is not None, idempotency_key=key)
 

@@ -16,7 +16,6 @@ from vertex_client.answers import (
     StopState,
 )
 from vertex_client.calls import Call, Route, path, without_none
-from vertex_client.compat.approvals import read_approved
 from vertex_client.decoding import read, read_nothing
 from vertex_client.routes.custodians import ConfirmedCustodian
 
@@ -241,7 +240,7 @@ class PolicyRoutes:
         body = without_none(reason=reason, statement_hash=statement_hash, exports_destroyed=exports_destroyed)
         body |= _terms(terms) | without_none(accept_kit_risk=accept_kit_risk, custodians=custodians)
         if decision_id is not None and approval_id is None:
-            return Call("POST", path("decisions", decision_id, "approve"), read_approved, body, as_admin=True)
+            return Call("POST", path("decisions", decision_id, "approve"), read(Decision), body, as_admin=True)
         if approval_id is not None and decision_id is None:
             return _decide_call(approval_id, "approve", body)
         raise TypeError("approve() needs exactly one id: give decision_id or approval_id")

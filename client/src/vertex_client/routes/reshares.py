@@ -124,7 +124,7 @@ class ReshareRoutes:
     ) -> Call[Page[ReshareLine]]:
         """List the caller's reshares, in order of creation. Admins see all.
 
-        `key_id` is an old share, a new share or a public key. Vertices before 0.6.0 ignore the three filters.
+        `key_id` is an old share, a new share or a public key.
         """
         query = without_none(key_id=key_id, state=state, rid=rid, limit=limit, after=after)
         return Call("GET", "/reshares", read(Page[ReshareLine]), query=query, idempotent=True)

@@ -20,7 +20,6 @@ from vertex_client.answers import (
     SignedPsbt,
 )
 from vertex_client.calls import Call, Route, path, without_none
-from vertex_client.compat.errors import EmptyRoom
 from vertex_client.decoding import decode, read
 from vertex_client.errors import BadAnswer
 from vertex_client.request_keys import VALID_FOR, RequestSigner, sign_request
@@ -105,7 +104,7 @@ class ToSign:
                 raise InputError("room_size needs a room_uuid: add one, or omit both to sign through one vertex")
             return None
         if self.room_uuid is None or not str(self.room_uuid).strip():
-            raise EmptyRoom
+            raise InputError("room_uuid is None or empty: pass a room's UUID, or omit it to sign through one vertex")
         if self.signers is not None:
             raise InputError("signers is only for a request without a room: omit signers or room_uuid")
         return self.room_uuid
