@@ -3,9 +3,10 @@
 Any party can pass on a declaration, like a receipt. It is encoded as ``msgpack([payload, signature])``, and the Ed25519
 signature covers the tag ``declaration`` and the payload's exact bytes.
 
-Declarations aren't receipts, because older releases reject unknown receipt kinds and the commit rule must not depend on
-copies. Each covers all copies of one party, generation and kind, so neither daily backups nor a liar can fill the
-table. `DELETED` carries its signer's declarations, so no ledger learns of an erasure before the backup. A destruction
+Declarations aren't receipts, because the commit rule must not depend on copies. Each covers all copies of one party,
+generation and kind, so neither daily backups nor a liar can fill the table.
+
+`DELETED` carries its signer's declarations, so no ledger learns of an erasure before the backup. A destruction
 with a future serial is ignored until then, or it would override later backups.
 """
 
@@ -20,8 +21,7 @@ from mpc.identity import Identity, verify
 
 TAG = "declaration"
 FIELD = "declarations"  # the field of a DELETED receipt with its signer's declarations about the erased share
-# The entry of a receipt's `checks` that is false if the share's data key was missing, and is otherwise omitted. Older
-# releases ignore `checks`, but keep them when they sign a receipt again.
+# The entry of a receipt's `checks` that is false if the share's data key was missing, and is otherwise omitted.
 KEY_FOUND = "key_found"
 MAX_BYTES = 1_024
 MAX_CARRIED = 40
@@ -101,7 +101,7 @@ def carried_by(body: Mapping[str, Any]) -> dict[bytes, Declaration]:
 
 
 def undeclared_copies(body: Mapping[str, Any]) -> int:
-    """Return the number of copies that a DELETED receipt without declarations admits. Release 0.2.0 signs such ones.
+    """Return the number of copies that a DELETED receipt without declarations admits.
 
     They count as backups, until the signer declares at least as many backups of that generation.
     """

@@ -94,7 +94,7 @@ restore() { # [TIME]
     rm -rf "$new"
     mkdir -p "$new"
     tar -xzf "$whole/base.tar.gz" -C "$new"
-    # Copies of earlier releases have their changes in base.tar.gz, and may contain the folder of a restore.
+    # A copy without pg_wal.tar.gz has its changes in base.tar.gz, and may contain the folder of a restore.
     [[ ! -e $whole/pg_wal.tar.gz ]] || tar -xzf "$whole/pg_wal.tar.gz" -C "$new/pg_wal"
     rm -rf "$new/restored"
     mkdir "$new/restored"

@@ -86,7 +86,7 @@ def _replace_release(directory: Path) -> list[str]:
 
 
 def _added_secrets(directory: Path, *, is_vertex: bool) -> dict[str, str]:
-    """Return the files that the directory of an earlier release lacks. A file that is in use must be restored."""
+    """Return the secret files that a directory lacks. A file that is in use must be restored."""
     # Each file with its first content, and with the file that names it if it is in use.
     later = (
         {

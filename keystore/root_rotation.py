@@ -21,7 +21,7 @@ from keystore.sealing import KEY, Sealer, key_id, open_header
 from keystore.tpm import BLANK
 
 WRITER_WAIT = 30.0  # seconds
-# The file with the id of the root key that was destroyed last. Earlier releases reject new fields in the state file.
+# The file with the id of the root key that was destroyed last.
 _RETIRED = "retired-root-key"
 
 

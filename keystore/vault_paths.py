@@ -4,8 +4,8 @@ KV decrypts each name that it lists. So each kind of record has a folder, which 
 The storage `file` makes a file name of each encrypted part of a path, which limits a part to about 100 characters. So
 digests are written in base64, and a rest that is still too long continues in subfolders.
 
-A folder per party would need one call per key at startup. Older journals are migrated all at once, because reading two
-layouts would double the lookups that find nothing.
+A folder per party would need one call per key at startup. A journal in layout 1 is migrated all at once, because
+reading two layouts would double the lookups that find nothing.
 """
 
 import base64

@@ -1,6 +1,6 @@
 """The timeouts that work only if they are shorter than another one, and the warnings at startup if they aren't.
 
-They are not errors, because earlier releases accepted these values, and an operator may have raised the outer limit.
+They are not errors, because an operator may have raised the outer limit.
 """
 
 from collections.abc import Iterator, Mapping

@@ -65,7 +65,7 @@ class Decision(models.Model):
     proposed_reason = models.CharField(max_length=1000, default="", db_default="", blank=True)
     decided_by = models.CharField(max_length=200, null=True)
     decided_at = models.DateTimeField(null=True)
-    # An operator has approved without the optional statement that exports are destroyed. Earlier releases required it.
+    # An operator has approved without the optional statement that exports are destroyed.
     keeps_exports = models.BooleanField(default=False, db_default=False)
     created_at = models.DateTimeField(auto_now_add=True)
     # When a restored database has brought it back, and the end of its hold: see `audit.services.revived`.

@@ -68,8 +68,8 @@ def seal(*, directory: Path, before: datetime, key: PublicKey, still_read: Colle
 def _end_of_segment(after: int, before: datetime) -> int | None:
     """Return the number of the last event to archive, or None.
 
-    A segment that ends at a signed head can be verified alone, so a few old events may stay for that. But releases up
-    to 0.5.0 signed heads only on request, so there may be none nearby.
+    A segment that ends at a signed head can be verified alone, so a few old events may stay for that. But part of
+    a stored log may have heads that were signed only on request, so there may be none nearby.
     """
     heads = AuditHead.objects.filter(seq__gt=after).order_by("-seq").values_list("seq", flat=True)
     old = Event.objects.filter(seq__lte=heads.first() or 0, time__lt=before).order_by("-seq").values_list("seq", "time")

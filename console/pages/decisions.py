@@ -128,7 +128,7 @@ class DecisionPage:
         try:
             if request.POST.get(once.FIELD):
                 outcome = once.once(once.receipt_of(request), self._submit, needs_redis=False)
-            else:  # a page of an earlier release
+            else:  # without an id, a new answer can't be told from a repeated one
                 outcome = self._submit()
         except once.StillRunning:
             messages.warning(request, "Your answer is still being processed. Reload this page to see the result.")

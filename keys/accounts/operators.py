@@ -203,7 +203,7 @@ class RemovePasskeys(DecisionKind):
         "add a new passkey. If too few other operators can sign in to decide this, add a temporary approver with "
         "“vertex ensure_operators”. Don't delete passkeys in the database: every later audit would report it."
     )
-    logs_effects_first = True  # every release's verifier expects the decision right after the removal
+    logs_effects_first = True  # the log's verifier expects the decision right after the removal
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
         operator = Operator.objects.select_for_update().get(pk=int(subject))

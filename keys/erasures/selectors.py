@@ -16,7 +16,7 @@ from mpc.identity import encode_keygen_id
 
 
 def facts_of(share_ids: Iterable[UUID]) -> dict[UUID, ErasureFacts]:
-    """Return the facts about each of these erased shares. A share that an earlier release erased is not covered."""
+    """Return the facts about each of these erased shares. A share without an `Erasure` row is not covered."""
     ids = list(share_ids)
     newest = {row.share_id: row for row in Erasure.objects.filter(share_id__in=ids).order_by("id")}
     return {share: _facts(newest[share]) if share in newest else ErasureFacts() for share in ids}

@@ -1,7 +1,4 @@
-"""Recipients of mail and chat messages, and their outbox.
-
-They don't share the webhooks' tables, because release 0.2.0 would post every event to each endpoint there.
-"""
+"""Recipients of mail and chat messages, and their outbox."""
 
 import uuid
 

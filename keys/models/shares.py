@@ -43,8 +43,8 @@ class Key(PartyIdentity):
     """A key as its owner knows it: the line of this vertex's shares, one for each generation.
 
     A party keeps its identity through all reshares, so that row is the key's too. Each share therefore has its key,
-    whichever release or restore has made it. A secret that was imported twice makes two keys.
-    The name and the policy stay on each share, where release 0.2.0 reads them.
+    even after a restore. A secret that was imported twice makes two keys. The name and the policy are stored on each
+    share.
     """
 
     class Meta:

@@ -1,7 +1,7 @@
 """Checks before a change of policies: each key's rules must fit into a reshare, and must let the key sign.
 
-Only a change that causes such a fault is refused. Policies that have it already, because an earlier release stored them
-or other parties sent them, go on working and can get more rules.
+Only a change that causes such a fault is refused. Policies that have it already, because they were stored unchecked or
+other parties sent them, go on working and can get more rules.
 """
 
 from collections.abc import Iterable, Mapping, Sequence

@@ -158,7 +158,7 @@ def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule
 def subject_of(call: GuardedCall, rule: Rule | None, share_id: UUID | None = None) -> str:
     """Return the subject of the decision about a call, by which the same caller's repeated call finds it.
 
-    With `share_id`, return the subject under which 0.2.0 and earlier have stored a signature's decision.
+    With `share_id`, return the subject of a stored decision that names one share instead of the key.
     """
     digest = call.digest if share_id is None else call.digest_about(share_id)
     by = rule.id.bytes if rule is not None else call.api_key.encode()

@@ -64,7 +64,7 @@ def count_keys(shares: QuerySet[KeyShare], kind: str, subject: str, *, promised:
     """Return the number of these shares' keys plus `promised`, for a statement. Refreshes don't change it."""
     proposal = audit.open_proposal(kind=kind, subject=subject)
     if not promised and proposal is not None and proposal.statement["keys"] == (counted := shares.count()):
-        return counted  # 0.2.0 has counted shares, and its open proposals keep their hashes
+        return counted  # a stored proposal that counts shares instead of keys keeps its hash
     return shares.values("identity").distinct().count() + promised
 
 

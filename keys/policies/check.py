@@ -30,7 +30,7 @@ from keys.policies.signed_by import SignedBy, mark_unsigned, with_signers
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
-_BESIDE_CALL = ("asker", "request_signatures", "signed_by")  # in a stored permit, where older workers ignore them
+_BESIDE_CALL = ("asker", "request_signatures", "signed_by")  # a stored permit has these outside `asked`
 
 
 class Binding(NamedTuple):
@@ -59,7 +59,6 @@ class Permit:
     def to_data(self) -> dict[str, Any]:
         """Return the permit as JSON data, which is stored with the session."""
         call = {name: getattr(self.call, name) for name in ("action", "request", "extra_data", "api_key")}
-        # Only if they are set, so that a worker of the previous release can read the permits of other calls.
         call |= {name: value for name in ("peer", "not_after") if (value := getattr(self.call, name)) not in ("", None)}
         checks = {"operators": self.operators, "decided": self.decided, "servers": self.servers}
         beside = {name: value for name in _BESIDE_CALL if (value := getattr(self.call, name))}
@@ -67,7 +66,7 @@ class Permit:
 
     @classmethod
     def from_data(cls, share: KeyShare, data: Mapping[str, Any]) -> "Permit":
-        # A session that an older release stored may lack `servers` and `decided`.
+        # A stored permit may lack `servers` and `decided`.
         decided, servers = data.get("decided", False), data.get("servers", True)
         call = GuardedCall(share, **data["asked"], **{name: data[name] for name in _BESIDE_CALL if name in data})
         return cls(call, data["operators"], decided, data["heard"], servers)

@@ -4,8 +4,7 @@ All transactions in a slot have an input in common, so a chain runs at most one.
 enough: {a} and {b} each replace {a, b}, but can both be mined. So a slot keeps only the inputs that all have spent.
 
 Each input is also a slot by itself, which needs no record of inputs. A transaction with one input begins such a slot.
-Releases before 0.3.0 count in the slot of the lowest input, so their marks remain valid, also while they still run.
-They ignore the marks of common inputs, because they would merge transactions without narrowing those inputs.
+A stored mark without a record of inputs is in the slot of its transaction's lowest input, so it remains valid.
 """
 
 from collections.abc import Callable, Mapping

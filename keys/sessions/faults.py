@@ -13,7 +13,7 @@ CANCELLED = "cancelled"  # by this party's user or operator, before the room was
 # The cause of a signature that has failed because a signer's hello doesn't offer the corrected multiplication.
 OLD_MULTIPLICATION = "old_multiplication_upgrade_all_signers"
 OLD_MULTIPLICATION_EXPLAINED = "a signer offers only the old multiplication protocol, and its vertex must upgrade"
-# The causes of a `CallMismatch`. Older vertices show only these codes (40 characters) to their callers.
+# The causes of a `CallMismatch`. A vertex shows at most 40 characters of a cause to its callers.
 OTHER_ROOM_SIZE = "room_size_differs"
 PARTIES_DO_NOT_FIT = "parties_do_not_fit_room_size"
 KEY_NOT_LISTED = "key_id_not_in_keygen_ids"

@@ -108,7 +108,7 @@ def declare_disputed(identity: PartyIdentity, holding: Holding) -> None:
 def declare_unerased(share: KeyShare) -> None:
     """Declare that a share still exists, although a DELETED receipt in its party's name exists.
 
-    Its kind is `restored`, because all releases count that kind apart from the party's receipts.
+    Its kind is `restored`, because every ledger counts that kind apart from the party's receipts.
     """
     me, generation = bytes(share.identity.public), generation_of(share)
     if not _restored(share).filter(dispute=Holding.Dispute.DECLARED).exists():
@@ -197,7 +197,7 @@ def _declare_about(identity: PartyIdentity, holding: Holding, *, destroyed_at: i
     if last is not None and last.serial > holding.serial:  # a restored database lacks the last declaration
         _declare(identity, generation, last)
     elif standing().filter(id=holding.id, serial=holding.serial).exists():
-        # A DELETED receipt of release 0.2.0 counts all exports of a share as backups.
+        # A DELETED receipt without declarations counts all exports of a share as backups.
         exports = ShareExport.objects.filter(share__identity=identity, share__gid=gid)
         admitted = exports.count() if kind == "backup" and holding.declaration is None else 1
         since = int(min(holding.since, clock.now()).timestamp())

@@ -97,7 +97,7 @@ def store_declaration(generation: Generation, encoded: bytes, declared: Declarat
 
 
 def store_undeclared(generation: Generation, *, party: bytes, count: int, since: datetime) -> None:
-    """Record the copies that a party of release 0.2.0 admits in its DELETED receipt, unless the journal has them."""
+    """Record the copies that a DELETED receipt without declarations admits, unless the journal has them."""
     kind = Holding.Kind.BACKUP.value
     if not _own_rows(party, generation.gid, kind).exclude(declaration=None).exists():
         row = Holding(party=party, holder="", kind=kind, count=count, serial=-1, since=since, dispute="")

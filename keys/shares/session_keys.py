@@ -18,7 +18,7 @@ State = ProtocolSession.State
 class SessionRecord(NamedTuple):
     """The keystore's record of one session: the reference of its data key, and the last round that was sent.
 
-    Both are stored as text, with a space between them. Earlier versions of Vertex stored only the round.
+    Both are stored as text, with a space between them. A stored record may have only the round.
     """
 
     data_key: str | None

@@ -1,7 +1,7 @@
 """Names that differ only in their Unicode form, such as `é` and `e` with a combining accent. They are one name.
 
 New unique names are stored composed (NFC), so that the table's constraint also holds for simultaneous calls.
-Names of keys, and names that an earlier release has stored, may have any form.
+Names of keys, and names that were stored without this check, may have any form.
 """
 
 from typing import Any

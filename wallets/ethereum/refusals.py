@@ -5,7 +5,7 @@ from typing import Any
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
-_PREFIX = "nothing was signed: "  # releases have stored this text in payments' errors
+_PREFIX = "nothing was signed: "  # the stored errors of payments begin with this text
 UNMATCHED = "has identical payments: resend the original batch with its ids and fees, or see GET /wallets/payments"
 
 

@@ -3,7 +3,7 @@
 A move stands for its plan and its reshares, and any other plan for its attempts. A reshare or a key's first share is
 listed only without these: it was made in a room, or its old plan has been deleted.
 
-Without a table of its own, the list also shows what older releases write, but it can't filter by state.
+The list has no table of its own, so it can't filter by state.
 """
 
 from collections.abc import Collection, Iterator

@@ -160,5 +160,5 @@ class TransfersParameters(RuleParameters):
         return assets
 
     def validate(self, attrs: dict[str, Any]) -> dict[str, Any]:
-        # It is stored only if it is true, because a vertex of an older release refuses a rule that has it.
+        # It is stored only if it is true, so that a rule without it equals a stored rule that lacks the field.
         return {name: value for name, value in attrs.items() if name != "durable_nonces" or value}

@@ -127,7 +127,7 @@ class Payer:
             groups[self._requests[at].fingerprint][at] = self._labels[at]
         counts = Counter(bytes(row.fingerprint) for row in unnamed if not row.reuses_key)
         is_whole = all(len(groups.get(fingerprint, ())) >= needed for fingerprint, needed in counts.items())
-        # Payments without a label are from a release that may have deleted, or never stored, the key's refused ones.
+        # If a stored payment has no label, the key's refused payments may have been deleted, or never stored.
         is_whole = is_whole and all(row.label for row in stored)
         for fingerprint, labels in groups.items():
             equal = [row for row in stored if row.fingerprint == fingerprint]
