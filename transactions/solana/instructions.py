@@ -68,7 +68,7 @@ def _outcome(instruction: Instruction, signer: str) -> InstructionReading:
 
 
 def _upkeep(instruction: Instruction, name: str) -> InstructionReading:
-    """Return an `other` with a `type`, because earlier releases can't open an event with a new kind of effect."""
+    """Return an `other` effect with a `type`, which is the form that stored events have for upkeep."""
     selector, account = f"0x{instruction.data[:4].hex()}", instruction.accounts[0] or ""
     return InstructionReading(
         Effect(kind="other", chain=SOLANA, contract=instruction.program, selector=selector, type=name, account=account)

@@ -128,7 +128,7 @@ ECDSA_EXPORT = json.dumps({"private_key": "77" * 32, "chain_code": "00" * 32})
 REFUSED = {
     "absent": (f"verify absent {EXPECTED}", "No such file", ""),
     "empty": (VERIFY_BAD, "bad contains no kit", ""),
-    "binary": (VERIFY_BAD, "is not text", "\0"),
+    "binary": (VERIFY_BAD, "is not UTF-8 text", "\0"),
     "cut off": (VERIFY_BAD, "line 1 is cut off", TEXT[:999]),
     "cut off before another kit": (VERIFY_BAD, "line 1 is cut off", TEXT[:999] + TEXT),
     "beginning lost": (VERIFY_BAD, "missing its BEGIN line", TEXT + TEXT[9:]),
