@@ -2,6 +2,7 @@
 
 from keys.models.addresses import NamedAddress
 from keys.models.boxes import BoxKey
+from keys.models.catch_up import FinishedCatchUp
 from keys.models.erasures import Erasure, ErasureClaim
 from keys.models.heads import PeerHead
 from keys.models.messages import Message, Recipient
@@ -22,6 +23,7 @@ __all__ = [
     "CountedRequest",
     "Erasure",
     "ErasureClaim",
+    "FinishedCatchUp",
     "Inbox",
     "Key",
     "KeyAddress",

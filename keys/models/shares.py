@@ -186,7 +186,7 @@ class ShareExport(models.Model):
     The page on which operators confirm a deletion lists these records, unless the ledger has their destruction.
     """
 
-    RESTORED, WHOLE_KEY = "backup, restored", "whole key"
+    RESCUE, RESTORED, WHOLE_KEY = "backup, rescue", "backup, restored", "whole key"
 
     share = models.ForeignKey(KeyShare, on_delete=models.PROTECT, related_name="exports")
     caller = models.CharField(max_length=200)

@@ -18,7 +18,7 @@ from audit import services as audit
 from audit.models import Event
 from audit.selectors import log_contains
 from audit.services import revived
-from keys import clock
+from keys import catch_up, clock
 from keys.models import LostPeriod, Node, Stop
 from keys.notifications.messages.sending import recall
 from keys.signals import database_restored
@@ -75,6 +75,7 @@ def _record(lost: list[_Mark], last: _Last | None) -> None:
     is_known = last is not None and last.seq >= max(mark.seq for mark in lost)
     until = last.time if last is not None and is_known else now
     period = LostPeriod.objects.create(since=since, until=until, found_at=now, marks=hashes)
+    catch_up.repeat_after_restore()
     revived.mark_open_decisions(now)
     database_restored.send(sender=LostPeriod)
     recall(revived.held().values_list("id", flat=True))

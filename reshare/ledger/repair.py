@@ -1,6 +1,7 @@
-"""The repair of the ledger when the vertex starts, after a restore of the database or the use of an earlier release."""
+"""The repair of the ledger when the vertex starts: after a crash or a database restore, and by catch-up jobs."""
 
 from collections import defaultdict
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from uuid import UUID
 
@@ -11,6 +12,8 @@ from audit import declarations
 from audit import services as audit
 from audit.holdings import originals, standing
 from audit.models import Deletion, Event, Holding
+from keys import catch_up
+from keys.catch_up import Job
 from keys.models import KeyShare, PartyIdentity, ProtocolSession, ShareExport, Stop
 from keys.shares import copies
 from keys.shares.holdings import Generation, Source, store_declaration, store_unsigned
@@ -45,9 +48,21 @@ def restore_copies() -> None:
     for share in living.exclude(Exists(declared.filter(kind=Holding.Kind.RESTORED))):
         with suppress(ShareUnusable):
             copies.declare_copy(share, "restored", made=share.created_at)
-    _declare_exports()
-    record_earlier_statements()
-    _declare_imports()
+    _catch_up_on_copies()
+
+
+def _catch_up_on_copies() -> None:
+    if catch_up.is_finished(Job.EXPORTS):
+        # A crash can leave a restored share's backup undeclared, and a rescue can't sign without the identity key.
+        _declare_exports(ShareExport.objects.filter(kind__in=(ShareExport.RESTORED, ShareExport.RESCUE)))
+    elif _declare_exports(ShareExport.objects.all()):
+        catch_up.record_finished(Job.EXPORTS)
+    if not catch_up.is_finished(Job.STATEMENTS):
+        record_earlier_statements()
+        if catch_up.is_finished(Job.EXPORTS):  # a statement applies only to backups that are declared
+            catch_up.record_finished(Job.STATEMENTS)
+    if not catch_up.is_finished(Job.IMPORTS) and _declare_imports():
+        catch_up.record_finished(Job.IMPORTS)
 
 
 def _unchanging() -> set[str]:
@@ -98,17 +113,28 @@ def _shares() -> QuerySet[KeyShare]:
     return KeyShare.objects.exclude(gid=None).select_related("identity").defer("sealed_share")
 
 
-def _declare_exports() -> None:
-    """Declare the backups and exports that an earlier release has only recorded."""
+def _declare_each(shares: Iterable[KeyShare], declare: Callable[[KeyShare], None]) -> bool:
+    """Call `declare` for each share. Return False if an identity key failed to open that may open later."""
+    is_finished = True
+    for share in shares:
+        try:
+            declare(share)
+        except ShareUnusable:
+            if share.identity.data_key is not None:  # otherwise the key is destroyed for good
+                is_finished = False
+    return is_finished
+
+
+def _declare_exports(among: QuerySet[ShareExport]) -> bool:
+    """Declare the undeclared backups and exports of the shares that have one of these. Return whether none is left."""
     exports = defaultdict[UUID, list[ShareExport]](list)
-    for export in ShareExport.objects.order_by("created_at"):
+    for export in ShareExport.objects.filter(share__in=among.values("share")).order_by("created_at"):
         exports[export.share_id].append(export)
     own = Holding.objects.filter(key_id=OuterRef("identity"), gid=OuterRef("gid"), party=OuterRef("identity__public"))
     declared = Subquery(own.filter(kind="backup").exclude(declaration=None).values("count"))
-    exported = _shares().filter(id__in=ShareExport.objects.values("share")).annotate(declared=declared)
-    for share in (share for share in exported if (share.declared or 0) < len(exports[share.id])):
-        with suppress(ShareUnusable):  # the party's identity key is destroyed
-            _declare_exports_of(share, exports[share.id])
+    exported = _shares().filter(id__in=among.values("share")).annotate(declared=declared)
+    undeclared = (share for share in exported if (share.declared or 0) < len(exports[share.id]))
+    return _declare_each(undeclared, lambda share: _declare_exports_of(share, exports[share.id]))
 
 
 def _declare_exports_of(share: KeyShare, exports: list[ShareExport]) -> None:
@@ -118,7 +144,7 @@ def _declare_exports_of(share: KeyShare, exports: list[ShareExport]) -> None:
     backups = [export for export in exports if export not in whole]
     for recipient in _undeclared_recipients(share) if whole else ():
         copies.declare_copy(share, "export", at=recipient, made=whole[0].created_at)
-        # The DELETED receipt of an earlier release doesn't tell exports from backups.
+        # A DELETED receipt without declarations doesn't tell exports from backups.
         is_new, backups = True, exports if share.state == KeyShare.State.ERASED else backups
     if backups and not own.filter(kind="backup", count__gte=len(backups)).exists():
         copies.declare_copy(share, "backup", made=share.backed_up_at or backups[0].created_at, at_least=len(backups))
@@ -139,8 +165,8 @@ def _undeclared_recipients(share: KeyShare) -> set[bytes]:
     ) - known
 
 
-def _declare_imports() -> None:
-    """Declare the imports of releases before 0.3.0, which have not recorded the importer.
+def _declare_imports() -> bool:
+    """Declare the imports that were stored without their importer. Return whether none is left.
 
     Only a recipient's session can name it, until that row is deleted. Otherwise any party may be the importer.
     """
@@ -149,10 +175,12 @@ def _declare_imports() -> None:
     declared = Holding.objects.filter(key_id=OuterRef("identity"), gid=OuterRef("gid"), kind="import")
     imported = _shares().filter(id__in={share_id for share_id, session in requests if session not in failed})
     sessions = ProtocolSession.objects.filter(kind="import").exclude(state=ProtocolSession.State.FAILED)
-    named = {share_id: party for share_id, party in sessions.values_list("share", "params__importer") if party}
-    for share in imported.filter(~Exists(declared) | Q(id__in=named)).exclude(activated_at=None):
-        with suppress(ShareUnusable):
-            _declare_import(share, bytes.fromhex(named[share.id]) if share.id in named else None)
+    importers = sessions.values_list("share", "params__importer")
+    named = {share_id: bytes.fromhex(party) for share_id, party in importers if party}
+    # A quarantined share is declared only once it is active. Ask first, because it can become active at any time.
+    is_waiting = imported.filter(~Exists(declared), activated_at=None, state=KeyShare.State.QUARANTINED).exists()
+    undeclared = imported.filter(~Exists(declared) | Q(id__in=named)).exclude(activated_at=None)
+    return _declare_each(undeclared, lambda share: _declare_import(share, named.get(share.id))) and not is_waiting
 
 
 def _declare_import(share: KeyShare, importer: bytes | None) -> None:
@@ -169,10 +197,12 @@ def _declare_import(share: KeyShare, importer: bytes | None) -> None:
 
 
 def restore_outcomes() -> None:
-    """Record the holdings of attempts that an earlier release has ended, and mark replaced generations as old."""
-    for key_id, gid in queries.unaccounted_generations():
-        with transaction.atomic(), audit.recorded_last():
-            store_outcomes(GenerationEvidence(key_id, gid))
+    """Record the holdings that ended attempts have left, and mark replaced generations as old."""
+    if not catch_up.is_finished(Job.OUTCOMES):
+        for key_id, gid in queries.unaccounted_generations():
+            with transaction.atomic(), audit.recorded_last():
+                store_outcomes(GenerationEvidence(key_id, gid))
+        catch_up.record_finished(Job.OUTCOMES)
     own = PartyIdentity.objects.filter(id=OuterRef("key_id"), public=OuterRef("party")).exclude(data_key=None)
     for party, origin in set(standing().filter(Exists(own), kind="parked").values_list("party", "origin")):
         with suppress(ShareUnusable):

@@ -32,5 +32,5 @@ def state_backups_destroyed(shown: Mapping[UUID, int]) -> None:
 
 @transaction.atomic
 def record_earlier_statements() -> None:
-    """Record the statements that an earlier release has stored only with its approval of a move or a deletion."""
+    """Record the statements that are stored only with the approval of a move or a deletion."""
     state_backups_destroyed(queries.exports_stated_by_approvals())

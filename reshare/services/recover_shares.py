@@ -9,10 +9,13 @@ from collections.abc import Collection
 from contextlib import suppress
 
 from django.db import transaction
-from django.db.models import Exists, OuterRef, QuerySet
+from django.db.models import Exists, OuterRef, QuerySet, TextField
+from django.db.models.functions import Cast
 
 from audit import services as audit
 from audit.models import Event
+from keys import catch_up
+from keys.catch_up import Job
 from keys.models import Erasure, KeyShare, Receipt
 from keys.receipts import signed
 from keys.shares.storage import ShareUnusable, journal_entry, share_open
@@ -51,33 +54,37 @@ def recover_missing() -> None:
 
 
 def recover_ended(in_journal: Collection[str]) -> None:
-    """Bring back the shares that releases up to 0.5.0 marked as erased or discarded when their key seemed missing.
+    """Bring back the shares that are marked as erased or discarded only because their data key seemed missing.
 
-    `in_journal` names the shares that the journal has, as `<identity>/<gid>` in hex.
+    `in_journal` names the shares that the journal has, as `<identity>/<gid>` in hex. This catch-up job is not finished
+    while such a share is left, because a repaired keystore may still bring it back.
     """
-    ended = KeyShare.objects.filter(state__in=(State.ERASED, State.DISCARDED), gid__isnull=False, erasure={})
-    rows = ended.values_list("id", "identity__public", "gid")
-    found = [pk for pk, party, gid in rows if f"{bytes(party).hex()}/{bytes(gid or b'').hex()}" in in_journal]
-    for share in ended.filter(id__in=found).select_related("identity"):
-        if (entry := journal_entry(share)) is not None and not _was_destroyed_on_purpose(share):
+    if catch_up.is_finished(Job.ENDED_SHARES):
+        return
+    for share in _ended_without_cause().select_related("identity"):
+        name = f"{bytes(share.identity.public).hex()}/{bytes(share.gid or b'').hex()}"
+        if name in in_journal and (entry := journal_entry(share)) is not None:
             was, share.state = share.state, State.ACTIVE if share.activated_at else State.QUARANTINED
             share.data_key, share.sealed_share = entry["data_key"], base64.b64decode(entry["sealed"])
             _recover(share, was=was)
+    if not _ended_without_cause().exists():
+        catch_up.record_finished(Job.ENDED_SHARES)
 
 
-def _was_destroyed_on_purpose(share: KeyShare) -> bool:
-    """Return whether receipts, other records or the event log show that an ended share was meant to end."""
-    party = bytes(share.identity.public)
-    made_by = Reshare.objects.filter(new_share=share)
-    evidence = (
-        Erasure.objects.filter(share_id=share.id),
-        Receipt.objects.filter(party=party, kind=signed.DELETED, gid=share.gid),
-        Receipt.objects.filter(party=party, kind=signed.FAILED, subject__in=made_by.values("rid")),
-        made_by.exclude(state__in=_NOT_ABANDONED),
-        Reshare.objects.filter(gid=share.gid, completed_at__isnull=False),
-        Event.objects.filter(action="share.deletion_asked", subject=str(share.id)),
+def _ended_without_cause() -> QuerySet[KeyShare]:
+    """Return the ended shares for which no receipt, other record or event shows that they were meant to end."""
+    receipts = Receipt.objects.filter(party=OuterRef("identity__public"))
+    rids = Reshare.objects.filter(new_share=OuterRef(OuterRef("id"))).values("rid")
+    causes = (
+        Erasure.objects.filter(share_id=OuterRef("id")),
+        receipts.filter(kind=signed.DELETED, gid=OuterRef("gid")),
+        receipts.filter(kind=signed.FAILED, subject__in=rids),
+        Reshare.objects.filter(new_share=OuterRef("id")).exclude(state__in=_NOT_ABANDONED),
+        Reshare.objects.filter(gid=OuterRef("gid"), completed_at__isnull=False),
+        Event.objects.filter(action="share.deletion_asked", subject=Cast(OuterRef("id"), TextField())),
     )
-    return any(rows.exists() for rows in evidence)
+    ended = KeyShare.objects.filter(state__in=(State.ERASED, State.DISCARDED), gid__isnull=False, erasure={})
+    return ended.filter(*(~Exists(cause) for cause in causes))
 
 
 def _recover(share: KeyShare, *, was: str) -> None:

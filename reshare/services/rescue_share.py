@@ -61,7 +61,7 @@ def _rescue(operation: Operation) -> None:
         secret = {"key_share": _container(share).text()}
         check_running()  # the journal would keep the record of a backup that is refused below
         record_rescue(share)
-    ShareExport.objects.create(share=share, caller=operation.caller, kind="backup, rescue")
+    ShareExport.objects.create(share=share, caller=operation.caller, kind=ShareExport.RESCUE)
     sealed = answers.seal_answer(operation.id, secret, public=bytes.fromhex(operation.arguments["answer_to"]))
     operations.finish(operation_id=operation.id, result=sealed | public)
     audit.record(action="share.exported", actor=operation.caller, subject=str(share.id), data=public)

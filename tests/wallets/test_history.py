@@ -2,16 +2,19 @@
 
 import csv
 from datetime import timedelta
+from unittest.mock import Mock
 from urllib.parse import urlencode
 from uuid import uuid4
 
 import pytest
-from django.db import transaction
+from django.db import OperationalError, transaction
 from django.db.models import F
 from django.utils import timezone
 
 from audit import services as audit
 from audit.models import Decision
+from keys import catch_up
+from keys.catch_up import Job
 from keys.chains.bitcoin import bitcoin_wallet
 from keys.effects import effects_for_log
 from keys.models import KeyShare, LostPeriod, NamedAddress
@@ -34,7 +37,7 @@ from transactions.ethereum import Unsigned, keccak256
 from transactions.solana.messages import transaction_id
 from vertex.errors import ApiError
 from wallets.ethereum.requests import signed_bytes
-from wallets.history import from_log, selectors
+from wallets.history import from_log, old_speed_ups, selectors
 from wallets.history.filters import Filters
 from wallets.history.merging import locked, merge, merge_notes
 from wallets.history.notes import new_note
@@ -227,9 +230,29 @@ def test_payments_of_an_earlier_release_are_listed_once(key, alice, monkeypatch)
     step(key, "done", nonce=1)
     log(key, running, "requested", "released")
     assert ([from_log.read_log() for _ in range(2)], outcomes()) == ([True, False], ["signed"] * 2)
+    assert not catch_up.is_finished(Job.PAYMENTS)
     log(key, running, "done")
     from_log.read_log()
+    assert catch_up.is_finished(Job.PAYMENTS)
     assert [each["caller"][:4] for each in listed(alice, outcome="signed", q=TO)] == ["peer", "user", "peer"]
+
+
+def test_log_is_read_again_after_an_interruption_but_not_after_its_end(key, monkeypatch):
+    first, second = (signed_data(key, fields(nonce=nonce)) for nonce in range(2))
+    log(key, first, "requested", "released", "done")
+    with monkeypatch.context() as patched:
+        patched.setattr(from_log, "merge", Mock(side_effect=OperationalError))
+        with pytest.raises(OperationalError):
+            maintain_history()
+    old_speed_ups.join_old_speed_ups()
+    assert not any(map(catch_up.is_finished, (Job.PAYMENTS, Job.SPEED_UPS)))
+    maintain_history()
+    assert all(map(catch_up.is_finished, (Job.PAYMENTS, Job.SPEED_UPS)))
+    log(key, second, "requested", "released", "done")
+    monkeypatch.setattr(from_log, "_WINDOW", 1)
+    monkeypatch.setattr(old_speed_ups, "locked", Mock(side_effect=AssertionError))
+    maintain_history()
+    assert (outcomes(), from_log.is_behind()) == (["signed"], False)
 
 
 def old_version(price, tip=1, **changed):
@@ -266,6 +289,7 @@ def test_peer_lists_old_versions_once_if_their_digests_prove_one_nonce(key, alic
     old_ids = [str(each.id) for each in PaymentRecord.objects.all()]
     for _ in versions:
         maintain_history()
+    assert catch_up.is_finished(Job.SPEED_UPS)
     assert [each.digest for each in PaymentRecord.objects.order_by("time")] == [items[x]["digest"] for x in expected]
     assert {len(listed(alice, q=text)) for text in (*old_ids, *(item["digest"] for item in items))} == {1}
 

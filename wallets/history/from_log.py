@@ -1,4 +1,7 @@
-"""The payments that an earlier release has signed, before an upgrade or during it. They have events, but no notes."""
+"""The catch-up job that lists the payments which have events, but no notes.
+
+Every signature now gets a note, so the job is finished when it first reaches the end of the event log.
+"""
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime, timedelta
@@ -8,7 +11,8 @@ from django.conf import settings
 from audit.models import Event
 from audit.names import uuids_in
 from audit.selectors import chain_head
-from keys import clock
+from keys import catch_up, clock
+from keys.catch_up import Job
 from keys.chains.table import family_of
 from keys.effects import effects_in
 from keys.models import KeyShare
@@ -23,17 +27,22 @@ _ENDS_WITHIN = timedelta(minutes=1)
 
 def is_behind() -> bool:
     """Return whether much of the event log is still to be read."""
+    if catch_up.is_finished(Job.PAYMENTS):
+        return False
     return chain_head()[0] - (PaymentCursor.objects.values_list("seq", flat=True).first() or 0) > 2 * _WINDOW
 
 
 def read_log() -> bool:
     """List the payments of the next events that no row has. Return whether more events are left."""
+    if catch_up.is_finished(Job.PAYMENTS):
+        return False
     head, _ = chain_head()
     if merge_notes():  # the notes of all events up to `head` must come first, because they have more facts
         return True
     with locked() as cursor:
         unread = Event.objects.filter(seq__gt=cursor.seq, seq__lte=head).order_by("seq")
         if (first := unread.values_list("seq", flat=True).first()) is None:
+            catch_up.record_finished(Job.PAYMENTS)
             return False
         last = min(head, first + _WINDOW)
         events = list(unread.filter(seq__lte=last, action="sign.released", data__has_key="effects")[:BATCH])
@@ -46,6 +55,8 @@ def read_log() -> bool:
                 cursor.seq, has_more = running[0] - 1, False
             merge(list(_with_versions(notes, until=cursor.seq)))
         cursor.save()
+        if cursor.seq == head:
+            catch_up.record_finished(Job.PAYMENTS)
     return has_more
 
 

@@ -1,4 +1,4 @@
-"""The joining of rows from the event log that are versions of one Ethereum payment.
+"""The catch-up job that joins rows from the event log which are versions of one Ethereum payment.
 
 An event has a transaction's digest and effects, but no nonce. So a speed-up looks like a second, equal payment.
 This module tries likely nonces, gas limits and tips until a transaction has the digest. Without that proof, rows stay
@@ -11,7 +11,8 @@ from datetime import timedelta
 from itertools import islice, product
 
 from audit.models import Event
-from keys import clock
+from keys import catch_up, clock
+from keys.catch_up import Job
 from keys.chains.ethereum import read_ethereum
 from keys.effects import effects_in
 from transactions.ethereum import Unsigned, keccak256
@@ -28,6 +29,9 @@ _ROUND_TIPS = [digits * 10**power for power in (7, 6, 8, 5, 4, 9) for digits in 
 
 def join_old_speed_ups() -> bool:
     """Examine the next rows. Return whether to go on at once, which it doesn't after a search, to limit the load."""
+    if catch_up.is_finished(Job.SPEED_UPS):
+        return False
+    is_log_read = catch_up.is_finished(Job.PAYMENTS)
     with locked() as cursor:
         unread = Event.objects.filter(seq__gt=cursor.seq).order_by("seq").values_list("time", flat=True).first()
     rows = PaymentRecord.objects.filter(is_payment=True, time__lt=unread or clock.now()).order_by("time")
@@ -46,6 +50,8 @@ def join_old_speed_ups() -> bool:
     with locked() as cursor:
         cursor.joined_until = until
         cursor.save()
+        if is_log_read and len(batch) < BATCH and (not batch or batch[-1].time == until):
+            catch_up.record_finished(Job.SPEED_UPS)
     return len(batch) == BATCH and not has_searched
 
 

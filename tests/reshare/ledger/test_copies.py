@@ -10,7 +10,7 @@ from audit.holdings import totals
 from audit.models import Deletion, Holding
 from audit.prospects import warnings_about
 from keys.exports.backup import parse_content
-from keys.models import ProtocolSession, ShareExport
+from keys.models import FinishedCatchUp, ProtocolSession, ShareExport
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_open
 from keystore import keystore
@@ -135,7 +135,8 @@ def test_only_the_holder_can_end_its_copy_and_only_parties_can_declare_one(sites
 
 
 def forget_the_ledger():
-    """Leave only what release 0.2.0 would have stored."""
+    """Leave a database that has neither holdings nor finished catch-up jobs, and a journal without declarations."""
+    FinishedCatchUp.objects.all().delete()
     Holding.objects.all().delete()
     for name in keystore().journal.list("declared/"):
         keystore().journal.destroy(name)

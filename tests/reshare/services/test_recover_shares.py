@@ -7,6 +7,7 @@ import pytest
 from django.utils import timezone
 
 from audit.models import Event
+from keys import catch_up
 from keys.models import KeyShare, PairState
 from keys.shares.bans import open_bans
 from keys.shares.erasure import share_key_exists
@@ -98,6 +99,22 @@ def test_new_share_that_an_older_release_discarded_by_mistake_is_recovered(verte
     assert signs(vertex, parties)
 
 
+@pytest.mark.parametrize("missing", ["keys", "journal"])
+def test_recovery_of_ended_shares_is_not_finished_until_the_keystore_is_repaired(vertex, settings, tmp_path, missing):
+    a, _ = vertex.keygen("ab", 2, "ed25519")
+    shutil.copytree(settings.VERTEX_KEYSTORE, tmp_path / "whole")
+    if missing == "keys":
+        keystore().keys.destroy(a.share.data_key)
+    else:
+        keystore().journal.destroy(f"share/{a.identity.hex()}/{bytes(a.share.gid).hex()}")
+    end_as_an_older_release_did(a.key_id, "erased")
+    reconcile()
+    assert (a.state, catch_up.is_finished(catch_up.Job.ENDED_SHARES)) == ("erased", False)
+    shutil.copytree(tmp_path / "whole", settings.VERTEX_KEYSTORE, dirs_exist_ok=True)
+    reconcile()
+    assert (a.state, catch_up.is_finished(catch_up.Job.ENDED_SHARES)) == ("active", True)
+
+
 @pytest.mark.parametrize("how", ["reshared", "deleted"])
 def test_deliberately_erased_share_stays_erased_when_an_older_keystore_returns(vertex, settings, tmp_path, how):
     parties = a, _ = vertex.keygen("ab", 2, "ed25519")
@@ -114,6 +131,7 @@ def test_deliberately_erased_share_stays_erased_when_an_older_keystore_returns(v
     shutil.copytree(tmp_path / "snapshot", settings.VERTEX_KEYSTORE, dirs_exist_ok=True)
     reconcile()
     assert (a.state, a.share.sealed_share) == ("erased", None)
+    assert catch_up.is_finished(catch_up.Job.ENDED_SHARES)
 
 
 @pytest.mark.parametrize("noticed_by", ["a restart", "the refresh"])
