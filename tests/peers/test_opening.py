@@ -16,6 +16,7 @@ from peers.letters import opening
 from peers.letters.envelope import MAX_LETTER
 from peers.letters.kinds import Answer, Content, Decided, Reply, Settled, WhichParties
 from peers.letters.opening import MAX_SKEW, ReceivedLetter, open_letter
+from peers.letters.sending import channel_to
 from peers.models import Activity, Peer
 from tests.peers.letterbox import RELAY, Sender, beta
 from tests.peers.made import new_keys
@@ -120,3 +121,8 @@ def test_untimely_letter_is_counted_and_gets_at_most_an_answer_about_the_clock(
     content, answers = UNTIMELY[case]
     delivery.deliver(RELAY, beta.letterbox, written(beta, content, ahead=ahead))
     assert (sent, beta.refused(), had_contact(beta)) == (answers, {"clock": 1}, False)
+
+
+def test_letter_states_the_corrected_multiplication(beta: Sender) -> None:
+    """A peer on 0.7.0 raises a downgrade alarm for a letter without this field."""
+    assert channel_to(beta.peer).read(written(beta)).corrected
