@@ -54,8 +54,7 @@ class PlanContent(Struct, frozen=True, omit_defaults=True):
     """The initiator's request. All keys go from the vertices `old` to the vertices `new`.
 
     `old` lacks the vertices that the initiator doesn't know. These take no part. `callers` are the vertices of the new
-    quorum that the initiator proposes as callers. A vertex of 0.2.0 ignores them, and `scheduled`, which is true if
-    the initiator's schedule asks for a refresh.
+    quorum that the initiator proposes as callers. `scheduled` is true if the initiator's schedule asks for a refresh.
 
     Any `kit_threshold` of the `custodians` can open a plan's kits. `few_owners` states that these can belong to fewer
     companies than must sign.
