@@ -87,9 +87,9 @@ check-long: servers
 release-check:
 	$(MAKE) --keep-going lint test check check-long package-test docs advisories
 
-## Test the upgrade from every release, or only FROM=<commit>. Needs the git history.
-upgrade-test: $(INSTALLED)
-	@exec $(PY) -m tests.upgrade $(FROM)
+## Test the upgrade from every release, or only FROM=88b939e2. Needs the git history.
+upgrade-test: servers
+	@exec $(PY) -m pytest -s tests/upgrade/test_releases.py -k '$(FROM)'
 
 ## Install the wheel and the git URL into new environments, and run `vertex demo` and `vertex init` there.
 package-test: $(INSTALLED)

@@ -22,7 +22,7 @@ from tests.tools.bench.figures import Figure, say
 from tests.tools.bench.payments import RULES, check_signature, payment
 from tests.tools.bench.rest import Bench
 from tests.upgrade.checkout import export, resolve
-from tests.upgrade.installation import FourCompanies
+from tests.upgrade.installation import Installation
 from tests.upgrade.releases import RELEASES, release_of
 
 ROUNDS, TURNS = 5, 2
@@ -39,9 +39,9 @@ TAIL = 2.0  # seconds after a turn in which `listen` still lists its payments, a
 _NONCES = count()
 
 
-class Unthrottled(FourCompanies):
-    def settings_of(self, name):
-        return {"VERTEX_RATE": UNLIMITED}
+class Unthrottled(Installation):
+    def __init__(self, release, old, folder):
+        super().__init__(release, old, folder, parties=4, settings={"VERTEX_RATE": UNLIMITED})
 
 
 class Turn(NamedTuple):

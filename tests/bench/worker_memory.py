@@ -32,7 +32,7 @@ def main():
     release = RELEASES[-1]
     with tempfile.TemporaryDirectory(prefix="vertex-bench-") as folder, ExitStack() as stack:
         old = export(resolve(release.commit), Path(folder, "source"))
-        both = [stack.enter_context(Installation(release, old, Path(folder, name), "")) for name in ("today", "old")]
+        both = [stack.enter_context(Installation(release, old, Path(folder, name))) for name in ("today", "old")]
         for name in "abc":
             both[0].upgrade(name)
         today, earlier = map(memory_after_use, both)

@@ -66,7 +66,6 @@ SLOW_SUITES = {
     "steps-refresh": ["outside_calls/test_refresh_steps.py"],
     "tpm": ["tpm"],
     "upgrade": ["upgrade"],
-    "upgrade-older": ["upgrade/test_older_releases.py"],
     "whole-api": ["vertices/test_whole_contract.py"],  # checks the responses that the other suites have saved
 }
 SUITES = (FAST, CHECK, *SLOW_SUITES)

@@ -1,1 +1,1 @@
-"""The test of an upgrade: vertices of an earlier release are filled, upgraded one by one, and used."""
+"""The upgrade test: vertices of a release store data, and today's code opens and uses it. `run.py` has the steps."""

@@ -28,10 +28,6 @@ class Checkout:
         """Return a command line that runs Python in the commit's folder, without access to today's code."""
         return ["env", "-u", "PYTHONPATH", "-C", self.source, self.python, *arguments]
 
-    def last_migrations(self):
-        """Return the name of the last migration of each app."""
-        return {path.parts[-3]: path.stem for path in sorted(self.source.glob("*/migrations/0*.py"))}
-
 
 def git(*arguments, repository=CHECKOUT):
     try:

@@ -6,8 +6,10 @@ from functools import partial
 from cluster.cluster import MIGRATE_TIMEOUT, Cluster
 from cluster.process import base_env, python
 from cluster.relay import Relay
-from cluster.vertex import OPERATORS, PROCESSES, WEB, WORKER, Vertex
+from cluster.vertex import OPERATORS, WEB, WORKER, Vertex
 from tests.upgrade.checkout import CHECKOUT
+from tests.upgrade.checks import until
+from tests.vertices.outside import parallel_map
 
 WORKER_OPTIONS = "-m celery -A vertex worker -P threads -c 64 --prefetch-multiplier 1"
 
@@ -42,16 +44,13 @@ class OldVertex(Vertex):
 
 
 class Installation(Cluster):
-    """Three vertices and a relay of a release. They allow backups, and two operators decide at vertex c."""
+    """Vertices and a relay of a release."""
 
-    def __init__(self, release, old, folder, webhook_host, parties=3):
-        super().__init__(parties, folder, settings={"VERTEX_WEBHOOK_HOSTS": webhook_host})
-        self.old = old
+    def __init__(self, release, old, folder, parties=3, settings=None):
+        super().__init__(parties, folder, settings=settings)
+        self.release, self.old = release, old
         self.relay_type = partial(OldRelay, release, old)
         self.vertex_type = partial(OldVertex, release, old)
-
-    def settings_of(self, name):
-        return {"VERTEX_BACKUP": "plaintext"} | ({"VERTEX_TWO_PERSON": "1"} if name == "c" else {})
 
     def _migrate(self):
         settings = {
@@ -61,7 +60,7 @@ class Installation(Cluster):
             "VERTEX_APP_ROLE": self.databases.role,
             "VERTEX_DB_POOL": "0",
         }
-        self._run(self.old.command("manage.py", "migrate", "--no-input"), base_env() | settings)
+        self._run(self.old.command("manage.py", "migrate", "--no-input", "--skip-checks"), base_env() | settings)
 
     def manage(self, name, *arguments, as_owner=False):
         """Run `manage.py` at a vertex, with the code that the vertex runs. Return the standard output."""
@@ -79,55 +78,32 @@ class Installation(Cluster):
         assert ended.returncode == 0, f"exit status {ended.returncode}: {(ended.stdout + ended.stderr)[-400:]}"
         return ended.stdout
 
-    def add_vertex(self, settings=None):
-        """Start another vertex of the release. It gets no accounts for the console, which saves time."""
-        self._operators = False
-        return super().add_vertex(settings)
-
     def upgrade_relay(self):
         """Start today's relay on the old one's port and Redis."""
         self.relay.stop()
         self.relay.upgraded = True
         self.relay.start()
 
-    def upgrade(self, name):
-        """Stop a vertex, run nothing but `migrate`, and start today's code on the same database, Redis and keystore."""
-        self.migrate(name)
-        self.start_again(name)
+    def upgrade(self, *names):
+        """Stop vertices, run only `migrate`, and start today's code on the same databases, Redis and keystores."""
+        self.stop(*names)
+        parallel_map(names, self.migrate)
+        self.start_again(*names)
+
+    def stop(self, *names):
+        for name in names:
+            self.vertex(name).terminate()
+        for name in names:
+            self.vertex(name).stop()
 
     def migrate(self, name):
-        vertex = self.vertex(name)
-        vertex.stop()
-        vertex.upgraded = True
+        self.vertex(name).upgraded = True
         self.manage(name, "migrate", "--no-input", as_owner=True)
 
-    def refuse_old_form(self, name):
-        """Restart the worker of an upgraded vertex with VERTEX_CORRECTED_ONLY."""
-        vertex = self.vertex(name)
-        vertex.settings["VERTEX_CORRECTED_ONLY"] = "1"
-        vertex.restart(WORKER)
-        self.wait_ready()
-
-    def go_back(self, name, *, migrate=True):
-        """Stop an upgraded vertex, reverse the migrations that the release doesn't have, and start the release."""
-        vertex = self.vertex(name)
-        vertex.stop()
-        for app, migration in reversed(self.old.last_migrations().items()) if migrate else ():
-            self.manage(name, "migrate", "--no-input", app, migration, as_owner=True)
-        vertex.upgraded = False
-        self.start_again(name)
-
-    def start_again(self, name):
-        for process in PROCESSES:
-            self.vertex(name).restart(process)
-        self.wait_ready()
-
-
-class FourCompanies(Installation):
-    """Four vertices of a release, at each of which the admin token decides."""
-
-    def __init__(self, release, old, folder):
-        super().__init__(release, old, folder, "localhost", parties=4)
-
-    def settings_of(self, name):
-        return {}
+    def start_again(self, *names):
+        """Start stopped vertices, and wait until they are ready. The others may be down."""
+        vertices = [self.vertex(name) for name in names]
+        for vertex in vertices:
+            vertex.start()
+        until(lambda: bool(self.dead) or all(vertex.ready for vertex in vertices), True)
+        assert not self.dead, self.dead[0].tail()

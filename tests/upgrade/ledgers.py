@@ -1,43 +1,43 @@
 """The ledgers across the upgrade: a move with backups, waiting shares, drills, proofs and files of receipts."""
 
+import json
 import subprocess
-from contextlib import ExitStack
+from functools import partial
 
-from vertex_client import Quorum, Vertex, VertexError
+from vertex_client import Quorum, Vertex
 
 from cluster import peers
-from cluster.demo.console import Operator, _Page
 from cluster.process import base_env, python
 from tests.upgrade.checkout import CHECKOUT
 from tests.upgrade.checks import PATIENCE, contains, same, until
 from tests.vertices import kits
+from tests.vertices.outside import Caller
 from vertex.kits.key_files import secret_text
 
 FALSE_ALARMS = ("audit.head_conflict", "audit.cut", "holding.disputed")
 
 
-class Ledgers(ExitStack):
-    """The checks of a release with a ledger. The vertices a and b are peers, and two operators decide at c."""
+class Ledgers:
+    """The checks of a release with a ledger. All vertices are peers, and two operators decide at c."""
 
     def __init__(self, installation, folder, check):
-        super().__init__()
         self.installation, self.folder, self.check = installation, folder, check
-        clients = {
-            each.name: Vertex(each.url, peers.new_user(each), each.admin_token) for each in installation.vertices
-        }
-        self.quorum = self.enter_context(Quorum(clients))
+        self.api_keys = {vertex.name: peers.new_user(vertex) for vertex in installation.vertices}
 
-    def fill(self):
+    def fill(self, program):
         with self.check("a move of three shares with backups is approved at a, and has its first operator at c"):
-            self.key = self.quorum.keygen("ed25519", 2, ["a", "b", "c"])
-            for name in "abc":
-                self._back_up(name, self.key.at(name).key_id)
-            same(sorted(next(self._move()).undecided), ["a", "b", "c"])
-            self.quorum.vertices["a"].approve_move(self._move_id("a"), exports_destroyed=True)
-            self._confirm_at_c(f"about/move/{self._move_id('c')}/", approver=False)
+            shares = peers.make_key(self.installation.vertices, "ed25519", api_keys=list(self.api_keys.values()))
+            self.public_key = shares[0].public_key
+            for share in shares:
+                self._back_up(share)
+            handed = {"api_keys": self.api_keys, "public_key": self.public_key}
+            (self.folder / "backed-up.json").write_text(json.dumps(handed))
+            program.run("records.request_move")
+            self._call("a", f"POST /moves/{self._move_id('a')}/approve", {"exports_destroyed": True})
+            self.installation.first_operator.approve(f"about/move/{self._move_id('c')}/")
         with self.check("a kit is made, and two custodians drill it"):
             pair = [self.installation.vertex(name) for name in "ab"]
-            api_keys = list(map(self._api_key, "ab"))
+            api_keys = [self.api_keys[name] for name in "ab"]
             self.shares = dict(zip("ab", peers.make_key(pair, "ed25519", api_keys=api_keys), strict=True))
             for name, key in kits.enrol_one_each(pair).items():
                 (self.folder / f"{name}.key").write_text(secret_text(key))
@@ -51,43 +51,40 @@ class Ledgers(ExitStack):
             self._save_proof("old-all.jsonl")
             self.receipts = self._call("a", f"GET /keys/{self.moved}/ledger/receipts")
 
-    def with_old_peer(self):
-        """Check the upgraded vertex a beside its peer b, which runs the release."""
-        with self.check("the upgraded ledger lists the new shares that wait, and raises no alarm about them"):
-            self._assert_waiting_shares_count("a")
-        with self.check("the old drills still count, and a new one reaches the old peer without harm"):
+    def use_kit(self):
+        """Check the kit and the backups of a key of a and b, of which at least a is upgraded."""
+        with self.check("the old drills still count, the old kit is drilled again, and the peer learns of it"):
             same(self._is_drilled("a"), True)
             self._drill("a", python)
-        with self.check("old and new vertices learn of each other's backups, and of their destruction"):
-            for name, share in self.shares.items():
-                self._back_up(name, share.key_id)
+        with self.check("the vertices learn of each other's backups, and of their destruction"):
+            for share in self.shares.values():
+                self._back_up(share)
             until(lambda: [sorted(self._copies(name, self.shares[name].key_id)) for name in "ab"], [["a", "b"]] * 2)
             for name, share in self.shares.items():
                 self._call(name, f"POST /ledger/{self._copies(name, share.key_id)[name]}/destroyed", {})
             until(lambda: [self._copies(name, self.shares[name].key_id) for name in "ab"], [{}, {}])
             same([self._is_drilled(name) for name in "ab"], [True, True])
-        with self.check("the release's verifier reads a proof of the upgraded vertex"):
-            self._save_proof("new-key.jsonl", f"?key_id={self.moved}")
-            same(self._verify("new-key.jsonl", self.installation.old.command)[0], 0)
-        self._check_alarms()
 
     def use(self):
         """Check the three upgraded vertices."""
         with self.check("all upgraded ledgers list the new shares that wait"):
             for name in "abc":
                 self._assert_waiting_shares_count(name)
-        with self.check("the statements of a and c about backups count, so the move completes without that of b"):
-            self._confirm_at_c(f"about/move/{self._move_id('c')}/", approver=True)
-            self.quorum.vertices["b"].approve_move(self._move_id("b"))
-            asks_later = self.installation.vertex("c").release.asks_about_backups_later
+        with (
+            self.check("the statements of a and c about backups count, so the move completes without that of b"),
+            self._quorum() as quorum,
+        ):
+            move = partial(quorum.move, [quorum.find(self.public_key)], "a", "a", timeout=PATIENCE)
+            self.installation.second_operator.approve(f"about/move/{self._move_id('c')}/")
+            quorum.vertices["b"].approve_move(self._move_id("b"))
+            asks_later = self.installation.release.asks_about_backups_later
             if asks_later:
-                [asked] = next(step for step in self._move() if "c" in step.backups_decisions).backups_decisions["c"]
-                for approver in (False, True):
-                    self._confirm_at_c(f"{asked.decision_id}/change/", approver=approver)
-            *_, last = self._move()
+                [asked] = next(step for step in move() if "c" in step.backups_decisions).backups_decisions["c"]
+                self.installation.approve("c", asked.decision_id)
+            *_, last = move()
             same(last.stages, {"moved": 1})
-            until(lambda: [len(self._copies(name, self.key.public_key)) for name in "abc"], [1, 1, 1])
-            same(list(self._copies("a", self.key.public_key)), ["b"])
+            until(lambda: [len(self._copies(name, self.public_key)) for name in "abc"], [1, 1, 1])
+            same(list(self._copies("a", self.public_key)), ["b"])
             decisions = [self._call(name, "GET /decisions?kind=backups_destroyed")["results"] for name in "ac"]
             same(list(map(len, decisions)), [0, 1] if asks_later else [0, 0])
         with self.check("the release's proofs verify, with the same findings"):
@@ -98,9 +95,8 @@ class Ledgers(ExitStack):
             contains(self.receipts["entries"][0], "receipts")
             for name in "ab":
                 self._call(name, "POST /ledger/receipts", self.receipts)
-        self._check_alarms()
 
-    def _check_alarms(self):
+    def check_alarms(self):
         with self.check("no vertex raises an alarm, or has refused a letter"):
             for vertex in self.installation.vertices:
                 same([each for each in peers.listed(vertex, "/reshares") if each["alarms"]], [])
@@ -124,35 +120,18 @@ class Ledgers(ExitStack):
     def _reshares(self, name, state):
         return [each for each in peers.listed(self.installation.vertex(name), "/reshares") if each["state"] == state]
 
-    def _move(self):
-        return self.quorum.move([self.key], "a", "a", timeout=PATIENCE)
+    def _quorum(self):
+        vertices = self.installation.vertices
+        return Quorum({each.name: Vertex(each.url, self.api_keys[each.name], each.admin_token) for each in vertices})
 
     def _move_id(self, name):
-        [move] = peers.call(self.installation.vertex(name), "GET /moves", token=self._api_key(name))["results"]
+        [move] = peers.call(self.installation.vertex(name), "GET /moves", token=self.api_keys[name])["results"]
         return move["move_id"]
 
-    def _api_key(self, name):
-        return self.quorum.vertices[name].access.api_key
-
-    def _confirm_at_c(self, page, *, approver):
-        """Confirm a decision in the console, and tick the statement about backups under its old and its new name."""
-        operator = Operator(self.installation.vertex("c"), approver=approver)
-        shown = operator._client.get(f"/console/audit/decision/{page}").raise_for_status()
-        entered = {"decision": "confirm", "reason": "known", "password": operator._password}
-        ticked = {"acknowledged": "on", "exports_destroyed": "on"}
-        operator._client.post(shown.url, data=_Page(shown.text).forms["decide"] | entered | ticked).raise_for_status()
-
-    def _back_up(self, name, key_id):
-        vertex = self.quorum.vertices[name]
-        try:
-            vertex.backup_share("ed25519", key_id)
-        except VertexError as waiting:
-            if name == "c":
-                for approver in (False, True):
-                    self._confirm_at_c(f"{waiting.decision_id}/change/", approver=approver)
-            else:
-                vertex.approve(waiting.decision_id)
-        vertex.backup_share("ed25519", key_id)
+    def _back_up(self, share):
+        user, route = Caller(share.vertex.url, share.api_key), f"GET /ed25519/backup/export-key-share/{share.key_id}"
+        self.installation.approve(share.vertex.name, user.call(route).body["decision_id"])
+        user.ok(route)
 
     def _copies(self, name, key):
         """Return the id of each holding in a key's ledger, by its holder."""

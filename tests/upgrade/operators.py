@@ -4,18 +4,20 @@ import base64
 import hmac
 import json
 import queue
+from functools import partial
 
 import httpx
 
 from cluster.demo.console import Operator
 from tests.upgrade.checks import PATIENCE, contains, same, until
+from tests.vertices.outside import in_parallel
 
 
 class Operators:
     """The operators of an installation. `folder` has the files that they keep, and those from the release's program."""
 
-    def __init__(self, installation, release, folder, check):
-        self.installation, self.release, self.folder, self.check = installation, release, folder, check
+    def __init__(self, installation, folder, check):
+        self.installation, self.release, self.folder, self.check = installation, installation.release, folder, check
         self.segments = folder / "segments"
 
     def fill(self):
@@ -47,18 +49,23 @@ class Operators:
     def use_files(self):
         old = sorted(self.segments.glob("*.jsonl"))
         key, export, head = (self.folder / name for name in ("vertex.pem", "export.jsonl", "head.jsonl"))
-        verify = ["audit_verify", "--pubkey", key]
-        with self.check("the event log verifies against the old export and the old head"):
-            self.installation.manage("a", *verify, "--against", export, "--against", head, *old)
-        with self.check("the old export verifies" + (", after the old segment" if old else "")):
-            self.installation.manage("a", *verify, "--file", export, *old)
-        if self.release.seals:
-            with self.check("a new segment continues the old one"):
-                self._seal()
-                self.installation.manage("a", *verify, "--against", head, *sorted(self.segments.glob("*.jsonl")))
-            with self.check("the old proof of a move verifies"):
-                verdict = self.installation.manage("a", "verify_moves", self.folder / "proof")
-                contains(verdict, "1 of 1 keys have moved, and all their old shares are erased")
+        verify = partial(self.installation.manage, "a", "audit_verify", "--pubkey", key)
+
+        def verify_log():
+            with self.check("the event log verifies against the old export and the old head"):
+                if self.release.seals:
+                    self._seal()  # so a new segment must continue the old one
+                verify("--against", export, "--against", head, *sorted(self.segments.glob("*.jsonl")))
+
+        def verify_files():
+            with self.check("the old export verifies" + (", after the old segment" if old else "")):
+                verify("--file", export, *old)
+            if self.release.seals:
+                with self.check("the old proof of a move verifies"):
+                    verdict = self.installation.manage("a", "verify_moves", self.folder / "proof")
+                    contains(verdict, "1 of 1 keys have moved, and all their old shares are erased")
+
+        in_parallel(verify_log, verify_files)
 
     def receive_webhook(self, listener):
         with self.check(f"a worker with -Q {self.release.queues} sends webhooks, signed with the old secret"):
@@ -72,10 +79,6 @@ class Operators:
             signed = f"{received.headers['webhook-id']}.{received.headers['webhook-timestamp']}.".encode()
             signature = base64.b64encode(hmac.digest(secret, signed + received.body, "sha256")).decode()
             contains(received.headers["webhook-signature"].split(), f"v1,{signature}")
-
-    def sign_in(self, name):
-        with self.check("an operator signs in to the console"):
-            Operator(self.installation.vertex(name))
 
     def _seal(self):
         self._get("a", "/audit/head")

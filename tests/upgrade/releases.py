@@ -13,39 +13,35 @@ class Release:
     """A released commit. `relay` and `web` are arguments of Python, in which `{port}` and `{fd}` are replaced.
 
     * `dialect`: the class of `program/dialects.py` that calls its client.
-    * `protocol`: the version of the messages between its vertices.
     * `queues`: the `-Q` of its worker.
     * `seals`: whether it has the command `audit_seal`.
-    * `has_peers`: whether it has cards, and calls through one vertex.
+    * `has_peers`: whether it has cards, requests through one vertex, and Ethereum payments.
     * `has_ledger`: whether it has the ledger of old shares, and files of receipts.
-    * `has_corrections`: whether it signs ECDSA with the corrected multiplication.
-    * `limits_joiners`: whether it signs only for a key's old callers after it has joined the key.
+    * `holds_confirmations`: whether it asks the new holders for proofs before it votes.
     * `asks_about_backups_later`: whether its console leaves the statement about backups to a decision of its own.
     * `unlocked`: packages that it needs although its requirements.lock lacks them, as lines of that file.
     """
 
     commit: str
-    dialect: str
-    protocol: int
+    dialect: str = "Decisions"
     relay: str = "-m server relay --port {port} --patience 1"
     web: str = "-m server web --fd {fd} --patience 5"
     queues: str = "sign,protocol,life,webhooks"
     seals: bool = True
     has_peers: bool = True
     has_ledger: bool = True
-    has_corrections: bool = True
-    limits_joiners: bool = True
+    holds_confirmations: bool = True
     asks_about_backups_later: bool = True
     unlocked: str = ""
 
 
-_BEFORE_0_4 = {"asks_about_backups_later": False}
-_BEFORE_0_3 = _BEFORE_0_4 | {"has_ledger": False, "has_corrections": False, "limits_joiners": False}
+_BEFORE_0_6 = {"holds_confirmations": False}
+_BEFORE_0_4 = _BEFORE_0_6 | {"asks_about_backups_later": False}
+_BEFORE_0_3 = _BEFORE_0_4 | {"has_ledger": False}
 RELEASES = (
     Release(
         "24741f1",
         dialect="Approvals",
-        protocol=1,
         relay="-m uvicorn relay.asgi:application --host 127.0.0.1 --port {port} --no-access-log"
         " --timeout-keep-alive 75 --timeout-graceful-shutdown 1",
         web="-m gunicorn vertex.wsgi --bind fd://{fd} --config python:vertex.serving --worker-class gthread"
@@ -58,13 +54,13 @@ RELEASES = (
         unlocked="packaging==26.3 --hash=sha256:94edc256424af38762eb31306eed28beb9f0efc50a8837492c9d6fd6004aed79"
         " --hash=sha256:d7193f7c8e4e93f444fde0262bf90af30e16fa0ad0ad44cb553c87339b23cd1c\n",
     ),
-    Release("15820cbd", dialect="Decisions", protocol=2, has_peers=False, **_BEFORE_0_3),
-    Release("c41db5d5", dialect="Decisions", protocol=2, **_BEFORE_0_3),
-    Release("5fced2a8", dialect="Decisions", protocol=2, **_BEFORE_0_4),
-    Release("828711d7", dialect="Decisions", protocol=2),
-    Release("5e5a3e78", dialect="Decisions", protocol=2),
-    Release("6fe4b4a0", dialect="Decisions", protocol=2),
-    Release("7f1ce76d", dialect="Decisions", protocol=2),
+    Release("15820cbd", has_peers=False, **_BEFORE_0_3),  # 0.1.0, like the first
+    Release("c41db5d5", **_BEFORE_0_3),  # 0.2.0
+    Release("5fced2a8", **_BEFORE_0_4),  # 0.3.0
+    Release("828711d7", **_BEFORE_0_6),  # 0.4.0
+    Release("2caa21e6", **_BEFORE_0_6),  # 0.5.0
+    Release("6f49ea23"),  # 0.6.0
+    Release("88b939e2"),  # 0.7.0
 )
 
 

@@ -1,138 +1,155 @@
-"""The steps of one upgrade, in their order."""
+"""The steps of one upgrade, in their order.
+
+A release stores data. Then all its processes stop, and today's code starts on that data. The last release must also
+work beside today's code, so it can be upgraded one vertex at a time instead.
+"""
 
 import json
 import subprocess
-from contextlib import ExitStack
+import sys
+from functools import partial
 
 from cluster.process import base_env
-from mpc.params import VERSION as PROTOCOL
-from tests.upgrade.checkout import CHECKOUT
-from tests.upgrade.checks import until
-from tests.upgrade.decisions import approve_across_upgrade, upgrade_comparing_statements
-from tests.upgrade.installation import Installation
+from tests.upgrade.checkout import CHECKOUT, Checkout
+from tests.upgrade.companies import Companies
 from tests.upgrade.ledgers import Ledgers
-from tests.upgrade.moves import MovingKey
+from tests.upgrade.mixed import Mixed
+from tests.upgrade.open_reshares import OpenReshares
 from tests.upgrade.operators import Operators
 from tests.upgrade.peers import Peers
-from tests.upgrade.quorum_changes import change_quorums
-from tests.upgrade.releases import RELEASES
+from tests.upgrade.plans import Plans, migrate_comparing_statements
+from tests.upgrade.wallet import Wallet
 from tests.vertices.listener import Listener
+from tests.vertices.outside import in_parallel
+from tests.wallets.nodes import scripted_node
 
 STAGE_TIMEOUT = 1800
+TOPICS = ("users", "keys", "policies", "approvals", "reshares", "records")
 
 
 class Program:
-    """The program of `tests/upgrade/program`, run by the release's Python with the client in the checkout `client`."""
+    """The program of `tests/upgrade/program`, with the client and the Python of a checkout."""
 
-    def __init__(self, installation, release, client, folder):
-        self.python, self.folder = installation.old.python, folder
-        self.env = base_env() | {"PYTHONPATH": f"{client / 'client' / 'src'}:{CHECKOUT}"}
-        folder.mkdir()
+    def __init__(self, installation, checkout, dialect, folder):
+        self.python, self.folder = checkout.python, folder
+        paths = checkout.source / "client" / "src", CHECKOUT, CHECKOUT / "client" / "src"
+        self.env = base_env() | {"PYTHONPATH": ":".join(map(str, paths))}
         vertices = {vertex.name: [vertex.url, vertex.admin_token] for vertex in installation.vertices}
-        setup = {"dialect": release.dialect, "client": str(client), "vertices": vertices}
-        setup["webhook_host"] = installation.vertex("a").settings["VERTEX_WEBHOOK_HOSTS"]
-        (folder / "setup.json").write_text(json.dumps(setup))
+        self.setup = {"dialect": dialect, "client": str(checkout.source), "vertices": vertices}
+        self.setup["webhook_host"] = installation.vertex("a").settings["VERTEX_WEBHOOK_HOSTS"]
+        folder.mkdir(exist_ok=True)
 
     def run(self, *steps):
         """Run steps of the program, such as `keys.fill`. They print their own checks."""
+        (self.folder / "setup.json").write_text(json.dumps(self.setup))
         command = [self.python, "-m", "tests.upgrade.program", *steps]
         subprocess.run(command, env=self.env, cwd=self.folder, timeout=STAGE_TIMEOUT, check=True)
 
 
-def upgrade_from(release, old, folder, check, way_back=True):
+def upgrade_from(release, old, folder, check, *, one_by_one):
     """Fill vertices of a release, upgrade them, and use them. Raise an exception if the run can't continue."""
-    if way_back and release.has_peers:
-        _heading(f"a key of four vertices of {release.commit} changes its quorum during their upgrades")
-        change_quorums(release, old, folder / "quorum-changes", check)
-        approve_across_upgrade(release, old, folder / "open-move", check)
-    with (
-        Listener() as listener,
-        Installation(release, old, folder, listener.host) as installation,
-        ExitStack() as stack,
-    ):
-        program = Program(installation, release, old.source, folder / "old-client")
-        operators = Operators(installation, release, program.folder, check)
+    with Listener() as listener, scripted_node() as node:
+        settings = {"VERTEX_WEBHOOK_HOSTS": listener.host, "VERTEX_ETHEREUM_NODES": f"1={node.url}"}
+        with Companies(release, old, folder, settings=settings) as installation:
+            upgrade = Upgrade(installation, listener, node, check)
+            upgrade.fill()
+            if one_by_one:
+                upgrade.upgrade_one_by_one()
+                upgrade.use()
+                upgrade.use_old_client()
+            else:
+                upgrade.upgrade_all()
+                upgrade.use()
 
-        _heading(f"three vertices and a relay of {release.commit} are filled")
-        program.run("users.fill", "keys.fill", "policies.fill", "approvals.fill", "reshares.fill", "records.fill")
-        program.run("shared.fill")
-        operators.fill()
 
-        peers = Peers(installation, program.folder, check)
-        if release.has_peers:
-            peers.without_c()
-            peers.begin_plan()
-        ledgers = stack.enter_context(Ledgers(installation, program.folder, check)) if release.has_ledger else None
-        if ledgers:
-            ledgers.fill()
-        _upgrade(installation, release, program, peers, ledgers)
-        if ledgers:
-            ledgers.use()
+class Upgrade:
+    """The stages of a run, and the things that the release has stored."""
 
-        _heading(f"everything is used with the client of {release.commit}")
-        operators.use_console()
-        program.run("users.use", "keys.use", "policies.use", "approvals.use", "reshares.use", "records.use")
-        operators.receive_webhook(listener)
-        operators.use_files()
-        if not way_back:
-            return
+    def __init__(self, installation, listener, node, check):
+        self.installation, self.release, self.listener, self.check = installation, installation.release, listener, check
+        self.folder = installation.run_dir / "program"
+        self.operators = Operators(installation, self.folder, check)
+        self.wallet = Wallet(installation, node, check)
+        self.plans = Plans(installation, check)
+        self.ledgers = Ledgers(installation, self.folder, check)
+        self.open_reshares = OpenReshares(installation, check)
 
-        # This comes before any new reshare, because a release can't start with reshares of a later protocol.
-        _heading(f"vertex a goes back to {release.commit}")
-        with check("the migrations are reversed, and the release starts"):
-            installation.go_back("a")
-        operators.sign_in("a")
-        program.run("mixed.gone_back")
+    def fill(self):
+        _heading(f"three vertices and a relay of {self.release.commit} are filled")
+        program = Program(self.installation, self.installation.old, self.release.dialect, self.folder)
+        program.run(*(f"{topic}.fill" for topic in TOPICS), "shared.fill")
+        self.peers = Peers(self.installation, self.folder, self.check)
+        if self.release.has_peers:
+            self.peers.fill()
+            self.plans.fill()
+        self.operators.fill()
+        if self.release.has_peers:
+            self.wallet.fill()  # after the log was sealed, because some releases recorded payments only there
+        if self.release.has_ledger:
+            self.ledgers.fill(program)
+        self.open_reshares.fill()
 
-        _heading(f"vertex a is upgraded again, and the program for {release.commit} runs with today's client")
-        installation.upgrade("a")
-        if release.has_peers:
-            peers.sign_through_each()
+    def upgrade_all(self):
+        _heading("all vertices and the relay stop, and are upgraded")
+        installation = self.installation
+        installation.stop("a", "b", "c")
+        installation.upgrade_relay()
+        in_parallel(self._migrate_a, partial(installation.migrate, "b"), partial(installation.migrate, "c"))
+        installation.start_again("a", "b")
+        self.open_reshares.withdraw()
+        installation.start_again("c")
+        if self.release.has_ledger:
+            self.ledgers.use_kit()
+
+    def upgrade_one_by_one(self):
+        mixed = Mixed(self.installation, self.peers, self.check)
+        _heading("the relay and a are upgraded, and work with b")
+        self.installation.stop("a")
+        self.installation.upgrade_relay()
+        self._migrate_a()
+        self.installation.start_again("a")
+        self.open_reshares.withdraw()
+        mixed.sign_and_generate()
+        mixed.refuse_reshares()
+        self.ledgers.use_kit()
+        _heading("c is upgraded, and reshares with a while b is absent")
+        self.installation.upgrade("c")
+        mixed.leave_out_old_vertex()
+        self.plans.assert_move_ends()
+        self.ledgers.check_alarms()
+        _heading("b is upgraded")
+        self.installation.upgrade("b")
+        mixed.repeat_reshares()
+
+    def _migrate_a(self):
+        if self.release.has_peers:
+            migrate_comparing_statements(self.installation, "a", self.check)
         else:
-            peers.after_way_back()
-        topics = ("keys", "policies", "approvals", "reshares")
-        steps = [f"{topic}.{step}" for topic in topics for step in ("fill", "use")]
-        Program(installation, release, CHECKOUT, folder / "new-client").run("users.fill", *steps)
+            self.installation.migrate("a")
 
+    def use(self):
+        _heading("everything is used with today's client")
+        self.open_reshares.use()
+        if self.release.has_peers:
+            self.wallet.use()
+            self.plans.use()
+        else:
+            self.peers.fill()
+        self.peers.use()
+        if self.release.has_ledger:
+            self.ledgers.use()
+        self.operators.use_console()
+        program = Program(self.installation, Checkout(CHECKOUT, sys.executable), "Decisions", self.folder)
+        program.run(*(f"{topic}.use" for topic in TOPICS))
+        self.operators.receive_webhook(self.listener)
+        self.operators.use_files()
+        self.ledgers.check_alarms()
 
-def _upgrade(installation, release, program, peers, ledgers):
-    moving = MovingKey(installation, release, peers.check) if release.has_peers else None
-    _heading("vertex a stops, and the relay is upgraded on the same Redis")
-    # So b and c return to their rooms with the old code, and a with today's.
-    installation.vertex("a").stop()
-    installation.upgrade_relay()
-    until(lambda: [installation.vertex(name).ready for name in "bc"], [True, True])
-    program.run("mixed.old_vertices")
-    _heading("vertex a is upgraded")
-    if release.has_peers:
-        upgrade_comparing_statements(installation, "a", peers.check)
-    else:
-        installation.upgrade("a")
-    if release in RELEASES:  # a later commit can have today's version
-        program.run("mixed.versions")
-    program.run("mixed.same_protocol" if release.protocol == PROTOCOL else "mixed.other_protocol")
-    if release.has_peers:
-        peers.sign_through_each()
-        peers.finish_plan()
-        moving.move_through_new_vertex()
-    if ledgers:
-        ledgers.with_old_peer()
-    _heading("vertex b is upgraded")
-    installation.upgrade("b")
-    program.run("mixed.new_vertices")
-    if release.has_peers:
-        moving.move_through_old_vertex()
-    else:
-        peers.without_c()
-    if release.protocol == PROTOCOL:
-        program.run("mixed.peers_and_old_vertex")
-        installation.refuse_old_form("b")
-        with_old_vertex = "mixed.old_vertex_is_corrected" if release.has_corrections else "mixed.old_vertex_is_refused"
-        program.run("mixed.corrected_only", with_old_vertex)
-        peers.sign_through_each()
-    _heading("vertex c is upgraded")
-    installation.upgrade("c")
-    peers.with_c()
+    def use_old_client(self):
+        _heading(f"the client of {self.release.commit} works with today's vertices")
+        folder = self.folder.with_name("old-client")
+        program = Program(self.installation, self.installation.old, self.release.dialect, folder)
+        program.run(*(f"{topic}.fill" for topic in TOPICS))
 
 
 def _heading(text):

@@ -6,6 +6,7 @@ from io import StringIO
 import pytest
 
 from cluster import peers
+from cluster.cluster import PRODUCTION
 from cluster.demo.console import Operator
 from tests.upgrade.checkout import export, resolve
 from tests.upgrade.installation import Installation
@@ -14,11 +15,6 @@ from tests.vertices.outside import keygen, new_party, reshare_of, reshared, unti
 
 pytestmark = pytest.mark.long
 COMMIT = "2caa21e6"
-
-
-class TwoOperators(Installation):
-    def settings_of(self, name):
-        return {"VERTEX_TWO_PERSON": "1"}
 
 
 def proposed(companies, ticket):
@@ -41,7 +37,7 @@ def approve(companies, party, page):
 def test_old_and_pending_decisions_keep_both_reasons_and_the_log_verifies(tmp_path):
     old, segments = export(resolve(COMMIT), tmp_path / "source"), tmp_path / "segments"
     segments.mkdir()
-    with TwoOperators(release_of(COMMIT), old, tmp_path / "cluster", "localhost", parties=2) as companies:
+    with Installation(release_of(COMMIT), old, tmp_path / "cluster", parties=2, settings=PRODUCTION) as companies:
         a, pending = companies.vertex("a"), proposed(companies, "CHG-2")
         peers.call(a, "GET /audit/head")
         companies.manage("a", "audit_seal", segments, "--keep-days", "0", as_owner=True)
@@ -49,7 +45,7 @@ def test_old_and_pending_decisions_keep_both_reasons_and_the_log_verifies(tmp_pa
         approve(companies, *finished)
         (log := tmp_path / "log.jsonl").write_text(companies.manage("a", "audit_export"))
         companies.upgrade_relay()
-        companies.upgrade("a")
+        companies.upgrade("a", "b")
         approve(companies, *pending)
 
         operator = Operator(a)

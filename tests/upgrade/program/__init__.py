@@ -1,5 +1,5 @@
-"""A user's program, written for an earlier release. It runs in the virtual environment of that release.
+"""A user's program, which runs with the client of a release or with today's.
 
-Each module has a step `fill` for before the upgrade and a step `use` for after it. A step gets a `World`. The program
-may use only what the release offered, so don't follow a renaming in today's client here.
+Each module has a step `fill`, which runs before the upgrade with the release's client and Python, and a step `use`,
+which runs afterwards with today's. A step gets a `World`. Don't follow a renaming in today's client in `fill`.
 """

@@ -23,7 +23,8 @@ def use(world):
     kept, dialect = world.kept, world.dialect
     with world.check("the three calls are listed with their ids and states"):
         expected = {message: (kept.call_ids[message], dialect.STATES[message.decode()]) for message in MESSAGES}
-        same(dialect.waiting_calls(world["a"]), expected)
+        listed = dialect.waiting_calls(world["a"])
+        same({message: listed[message] for message in MESSAGES}, expected)
     with world.check("the approved call passes, and no other"):
         world.sign(kept.guarded, "ab", APPROVED)
         _assert_refused(world, b"another")

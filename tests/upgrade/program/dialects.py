@@ -1,12 +1,10 @@
-"""The calls that releases spell differently. Each class uses only the names of its own release's client."""
+"""The calls that the releases' clients spell differently."""
 
 import json
 from dataclasses import asdict
 from datetime import datetime
 
 from vertex_client import Vertex, VertexError
-
-from tests.upgrade.checks import PATIENCE
 
 
 class Approvals:
@@ -35,22 +33,9 @@ class Approvals:
     def reload(self, quorum, key):
         return quorum.look(key)
 
-    def wait_for_operation(self, vertex, operation_id):
-        return vertex.finished(operation_id, timeout=PATIENCE)
-
-    def unfinished(self, quorum):
-        return quorum.unfinished()
-
-    def copy_receipts(self, quorum, rid):
-        return quorum.carry_receipts(rid)
-
-    def read_progress(self, progress):
-        """Return what a reshare waits for, its new vertices, and the vertices that know of its completion."""
-        return progress.waits, progress.new, progress.knowing
-
 
 class Decisions:
-    """The client of 15820cbd: all answers are typed, calls wait as decisions, and keys can move."""
+    """The clients since 15820cbd: all answers are typed, calls wait as decisions, and keys can move."""
 
     STATES = {"open": "proposed", "approved": "taken", "denied": "rejected"}
     moves = True
@@ -77,18 +62,6 @@ class Decisions:
 
     def reload(self, quorum, key):
         return quorum.reload(key)
-
-    def wait_for_operation(self, vertex, operation_id):
-        return vertex.wait_for_operation(operation_id, timeout=PATIENCE)
-
-    def unfinished(self, quorum):
-        return quorum.unfinished_reshares()
-
-    def copy_receipts(self, quorum, rid):
-        return quorum.copy_receipts(rid)
-
-    def read_progress(self, progress):
-        return progress.waiting_for, progress.new_vertices, progress.informed
 
     def proof(self, quorum, name):
         """Return the text that `vertex-client proof` writes. The release's lock file lacks that command's packages."""

@@ -38,7 +38,7 @@ def use(world):
     for scheme in SCHEMES:
         with world.check(f"{scheme}: the key is unchanged, and all three shares sign under its public key"):
             key = kept.keys[scheme]
-            same(world.dialect.reload(world.quorum, key), key)
+            same(world.quorum.reload(key), key)
             world.sign(key, "ab")
             world.sign(key, "bc")
         with world.check(f"{scheme}: the child key is the same, and signs"):
@@ -56,8 +56,9 @@ def use(world):
         together(*(partial(world[name].keygen, "ed25519", new.key_id, **common) for name, new in kept.unused.items()))
         world.sign(world.quorum.find(world["a"].key(kept.unused["a"].key_id).public_key), "ab")
     with world.check("repeated calls get their first answers"):
-        same(_create_once(world), kept.created)
-        same(_sign_once(world, "a"), kept.signature)
+        created = _create_once(world)
+        same((created.key_id, created.keygen_id), (kept.created.key_id, kept.created.keygen_id))
+        same(_sign_once(world, "a").signature, kept.signature.signature)
 
 
 def _import(world, secret):

@@ -40,20 +40,20 @@ def fill(world):
 
 
 def use(world):
-    kept, field = world.kept, world.dialect.field
+    kept = world.kept
     new_day = _today() != kept.day  # the counts begin again at midnight, so then the first calls are repeated
     with world.check("policies and rules are listed, and the key has its policy"):
-        policies = {field(each, "policy_id"): each for each in field(world["a"].list_policies(), "policies")}
-        kinds = {field(each, "rule_id"): field(each, "kind") for each in field(world["a"].list_rules(), "rules")}
+        policies = {each.policy_id: each for each in world["a"].list_policies().policies}
+        kinds = {each.rule_id: each.kind for each in world["a"].list_rules().rules}
         for policy_id, kind in ((kept.limit, "ethereum"), (kept.default, "rate")):
-            same([kinds[rule_id] for rule_id in field(policies[policy_id], "rules")], [kind])
+            same([kinds[rule_id] for rule_id in policies[policy_id].rules], [kind])
         same(world["a"].key(kept.wallet.at("a").key_id).policy_id, kept.limit)
     with world.check("the 6 ether still count: 5 more are refused, 3 more are signed"):
         if new_day:
             _transfer(world, 6)
         message = _transaction(5).encode()
         request = {"msg": message.hex(), "hash_algo": "keccak256"}
-        same(field(world["a"].evaluate_policies(kept.wallet.at("a").key_id, "sign", request), "passes"), False)
+        same(world["a"].evaluate_policies(kept.wallet.at("a").key_id, "sign", request).passes, False)
         assert_refused_by("ethereum", world.refusals(kept.wallet, "ab", message, hash_algo="keccak256"))
         _transfer(world, 3)
     with world.check("the default policy allows the second signature, and refuses the third"):

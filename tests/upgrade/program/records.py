@@ -1,6 +1,8 @@
 """The things that the program shares with operators: a backup, a webhook, a reshare to decide, the proof of a move."""
 
+import json
 from dataclasses import replace
+from types import SimpleNamespace
 
 from vertex_client import Vertex
 
@@ -25,6 +27,14 @@ def fill(world):
             world.hand_over("proof", world.dialect.proof(world.quorum, "a"))
 
 
+def request_move(world):
+    """Request a move of the key that `tests.upgrade.ledgers` has backed up."""
+    handed = json.loads((world.folder / "backed-up.json").read_text())
+    quorum = world.quorum_of({name: SimpleNamespace(api_key=each) for name, each in handed["api_keys"].items()})
+    progress = next(quorum.move([quorum.find(handed["public_key"])], "a", "a", timeout=PATIENCE))
+    same(sorted(progress.undecided), ["a", "b", "c"])
+
+
 def use(world):
     kept = world.kept
     with world.check("the backup is restored at another vertex, and signs"):
@@ -38,13 +48,12 @@ def use(world):
         same((found.url, found.events, found.disabled_at), (kept.webhook.url, kept.webhook.events, None))
         world["a"].test_webhook(found.webhook_id)
     with world.check("the reshare that the operators of c have confirmed completes, and its new shares sign"):
-        until(lambda: world.dialect.reload(world.quorum, kept.proposed.new).states, {"a": "active", "c": "active"})
+        until(lambda: world.quorum.reload(kept.proposed.new).states, {"a": "active", "c": "active"})
         world.sign(kept.proposed.new, "ac")
-    if world.dialect.moves:
-        with world.check("a move of a share with a backup is approved without a statement about it, and completes"):
-            key = world.quorum.keygen("ed25519", 2, ["a", "b"])
-            world.dialect.backup(world["a"], key, key.at("a").key_id)
-            _move(world, key)
+    with world.check("a move of a share with a backup is approved without a statement about it, and completes"):
+        key = world.quorum.keygen("ed25519", 2, ["a", "b"])
+        world.dialect.backup(world["a"], key, key.at("a").key_id)
+        _move(world, key)
 
 
 def _move(world, key):

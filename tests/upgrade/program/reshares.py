@@ -16,31 +16,29 @@ def fill(world):
 
 
 def use(world):
-    kept, dialect = world.kept, world.dialect
+    kept = world.kept
     with world.check("the completed reshare: only its new quorum signs, and its receipts are accepted"):
         _assert_only_new_quorum_signs(world, kept.completed)
-        copied = dialect.copy_receipts(world.quorum, kept.completed.rid).all("receipts")
+        copied = world.quorum.copy_receipts(kept.completed.rid).all("receipts")
         same(set(copied), {"a", "b", "c"})
     with world.check("the waiting reshare still lacks a vote, and only its old quorum signs"):
         progress = world.quorum.progress(kept.waiting.rid)
-        waits_for, new, informed = dialect.read_progress(progress)
-        same((progress.state, progress.confirmed, new, informed), ("voting", 1, {"b", "c"}, set()))
-        contains(waits_for, "1 more")
-        contains(dialect.unfinished(world.quorum), kept.waiting.rid)
+        same((progress.state, progress.confirmed), ("voting", 1))
+        same((progress.new_vertices, progress.informed), ({"b", "c"}, set()))
+        contains(progress.waiting_for, "1 more")
+        contains(world.quorum.unfinished_reshares(), kept.waiting.rid)
         world.sign(kept.waiting.old, "ab")
         same({error.err_type for error in world.refusals(kept.waiting.new, "bc").values()}, {"reshare_not_complete"})
     with world.check("the second vote completes it: the new quorum signs, and the old one can't"):
         _confirm(world, kept.waiting, "b")
         _wait_until_clean(world, kept.waiting)
         _assert_only_new_quorum_signs(world, kept.waiting)
-
-
-def complete(world, scheme):
-    """Generate a key, reshare it, and check the result."""
-    reshared = _reshare(world, scheme)
-    _confirm(world, reshared, "ab")
-    _wait_until_clean(world, reshared)
-    _assert_only_new_quorum_signs(world, reshared)
+    for scheme, key in kept.keys.items():
+        with world.check(f"{scheme}: the release's key is reshared, and only its new quorum signs"):
+            reshared = world.quorum.reshare(key, ["b", "c"], 2)
+            _confirm(world, reshared, "ab")
+            _wait_until_clean(world, reshared)
+            _assert_only_new_quorum_signs(world, reshared)
 
 
 def _reshare(world, scheme):

@@ -1,0 +1,77 @@
+"""Reshares of 2-of-2 keys of a and c that are interrupted by the upgrade. `program.reshares` has a pending one."""
+
+import psycopg
+
+from cluster.vertex import WORKER
+from tests.upgrade.checks import same, until
+from tests.upgrade.rooms import assert_replaced, begin_reshare, confirm, new_key, new_shares, reshare_with
+from tests.vertices.outside import reshare_of, reshared, room, sign
+
+
+class OpenReshares:
+    """The reshares. `fill` kills the worker of c, which stays down until c is upgraded."""
+
+    def __init__(self, installation, check):
+        self.installation, self.check = installation, check
+        self.holds = installation.release.holds_confirmations
+
+    def fill(self):
+        self.waiting, self.begun, self.held, self.withdrawn = (new_key(self.installation, "ac") for _ in range(4))
+        if self.holds:
+            self.held_new, self.withdrawn_new = reshared(self.held, 2), reshared(self.withdrawn, 2)
+            until(lambda: [reshare_of(old[0])["stored"] for old in (self.held, self.withdrawn)], [2, 2])
+        self.installation.vertex("c").kill(WORKER)
+        if self.holds:
+            with self.check("two confirmations of a are held, because c sends no proofs"):
+                self._hold(self.held[0], self.held_new[0])
+                self._hold(self.withdrawn[0], self.withdrawn_new[0])
+        with self.check("a waits for c in one room, and has sent its hello in another"):
+            self.room = room(self.waiting[0], 2)
+            self.waiting_at_a = begin_reshare(self.waiting[0], self.waiting, self.room)
+            full = room(self.begun[0], 2)
+            self.begun_at = [begin_reshare(party, self.begun, full) for party in self.begun]
+            parked = "SELECT count(*) FROM keys_protocolsession WHERE room = %s AND params::text LIKE '%%highest_k%%'"
+            until(lambda: self._execute(parked, full).fetchone(), (1,))
+
+    def withdraw(self):
+        """Withdraw a held confirmation at the upgraded a, while the worker of c is still down."""
+        if self.holds:
+            with self.check("the confirmations are still held, and one is withdrawn"):
+                same([reshare_of(old[0])["held"] for old in (self.held, self.withdrawn)], ["confirmation"] * 2)
+                party = self.withdrawn[0]
+                party.admin.ok(f"POST /reshares/{reshare_of(party)['reshare_id']}/abort", {})
+
+    def use(self):
+        if self.holds:
+            with self.check("the held confirmation completes its reshare once c sends its proof"):
+                assert_replaced(self.held, self.held_new)
+            with self.check("the other reshare aborts when c rejects it too, and its old shares sign"):
+                party = self.withdrawn[1]
+                party.admin.ok(f"POST /reshares/{reshare_of(party)['reshare_id']}/abort", {})
+                until(lambda: [reshare_of(party)["state"] for party in self.withdrawn], ["aborted"] * 2)
+                sign(self.withdrawn)
+        with self.check("c enters the room in which a has waited, and that reshare completes"):
+            at_c = begin_reshare(self.waiting[1], self.waiting, self.room)
+            self._complete(self.waiting, new_shares(self.waiting, [self.waiting_at_a, at_c]))
+        with self.check("the reshare that had begun ends, and its key gets new shares in this attempt or the next"):
+            if {operation.wait()["state"] for operation in self.begun_at} == {"done"}:
+                self._complete(self.begun, new_shares(self.begun, self.begun_at))
+            else:
+                until(lambda: {reshare_of(party)["state"] for party in self.begun} - {"failed", "aborted"}, set())
+                sign(self.begun)
+                self._complete(self.begun, reshared(self.begun, 2))
+
+    def _hold(self, party, new):
+        """Age the receipts of the new shares, so that they don't count as proofs, and confirm."""
+        aged = "UPDATE reshare_reshare SET hello_at = hello_at - interval '1 hour' WHERE id = %s"
+        self._execute(aged, reshare_with(party, new)["reshare_id"])
+        confirm(party, new)
+        until(lambda: reshare_of(party)["held"], "confirmation")
+
+    def _complete(self, old, new):
+        confirm(old[0], new[0])
+        assert_replaced(old, new)
+
+    def _execute(self, query, value):
+        with psycopg.connect(self.installation.vertex("a").database_url) as database:
+            return database.execute(query, [value])
