@@ -29,6 +29,7 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     * `former`, `threshold`: the number of further parties that have held the key today, and today's smallest t.
     * `refused`: those that are missing in the last statement of a holder that the plan doesn't name.
     * `refresh_days`, `confirms_refresh`: its schedule, and whether a refresh deletes its share without an operator.
+    * `knows_signed_by`: set by every joining vertex. Without it, a peer on 0.7.0 refuses a new key with that rule.
     """
 
     callers: list[int] = []
@@ -40,6 +41,7 @@ class Grant(Struct, frozen=True, omit_defaults=True):
     refused: list[int] = []
     refresh_days: Annotated[int, Meta(ge=1, le=Policy.MAX_REFRESH_DAYS)] | None = None
     confirms_refresh: bool = False
+    knows_signed_by: bool = False
 
 
 @dataclass(frozen=True)

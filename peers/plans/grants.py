@@ -72,7 +72,7 @@ def _as_joiner(state: PlanState) -> list[Grant]:
     keys = [KeyShare(user=owner or ApiUser())]
     keys += [KeyShare(user=approval.user, policy_id=approval.policy_id) for approval in covering(state)]
     names = set[str]().union(*callers_by_share(keys).values())
-    return [Grant(_numbers(state, state.members.vertices(names)))] * len(state.keys)
+    return [Grant(_numbers(state, state.members.vertices(names)), knows_signed_by=True)] * len(state.keys)
 
 
 def _as_holder(state: PlanState, shares: Mapping[Any, KeyShare]) -> Iterator[Grant]:

@@ -60,7 +60,7 @@ class Change:
     def statement(self, scene, name, plan):
         """Return what an honest vertex states."""
         if name not in self.old:
-            return Grant()
+            return Grant(knows_signed_by=True)
         own, leaving, joining = {*self.callers[name]}, {*self.old} - {*self.new}, {*self.new} - {*self.old}
         inherits = len(leaving) == len(joining) == 1 and leaving <= own and name in self.new
 

@@ -6,7 +6,7 @@ from django.urls import reverse
 from audit.models import Decision
 from peers.letters.plan_kinds import End
 from peers.models import Plan
-from peers.plans import requests
+from peers.plans import grants, requests
 from tests.audit.console import client_of
 from tests.console.pages import visible
 
@@ -51,6 +51,11 @@ def test_reshare_that_an_outdated_peer_drives_is_refused(scene, kind, new):
 def test_outdated_peers_can_generate_a_key(scene, role):
     scene.outdated = "bc"
     assert scene.decision(scene.waiting("key", role)).state == Decision.State.PROPOSED
+
+
+def test_party_of_a_new_key_states_that_it_knows_signed_requests(scene):
+    state = scene.state(scene.waiting("key", "joining"))
+    assert grants.access_of(state, state.keys[0]).stated[state.own].knows_signed_by
 
 
 def test_outdated_leaver_can_be_absent(scene):
