@@ -25,7 +25,8 @@ _ADDED_WORDS = re.compile(r"_(ENABLED?|REQUIRED?|SECONDS)(?=_|$)", re.IGNORECASE
 _ONE_OF_SEVERAL = re.compile(r"[A-Z]+(_[A-Z0-9]|[0-9])_")
 # Safeguards that would silently keep a weaker default under a longer name, such as VERTEX_RATE_LIMIT.
 _SAFEGUARD = re.compile(
-    r"VERTEX_(TWO_PERSON|PASSKEYS|PASSWORDS|OIDC_GROUPS|APPROVAL_LIFE|ETHEREUM_MAX_FEE|(GUESS_|PASSWORD_)?RATE)"
+    r"VERTEX_(TWO_PERSON|PASSKEYS|PASSWORDS|OIDC_GROUPS|APPROVAL_LIFE|ETHEREUM_MAX_FEE|(GUESS_|PASSWORD_)?RATE"
+    r"|TPM|KEYSTORE_KIND|STORE_BY|VOTE_BY|RELAY_CA|VAULT_CA|PROXIES|BITCOIN_NETWORK|SIEM_URL|MAIL_URL)"
     r"(?!.*_(PORT|SERVICE_HOST))"  # Kubernetes' service links
 )
 
@@ -205,12 +206,11 @@ def _flaw(name: str, setting: Setting, written: str, variables: Mapping[str, str
         return "looks like the name of another variable: write the value itself"
     if _COMMAND.search(text):
         return f"looks like a shell command, which is never run: write the value itself, or name a file in {name}_FILE"
-    # A comment would be a guessable secret, a wrong PIN can lock the HSM, and a bound value can never be corrected.
-    if setting.secret or setting.binds:
-        if text.startswith(_CURLY_QUOTES) and text.endswith(_CURLY_QUOTES):
-            return "has curly quotes around it: remove them"
-        if re.search(r"\s#|^#.*\s", text):
-            return "contains a comment (#), which would be part of the value: remove it"
+    # A comment would be a guessable secret, a wrong PIN can lock the HSM, and a wrong path hides the keystore.
+    if text.startswith(_CURLY_QUOTES) and text.endswith(_CURLY_QUOTES):
+        return "has curly quotes around it: remove them"
+    if re.search(r"\s#|^#.*\s", text):
+        return "contains a comment (#), which would be part of the value: remove it"
     if not re.sub(r"[\t\r\n]", "", text).isprintable():
         return "contains an invisible character: type it again"
     return None

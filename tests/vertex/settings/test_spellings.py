@@ -52,13 +52,11 @@ def test_spelling_has_its_meaning_or_is_refused(name, tmp_path):
     assert meaning(name, {f"{name}_FILE": "s3cr3t"}) is NO
 
 
-def test_comment_or_curly_quotes_never_become_part_of_a_secret_a_bound_value_or_a_switch():
-    for name, setting in SETTINGS.items():
-        if setting.secret or setting.binds or kind_of(name) not in ("one_line", "path", "key_command", "items"):
-            text, _ = valid(name)
-            for written in (f"{text} # set by Ann", "# generate this with openssl rand -hex 32", f"“{text}”"):
-                assert meaning(name, {name: written}) is NO, (name, written)
-    assert meaning("VERTEX_PKCS11_TOKEN", {"VERTEX_PKCS11_TOKEN": "HSM #1"}) == "HSM #1"
+def test_comment_or_curly_quotes_never_become_part_of_a_value():
+    for name in SETTINGS:
+        text, _ = valid(name)
+        for written in (f"{text} # set by Ann", "# generate this with openssl rand -hex 32", f"“{text}”"):
+            assert meaning(name, {name: written}) is NO, (name, written)
 
 
 def test_empty_value_is_refused_or_changes_nothing(tmp_path):

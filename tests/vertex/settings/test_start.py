@@ -118,8 +118,8 @@ def test_variables_of_other_programs_are_ignored():
 def test_longer_name_is_refused_only_for_a_safeguard_that_is_not_set():
     scripts = ("VERTEX_NAMESPACE", "VERTEX_BACKUP_DIR", "VERTEX_ADMIN_TOKEN_ALPHA", "VERTEX_RATE_PORT_80_TCP")
     assert load(**dict.fromkeys(scripts, "a"), VERTEX_PASSKEYS="1", VERTEX_PASSKEYS_ONLY="a")["VERTEX_PASSKEYS"]
-    for name in ("VERTEX_PASSKEYS", "VERTEX_PASSWORDS", "VERTEX_TWO_PERSON", "VERTEX_ETHEREUM_MAX_FEE"):
-        assert f"rename it to {name}," in refusal(**{f"{name}_ONLY": "1"})
+    for name in ("PASSKEYS", "PASSWORDS", "TWO_PERSON", "ETHEREUM_MAX_FEE", "TPM", "VOTE_BY", "RELAY_CA", "SIEM_URL"):
+        assert f"rename it to VERTEX_{name}," in refusal(**{f"VERTEX_{name}_ONLY": "1"})
 
 
 def test_line_of_an_env_file_is_no_value(tmp_path):
