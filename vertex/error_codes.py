@@ -37,5 +37,5 @@ class ErrorCode(StrEnum):
     SIGNED_REQUESTS_UNSUPPORTED = "signed_requests_unsupported"
     #: The request has ended because a party or an operator did not respond in time.
     TIMED_OUT = "timed_out"
-    #: A party runs an outdated protocol. The message names it. Retry once it has upgraded, or without it.
+    #: The message names a party that must upgrade. Once it has upgraded, retry with a new `Idempotency-Key`.
     UPGRADE_REQUIRED = "upgrade_required"

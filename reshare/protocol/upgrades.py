@@ -27,6 +27,6 @@ def is_outdated(protocol: str) -> bool:
 def upgrade_advice(names: str) -> str:
     """Return the sentence that tells a caller who must upgrade."""
     return (
-        f"{names} must upgrade Vertex before this reshare, because the reshare protocol there is outdated and can lose "
-        "a key. The key still signs. If such a holder is leaving, you can also reshare without it"
+        f"{names} must upgrade Vertex before this reshare, because the reshare protocol there is outdated. The key "
+        "still signs. If such a holder is leaving, you can also reshare without it"
     )
