@@ -106,7 +106,7 @@ class Upgrade:
         _heading("the relay and a are upgraded, and work with b")
         self.installation.stop("a")
         self.installation.upgrade_relay()
-        self._migrate_a()
+        self.installation.migrate("a")
         self.installation.start_again("a")
         self.open_reshares.withdraw()
         mixed.sign_and_generate()
@@ -149,7 +149,7 @@ class Upgrade:
         _heading(f"the client of {self.release.commit} works with today's vertices")
         folder = self.folder.with_name("old-client")
         program = Program(self.installation, self.installation.old, self.release.dialect, folder)
-        program.run(*(f"{topic}.fill" for topic in TOPICS))
+        program.run("users.fill", "keys.fill", "approvals.fill", "reshares.fill")
 
 
 def _heading(text):
