@@ -19,6 +19,18 @@ local inbox = redis.call('HGET', PARTIES, ARGV[2])
 if inbox and inbox ~= ARGV[3] then return {'party_taken'} end
 if not inbox and room.filled then return {'room_full'} end
 
+if inbox and not room['by:' .. ARGV[2]] then
+  -- This party was stored without its API key. Count what it has sent for that key, and have it read the room again.
+  local bytes = #ARGV[2] + #ARGV[3] + #USED
+  for _, entry in ipairs(redis.call('XRANGE', LOG, '-', '+')) do
+    local slot, sender = entry[2][2], entry[2][4]
+    if sender == ARGV[2] then bytes = bytes + #slot + redis.call('HSTRLEN', BODIES, slot) end
+  end
+  count(bytes)
+  redis.call('HSET', ROOM, 'by:' .. ARGV[2], USED)
+  if room.filled then notify(inbox, '{"room":"' .. UUID .. '","event":"message"}') end
+end
+
 if not refused then
   if not inbox then
     redis.call('HSET', PARTIES, ARGV[2], ARGV[3])

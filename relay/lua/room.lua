@@ -15,6 +15,9 @@ end
 
 local room = pairs_of(ROOM)
 if tonumber(room.format or 0) > ROOM_FORMAT then return {'room_format'} end
+-- A room that was stored without a group has the empty one, and keeps its refusal in `refused`.
+if room.kind and not room.group then room.group = '' end
+room['refused:'] = room['refused:'] or room.refused
 
 -- Wake all requests that wait in this room. The name 'changed' makes each process read the state of its signatures' rooms again.
 local function wake_parties()
