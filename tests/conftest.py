@@ -14,6 +14,7 @@ from django.test import TransactionTestCase
 
 from cluster.queries import end_connections
 from keys.sessions import relay_health
+from server.tuning import collect_rarely
 from tests.api import admin, alice, anonymous, bob, new_operator, new_user  # noqa: F401
 from tests.audit.console import operators  # noqa: F401
 from tests.contacts import cut_off  # noqa: F401
@@ -102,6 +103,7 @@ def processes_seem_alive(request: pytest.FixtureRequest, monkeypatch: pytest.Mon
 
 
 def pytest_configure() -> None:
+    collect_rarely()
     settings.WHITENOISE_AUTOREFRESH = True  # otherwise each test client would first list all static files
     autodiscover()  # the URLs would do this only at the first request, but some tests list the pages before it
 

@@ -335,8 +335,8 @@ class Vertex:
 
     def run(self) -> None:
         """Run sessions and tasks until nothing changes any more."""
+        progress = self._progress()
         for _ in range(100):
-            before = self._progress()
             for session in ProtocolSession.objects.filter(state__in=(State.RUNNING, State.SETTLING)):
                 services.wake(session)
             while worker.run_next_session("protocol"):
@@ -345,7 +345,7 @@ class Vertex:
             for name, args in due:
                 if name == "reshare.advance":
                     advance_task(*args)
-            if self._progress() == before:
+            if progress == (progress := self._progress()):
                 return
         raise AssertionError("sessions or tasks still change after 100 rounds")
 

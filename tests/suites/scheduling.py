@@ -8,7 +8,7 @@ import pytest
 from cluster.rundir import RunDir
 from tests.servers import EMBEDDED_FLAG
 from tests.suites.selection import selected_suites
-from tests.suites.table import FAST, REAL_VERTICES, SERIAL_SUITES, SHARED_CLUSTERS, SPLIT_PATHS, closest
+from tests.suites.table import FAST, REAL_VERTICES, SERIAL_SUITES, SHARED_CLUSTERS, SPLIT_PATHS, START_ORDER, closest
 
 SHARED_FOLDER = "TESTS_SHARED_FOLDER"  # the variable that names a folder for all processes of one run
 
@@ -39,8 +39,8 @@ def pytest_configure(config):
 @cache
 def _place(file):
     """Return a file's position in the run, and the name of its xdist group."""
-    folder = closest(file, REAL_VERTICES)
-    position = REAL_VERTICES.index(folder) if folder else len(REAL_VERTICES)
+    folder = closest(file, START_ORDER)
+    position = START_ORDER.index(folder) if folder else len(START_ORDER)
     return position, closest(file, SHARED_CLUSTERS) or str(file)
 
 

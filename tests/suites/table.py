@@ -59,6 +59,7 @@ SLOW_SUITES = {
     "network": ["network"],
     "outside-calls": ["outside_calls"],
     "peers": ["vertices/peers"],
+    "possession": ["reshare/possession", "reshare/history"],
     "recovery": ["vertices/recovery"],
     "reshare": ["reshare", "peers"],
     "simulator": ["reshare/simulator"],
@@ -92,6 +93,9 @@ REAL_VERTICES = (
     "bench",
     "fuzz",
 )
+# These have the slowest files without real vertices. They start next, so that no core is idle at the end of a run.
+SLOW_FILES = ("reshare/model", "reshare/simulator", "reshare/possession", "mpc/attacks", "protected")
+START_ORDER = (*REAL_VERTICES, *SLOW_FILES)
 # xdist keeps each file in one process. It keeps these folders together too, because their files share a cluster.
 SHARED_CLUSTERS = set(REAL_VERTICES) - {"upgrade", "faults", "cluster"}
 # The tests in these paths take minutes each, so xdist distributes them one by one.

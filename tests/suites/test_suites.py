@@ -32,7 +32,7 @@ EVERY_TEST = " ".join(f"{file}.{test}" for file in "abcd" for test in ("plain", 
 
 
 def test_table_names_only_what_exists():
-    listed = [table.FOLDER_MARKERS, table.REAL_VERTICES, table.SPLIT_PATHS, *SLOW_SUITES.values()]
+    listed = [table.FOLDER_MARKERS, table.START_ORDER, table.SPLIT_PATHS, *SLOW_SUITES.values()]
     assert [path for paths in listed for path in paths if not (TESTS / path).exists()] == []
     assert table.SERIAL_SUITES | {package.only_suite for package in packages.PACKAGES} <= {"", *SUITES}
 

@@ -1,7 +1,5 @@
 """Fixtures of the simulator."""
 
-import gc
-
 import pytest
 
 from tests.reshare.ledger.sites import databases, sites
@@ -15,7 +13,4 @@ __all__ = ["databases", "sites"]
 def simulator(sites, monkeypatch):
     monkeypatch.setattr("os.fsync", lambda descriptor: None)  # no history has a power failure
     monkeypatch.setattr("os.posix_fadvise", lambda *arguments: None, raising=False)
-    thresholds = gc.get_threshold()
-    gc.set_threshold(50_000)
-    yield Simulator(World(sites, monkeypatch))
-    gc.set_threshold(*thresholds)
+    return Simulator(World(sites, monkeypatch))
