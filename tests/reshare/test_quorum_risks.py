@@ -156,6 +156,7 @@ def test_stranger_that_would_sign_alone_is_found_by_its_signature(sites):
     assert reshare_detail(row)["risks"][0]["kind"] == "signs_alone"
 
 
+@pytest.mark.long
 def test_holders_without_cards_have_distinct_labels_and_the_same_digits_everywhere(sites):
     change = Change("abc", 2, "abd", 2, "", strangers="bcd")
     parties = prepare(sites, change)
@@ -170,6 +171,7 @@ def test_holders_without_cards_have_distinct_labels_and_the_same_digits_everywhe
     assert digits["d"] in in_sight(browser.get(f"/console/reshare/reshare/{Reshare.objects.get().id}/change/"))
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(("new", "gets_none"), [("Abc", False), ("bcd", True)])
 def test_vertex_that_leaves_and_joins_again_is_not_told_that_it_gets_no_share(sites, new, gets_none):
     change = Change("abc", 2, new, 2, "")

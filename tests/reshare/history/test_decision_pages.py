@@ -10,7 +10,7 @@ from keys.accounts.sessions import REFRESH
 from tests.console.pages import in_sight
 from tests.reshare.history import scenes
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 LAST = "Yours is the last confirmation. The old shares of a, b and c will be erased"
 SILENT = "Waiting for d, silent since"
 # The texts in sight, in their order, and those that must be folded away or absent.
@@ -35,9 +35,13 @@ TEXTS = {
     scenes.held_bulk: ([SILENT, "Nothing has been erased", "Payroll", "held"], ["Cancelling", "1 key:"]),
     scenes.file_to_carry: (["can't complete until a file", "Not told yet: unverified holder", "Download the file"], []),
 }
+IN_CI = (scenes.last_vote, scenes.danger)
 
 
-@pytest.mark.parametrize("scene", TEXTS, ids=lambda scene: scene.__name__)
+@pytest.mark.parametrize(
+    "scene",
+    [pytest.param(scene, marks=pytest.mark.check if scene in IN_CI else (), id=scene.__name__) for scene in TEXTS],
+)
 def test_page_says_what_the_click_does_and_who_blocks(sites, scene):
     url, (leading, folded) = scene(sites), TEXTS[scene]
     sites.console("a", "approver")

@@ -17,7 +17,7 @@ from tests.reshare.history.pages import plain, reshare_url, situation
 from tests.reshare.history.scenes import without_peers
 from tests.reshare.possession.scene import age, row_at
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def link(page, text):

@@ -20,10 +20,11 @@ from reshare.services.reconcile import reconcile
 from tests.console.pages import buttons, in_sight, visible
 from tests.reshare.console import submit_decision
 from tests.reshare.history.pages import counts, deletion_url, element, plain, reshare_url, situation
+from tests.reshare.ledger.checkpoints import shared_beginning
 from tests.reshare.possession.scene import age, lose_new_share, old_states, row_at
 from tests.reshare.requests import existing_request, new_quorum, request_fields
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 def deal(sites, old="ab", new="ad"):
@@ -34,12 +35,17 @@ def deal(sites, old="ab", new="ad"):
     return rows
 
 
-@pytest.fixture
-def rows(sites):
-    """A pending reshare of a 2-of-2 key from a and b to a and d. The old share of a has a backup."""
+@shared_beginning
+def deal_after_backup(sites):
     sites.generate("ab")
     sites.back_up("a")
     return deal(sites)
+
+
+@pytest.fixture
+def rows(sites):
+    """A pending reshare of a 2-of-2 key from a and b to a and d. The old share of a has a backup."""
+    return deal_after_backup(sites)
 
 
 def url():
@@ -67,6 +73,7 @@ def hold(sites):
     return page
 
 
+@pytest.mark.check
 def test_only_opening_the_page_asks_for_the_proofs_that_allow_destroying_copies(sites, rows):
     age(sites, timedelta(hours=3))
     page = look(sites)
@@ -88,6 +95,7 @@ def test_only_opening_the_page_asks_for_the_proofs_that_allow_destroying_copies(
     assert element(page, 'id="copies"', "p").startswith("Destroy these copies")
 
 
+@pytest.mark.check
 def test_held_confirmation_is_no_vote_and_can_be_rejected(sites, rows):
     assert "Confirmed: this page shows" in hold(sites).text
     for page in (look(sites, address=lambda: reshare_url(Reshare.objects.get())), look(sites)):
@@ -106,6 +114,7 @@ def test_held_confirmation_is_no_vote_and_can_be_rejected(sites, rows):
     assert (counts(look(sites)), old_states(sites, rows, "ab")) == ((0, 1, 0), ["retiring"] * 2)
 
 
+@pytest.mark.check
 def test_waiver_page_names_the_holder_and_the_risk(sites, rows):
     hold(sites)
     client, waiver = sites.console("a"), decision_url("waive", str(rows["a"]))
@@ -119,6 +128,7 @@ def test_waiver_page_names_the_holder_and_the_risk(sites, rows):
     assert old_states(sites, rows, "ab") == ["erased"] * 2
 
 
+@pytest.mark.check
 def test_lost_share_is_never_shown_as_stored_and_the_page_says_how_to_start_again(sites, rows):
     lose_new_share(sites, rows, "d")
     sites.run()
@@ -142,6 +152,7 @@ def test_page_about_a_lost_share_says_which_rejection_aborts_the_reshare(sites):
     assert element(look(sites, "b"), 'id="reject-warning"', "p").startswith("Rejecting aborts")
 
 
+@pytest.mark.check
 def test_warning_to_record_a_silent_old_holder_before_rejecting_is_not_folded_away(sites):
     sites.generate("ab")
     deal(sites, new="abd")

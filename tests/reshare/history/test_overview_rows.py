@@ -8,16 +8,16 @@ import pytest
 from keys.sessions import lateness
 from reshare.models import Reshare
 from tests.console.pages import in_sight
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.scene import age, lose_new_share
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture
 def rows(sites):
     """A pending reshare from a, b and c to a, b and d."""
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     sites.become("a")
     sites._learn_parties()
     return rows

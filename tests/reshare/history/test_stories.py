@@ -13,12 +13,12 @@ from reshare.selectors import reshare_detail
 from tests.console.pages import buttons, visible
 from tests.reshare.console import submit_decision
 from tests.reshare.history.pages import counts, deletion_url, element, holders, plain, reshare_url, timeline
+from tests.reshare.ledger.checkpoints import pending_reshare
 
 
 @pytest.fixture(autouse=True)
 def _dealt(sites):
-    sites.generate()
-    sites.deal("abd")
+    pending_reshare(sites, "abc", "abd")
     for name in "abcd":
         sites.become(name)
         sites._learn_parties()
@@ -46,6 +46,7 @@ def logged(sites):
     return steps
 
 
+@pytest.mark.check
 def test_outvoted_holder_is_shown_as_rejected_and_erased(sites):
     client, url = sites.console("c"), deletion_url(Deletion.objects.get(own=True))
     page = client.get(url)
@@ -85,7 +86,7 @@ def test_outvoted_holder_is_shown_as_rejected_and_erased(sites):
     assert list(Event.objects.get(action="holder.rejected").data["party_names"].values()) == ["c"]
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_silent_holder_is_not_counted_as_a_confirmation(sites):
     decide(sites, "a", "confirm")
     decide(sites, "c", "confirm")
@@ -104,7 +105,7 @@ def test_silent_holder_is_not_counted_as_a_confirmation(sites):
     assert (Event.objects.count(), len(reshare_detail(Reshare.objects.get())["timeline"])) == (events, 8)
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_two_rejections_keep_all_old_shares(sites):
     decide(sites, "a", "confirm")
     decide(sites, "b", "reject")

@@ -83,7 +83,7 @@ def expire(sites):
     sites.run()
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_exported_files_show_an_expired_and_an_outvoted_reshare(sites):
     sites.deal("ab")
     confirm(sites, "a")
@@ -188,7 +188,7 @@ def test_rid_finds_all_events_of_its_attempt_and_no_others(sites):
     assert sorted(event.action for event in of_leaver) == ["holder.confirmed", "holder.erased", "holder.pending"]
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_event_list_has_one_row_per_fact_and_links_to_the_raw_events(sites):
     outvote_b(sites)
     client, rid = sites.visitor("a"), Reshare.objects.get().attempt

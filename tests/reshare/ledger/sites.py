@@ -39,6 +39,7 @@ from tests.conftest import WRITTEN_BY_MIGRATE, empty_tables
 from tests.decided import confirm, decide, with_approval
 from tests.life import RELAY, Party, Vertex, import_request, keygen_request
 from tests.peers.made import new_peer
+from tests.reshare.ledger.checkpoints import shared_beginning
 from tests.reshare.requests import departing_request, existing_request, joining_request, new_quorum, request_fields
 from vertex.celery import app
 from vertex.liveness import set_reconciled
@@ -319,6 +320,12 @@ class Sites:
         Stop.objects.all().delete()
 
 
+@shared_beginning
+def _install_all(sites):
+    for name in NAMES:
+        sites.install(name)
+
+
 @pytest.fixture
 def sites(databases, vertex, settings, tmp_path):
     """Four vertices that are peers. Letters travel only in `write_letters`."""
@@ -327,8 +334,7 @@ def sites(databases, vertex, settings, tmp_path):
     made = Sites(vertex, databases, tmp_path)
     vertex.relay.post_letters = made.post_letters
     try:
-        for name in NAMES:
-            made.install(name)
+        _install_all(made)
         yield made
     finally:
         use_database(*own)

@@ -6,6 +6,7 @@ from mpc.identity import encode_keygen_id
 from reshare.ledger.decisions import HOLDER
 from reshare.possession.old_quorum import old_quorum_now
 from tests.decided import abort, decide
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.scene import row_at
 
 pytestmark = pytest.mark.check
@@ -25,8 +26,7 @@ def record(sites, kind, name, *, at):
 def strand(sites, scheme="ed25519"):
     """Reshare 2 of a, b to 2 of a, d. Then b dies, which both record."""
     sites.scheme = scheme
-    sites.generate("ab")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "ab", "ad")
     sites.down.add("b")
     record(sites, "vertex_lost", "b", at="ad")
     return rows
@@ -42,8 +42,7 @@ def test_lost_leaver_becomes_a_lost_old_share_at_the_joiner(sites):
 
 
 def test_joiner_forgets_the_old_quorum_with_its_discarded_share(sites):
-    sites.generate("abc")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "abc", "ad")
     record(sites, "vertex_lost", "c", at="d")
     sites.vote(rows, "abc", abort)
     assert row_at(sites, rows, "d").new_share.state == "discarded"
@@ -51,8 +50,7 @@ def test_joiner_forgets_the_old_quorum_with_its_discarded_share(sites):
 
 
 def test_holder_that_has_erased_records_only_unerased_shares(sites):
-    sites.generate("abc")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "abc", "ad")
     sites.down.add("c")
     sites.vote(rows, "b")
     sites.down.add("b")

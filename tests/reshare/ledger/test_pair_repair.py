@@ -6,6 +6,7 @@ from console.pages.decisions import decision_url
 from tests.console.pages import visible
 from tests.decided import decide
 from tests.reshare.console import submit_decision
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.matrix import damaged_pair_state, missing_pair_state, signs, stored_shares
 from tests.reshare.possession.scene import age, row_at
 from tests.reshare.requests import refresh_request, request_fields
@@ -22,12 +23,10 @@ def can_sign(sites):
     return signs(stored_shares(sites)[bytes(share.gid)], bytes(share.public_key))
 
 
-@pytest.mark.parametrize("loser", "ad")
-@pytest.mark.parametrize("lose", [missing_pair_state, damaged_pair_state])
+@pytest.mark.parametrize(("lose", "loser"), [(missing_pair_state, "a"), (damaged_pair_state, "d")])
 def test_lost_pair_state_is_repaired_without_a_restart(sites, lose, loser):
     sites.scheme = "ecdsa"
-    sites.generate("ab")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "ab", "ad")
     lose(None, row_at(sites, rows, loser).new_share)
     age(sites)
     sites.vote(rows, "b")

@@ -29,6 +29,7 @@ from tests.decided import abort, decide
 from tests.keys.policed import bind, rule
 from tests.life import Party
 from tests.reshare.console import submit_decision
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.ledger.test_lost_old_holders import holder, record, strand
 from tests.reshare.possession.scene import row_at
 from tests.reshare.rescue import backup_key, download, recover_key, rescue, with_backups
@@ -47,8 +48,7 @@ def rows(sites):
 
 def park(sites):
     """Reshare 2 of a, b, c to 2 of a, d, and abort it while c is away. Then b and c die, which a and d record."""
-    sites.generate("abc")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "abc", "ad")
     sites.down.add("c")
     sites.vote(rows, "ab", abort)
     sites.down.add("b")
@@ -230,8 +230,7 @@ def test_rate_limit_counts_rescue_backups(sites, rows):
 
 
 def test_joiner_records_a_leaver_as_lost_and_found_from_the_page(sites):
-    sites.generate("ab")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "ab", "ad")
     ledger = sites.ledgers("d")
     for kind, is_short in (("vertex_lost", True), ("vertex_found", False)):
         url = decision_url(kind, holder(sites, "b"))

@@ -3,7 +3,6 @@
 The old quorum is always 2-of-3, so the key survives the loss of any one vertex, and must survive the reshare too.
 """
 
-import copy
 import os
 import shutil
 from collections import defaultdict
@@ -41,6 +40,7 @@ from tests.decided import abort, confirm, decide
 from tests.keystore.providers import Vault
 from tests.keystore.vault_proxy import NOTHING
 from tests.mpc.simulator import run_sign
+from tests.reshare.ledger.checkpoints import Checkpoint
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.moves import approve_move, confirm_moves, places
 from tests.reshare.possession.scene import age
@@ -208,28 +208,18 @@ def _sign_and_verify(signers, public_key):
 # --- the trial ------------------------------------------------------------------------------------------------------
 
 
-class Checkpoint:
-    """A copy of all vertices and the relay, so that cases with the same beginning run it only once."""
+class Stage:
+    """A copy of a trial and its vertices, so that cases with the same beginning run it only once."""
 
-    SITES = ("holders", "key_ids", "owners", "cards")
-    TRIAL = ("backups", "public_key", "old_gid", "new_gid", "rid")
+    FIELDS = ("backups", "public_key", "old_gid", "new_gid", "rid")
 
-    def __init__(self, trial, folder):
-        sites = trial.sites
-        self.databases = {name: sites.copy_database(name) for name in NAMES}
-        self.keystores = {name: shutil.copytree(sites.keystores[name], folder / name) for name in NAMES}
-        self.rooms = copy.deepcopy(sites.vertex.relay.rooms)
-        self.sites = {name: copy.copy(getattr(sites, name)) for name in self.SITES}
-        self.trial = {name: getattr(trial, name) for name in self.TRIAL}
+    def __init__(self, trial):
+        self.checkpoint = Checkpoint(trial.sites)
+        self.fields = {name: getattr(trial, name) for name in self.FIELDS}
 
     def load(self, trial):
-        sites = trial.sites
-        for name in NAMES:
-            sites.keystores[name] = str(shutil.copytree(self.keystores[name], sites.folder / os.urandom(8).hex()))
-            sites.load_database(name, self.databases[name])
-        sites.vertex.relay.rooms = copy.deepcopy(self.rooms)
-        vars(sites).update({name: copy.copy(value) for name, value in self.sites.items()})
-        vars(trial).update(self.trial)
+        self.checkpoint.load(trial.sites)
+        vars(trial).update(self.fields)
 
 
 @dataclass
@@ -246,7 +236,7 @@ class Trial:
     new_gid: bytes = b""
     rid: bytes = b""
 
-    def prepare(self, checkpoints, new_folder):
+    def prepare(self, checkpoints):
         """Run the reshare up to the case's step, starting from the latest of `checkpoints` on the way there."""
         way, quorum, step, holder, loss = self.case
         self.sites.scheme = LOSSES[LOSS_BY_NAME[loss]]
@@ -264,7 +254,7 @@ class Trial:
         for key in (key for key in stages if len(key) > len(reached)):
             stages[key]()
             if self.vault is None:
-                checkpoints[key] = Checkpoint(self, new_folder())
+                checkpoints[key] = Stage(self)
 
     def _use_vault(self):
         for name, value in Vault(self.vault).role.items():

@@ -3,6 +3,7 @@
 import json
 import os
 from datetime import timedelta
+from itertools import product
 
 import msgspec
 import pytest
@@ -18,20 +19,23 @@ from reshare.engine import challenges
 from reshare.ledger import files, proofs_by_letter
 from reshare.ledger.absent_holders import Purpose, absences_of
 from reshare.ledger.intake import take
-from reshare.models import Reshare, ShareReport
+from reshare.models import ProofChallenge, Reshare, ShareReport
 from reshare.possession import messages, reports
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, decide
+from tests.reshare.ledger.checkpoints import shared_beginning
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.scene import age, deletion_at, lose_new_share, old_states, row_at, statuses
 from tests.reshare.requests import existing_request, joining_request, new_quorum, request_fields
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
-ALL_PAIRS = [a + b for a in NAMES for b in NAMES if a < b]
+ALL_PAIRS = tuple(a + b for a in NAMES for b in NAMES if a < b)
 
 
-def deal_without(sites, absent, *, holders="abcd", to="ab"):
+@shared_beginning
+def deal_without(sites, absent, *, holders="abcd", to="ab", strangers=()):
+    end_peering(sites, *strangers)
     sites.generate(holders)
     sites.write_letters()
     sites.down = set(absent)
@@ -41,10 +45,23 @@ def deal_without(sites, absent, *, holders="abcd", to="ab"):
 
 
 def settle(sites):
-    """Let letters and rooms work until nothing is left to do."""
-    for _ in range(4):
+    """Let letters and rooms work until a round changes nothing."""
+    known = knowledge(sites)
+    for _ in range(8):
         sites.write_letters(1)
         sites.run()
+        if known == (known := knowledge(sites)):
+            return
+
+
+def knowledge(sites):
+    """Return what each vertex knows about the reshare and its proofs, and the number of messages in the rooms."""
+    found = [len(room.slots) for room in sites.vertex.relay.rooms.values()]
+    for name in NAMES:
+        found.append(sites._evidence(name))
+        found.append(set(ShareReport.objects.values_list("party", "state", "proved_at", "asked_since")))
+        found.append(set(ProofChallenge.objects.values_list("message", "answer")))
+    return found
 
 
 def told_rows(sites, names):
@@ -74,7 +91,6 @@ def test_absent_peers_vote_and_the_reshare_ends_clean_without_a_file(sites):
 
     sites.vote(rows, "c")
     settle(sites)
-    settle(sites)
 
     assert states(sites, rows) == dict.fromkeys("abcd", "clean")
     assert all(row_at(sites, rows, name).ended_at for name in rows)
@@ -101,9 +117,9 @@ def test_absent_holders_erase_nothing_after_a_new_share_is_lost(sites, loss):
     assert deletion_at(sites, rows, "c").held == Deletion.Held.CONFIRMATION
 
 
+@pytest.mark.long
 def test_peer_in_the_room_brings_the_proof_of_a_joiner_that_is_a_stranger(sites):
-    end_peering(sites, "cd", "cb")
-    rows = deal_without(sites, "c", holders="abc", to="bd")
+    rows = deal_without(sites, "c", holders="abc", to="bd", strangers=("cd", "cb"))
     settle(sites)
     rows |= told_rows(sites, "c")
 
@@ -150,8 +166,7 @@ def next_delivery(sites, rows, name):
 
 
 def test_without_peers_the_named_files_and_a_waiver_finish_the_reshare(sites):
-    end_peering(sites, *ALL_PAIRS)
-    rows = deal_without(sites, "cd")
+    rows = deal_without(sites, "cd", strangers=ALL_PAIRS)
     sites.vote(rows, "ab")
     assert next_delivery(sites, rows, "a") == (Purpose.VOTE, {"c", "d"}, True)
     carry(sites, "a", "c")
@@ -173,11 +188,12 @@ def test_without_peers_the_named_files_and_a_waiver_finish_the_reshare(sites):
     assert [(states(sites, rows)[name], next_delivery(sites, rows, name)) for name in "ab"] == [("clean", None)] * 2
 
 
-@pytest.mark.parametrize("is_told_first", [False, True])
-@pytest.mark.parametrize("way", ["letter", "file", "bundle", "text"])
+@pytest.mark.parametrize(
+    ("way", "is_told_first"),
+    [*product(["letter", "file", "bundle"], [False, True]), ("text", False)],  # a text is a bundle in another encoding
+)
 def test_absent_holder_learns_of_a_loss_that_a_stranger_has_reported_in_the_room(sites, way, is_told_first):
-    end_peering(sites, *(["cd"] if way == "letter" else ALL_PAIRS))
-    rows = deal_without(sites, "c", holders="abc", to="bd")
+    rows = deal_without(sites, "c", holders="abc", to="bd", strangers=("cd",) if way == "letter" else ALL_PAIRS)
 
     def tell():
         rid = bytes(row_at(sites, rows, "a").rid)
@@ -210,8 +226,7 @@ def test_absent_holder_learns_of_a_loss_that_a_stranger_has_reported_in_the_room
 
 @pytest.mark.parametrize("damage", ["signature", "stranger"])
 def test_file_with_a_bad_report_is_refused(sites, damage):
-    end_peering(sites, *ALL_PAIRS)
-    rows = deal_without(sites, "cd")
+    rows = deal_without(sites, "cd", strangers=ALL_PAIRS)
     lose_new_share(sites, rows, "a")
     sites.run()
     sites.become("b")
@@ -228,9 +243,9 @@ def test_file_with_a_bad_report_is_refused(sites, damage):
     assert not Reshare.objects.exists()
 
 
+@pytest.mark.long
 def test_file_is_asked_for_as_a_warning_while_a_new_share_is_lost_and_not_at_all_while_one_is_silent(sites):
-    end_peering(sites, *ALL_PAIRS)
-    rows = deal_without(sites, "cd")
+    rows = deal_without(sites, "cd", strangers=ALL_PAIRS)
     sites.down = {"a"}
     age(sites)
     sites.vote(rows, "b")
@@ -242,6 +257,7 @@ def test_file_is_asked_for_as_a_warning_while_a_new_share_is_lost_and_not_at_all
     assert next_delivery(sites, rows, "b") == (Purpose.WARN, {"c", "d"}, False)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("end", ["removed", "suspended"])
 def test_file_is_asked_for_once_letters_no_longer_reach_the_absent_holders(sites, end):
     rows = deal_without(sites, "cd")
@@ -257,6 +273,7 @@ def test_file_is_asked_for_once_letters_no_longer_reach_the_absent_holders(sites
     assert not absences_of(row_at(sites, rows, "c")).can_ask
 
 
+@pytest.mark.long
 def test_dealer_that_lost_the_room_with_its_database_gets_proofs_by_letter(sites):
     sites.generate("abc")
     sites.write_letters()
@@ -334,8 +351,10 @@ def rejoin(sites):
     return rows
 
 
-@pytest.mark.parametrize("has_peers", [True, False])
-@pytest.mark.parametrize("deletes_first", [False, True])
+@pytest.mark.parametrize(
+    ("has_peers", "deletes_first"),
+    [(True, False), (False, False), *(pytest.param(each, True, marks=pytest.mark.long) for each in (True, False))],
+)
 def test_company_that_joins_again_erases_its_old_share(sites, has_peers, deletes_first):
     sites.generate("abc")
     old = sites.at("c").share
@@ -351,6 +370,7 @@ def test_company_that_joins_again_erases_its_old_share(sites, has_peers, deletes
     assert states(sites, rows) == dict.fromkeys("abc", "clean")
 
 
+@pytest.mark.long
 def test_company_that_joins_again_gets_proofs_through_its_new_party(sites):
     sites.generate("abc")
     end_peering(sites, "ac", "bc", "cd")
@@ -360,6 +380,5 @@ def test_company_that_joins_again_gets_proofs_through_its_new_party(sites):
     rows["c"] = Reshare.objects.get(role="departing").id
     age(sites)
     sites.vote(rows, "ac")
-    settle(sites)
     settle(sites)
     assert states(sites, rows) == dict.fromkeys("abc", "clean")

@@ -17,6 +17,7 @@ from reshare.possession import messages
 from reshare.possession.messages import Report, ShareState
 from reshare.possession.status import holders_now
 from tests.decided import decide
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.moves import hold_move
 from tests.reshare.possession.scene import age, age_here, lose_new_share, old_states, row_at, statuses
 
@@ -27,8 +28,7 @@ HOUR, TIMEOUT = timedelta(hours=1), timedelta(seconds=20)
 @pytest.fixture
 def rows(sites):
     """A pending reshare of a 2-of-2 key from a and b to a and d. One confirmation completes it."""
-    sites.generate("ab")
-    return sites.deal("ad")
+    return pending_reshare(sites, "ab", "ad")
 
 
 def step_clock(sites, name, by):

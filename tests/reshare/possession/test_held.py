@@ -17,6 +17,7 @@ from reshare.possession import messages
 from reshare.possession.status import holders_now
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, confirm, decide
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.scene import age, age_here, deletion_at, lose_new_share, old_states, row_at, statuses
 from vertex.errors import ApiError
 
@@ -26,8 +27,7 @@ pytestmark = pytest.mark.check
 @pytest.fixture
 def rows(sites):
     """A pending reshare of a 2-of-2 key from a and b to a and d. One confirmation completes it."""
-    sites.generate("ab")
-    return sites.deal("ad")
+    return pending_reshare(sites, "ab", "ad")
 
 
 def posted(sites, kind):
@@ -160,8 +160,7 @@ def test_rejection_wins_against_a_worker_that_has_just_seen_the_proofs(sites, ro
 
 
 def test_confirmation_that_became_a_vote_cannot_be_rejected(sites):
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     age(sites)
     sites.vote(rows, "a")
     with pytest.raises(ApiError, match="already decided"):
@@ -201,8 +200,7 @@ def test_waiver_ends_after_a_day(sites, rows):
 
 
 def test_waiver_ends_when_the_holder_returns(sites):
-    sites.generate("abc")
-    rows = sites.deal("cd")
+    rows = pending_reshare(sites, "abc", "cd")
     age(sites)
     sites.down = set("bd")
     sites.vote(rows, "a")
@@ -240,8 +238,7 @@ def test_waiver_of_a_silent_holder_does_not_cover_its_reported_loss(sites, rows)
 
 
 def test_lost_spare_holder_can_be_waived_for_the_vote(sites):
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     lose_new_share(sites, rows, "d")
     sites.run()
     sites.vote(rows, "ab")
@@ -255,8 +252,7 @@ def test_lost_spare_holder_can_be_waived_for_the_vote(sites):
 
 
 def test_loss_after_the_votes_holds_the_erasure(sites):
-    sites.generate("abc")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "abc", "ad")
     sites.vote(rows, "b")
     sites.down = {"b"}
     age(sites)

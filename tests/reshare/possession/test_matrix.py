@@ -56,11 +56,11 @@ def checkpoints():
 
 
 @pytest.fixture
-def trial(case, sites, checkpoints, request, tmp_path_factory):
+def trial(case, sites, checkpoints, request):
     proxy = request.getfixturevalue("vault") if case.loss == "stale_vault_reads" else None
     with ExitStack() as stack:
         made = Trial(sites, case, stack, proxy)
-        made.prepare(checkpoints, lambda: tmp_path_factory.mktemp("checkpoint"))
+        made.prepare(checkpoints)
         yield made
 
 

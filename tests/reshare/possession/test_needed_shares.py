@@ -14,12 +14,13 @@ from reshare.possession.needed_shares import needed_shares
 from tests.console.pages import visible
 from tests.decided import abort
 from tests.reshare.history.pages import plain, reshare_url
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.ledger.test_lost_old_holders import record, strand
 from tests.reshare.ledger.test_rescue import park
 from tests.reshare.possession.scene import lose_new_share, row_at
 from tests.reshare.rescue import rescue
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 OVERVIEW, OLD_SHARES = "/console/", "/console/audit/deletion/"
 DEPENDS, LOST = "depends on the new shares", "and is lost"
@@ -47,6 +48,7 @@ def pages(sites, rows, name):
     return [key_page(sites, rows, name), *map(sites.console(name).get, (OVERVIEW, OLD_SHARES))]
 
 
+@pytest.mark.check
 @pytest.mark.parametrize("name", "ad")
 def test_pages_say_to_keep_parked_shares_and_their_rescue_backups(sites, name):
     rows = park(sites)
@@ -60,8 +62,7 @@ def test_pages_say_to_keep_parked_shares_and_their_rescue_backups(sites, name):
 
 
 def test_parked_shares_are_not_needed_while_enough_old_shares_remain(sites):
-    sites.generate("abc")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "abc", "ad")
     sites.down.add("c")
     sites.vote(rows, "ab", abort)
     record(sites, "vertex_lost", "c", at="a")
@@ -113,8 +114,7 @@ def test_lost_old_share_is_not_listed_as_in_use(sites, scene, state):
 
 
 def test_rejection_is_not_listed_as_aborted_while_the_vote_is_open(sites):
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     abort(row_at(sites, rows, "a"))
     assert listed_states(sites, "a")["a"] == "rejection waiting still in use"
     sites.run()

@@ -28,6 +28,7 @@ from reshare.services.reconcile import reconcile
 from tests.decided import abort, decide
 from tests.life import Killed
 from tests.reshare.history.pages import deletion_url, element, plain, reshare_url
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.matrix import signs, stored_shares
 from tests.reshare.possession.scene import age, deletion_at, lose_new_share, pass_deadline, row_at
 from vertex.errors import ApiError
@@ -38,8 +39,7 @@ pytestmark = pytest.mark.check
 @pytest.fixture
 def rows(sites):
     """A pending reshare of a 2-of-2 key from a and b to 2 of a, b and d."""
-    sites.generate("ab")
-    return sites.deal("abd")
+    return pending_reshare(sites, "ab", "abd")
 
 
 def old_key_file(sites, rows, name):
@@ -117,8 +117,7 @@ def test_repaired_share_lets_the_abort_continue(sites, rows):
 
 
 def test_loss_of_a_spare_old_share_holds_only_its_own_holders_vote(sites):
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     remove(old_key_file(sites, rows, "c"))
     sites.run()
     assert [row_at(sites, rows, name).alarms for name in "abcd"] == [[]] * 4
@@ -154,8 +153,7 @@ def test_holder_that_is_recorded_as_lost_holds_a_rejection(sites, rows):
 
 
 def test_loss_after_the_votes_keeps_the_parked_shares_even_against_an_order(sites):
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     sites.vote(rows, "ab", abort)
     assert decide("discard", row_at(sites, rows, "d").id, "admin")
     sites.down.add("d")
@@ -177,8 +175,7 @@ def test_loss_after_the_votes_keeps_the_parked_shares_even_against_an_order(site
 
 
 def test_vote_of_a_holder_that_has_lost_its_share_since_permits_no_discard(sites):
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     sites.down.add("c")
     sites.vote(rows, "ab", abort)
     remove(old_key_file(sites, rows, "a"))
@@ -219,8 +216,7 @@ def test_new_loss_voids_an_override(sites):
 @pytest.mark.parametrize("absence", ["offline", "restarted", "restored"])
 @pytest.mark.parametrize("cause", ["deadline", "rejection"])
 def test_returning_party_reads_the_room_before_it_aborts(sites, absence, cause):
-    sites.generate("ab")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "ab", "ad")
     sites.vote(rows, "b", abort)
     copy = sites.copy_database("a")
     sites.down |= set() if absence == "restored" else {"a"}
@@ -238,8 +234,7 @@ def test_returning_party_reads_the_room_before_it_aborts(sites, absence, cause):
 
 
 def test_failing_relay_holds_the_deadline_but_no_rejection(sites):
-    sites.generate("abc")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "abc", "ad")
     sites.vertex.relay.down = RelayUnavailable("down")
     pass_deadline(sites)
     assert aborters(sites, "b") == set()
@@ -345,6 +340,7 @@ def test_deleted_and_erased_shares_count_as_gone(sites):
     assert {sites.owners[party] for party in old_quorum_now(row_at(sites, rows, "d")).lost} == {"a", "c"}
 
 
+@pytest.mark.long
 def test_page_warns_of_no_loss_once_the_new_shares_are_destroyed(sites, rows):
     sites.vote(rows, "ab", abort)
     remove(old_key_file(sites, rows, "b"))
@@ -353,6 +349,7 @@ def test_page_warns_of_no_loss_once_the_new_shares_are_destroyed(sites, rows):
     assert element(page, 'id="old-losses"', "div") == ""
 
 
+@pytest.mark.long
 def test_page_offers_only_the_rescue_if_the_change_needs_a_dead_holder(sites, rows):
     sites.vote(rows, "a", abort)
     sites.down.add("b")
@@ -366,6 +363,7 @@ def test_page_offers_only_the_rescue_if_the_change_needs_a_dead_holder(sites, ro
     assert "Waive" not in page.text
 
 
+@pytest.mark.long
 def test_page_shows_which_new_shares_are_destroyed(sites, rows):
     sites.vote(rows, "ab", abort)
     page = sites.console("a").get(reshare_url(row_at(sites, rows, "a")))

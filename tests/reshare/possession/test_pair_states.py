@@ -8,6 +8,7 @@ from keys.models import PairState
 from keystore import keystore
 from tests.decided import decide
 from tests.reshare.history.pages import deletion_url, situation
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.scene import age, deletion_at, old_states, row_at, statuses
 
 pytestmark = pytest.mark.check
@@ -26,8 +27,7 @@ def new_states(sites, rows):
 @pytest.mark.parametrize("loser", "ad")
 def test_missing_pair_state_holds_the_vote_until_it_is_waived(sites, loser):
     sites.scheme = "ecdsa"
-    sites.generate("ab")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "ab", "ad")
     lose_pair_state(sites, rows, loser)
     sites.vote(rows, "a")
     assert (statuses(sites, rows, "a")[loser], old_states(sites, rows, "ab")) == (

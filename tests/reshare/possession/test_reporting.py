@@ -24,17 +24,17 @@ from reshare.possession.messages import Report, ShareState
 from reshare.services.reconcile import reconcile
 from tests.api import admin, error_of  # noqa: F401
 from tests.decided import abort
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.moves import hold_move
 from tests.reshare.possession.scene import age, audit_report, lose_new_share, old_states, row_at
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 
 @pytest.fixture
 def held(sites):
     """A reshare from a and b to a and d, in which a has confirmed while d is offline."""
-    sites.generate("ab")
-    rows = sites.deal("ad")
+    rows = pending_reshare(sites, "ab", "ad")
     sites.become("a")
     sites._learn_parties()
     age(sites)
@@ -115,6 +115,7 @@ def test_notification_names_the_silent_holder(held):
     assert re.search("Waiting for “d”, silent since .* Nothing has been erased", alarm_texts()["holder_silent"])
 
 
+@pytest.mark.check
 def test_waiver_needs_its_statement_and_stays_in_the_report(sites, held, admin):  # noqa: F811
     report = audit_report()
     assert "is holding its [confirmation]" in report
@@ -139,8 +140,7 @@ def test_move_names_the_vertex_that_its_keys_wait_for(sites, admin):  # noqa: F8
 
 @pytest.fixture
 def completed(sites):
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     sites.vote(rows, "ab")
     return rows
 

@@ -9,6 +9,7 @@ from keys.receipts import receipts
 from reshare.engine.executor import advance
 from reshare.proofs.erasure_evidence import stated_by
 from tests.decided import decide
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.scene import age, audit_report, old_states, row_at
 
 pytestmark = pytest.mark.check
@@ -22,8 +23,7 @@ def own_evidence(row):
 @pytest.fixture
 def waived_by_b(sites):
     """The rows of a reshare from a, b and c to b and d, in which b waived d and a has not yet erased its share."""
-    sites.generate("abc")
-    rows = sites.deal("bd")
+    rows = pending_reshare(sites, "abc", "bd")
     sites.down = {"d"}
     age(sites)
     sites.vote(rows, "b")

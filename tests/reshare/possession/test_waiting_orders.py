@@ -17,6 +17,7 @@ from reshare.selectors import reshare_detail
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, confirm, decide
 from tests.reshare.history.pages import counts, deletion_url, element, situation
+from tests.reshare.ledger.checkpoints import pending_reshare, shared_beginning
 from tests.reshare.possession.moves import approve_move, confirm_moves, places
 from tests.reshare.possession.scene import age, deletion_at, old_states, pass_deadline, row_at
 from vertex.errors import ApiError
@@ -27,16 +28,20 @@ pytestmark = pytest.mark.check
 @pytest.fixture
 def rows(sites):
     """A pending reshare of a 2-of-2 key from a and b to a and d. One confirmation completes it."""
+    return pending_reshare(sites, "ab", "ad")
+
+
+@shared_beginning
+def deal_in_move(sites):
     sites.generate("ab")
-    return sites.deal("ad")
+    with places(0):
+        return sites.deal("ad", before=lambda parties: approve_move(sites, "a", [parties], "ab", "ad"))
 
 
 @pytest.fixture
 def moved(sites):
     """The same reshare in a move that a has approved. It has not confirmed the deletion yet."""
-    sites.generate("ab")
-    with places(0):
-        return sites.deal("ad", before=lambda parties: approve_move(sites, "a", [parties], "ab", "ad"))
+    return deal_in_move(sites)
 
 
 def hold(sites, give_order):
@@ -198,8 +203,7 @@ def test_order_that_is_replaced_after_the_workers_snapshot_is_not_cast(sites, ro
 
 
 def test_cast_confirmation_cannot_be_rejected(sites):
-    sites.generate("abc")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "abc", "abd")
     sites.vote(rows, "a")
     with pytest.raises(ApiError, match="already decided"):
         abort(row_at(sites, rows, "a"))
@@ -223,6 +227,7 @@ def test_confirmation_that_a_later_attempt_has_outbid_can_be_rejected(sites, row
     assert Receipt.objects.filter(kind="ABORTED", subject=row_at(sites, rows, "a").rid).count() == 1
 
 
+@pytest.mark.long
 def test_page_of_a_held_move_says_whom_it_waits_for(sites, moved):
     hold(sites, lambda: confirm_moves(sites, "a"))
     sites._learn_parties()

@@ -10,16 +10,16 @@ from keys import retention
 from reshare.selectors import reshare_detail
 from tests.console.pages import visible
 from tests.decided import decide
+from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.moves import hold_move
 from tests.reshare.possession.scene import age, row_at
 
-pytestmark = [pytest.mark.check, pytest.mark.django_db(transaction=True)]
+pytestmark = [pytest.mark.long, pytest.mark.django_db(transaction=True)]
 REASON = "d has checked its <b>disk</b>"
 
 
 def test_finished_reshare_shows_its_waiver(sites):
-    sites.generate("ab")
-    rows = sites.deal("abd")
+    rows = pending_reshare(sites, "ab", "abd")
     sites.down.add("d")
     age(sites)
     sites.vote(rows, "a")
