@@ -12,7 +12,7 @@ from tests.console.daily_pages import PAGES, REASON
 from tests.console.pages import in_sight, visible
 from tests.peers.plans.scene import scene
 
-pytestmark = pytest.mark.check
+pytestmark = pytest.mark.long
 
 __all__ = ["operator", "scene"]
 WHY, RULE = f"Reason given by b (not checked) {REASON}", "Rule Ten ETH a day"
@@ -55,9 +55,10 @@ TEXTS = {
     "overview": (["c leaves and d joins", "without you", "Review"], []),
     "old_shares": (["c: 1 × old share", "too few to sign", "Record as lost"], []),
 }
+IN_CI = ("move_staying", "payment", "kit")  # the approvals that can give away funds
 
 
-@pytest.mark.parametrize("name", PAGES)
+@pytest.mark.parametrize("name", [pytest.param(x, marks=pytest.mark.check if x in IN_CI else ()) for x in PAGES])
 def test_page_leads_with_what_its_reader_needs(scene, operator, settings, name):
     url, (leading, folded) = PAGES[name](scene), TEXTS[name]
     settings.VERTEX_TWO_PERSON = True

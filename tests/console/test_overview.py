@@ -102,6 +102,7 @@ def test_every_alarm_has_a_sentence() -> None:
     assert set(ALARMS) == set(Alarm)
 
 
+@pytest.mark.long
 def test_first_page_counts_the_signature_calls_of_a_day() -> None:
     now = timezone.now()
     common = {"user": ApiUser.objects.first(), "caller": "x", "deadline": now, "status": 200, "result": {}}
@@ -133,6 +134,7 @@ def test_reshare_page_sends_only_its_part_to_a_refresh(attempt: Attempt, monkeyp
     assert "data-refresh" not in page("operator", url)
 
 
+@pytest.mark.long
 def test_pages_and_alarms_about_other_holders_say_that_this_vertex_is_cut_off(attempt: Attempt, cut_off) -> None:
     reshare = reverse("admin:reshare_reshare_change", args=[attempt.row("a").pk])
     deletion = reverse("admin:audit_deletion_change", args=[Deletion.objects.filter(own=True)[0].pk])

@@ -48,7 +48,6 @@ def move(quorum: Quorum, keys: list[Key], leaving: str, joining: str, **how: boo
     return last
 
 
-@pytest.mark.check
 def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Quorum, tmp_path: Path) -> None:
     keys = [quorum.keygen("ecdsa" if number else "ed25519", 2, ["a", "b", "c"]) for number in range(3)]
     assert move(quorum, keys, "c", "d") == MoveProgress([], {"moved": 3}, {}, {})

@@ -26,8 +26,13 @@ from tests.reshare.model.world import Local, Size, State, World
 
 CHECKOUT = Path(__file__).resolve().parents[3]
 
-
-SLOWEST = ("3-of-3, three ballots over two attempts", "2-of-4, two attempts that do not know of each other")
+# CI searches each of these situations at a smaller size, and tests/reshare/induction proves them for all sizes.
+SLOWEST = (
+    "3-of-3, three ballots over two attempts",
+    "2-of-4, two attempts that do not know of each other",
+    "a new share is lost: 2-of-3, two attempts",
+    "an old share is lost: 2-of-3, two attempts",
+)
 
 
 @pytest.mark.parametrize(

@@ -1,19 +1,24 @@
-"""The seeds that CI plays, and the properties of the simulator that make its findings usable."""
+"""A few fixed seeds, and the properties of the simulator that make its findings usable."""
+
+import pytest
 
 from reshare.rule import guards
 from reshare.status.phases import Effect
 from tests.reshare.simulator.steps import parse
 
-SEEDS = [1, 25, 33, 113, 145]  # the last three begin with a late party, absent peers and absent strangers
+# 33, 113 and 145 begin with a late party, absent peers and absent strangers.
+SEEDS = [(1, 25), pytest.param((33, 113, 145), marks=pytest.mark.long)]
 REJOINING_SEED = 193
 
 
-def test_fixed_seeds_have_no_violation(simulator):
-    violations = {seed: simulator.run_seed(seed).violations for seed in SEEDS}
-    assert violations == {seed: {} for seed in SEEDS}
+@pytest.mark.parametrize("seeds", SEEDS, ids=str)
+def test_fixed_seeds_have_no_violation(simulator, seeds):
+    violations = {seed: simulator.run_seed(seed).violations for seed in seeds}
+    assert violations == {seed: {} for seed in seeds}
     assert {"confirm", "erase", "activate"} <= simulator.world.transitions.keys()
 
 
+@pytest.mark.long
 def test_a_history_replays_from_its_seed_and_from_its_text(simulator):
     def result(outcome):
         attempts = simulator.world.truth.attempts
@@ -25,6 +30,7 @@ def test_a_history_replays_from_its_seed_and_from_its_text(simulator):
     assert result(simulator.play(parse("\n".join(map(str, steps))))) == (steps, attempts)
 
 
+@pytest.mark.long
 def test_a_missing_guard_is_found_and_its_history_shrinks(simulator, monkeypatch):
     monkeypatch.setattr(guards, "new_shares_suffice", lambda view, attempt: True)
     monkeypatch.setattr(guards.v, "permits_vote", lambda holders, attempt: True)
@@ -40,18 +46,21 @@ def test_a_cancellation_wins_against_a_full_room_whose_news_is_late(simulator):
     assert (list(simulator.world.truth.cancelled.values()), simulator.world.truth.attempts) == (["a"], {})
 
 
+@pytest.mark.long
 def test_without_peers_the_pages_lead_to_the_end(simulator):
     assert simulator.play(parse("create_keys holders=abcd strangers=abcd\nreshare to=ab absent=cd")).violations == {}
     [attempt] = simulator.world.truth.attempts.values()
     assert (len(attempt.accepts), simulator.world.reached.keys() >= {"carry_file", "waive"}) == (4, True)
 
 
+@pytest.mark.long
 def test_a_page_that_states_a_wrong_effect_is_found(simulator, monkeypatch):
     monkeypatch.setattr("reshare.status.situation._confirming", lambda seen: Effect.COUNTS)
     violations = simulator.play(parse("create_keys holders=ab\nreshare to=ad\napprove at=a what=deletion")).violations
     assert list(violations) == ["a page promised `counts`, but it is false that further confirmations are needed"]
 
 
+@pytest.mark.long
 def test_an_error_that_a_worker_only_logs_is_a_violation(simulator, monkeypatch):
     def divide_by_zero(*arguments):
         return 1 / 0

@@ -215,9 +215,20 @@ HISTORIES = {
         approve what=carry at=b
     """,
 }
+# The others take a few seconds each too, and either check no guard or have a direct test in tests/reshare/possession.
+IN_CI = {
+    "an_absent_share_is_not_called_erased",
+    "a_data_key_that_returns_after_its_erasure_is_destroyed",
+    "agreeing_on_the_reshare_releases_a_new_share_that_was_found_again",
+    "a_peer_that_missed_a_complete_reshare_erases_within_an_hour",
+    "an_order_waits_for_the_lease_of_a_crashed_worker",
+}
+assert HISTORIES.keys() >= IN_CI
 
 
-@pytest.mark.parametrize("name", HISTORIES)
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=() if name in IN_CI else pytest.mark.long) for name in HISTORIES]
+)
 def test_history_has_no_violation(simulator, name):
     outcome = simulator.play(parse(HISTORIES[name]))
     assert outcome.violations == {}
