@@ -15,6 +15,7 @@ NAMED, STALLED, DONE = Verdict.NAMED, Verdict.STALLED, Verdict.DONE
 NOT_SIGNED = "it contradicts the signed description of the old quorum, so the hello is dropped"
 NOT_PARSED = "the sender can't be admitted without it, so the hello is dropped"
 OPEN_D = "the other parties state it"
+OWN_DEADLINE = "a deadline only lets its own party vote to abort"
 FREE_K = "the new attempt gets a number above the highest one stated, which is limited"
 OPAQUE = "the protocol does not read it; the driver of the protocol verifies it"
 
@@ -40,8 +41,8 @@ ROWS = {
     "0 broadcast fields.size": Row(NAMED),
     "0 broadcast fields.new_identities": Row(NAMED, invalid=NAMED, same=AGREED),
     "0 broadcast fields.new_t": Row(NAMED),
-    "0 broadcast fields.store_by": Row(NAMED),
-    "0 broadcast fields.vote_by": Row(NAMED),
+    "0 broadcast fields.store_by": Row(DONE, OWN_DEADLINE),
+    "0 broadcast fields.vote_by": Row(DONE, OWN_DEADLINE),
     "0 broadcast fields.deletions_required": Row(NAMED, OPEN_D, but={"missing": DONE}),
     **DESCRIBED,
     "0 broadcast extra": Row(STALLED, NOT_PARSED, same={"an earlier one"}),
