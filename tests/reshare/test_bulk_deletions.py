@@ -29,18 +29,23 @@ __all__ = ["databases", "sites"]
 LIST = "/console/audit/deletion/"
 
 
-def choose(deletions, operator="operator"):
+def choose(deletions, operator="operator", follow=True):
     form = {"action": "confirm_selected", "index": 0, "_selected_action": [each.pk for each in deletions]}
-    return client_of(operator).post(LIST, form, follow=True)
+    return client_of(operator).post(LIST, form, follow=follow)
 
 
 def page_for(deletions):
-    return choose(deletions).redirect_chain[-1][0]
+    return choose(deletions, follow=False).url
 
 
 def approve(url):
     submit_decision(client_of("operator"), url, reason="Ticket CHG-7")
     return submit_decision(client_of("approver"), url, reason="Checked by phone")
+
+
+def approve_without_pages(deletions):
+    subject = page_for(deletions).split("/")[-2]
+    assert [decide("bulk_deletion", subject, f"operator:{name}") for name in ("operator", "approver")] == [False, True]
 
 
 def states(deletions):
@@ -212,7 +217,7 @@ def test_unidentified_party_matches_no_other(pending):
 
 def test_holder_that_is_no_longer_verified_leaves_its_deletion_out(pending):
     deletions = [pending(), pending()]
-    approve(page_for(deletions))
+    approve_without_pages(deletions)
     PeerParty.objects.filter(party=bytes([1, ord("d")]) * 16).delete()
     bulk_deletions.confirm_next()
     assert items(deletions) == ["changed", "confirmed"]
@@ -273,7 +278,7 @@ def test_pace_is_shared_by_the_same_holders_and_an_unanswered_vote_frees_its_pla
     monkeypatch.setattr(moves, "AT_ONCE", 1)
     deletions = [pending(), pending(), pending()]
     for deletion in deletions:
-        approve(page_for([deletion]))
+        approve_without_pages([deletion])
     for _ in range(2):
         bulk_deletions.confirm_next()
     assert states(deletions) == ["confirmed", "pending", "pending"]
@@ -282,7 +287,7 @@ def test_pace_is_shared_by_the_same_holders_and_an_unanswered_vote_frees_its_pla
     row_of(deletions[1]).update(state="committed")
     bulk_deletions.confirm_next()
     assert states(deletions) == ["confirmed", "confirmed", "pending"]
-    approve(page_for([with_other_holders := pending("abg")]))
+    approve_without_pages([with_other_holders := pending("abg")])
     bulk_deletions.confirm_next()
     assert states([deletions[2], with_other_holders]) == ["pending", "confirmed"]
 
@@ -293,7 +298,7 @@ def test_unanswered_vote_keeps_its_place_for_at_least_a_minute(
 ):
     settings.VERTEX_STORE_BY = store_by
     monkeypatch.setattr(moves, "AT_ONCE", 1)
-    approve(page_for(deletions := [pending(), pending()]))
+    approve_without_pages(deletions := [pending(), pending()])
     bulk_deletions.confirm_next()
     [first] = [deletion for deletion in deletions if states([deletion]) == ["confirmed"]]
     for age, waiting in ((held_at, 1), (free_at, 0)):
@@ -303,7 +308,7 @@ def test_unanswered_vote_keeps_its_place_for_at_least_a_minute(
 
 
 def test_queue_waits_while_the_vertex_is_stopped(pending):
-    approve(page_for(deletions := [pending()]))
+    approve_without_pages(deletions := [pending()])
     stopping.stop(actor="admin", reason="to be safe")
     bulk_deletions.confirm_next()
     assert items(deletions) == ["waiting"]
@@ -314,7 +319,7 @@ def test_queue_waits_while_the_vertex_is_stopped(pending):
 
 def test_confirmation_ends_a_separate_proposal(pending):
     decide("deletion", (deletion := pending()).pk, "operator:operator")
-    approve(page_for([deletion]))
+    approve_without_pages([deletion])
     bulk_deletions.confirm_next()
     assert not Decision.objects.filter(state="proposed").exists()
 
@@ -336,7 +341,7 @@ def test_overview_offers_a_proposed_bulk_deletion_instead_of_its_deletions(pendi
 
 
 def test_decision_is_kept_as_long_as_the_ledger(pending):
-    approve(page_for([pending()]))
+    approve_without_pages([pending()])
     long_ago = timezone.now() - timedelta(days=999)
     Decision.objects.update(created_at=long_ago, decided_at=long_ago)
     assert retention.delete_expired()["decisions"] == 0
