@@ -8,7 +8,9 @@ Binding addresses to API keys instead would allow squatting and complicate key r
 
 from functools import lru_cache
 
-from keys.models import Inbox
+from django.conf import settings
+
+from keys.models import Inbox, ProtocolSession
 from keys.models.node import new_address
 from keys.sessions import relays
 from mpc.hashing import TH
@@ -42,4 +44,15 @@ def separate_inboxes() -> None:
 
 @lru_cache(maxsize=1)
 def _stored() -> Inbox:
-    return Inbox.objects.get_or_create()[0]
+    return Inbox.objects.get_or_create(defaults={"address": _first_address()})[0]
+
+
+def _first_address() -> str:
+    """Return the address for a vertex that has not stored one.
+
+    Sessions that were stored without an inbox have used a computed address. If some are open, the vertex keeps that
+    address, because the relay gives a party's place in a room only to the inbox that took it.
+    """
+    if ProtocolSession.objects.filter(finished_at=None).exists():
+        return TH("inbox", settings.VERTEX_NAME.encode(), settings.SECRET_KEY.encode()).hex()
+    return new_address()

@@ -93,7 +93,7 @@ class ReshareHandler(ReplayedHandler):
             expected_pubkey=bytes.fromhex(expected) if expected else None,
             old_threshold=params.get("old_threshold"),
             old_quorum=known,
-            rules=params["rules"].encode(),
+            rules=params.get("rules", "").encode(),  # a stored session may lack them
             kits=kits.named_by(session),
         )
         return reshare(identity_open(identity), config, share_open(old) if old is not None and may_deal else None, rng)
