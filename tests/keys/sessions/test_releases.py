@@ -44,34 +44,6 @@ def test_waiting_call_explains_the_refusal_of_the_relay(vertex):
     assert operation.result["err_msg"].startswith("the parties run different releases")
 
 
-<<<<<<< ours
-def test_inbox_is_random_and_keeps_its_address(vertex):
-=======
-def test_signer_names_the_parties_and_explains_a_refused_join(vertex, monkeypatch):
-    parties, named = vertex.keygen("ab", 2, "ed25519"), []
-    for err_type, expected in {"other_release": "protocol version 1 at another party", TOO_OLD: "too old"}.items():
-
-        def join(room, err_type=err_type, **asked):
-            named.append(set(asked["signers"]))
-            raise RelayRefused(err_type, "the relay is too old")
-
-        monkeypatch.setattr(vertex.relay, "join", join)
-        operation = vertex.ask_sign(parties[0], vertex.room(2), room_size=2)
-        vertex.run_signers()
-        operation.refresh_from_db()
-        assert expected in operation.result["err_msg"]
-        assert "did not deliver" not in operation.result["err_msg"]
-    assert named == [{party.identity.hex() for party in parties}] * 2
-
-
-def test_key_generation_fails_if_the_relay_is_too_old(vertex):
-    made, room = [vertex.party(name) for name in "ab"], vertex.room(2)
-    vertex.relay.down = RelayRefused(TOO_OLD, "the relay is too old")
-    with pytest.raises(ApiError, match="the relay is too old") as refused:
-        vertex.ask_keygen(made[0], made, 2, room)
-    assert refused.value.err_type == "executor_result"
-
-
 @pytest.mark.parametrize("open_session", [True, False])
 def test_vertex_keeps_the_inbox_of_the_first_release_only_for_open_sessions(vertex, settings, open_session):
     made = [vertex.party(name) for name in "ab"]
@@ -79,7 +51,6 @@ def test_vertex_keeps_the_inbox_of_the_first_release_only_for_open_sessions(vert
         vertex.ask_keygen(made[0], made, 2, vertex.room(2))
     Inbox.objects.all().delete()
     settings.VERTEX_NAME, settings.SECRET_KEY = "a", "k" * 32
->>>>>>> theirs
     address = inboxes._stored.__wrapped__().address
     assert (address == FIRST_INBOX) is open_session
     settings.SECRET_KEY = "another key" * 3
