@@ -7,7 +7,7 @@ from reshare.status.phases import Effect
 from tests.reshare.simulator.steps import parse
 
 # 33, 113 and 145 begin with a late party, absent peers and absent strangers.
-SEEDS = [(1, 25), pytest.param((33, 113, 145), marks=pytest.mark.long)]
+SEEDS = [(1, 25), pytest.param((1, 25, 33, 113, 145), marks=pytest.mark.long)]
 REJOINING_SEED = 193
 
 
