@@ -33,7 +33,6 @@ from relay.wire import (
     MAX_LETTERS,
     MAX_ROOMS,
     MAX_ROUND_TRIP,
-    MAX_SIGNERS,
     MAX_WAIT,
     NAMED_HEADER,
     NOBODY,
@@ -42,8 +41,6 @@ from relay.wire import (
     ROOM,
     ROUND_TRIP_HEADER,
     SECONDS_HEADER,
-    SIGNER_DIGITS,
-    SIGNERS_HEADER,
     ErrType,
     Exchanged,
     ExchangeQuery,
@@ -168,7 +165,6 @@ class Relay:
         min_size: int,
         max_size: int,
         group: str = "",
-        signers: Sequence[str] = (),
         wait: int = 0,
         room_size: int = 0,
         messages: Sequence[Message] = (),
@@ -184,8 +180,7 @@ class Relay:
         The room expires if not all parties have joined by `until`, in Unix seconds of this process's clock. The relay
         gets the time that is left, so its own clock doesn't matter.
 
-        Only parties that name the same `group` (hex) can join the room, or refuse to join it. `signers` are the parties
-        of the key that signs, for `SIGNERS_HEADER`."""
+        Only parties that name the same `group` (hex) can join the room, or refuse to join it."""
         body = {
             "party": party,
             "inbox": inbox,
@@ -197,9 +192,7 @@ class Relay:
             "room_size": room_size,
             "messages": messages,
         }
-        named = ",".join(each[:SIGNER_DIGITS] for each in signers[:MAX_SIGNERS])
-        path, headers = f"{_room(room)}/join", [f"{SIGNERS_HEADER}: {named}"] if named else []
-        headers.append(f"{SECONDS_HEADER}: {max(1, math.ceil(until - time.time()))}")
+        path, headers = f"{_room(room)}/join", [f"{SECONDS_HEADER}: {max(1, math.ceil(until - time.time()))}"]
         if milliseconds := min(int(1000 * self.round_trip), MAX_ROUND_TRIP):
             headers.append(f"{ROUND_TRIP_HEADER}: {milliseconds}")
         return self._transport.call(

@@ -20,9 +20,6 @@ PROTOCOL_SLOT = "protocol"  # the `session` of a protocol's messages; receipts a
 FAILURE_SLOT = "failure"  # the `session` of a party's notice that it has failed; it ends the waits of the others
 # The refusal that the relay itself makes, if the parties' hellos have different protocol versions.
 RELEASES_DIFFER = "releases_differ_upgrade_all_parties"
-# A header of `join` that names a key's parties by the first digits of their ids. This relay ignores it, but one of
-# 0.7.0 reads it.
-SIGNERS_HEADER, SIGNER_DIGITS, MAX_SIGNERS = "Vertex-Signers", 16, 128
 # A header of `join` with the seconds for which the party waits. It is a duration, so that clocks need not agree.
 SECONDS_HEADER = "Vertex-Seconds"
 # A header of `join` with the milliseconds of the party's round trip to the relay, which `Parties` passes on.

@@ -144,7 +144,6 @@ def join(
                 min_size=min_size,
                 max_size=max_size,
                 group=group_of(session.share, session.room) if session.kind == "sign" else "",
-                signers=session.share.parties if session.kind == "sign" else (),
                 wait=int(1000 * wait),
                 room_size=session.room_size or 0,
                 messages=messages,
