@@ -104,7 +104,7 @@ def named(uses) -> set[tuple[str, str]]:
 def test_section_20_and_the_kit_format_have_exactly_the_tags_of_the_code():
     bare = {("TH", tag) for tag in re.findall(r'`"([^"]+)"`', TAGS)}
     assert named(formulas(TAGS + PAGES["kit-format.md"])) | bare == named(calls())
-    assert not bare & named(calls(CHECKOUT / "mpc", CHECKOUT / "keys/kits")), "give these tags' parts too"
+    assert not bare & named(calls(CHECKOUT / "mpc", CHECKOUT / "vertex/kits")), "give these tags' parts too"
 
 
 @pytest.mark.parametrize("page", PAGES)
@@ -113,7 +113,7 @@ def test_each_formula_has_the_function_tag_and_number_of_parts_of_a_call(page):
 
 
 def test_format_of_kits_has_each_tag_that_a_reader_needs():
-    missing = named(calls(CHECKOUT / "mpc/kit", CHECKOUT / "keys/kits")) - named(formulas(PAGES["kit-format.md"]))
+    missing = named(calls(CHECKOUT / "mpc/kit", CHECKOUT / "vertex/kits")) - named(formulas(PAGES["kit-format.md"]))
     not_stored = {"kit/custodians", "kit/whole", "kit/mask", "kit/row", "kit/nonce"}
     assert {tag for _, tag in missing} == not_stored
 

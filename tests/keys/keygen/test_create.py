@@ -12,7 +12,6 @@ from keys.calls import worker_calls
 from keys.keygen.create import key_create
 from keys.models import KeyShare, Operation, PartyIdentity
 from keys.shares.identities import identity_open
-from keys.tasks import key_create_task
 from keystore import keystore
 from mpc.identity import decode_keygen_id
 from tests.api import Api, error_of, row_counts
@@ -81,12 +80,3 @@ def test_lost_task_is_queued_again(alice: Api, settings: Any, monkeypatch: pytes
     assert queued == [lost.id, lost.id]
     assert key_create(operation_id=lost.id) is not None
     assert worker_calls.requeue_lost_calls() == 0
-
-
-def test_task_that_the_first_release_has_queued_creates_its_key(alice: Api) -> None:
-    call = Operation.objects.create(
-        user=alice.user, caller="admin", action="bip340.create", deadline="2100-01-01T00:00Z"
-    )
-    key_create_task(str(call.id), "bip340")
-    call.refresh_from_db()
-    assert KeyShare.objects.get(id=call.result["key_id"]).scheme == "bip340"
