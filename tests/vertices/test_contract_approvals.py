@@ -26,6 +26,6 @@ def test_call_is_approved_and_denied_as_an_approval(new_parties: Callable[..., l
     assert admin.ok(f"POST {path}/deny", {})["state"] == "denied"
     assert admin.refused(f"POST {path}/approve", {}) == "already_voted"
     assert admin.call(f"POST /approvals/{NOTHING}/deny", {}).error == (404, "not_found")
-    events = admin.ok(f"GET /audit/events?subject={first.key_id}")["results"]
-    steps = [event["action"].removeprefix("approval.") for event in events if event["action"].startswith("approval.")]
-    assert steps == ["asked", "approved", "used", "asked", "denied"]
+    events = admin.ok("GET /audit/events?action=decision.rejected")["results"]
+    about_key = [event["data"]["decision"] for event in events if event["data"].get("key_id") == first.key_id]
+    assert about_key == [path.removeprefix("/approvals/")]

@@ -1,4 +1,4 @@
-"""Tests of the routes `/approvals` and the events `approval.*`, which are aliases of decisions."""
+"""Tests of the routes `/approvals`, which are aliases of decisions."""
 
 import json
 import re
