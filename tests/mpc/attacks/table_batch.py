@@ -30,6 +30,7 @@ ROWS = {
     "0 broadcast fields.count": Row(NAMED, shape=BLAMED),
     "0 broadcast extra": Row(BLAMED, but={"flipped": ABORTED}, same=AGREED, found_after={"lie": 3}),
     "0 broadcast extra.offers": _OFFERS,
+    "0 broadcast role": table_sign.ROWS["0 broadcast role"],
     **_of_items(table_sign.ROWS),
     "1 broadcast items": Row(BLAMED, found_after={"lie": 1}),
     "1 private items": Row(BANNED, but=_NUMBER),

@@ -8,6 +8,7 @@ BLAMED, BANNED, ABORTED, NAMED = Verdict.BLAMED, Verdict.BANNED, Verdict.ABORTED
 ROWS = {
     **HELLO,
     **QUORUM,
+    "0 broadcast role": Row(ABORTED),  # the role offers the multiplication
     "0 broadcast fields.digest": Row(NAMED, shape=BLAMED, same=AGREED),
     "0 broadcast fields.path": Row(NAMED, shape=BLAMED),
     "0 broadcast fields.index": Row(NAMED, shape=BLAMED),

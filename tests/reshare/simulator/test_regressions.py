@@ -217,6 +217,12 @@ HISTORIES = {
 }
 # The others take a few seconds each too, and either check no guard or have a direct test in tests/reshare/possession.
 IN_CI = {
+    "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost",
+    "a_clock_set_back_revives_no_proof",
+    "a_response_ends_the_waiver_for_all_keys",
+    "a_stopped_vertex_casts_no_confirmation",
+    "a_cancelled_move_casts_no_confirmation",
+    "the_vote_of_a_lost_old_share_permits_no_discard",
     "an_absent_share_is_not_called_erased",
     "a_data_key_that_returns_after_its_erasure_is_destroyed",
     "agreeing_on_the_reshare_releases_a_new_share_that_was_found_again",
