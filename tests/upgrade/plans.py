@@ -40,6 +40,11 @@ class Plans:
 
     def use(self):
         installation = self.installation
+        if not installation.release.states_callers:
+            with self.check("the vertices that get a share ask their operators again, with today's facts"):
+                self.new_key_at_b = self._wait_for_replacement("b", "new_key", self.new_key_at_b)
+                self.move_at["c"] = self._wait_for_replacement("c", "move", self.move_at["c"])
+                installation.first_operator.approve(f"{self.move_at['c']}/change/")
         with self.check("b approves the stored plan, and its key is generated"):
             installation.approve("b", self.new_key_at_b)
             made = peers.call(installation.vertex("a"), f"GET /keys/{self.new_key.result()['key_id']}")
@@ -84,6 +89,10 @@ class Plans:
     def _wait_for_decision(self, name, kind, subject=None):
         until(lambda: len(self.installation.open_decisions(name, kind, subject)), 1)
         return self.installation.open_decisions(name, kind, subject)[0]
+
+    def _wait_for_replacement(self, name, kind, decision_id):
+        until(lambda: self._decision(name, decision_id)["state"], "void")
+        return self._wait_for_decision(name, kind, self._decision(name, decision_id)["subject"])
 
     def _decision(self, name, decision_id):
         return peers.call(self.installation.vertex(name), f"GET /decisions/{decision_id}")

@@ -17,6 +17,7 @@ class Release:
     * `seals`: whether it has the command `audit_seal`.
     * `has_peers`: whether it has cards, requests through one vertex, and Ethereum payments.
     * `has_ledger`: whether it has the ledger of old shares, and files of receipts.
+    * `states_callers`: whether its plans have each vertex's callers, which today's decisions show.
     * `holds_confirmations`: whether it asks the new holders for proofs before it votes.
     * `asks_about_backups_later`: whether its console leaves the statement about backups to a decision of its own.
     * `unlocked`: packages that it needs although its requirements.lock lacks them, as lines of that file.
@@ -30,6 +31,7 @@ class Release:
     seals: bool = True
     has_peers: bool = True
     has_ledger: bool = True
+    states_callers: bool = True
     holds_confirmations: bool = True
     asks_about_backups_later: bool = True
     unlocked: str = ""
@@ -37,7 +39,7 @@ class Release:
 
 _BEFORE_0_6 = {"holds_confirmations": False}
 _BEFORE_0_4 = _BEFORE_0_6 | {"asks_about_backups_later": False}
-_BEFORE_0_3 = _BEFORE_0_4 | {"has_ledger": False}
+_BEFORE_0_3 = _BEFORE_0_4 | {"has_ledger": False, "states_callers": False}
 RELEASES = (
     Release(
         "24741f1",
