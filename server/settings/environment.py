@@ -164,10 +164,10 @@ def _file_of(name: str, variables: Mapping[str, str]) -> Path | None:
 
 
 def _saved(name: str, path: Path, *, keep_mark: bool) -> str:
-    """Return the text in a setting's file. With `keep_mark`, the byte-order mark of UTF-8 stays."""
+    """Return the text in a setting's file. With `keep_mark`, the byte-order mark of UTF-8 and Ctrl-Z stay."""
     try:
         data = files.read_bytes(path)
-        text = files.decode(data, str(path))
+        text = files.decode(data, str(path), is_exact=keep_mark)
     except InputError as error:
         raise InputError(f"{name}_FILE {about_file(path, error)}") from None
     mark = "\ufeff" if keep_mark and data.startswith("\ufeff".encode()) else ""

@@ -50,6 +50,7 @@ def test_lines_before_a_bad_byte_are_read(path):
 @pytest.mark.parametrize(
     ("data", "cause"),
     [
+        (b"secret\r\n\x1a", "Ctrl-Z"),
         (b"secret\n\n\0", "line 3 is not UTF-8"),
         (b"\0\1\2secret", "is not text"),
         ("secret".encode("utf-16")[:-1], "damaged"),

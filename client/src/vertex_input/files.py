@@ -20,6 +20,7 @@ from vertex_input.values import unquoted
 
 MAX_FILE = 4 << 20  # bytes of a file that is read whole
 MAX_LINE = 16 << 20  # characters of one line
+_CTRL_Z = "\x1a"  # `copy a+b` on Windows ends a file with it
 _NOT_TEXT = re.compile(r"[\0\ud800-\udfff]")  # a surrogate stands for a byte that is not UTF-8
 
 
@@ -65,11 +66,14 @@ def lines_of(file: io.BufferedReader, name: str, limit: int = MAX_LINE) -> Itera
                 yield number, line
 
 
-def decode(data: bytes, name: str) -> str:
-    """Return the text of saved bytes, like `read_text`. `name` names them in errors."""
+def decode(data: bytes, name: str, *, is_exact: bool = False) -> str:
+    """Return the text of saved bytes, like `read_text`. `name` names them in errors.
+
+    With `is_exact`, Ctrl-Z is kept instead of refused, because stored data may depend on each character.
+    """
     with _as_text(io.BufferedReader(io.BytesIO(data)), name) as file:
         text = file.read()
-    _check_text(text, name, 1)
+    _check_text(text.replace(_CTRL_Z, "") if is_exact else text, name, 1)
     return text
 
 
@@ -99,3 +103,6 @@ def _check_text(text: str, name: str, first_line: int) -> None:
     if found := _NOT_TEXT.search(text):
         line = first_line + text.count("\n", 0, found.start())
         raise InputError(f"{name}, line {line} is not UTF-8 text: save the file as UTF-8")
+    if (position := text.find(_CTRL_Z)) >= 0:
+        line = first_line + text.count("\n", 0, position)
+        raise InputError(f"{name}, line {line} has an invisible Ctrl-Z: remove it, or join files with `copy /b`")
