@@ -13,7 +13,7 @@ from django.utils import timezone
 from audit import services as audit
 from audit.models import Decision, Refusal
 from keys.chains.ethereum import ethereum_address
-from keys.models import KeyShare, ProtocolSession
+from keys.models import FinishedCatchUp, KeyShare, ProtocolSession
 from keys.policies.check import policy_check
 from keys.signing.handler import SignHandler
 from keys.signing.start import check_request, signed_data
@@ -173,6 +173,7 @@ def record_signature(key: KeyShare, fields: dict[str, Any], sender: str = SENDER
         audit.record(action="sign.requested", actor="peer:bank", subject=str(key.id), data=data)
         audit.record(action="sign.released", actor="system", subject=str(key.id), data=released)
         audit.record(action="sign.done", actor="system", subject=str(key.id), data=data)
+    FinishedCatchUp.objects.all().delete()  # only that job lists a payment that has just these events
     read_log()
 
 
