@@ -71,8 +71,10 @@ class Plans:
             installation.second_operator.approve(f"{self.move_at['c']}/change/")
             same(self._decision("c", self.move_at["c"])["state"], "taken")
             self.move.result()
-        with self.check("the joiner signs for b"):
-            call = self._begin_approved_signature("b", signers=["c"])
+        # Without the holders' statements about their callers, a joiner signs only for the plan's initiator.
+        caller = "b" if installation.release.states_callers else "a"
+        with self.check(f"the joiner signs for {caller}"):
+            call = self._begin_approved_signature(caller, signers=["c"])
             installation.second_operator.approve(f"{self._wait_for_decision('c', 'call')}/change/")
             call.result()
 
