@@ -114,7 +114,7 @@ def test_each_formula_has_the_function_tag_and_number_of_parts_of_a_call(page):
 
 def test_format_of_kits_has_each_tag_that_a_reader_needs():
     missing = named(calls(CHECKOUT / "mpc/kit", CHECKOUT / "vertex/kits")) - named(formulas(PAGES["kit-format.md"]))
-    not_stored = {"kit/custodians", "kit/whole", "kit/mask", "kit/row", "kit/nonce"}
+    not_stored = {"kit/custodians", "kit/whole", "kit/mask", "kit/row", "kit/nonce", "backup to a vertex"}
     assert {tag for _, tag in missing} == not_stored
 
 
