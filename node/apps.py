@@ -2,6 +2,8 @@
 
 from django.apps import AppConfig
 
+from server.tuning import keep_loaded_objects
+
 
 class NodeConfig(AppConfig):
     name = "node"
@@ -12,6 +14,7 @@ class NodeConfig(AppConfig):
         _bind_signals()
         _bind_questions()
         _bind_decisions()
+        keep_loaded_objects()  # the bindings have imported most modules
 
 
 def _bind_sessions() -> None:

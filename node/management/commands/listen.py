@@ -10,6 +10,7 @@ from node import listen, startup
 
 class Command(BaseCommand):
     help = "Listen for notifications from the relays, and queue work that is due or was interrupted."
+    requires_system_checks = ()  # they would import every view and page
 
     def handle(self, *args: Any, **options: Any) -> None:
         # Without a handler, the first process of a container ignores SIGTERM.
