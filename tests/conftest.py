@@ -1,8 +1,8 @@
 """Hooks and fixtures for all tests. The plugin `tests.servers` starts PostgreSQL and Redis."""
 
-import gc
 import os
 from collections.abc import Iterator
+from functools import cache
 from uuid import uuid4
 
 import pytest
@@ -14,7 +14,7 @@ from django.test import TransactionTestCase
 
 from cluster.queries import end_connections
 from keys.sessions import relay_health
-from server.tuning import collect_rarely
+from server.tuning import collect_rarely, keep_loaded_objects
 from tests.api import admin, alice, anonymous, bob, new_operator, new_user  # noqa: F401
 from tests.audit.console import operators  # noqa: F401
 from tests.contacts import cut_off  # noqa: F401
@@ -28,18 +28,26 @@ from tests.skips import (  # noqa: F401
     pytest_sessionfinish,
     pytest_unconfigure,
 )
+from vertex.postgres import rows
 
 DATABASE = pytest.StashKey[str]()  # the name of the test database
 APPEND_ONLY = ("audit_event", "audit_audithead")  # these tables refuse DELETE
 WRITTEN_BY_MIGRATE = ("django_content_type", "auth_permission", "auth_group", "auth_group_permissions")
 
 
+@cache
+def _delete_all_rows() -> str:
+    """Return one statement that empties the tables. As a prepared statement, it is planned once for each connection."""
+    tables = {model._meta.db_table for model in apps.get_models(include_auto_created=True)}
+    deleted = sorted(tables.difference(APPEND_ONLY, WRITTEN_BY_MIGRATE))
+    return "WITH " + ", ".join(f'"from_{table}" AS (DELETE FROM "{table}")' for table in deleted) + " SELECT"
+
+
 def empty_tables(case: TransactionTestCase | None = None) -> None:
     """Delete all rows that a test has committed. This is faster than Django's method, which truncates all tables."""
-    tables = {model._meta.db_table for model in apps.get_models(include_auto_created=True)}
-    deleted = (f'DELETE FROM "{table}"' for table in tables.difference(APPEND_ONLY, WRITTEN_BY_MIGRATE))
-    with transaction.atomic(), connection.cursor() as cursor:
-        cursor.execute("; ".join([f"TRUNCATE {', '.join(APPEND_ONLY)}", *deleted]))
+    with transaction.atomic():
+        rows.execute(f"TRUNCATE {', '.join(APPEND_ONLY)}")
+        rows.execute(_delete_all_rows())
 
 
 TransactionTestCase._fixture_teardown = empty_tables
@@ -109,4 +117,4 @@ def pytest_configure() -> None:
 
 
 def pytest_collection_finish() -> None:
-    gc.freeze()  # later collections need not visit all modules and tests
+    keep_loaded_objects()

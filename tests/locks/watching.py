@@ -2,7 +2,6 @@
 
 import inspect
 import threading
-import traceback
 from pathlib import Path
 
 from tests.locks.order import Transaction, locks_of
@@ -28,7 +27,7 @@ def watch(faults):
     thread = _Open()
 
     def record(sql, parameters, rows=()):
-        functions = {frame.f_code.co_name for frame, _ in traceback.walk_stack(inspect.currentframe())}
+        functions = {frame.f_code.co_name for frame in _frames()}
         for held, table in thread.blocks[-1].run(sql, parameters, rows, functions):
             if place := _place():
                 report(f"{table} is locked after {held}: {place}")
@@ -96,10 +95,18 @@ def _around(owner, name):
     return lambda hook: setattr(owner, name, lambda *args, **options: hook(original, *args, **options))
 
 
+def _frames():
+    """Yield the frames on the stack, from the innermost. `traceback.walk_stack` is slow, because it looks up lines."""
+    frame = inspect.currentframe().f_back
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
+
+
 def _callers():
     """Return the product's functions on the stack, or none for a statement of a test, a demo or a migration."""
     found = []
-    for frame, _ in traceback.walk_stack(inspect.currentframe()):
+    for frame in _frames():
         file = frame.f_code.co_filename.removeprefix(CHECKOUT)
         is_of_test = not found and file.startswith(("tests/", "cluster/")) and frame.f_globals is not globals()
         if is_of_test or "/migrations/" in file:
@@ -111,9 +118,7 @@ def _callers():
 
 def _place():
     """Return the product's functions that have led to this statement. It is empty for a test's or a migration's own."""
-    frames = [
-        (each.f_code.co_filename, each.f_code.co_name) for each, _ in traceback.walk_stack(inspect.currentframe())
-    ]
+    frames = [(frame.f_code.co_filename, frame.f_code.co_name) for frame in _frames()]
     if any("/migrations/" in file for file, _ in frames):
         return ""
     ours = [f"{file.removeprefix(CHECKOUT)}:{name}" for file, name in frames if file.startswith(CHECKOUT)]
