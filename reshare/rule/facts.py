@@ -1,10 +1,10 @@
 """Facts that follow from receipts, such as which attempts are committed. `guards.py` checks these facts.
 
 A receipt that arrives late can delay a step, but never permit a wrong one, because most facts stay true when more
-receipts arrive. The exceptions are `carriable`, `conflicted` and `highest`.
+receipts arrive. The exceptions are `carriable`, `conflicted`, `highest` and, with a liar, `doomed`.
 """
 
-from collections.abc import Collection, Iterable, Iterator, Set
+from collections.abc import Collection, Iterable, Iterator
 from typing import NamedTuple
 
 from reshare.rule.types import DIGESTED, Attempt, Ballot, Kind, Mode, Receipt
@@ -21,9 +21,10 @@ class Facts(NamedTuple):
 
     stored: frozenset[bytes] = frozenset()  # Attempts with a STORED receipt of every new party.
     failed: frozenset[bytes] = frozenset()
+    doomed: frozenset[bytes] = frozenset()  # Attempts with a new party that has signed FAILED, and no STORED.
     committed: frozenset[bytes] = frozenset()  # Attempts with enough CONFIRMED receipts to be committed.
     aborted: frozenset[bytes] = frozenset()  # Attempts with enough ABORTED receipts to be aborted.
-    kept: frozenset[bytes] = frozenset()  # Attempts with t ABORTED receipts, each of which shows an old share.
+    kept: frozenset[bytes] = frozenset()  # Attempts with t ABORTED receipts, so that f liars can't commit them.
     unanimous: frozenset[bytes] = frozenset()  # Attempts with an ABORTED receipt of every old party.
     deleting: frozenset[bytes] = frozenset()  # Attempts with a DELETED receipt of an old party, for any ballot.
     complete: frozenset[Ballot] = frozenset()  # Ballots with enough DELETED receipts to be complete.
@@ -74,12 +75,6 @@ def aborted_needed(attempt: Attempt) -> int:
 
 def kept_needed(attempt: Attempt) -> int:
     return attempt.t
-
-
-def is_kept(attempt: Attempt, receipts: Iterable[Receipt], lost: Set[bytes]) -> bool:
-    """Return whether enough votes to abort still show an old share each. Those of the `lost` parties no longer do."""
-    voters = {receipt.party for receipt in receipts if receipt.kind == Kind.ABORTED and counts_for(receipt, attempt)}
-    return len(voters - lost) >= kept_needed(attempt)
 
 
 def deleted_needed(attempt: Attempt) -> int:
@@ -190,7 +185,7 @@ def read(attempts: Collection[Attempt], receipts: Collection[Receipt]) -> Facts:
 
 def count(attempts: Collection[Attempt], receipts: Collection[Receipt]) -> Facts:
     """Return the same facts as `read`, but without the search for conflicts. `conflicted` is always False."""
-    stored, failed, committed, aborted, kept, unanimous, deleting = (set[bytes]() for _ in range(7))
+    stored, failed, doomed, committed, aborted, kept, unanimous, deleting = (set[bytes]() for _ in range(8))
     complete, proposed, carriable = (set[Ballot]() for _ in range(3))
     for attempt in attempts:
         signers: dict[Kind, set[bytes]] = {}
@@ -216,6 +211,8 @@ def count(attempts: Collection[Attempt], receipts: Collection[Receipt]) -> Facts
         ):
             if counts.get(kind, 0) >= threshold:
                 target.add(attempt.rid)
+        if signers.get(Kind.FAILED, set()) - signers.get(Kind.STORED, set()):
+            doomed.add(attempt.rid)
         complete.update(b for b, parties in deletions.items() if len(parties) >= deleted_needed(attempt))
         proposed.update(promises)
         carriable.update(b for b, received in promises.items() if may_carry(b, received, attempts))
@@ -223,6 +220,7 @@ def count(attempts: Collection[Attempt], receipts: Collection[Receipt]) -> Facts
     return Facts(
         stored=frozenset(stored),
         failed=frozenset(failed),
+        doomed=frozenset(doomed),
         committed=frozenset(committed),
         aborted=frozenset(aborted),
         kept=frozenset(kept),

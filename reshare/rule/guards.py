@@ -6,8 +6,7 @@ which a restore may have set back.
 
 from mpc.wire import MAX_K
 from reshare.rule import view as v
-from reshare.rule.facts import is_kept
-from reshare.rule.types import Attempt, Ballot, Deadline, DeletionState, Kind, New, Old, OrderKind, RoomRead, Run
+from reshare.rule.types import Attempt, Ballot, Deadline, DeletionState, Kind, New, Old, OrderKind, Run
 from reshare.rule.view import View
 
 _WAITING = frozenset({New.QUARANTINED, New.PARKED})
@@ -89,13 +88,28 @@ def is_overridden(view: View, attempt: Attempt) -> bool:
     return view.ordered(OrderKind.OVERRIDE, attempt.rid)
 
 
+def old_shares_suffice(view: View, attempt: Attempt) -> bool:
+    """Return whether enough old holders have just proved their shares to sign without the attempt's new ones."""
+    return len(view.proved_old.get(attempt.rid, frozenset()).intersection(attempt.old)) >= attempt.t
+
+
+def cannot_commit(view: View, attempt: Attempt) -> bool:
+    """Return whether no vote can make the attempt's new shares active any more.
+
+    A restored journal may lack this party's promise, so it is no evidence that the party has not dealt.
+    """
+    may_have_dealt = view.acceptor.has_issued(Kind.PROMISED, attempt.rid) or view.acceptor.restored
+    is_undealt = view.runs.get(attempt.rid) == Run.FAILED and not may_have_dealt
+    return is_undealt or attempt.rid in view.facts.aborted or attempt.rid in view.facts.doomed
+
+
 def may_abort(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     """Return whether this party may vote to abort.
 
-    The new holders destroy their shares on these votes, so each vote must be evidence that an old share exists.
+    The vote is final and may strand the new shares, so it needs the old quorum while the attempt can still commit.
     """
     accepted = view.acceptor.accepted
-    keeps_key = vouches_for_old_share(view) and not v.is_short(attempt, view.old_losses)
+    keeps_key = vouches_for_old_share(view) and (old_shares_suffice(view, attempt) or cannot_commit(view, attempt))
     return (
         may_vote(view, attempt)
         and (accepted is None or accepted.rid != attempt.rid)
@@ -103,18 +117,9 @@ def may_abort(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     )
 
 
-def has_read_room(view: View, attempt: Attempt) -> bool:
-    """Return whether this party knows all losses that are reported in the room. It may just have returned."""
-    return attempt.rid not in view.rooms
-
-
-def has_tried_room(view: View, attempt: Attempt) -> bool:
-    """Return the same, or whether the relay has just failed. That must not block an order of operators for good."""
-    return view.rooms.get(attempt.rid) != RoomRead.DUE
-
-
-def abort(view: View, attempt: Attempt, ballot: Ballot) -> bool:
-    return may_abort(view, attempt, ballot) and has_tried_room(view, attempt)
+def abort_following(view: View, attempt: Attempt, ballot: Ballot) -> bool:
+    """Return whether to join an abort, so that its new shares can be destroyed without an operator."""
+    return attempt.rid in view.facts.aborted and may_abort(view, attempt, ballot) and not v.restored(view)
 
 
 def abort_failed(view: View, attempt: Attempt, ballot: Ballot) -> bool:
@@ -125,23 +130,7 @@ def abort_failed(view: View, attempt: Attempt, ballot: Ballot) -> bool:
 def abort_late(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     unstored = (Deadline.STORE_BY, attempt.rid) in view.overdue and attempt.rid not in view.facts.stored
     late = unstored or (Deadline.VOTE_BY, attempt.rid) in view.overdue
-    keeps_key = not v.is_short(attempt, view.old_losses | silent_holders(view, attempt)) or is_overridden(view, attempt)
-    return (
-        late
-        and keeps_key
-        and may_abort(view, attempt, ballot)
-        and has_read_room(view, attempt)
-        and not v.restored(view)
-    )
-
-
-def silent_holders(view: View, attempt: Attempt) -> frozenset[bytes]:
-    """Return the holders that count as lost for a deadline, because a vote is final and nobody has decided on it.
-
-    Holders answer challenges only while the attempt can still complete.
-    """
-    can_complete = attempt.rid in view.facts.stored and attempt.rid not in view.facts.aborted
-    return view.silent.get(attempt.rid, frozenset()) if can_complete else frozenset()
+    return late and may_abort(view, attempt, ballot) and not v.restored(view)
 
 
 # Guards for accepting a ballot and erasing the old share (lifecycle.md, step 5)
@@ -244,31 +233,33 @@ def discard_superseded(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     return waiting(view, attempt) and bool(complete) and attempt.rid not in complete and not v.on_hold(view)
 
 
-def old_quorum_remains(view: View, attempt: Attempt) -> bool:
-    """Return whether the key survives without the new shares of an aborted attempt, or operators accept that risk."""
-    remains = is_kept(attempt, view.receipts, view.old_losses) if view.old_losses else attempt.rid in view.facts.kept
-    return remains or is_overridden(view, attempt)
+def may_discard(view: View, attempt: Attempt, ballot: Ballot) -> bool:
+    """Return whether this party may destroy its parked share, because the key survives without it.
+
+    The votes show that the share can never become active. Only fresh proofs show that the old shares still exist.
+    """
+    keeps_key = attempt.rid in view.facts.kept and old_shares_suffice(view, attempt)
+    return (
+        view.new.get(attempt.rid) == New.PARKED
+        and attempt.rid in view.facts.aborted
+        and attempt.rid not in view.facts.completed
+        and (keeps_key or is_overridden(view, attempt))
+    )
 
 
 def discard_unanimous(view: View, attempt: Attempt, ballot: Ballot) -> bool:
     """Return whether to destroy the new share of an aborted attempt, because all old parties have voted to abort."""
-    parked = waiting(view, attempt) and view.new.get(attempt.rid) == New.PARKED
-    over = attempt.rid in view.facts.unanimous and attempt.rid not in view.facts.completed
-    return (
-        parked and over and old_quorum_remains(view, attempt) and has_read_room(view, attempt) and not v.on_hold(view)
-    )
-
-
-def discard_parked(view: View, attempt: Attempt, ballot: Ballot) -> bool:
-    parked = waiting(view, attempt) and view.new.get(attempt.rid) == New.PARKED
-    over = attempt.rid in view.facts.aborted and attempt.rid not in view.facts.completed
-    return parked and over and old_quorum_remains(view, attempt) and has_tried_room(view, attempt)
+    return attempt.rid in view.facts.unanimous and may_discard(view, attempt, ballot) and not v.on_hold(view)
 
 
 def discard_failed(view: View, attempt: Attempt, ballot: Ballot) -> bool:
-    """Return whether to destroy what is left of a new share, because this party has signed FAILED."""
+    """Return whether to destroy what is left of a new share, because this party has signed FAILED.
+
+    A journal that has adopted the receipts of another copy of this party can have STORED too. That share stays.
+    """
     left = attempt.rid in view.new_keys or view.new.get(attempt.rid) not in (None, New.DISCARDED)
-    return left and view.acceptor.has_issued(Kind.FAILED, attempt.rid)
+    has_failed = view.acceptor.has_issued(Kind.FAILED, attempt.rid)
+    return left and has_failed and not view.acceptor.has_issued(Kind.STORED, attempt.rid)
 
 
 # Guards for the recovery of an attempt that hangs: a party proposes it again (lifecycle.md, step 7)

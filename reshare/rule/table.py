@@ -206,11 +206,12 @@ TABLE: tuple[Transition, ...] = (
     Transition("discard superseded", 4, "attempt", g.discard_superseded, discard),
     Transition("discard unanimous", 4, "attempt", g.discard_unanimous, discard),
     Transition("discard failed", 2, "attempt", g.discard_failed, discard),
-    Transition("discard parked", 4, "attempt", g.discard_parked, discard, OrderKind.DROP),
-    # Transitions that cast this party's vote.
+    Transition("discard parked", 4, "attempt", g.may_discard, discard, OrderKind.DROP),
+    # Transitions that cast this party's vote. Once the attempt is aborted, a waiting confirmation comes too late.
+    Transition("abort following", 3, "attempt", g.abort_following, abort),
     Transition("confirm", 3, "attempt", g.confirm, confirm, OrderKind.CONFIRM),
     Transition("confirm gone", 3, "attempt", g.confirm_gone, confirm),
-    Transition("abort", 3, "attempt", g.abort, abort, OrderKind.ABORT),
+    Transition("abort", 3, "attempt", g.may_abort, abort, OrderKind.ABORT),
     Transition("abort failed", 3, "attempt", g.abort_failed, abort),
     Transition("abort late", 3, "attempt", g.abort_late, abort),
     # Transitions that continue a committed attempt under a higher ballot.
@@ -226,7 +227,9 @@ TABLE: tuple[Transition, ...] = (
 NEEDS_PROOFS = frozenset({"confirm", "accept confirmed", "accept following", "accept gone", "accept ordered"})
 _NEEDING_PROOFS = tuple(transition for transition in TABLE if transition.name in NEEDS_PROOFS)
 # The transitions whose guards need evidence that the old shares still exist.
-NEEDS_OLD_QUORUM = frozenset({"abort", "abort failed", "abort late", "discard unanimous", "discard parked"})
+NEEDS_OLD_QUORUM = frozenset(
+    {"abort", "abort following", "abort failed", "abort late", "discard unanimous", "discard parked"}
+)
 _NEEDING_OLD_QUORUM = tuple(transition for transition in TABLE if transition.name in NEEDS_OLD_QUORUM)
 
 

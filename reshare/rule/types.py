@@ -163,7 +163,7 @@ class Run(StrEnum):
 
 
 class HolderStatus(StrEnum):
-    """What this party knows about a new holder's share. `reshare.possession.status` has the evidence for each."""
+    """What this party knows about a holder's share. `reshare.possession.status` has the evidence for each."""
 
     LOST = "lost"
     PROVED = "proved"
@@ -189,14 +189,6 @@ class Holder(NamedTuple):
     def holds_vote(self) -> bool:
         """Whether a confirmation waits for it."""
         return not self.is_waived and (not self.passes or self.status == HolderStatus.UNPAIRED)
-
-
-class RoomRead(StrEnum):
-    """Whether this party has just read an attempt's room to its end, where a report of a loss may be waiting."""
-
-    DONE = "done"  # or there is no room to read
-    FAILED = "failed"
-    DUE = "due"
 
 
 class Deadline(StrEnum):

@@ -1,6 +1,6 @@
 """Everything that one party knows about one generation of shares, and conditions that several transitions use."""
 
-from collections.abc import Iterator, Mapping, Sequence, Set
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from mpc.wire import MAX_K, MAX_K_STEP
@@ -19,7 +19,6 @@ from reshare.rule.types import (
     Order,
     OrderKind,
     Receipt,
-    RoomRead,
     Run,
 )
 
@@ -57,9 +56,8 @@ class View:
     holders: Mapping[bytes, Sequence[Holder]] = field(default_factory=dict)  # an attempt without them can't proceed
     suspended: frozenset[bytes] = frozenset()  # the attempts whose confirmation a stop or a pause suspends
     old_reads_back: bool = False  # whether this party has just read its old share back from storage
-    old_losses: frozenset[bytes] = frozenset()  # the old parties whose shares are known to be lost, erased or deleted
-    silent: Mapping[bytes, frozenset[bytes]] = field(default_factory=dict)  # the new holders with no recent response
-    rooms: Mapping[bytes, RoomRead] = field(default_factory=dict)  # only those that are not DONE
+    # The old parties that have just proved their shares to this party, for each attempt that it is about to give up.
+    proved_old: Mapping[bytes, frozenset[bytes]] = field(default_factory=dict)
     facts: Facts = _UNREAD
 
     def __post_init__(self) -> None:
@@ -111,11 +109,6 @@ def permits_vote(holders: Sequence[Holder], attempt: Attempt) -> bool:
     The second condition matters because a vote is final, and a party that can't ask for proofs may erase on it.
     """
     return not any(holder.holds_vote for holder in holders) and survives(holders, attempt)
-
-
-def is_short(attempt: Attempt, lost: Set[bytes]) -> bool:
-    """Return whether too few old shares remain to sign without those of the `lost` parties."""
-    return len(set(attempt.old) - lost) < attempt.t
 
 
 def ballots(view: View, attempt: Attempt) -> Iterator[Ballot]:
