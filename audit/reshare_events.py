@@ -81,6 +81,7 @@ STEPS = {
     "reshare.confirm": "This vertex voted for {subject}, as its operators or its policy decided",
     "reshare.confirm_gone": "This vertex voted for {subject}, because its old share no longer exists",
     "reshare.abort": "This vertex voted to abort {subject}, as its operators decided",
+    "reshare.abort_following": "This vertex voted to abort {subject}, because enough other holders had aborted it",
     "reshare.abort_failed": "This vertex voted to abort {subject}, because a holder could not store its new share",
     "reshare.abort_late": "This vertex voted to abort {subject} because it timed out",
     "reshare.answer": "This vertex answered a proposal to carry on {subject}",

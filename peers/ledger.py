@@ -4,14 +4,14 @@ While a holding stands, its vertex sends a digest of that generation's evidence 
 rarely. If the digests differ, both send their evidence. No room is needed, and any letter may be lost.
 
 We compare digests because a restored peer would have lost what it had acknowledged. Open attempts are compared only
-if one of the two vertices has a party outside the room. A vertex first applies its own evidence, because no digest
-reveals a receipt that is stored but not applied. That also syncs the two `Key`s of a vertex that joined twice, which a
-reshare couldn't do without risking a deadlock.
+if one of the two vertices has a party that is outside the room, or overdue. A vertex first applies its own evidence,
+because no digest reveals a receipt that is stored but not applied. That also syncs the two `Key`s of a vertex that
+joined twice, which a reshare couldn't do without risking a deadlock.
 """
 
 import time
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, field
 from datetime import timedelta
 from typing import Any
@@ -38,6 +38,7 @@ from reshare.engine.losses import wake_lost
 from reshare.ledger import proofs_by_letter
 from reshare.ledger.entries import GenerationEvidence, accounts_of
 from reshare.ledger.intake import record_reached, share_between_keys, take_in_worker
+from reshare.ledger.proofs_by_letter import Correspondence
 from reshare.models import Reshare
 from vertex import redis_commands
 from vertex.celery import enqueue, enqueue_on_commit
@@ -99,8 +100,9 @@ def ledger_task(generations: list[tuple[str, str]]) -> None:
         audience = account.audience()
         holders = {bytes(party): name for party, name in holders_of(audience)}
         _name_holders(account, holders)
+        correspondence = Correspondence(account.gid, account.signed)
         for name in set(filter(None, holders.values())):
-            letters[name].add(account, {party for party, holder in holders.items() if holder == name})
+            letters[name].add(account, correspondence, {party for party, holder in holders.items() if holder == name})
         shares = KeyShare.objects.filter(identity=account.key_id).exclude(chain_code=None)
         for code in shares.values_list("chain_code", flat=True)[:1] if audience - holders.keys() else ():
             unnamed |= dict.fromkeys(audience - holders.keys(), bytes(code or b""))
@@ -116,16 +118,18 @@ class _Comparison:
     drill_days: dict[str, str] = field(default_factory=dict)
     attempts: dict[str, str] = field(default_factory=dict)
     possession: list[bytes] = field(default_factory=list)
+    without_room: list[str] = field(default_factory=list)
 
-    def add(self, account: GenerationEvidence, parties: set[bytes]) -> None:
+    def add(self, account: GenerationEvidence, correspondence: Correspondence, parties: set[bytes]) -> None:
         """Add a generation in which the peer has these parties."""
         gid = account.gid.hex()
         self.ledger[gid] = account.digest
         if account.drill_days:
             self.drill_days[gid] = account.drill_days
-        if gid not in self.attempts and account.needs_letters(parties):
+        if gid not in self.attempts and correspondence.is_needed_by(parties):
             self.attempts[gid] = account.attempts_digest
-            self.possession = [*self.possession, *proofs_by_letter.messages_for(account.gid, parties)][:MAX_POSSESSION]
+            self.possession = [*self.possession, *correspondence.messages_for(parties)][:MAX_POSSESSION]
+            self.without_room += [gid] if correspondence.lacks_room else []
 
 
 def _name_holders(account: GenerationEvidence, holders: Mapping[bytes, str | None]) -> None:
@@ -137,10 +141,15 @@ def _name_holders(account: GenerationEvidence, holders: Mapping[bytes, str | Non
 def answer(received: ReceivedLetter, letter: WhichParties) -> None:
     """Handle the letter with which a peer begins an exchange."""
     first = LedgerEvidence(0, letter.ledger, drill_days=letter.drill_days, attempts=letter.attempts)
-    compare(received, first, letter.possession)
+    compare(received, first, letter.possession, letter.without_room)
 
 
-def compare(received: ReceivedLetter, letter: LedgerEvidence, possession: Sequence[bytes] = ()) -> None:
+def compare(
+    received: ReceivedLetter,
+    letter: LedgerEvidence,
+    possession: Sequence[bytes] = (),
+    without_room: Collection[str] = (),
+) -> None:
     """Store a peer's evidence, and answer with this vertex's about the generations that still differ."""
     letter = _without_running_reshares(letter)
     entries, peer = letter.entries, received.peer
@@ -153,6 +162,8 @@ def compare(received: ReceivedLetter, letter: LedgerEvidence, possession: Sequen
     proofs_by_letter.receive([bytes.fromhex(gid) for gid in letter.attempts], possession)
     readable = {gid: _accounts_for(peer, gid) for gid in letter.digests if _is_needed(letter, gid)}
     for gid, accounts in readable.items():
+        for account in accounts if gid in without_room else ():
+            proofs_by_letter.record_outside(account.gid, held_by(peer.name, account.audience()))
         for account in accounts if letter.attempts.get(gid) else ():
             if account.attempts_digest == letter.attempts[gid]:
                 record_reached(account.gid, held_by(peer.name, account.audience()))

@@ -133,11 +133,12 @@ class Reshare(models.Model):
     digest = models.BinaryField(max_length=32, null=True)
     new_gid = models.BinaryField(max_length=32, null=True)
     # Orders of operators and policies that are in force: {order: {"actor", "at", "reason"}}.
+    # The confirmation of a policy or an approved move also has "automatic".
     orders = models.JSONField(default=dict)
     # The new holders that operators have waived: {party in hex: `reshare.possession.status.Waiver`}.
     waivers = models.JSONField(default=dict, db_default={})
-    # The lost old shares despite which operators let this party give up the new ones (reshare.possession.old_quorum).
-    accepted_losses = models.JSONField(null=True)
+    # The operators' decision to give up the new shares without t proved old ones: {"at", "holders": [`Doubt`, …]}.
+    override = models.JSONField(null=True)
     wants_proofs = models.BooleanField(default=False, db_default=False)  # operators wait to see fresh proofs
     # Pairs of receipts in which a party contradicts itself, as [[the party's keygen id, kind, kind], …].
     conflicts = models.JSONField(default=list)
@@ -148,6 +149,7 @@ class Reshare(models.Model):
     logged_steps = models.JSONField(default=list, db_default=[])
     # The parties (hex) that learn of this attempt's receipts without its room and without files (`peers.ledger`).
     reached = models.JSONField(default=list, db_default=[])
+    outside = models.JSONField(default=list, db_default=[])  # those (hex) whose letters say that they lack the room
     receipts_passed_on = models.PositiveIntegerField(default=0, db_default=0)  # reshare.engine.outside_room
     created_at = models.DateTimeField(auto_now_add=True)
     committed_at = models.DateTimeField(null=True)
@@ -262,22 +264,41 @@ class BulkDeletionItem(models.Model):
 
 
 class ProofChallenge(models.Model):
-    """One party's newest request that the new holders of an attempt prove their shares (`reshare.possession`)."""
+    """One party's newest request that the holders of a generation prove their shares (`reshare.possession`).
+
+    `identity` is the party of this vertex that has made it, must answer it, or passes it on.
+    """
+
+    class Lane(models.TextChoices):
+        """The group in which an own challenge to old holders waits for its turn (`reshare.engine.pacing`)."""
+
+        ORDERED = "ordered"
+        AUTOMATIC = "automatic"
 
     id = models.BigAutoField(primary_key=True)
-    reshare = models.ForeignKey(Reshare, on_delete=models.CASCADE, related_name="challenges", db_index=False)
+    identity = models.ForeignKey(PartyIdentity, on_delete=models.CASCADE, related_name="+", db_index=False)
+    subject = models.BinaryField(max_length=32)  # see `reshare.possession.topics.Topic`
     party = models.BinaryField(max_length=32)
     serial = models.BigIntegerField(default=-1)
     message = models.BinaryField(null=True)
-    asked_at = models.DateTimeField(null=True)  # only for the challenge of the attempt's own party
-    answer = models.BinaryField(null=True)  # that party's signed answer to another one's challenge
+    # These four are only for the own challenge.
+    asked_at = models.DateTimeField(null=True)
+    occasions = models.JSONField(default=list, db_default=[])  # that it is newer than (`reshare.possession.quorums`)
+    lane = models.CharField(max_length=9, choices=Lane.choices, default="", db_default="", blank=True)
+    is_queued = models.BooleanField(default=False, db_default=False)
+    answer = models.BinaryField(null=True)  # the signed answer to another party's challenge
     paced_until = models.DateTimeField(null=True)  # each answer moves this on, which limits their rate
     letters = models.PositiveIntegerField(default=0, db_default=0)  # the party's challenges that came by letter
-    other_answers = models.JSONField(default=dict, db_default={})  # to pass on to it: {party in hex: answer in hex}
+    # The other holders' answers to pass on, as {party in hex: answer in hex}: from the room, and from letters.
+    other_answers = models.JSONField(default=dict, db_default={})
+    carried_answers = models.JSONField(default=dict, db_default={})
 
     class Meta:
         default_permissions = ()
-        constraints = [models.UniqueConstraint(fields=["reshare", "party"], name="one_challenge_per_party")]
+        constraints = [
+            models.UniqueConstraint(fields=["subject", "identity", "party"], name="one_challenge_per_subject_and_party")
+        ]
+        indexes = [models.Index(fields=["lane", "subject"], name="challenge_in_lane", condition=~Q(lane=""))]
 
     def __str__(self) -> str:
         return str(self.id)
@@ -300,6 +321,7 @@ class ShareReport(models.Model):
     message = models.BinaryField(null=True)  # the signed report that last called the share missing, or found
     missing_at = models.DateTimeField(null=True)  # when it was last reported as missing
     proved_at = models.DateTimeField(null=True)  # the time of the last challenge that it answered since then
+    occasions = models.JSONField(default=list, db_default=[])  # that its proofs are newer than
     is_expired = models.BooleanField(default=False, db_default=False)  # a worker saw that its last proof had expired
     next_state = models.CharField(max_length=20, default="", db_default="")  # of a withdrawal that came too soon
     next_message = models.BinaryField(null=True)

@@ -29,6 +29,7 @@ from reshare.history.selectors import Account, Participant, account_of
 from reshare.history.timeline import timeline_of
 from reshare.models import Move, Reshare
 from reshare.orders import decisions
+from reshare.possession.old_quorum import loss_data
 from reshare.possession.selectors import held_step, holder_data, open_holders, open_old_quorum, vote_deadline
 from reshare.rule.types import VOTES, Kind
 from reshare.status.observing import situation_of
@@ -218,7 +219,7 @@ def reshare_detail(
         "asked_by": account.reasons.asked_by,
         "own_decisions": [_own_decision(decision, with_reasons) for decision in account.reasons.decisions],
         "new_holders": list(map(holder_data, open_holders(row))),
-        "old_losses": [loss.to_data() for loss in old.losses],
+        "old_losses": list(map(loss_data, old.losses)),
         "old_quorum_short": old.is_short,
         "held": held_step(row),
         "vote_deadline": vote_deadline(row),

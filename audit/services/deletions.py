@@ -147,12 +147,14 @@ def deletion_confirm(
     exports_destroyed: bool = False,
     bulk_id: UUID | None = None,
     replaces_rejection: bool = False,
+    is_automatic: bool = False,
 ) -> Deletion:
     """Confirm the deletion of this vertex's old share, after operators or a policy have allowed it.
 
     This is possible even after this vertex has voted to abort the reshare, but only the operators' decision about this
     one share `replaces_rejection`. If the share was exported, operators must have stated `exports_destroyed`. `bulk_id`
-    is the subject of their decision, if that covers many deletions.
+    is the subject of their decision, if that covers many deletions. With `is_automatic`, nobody has just decided: a
+    policy or an approved move confirms.
 
     Raise ApiError: not_found, already_voted, deletion_not_ready.
     """
@@ -166,7 +168,9 @@ def deletion_confirm(
             raise ApiError("deletion_not_ready", f"this share was exported: an operator must {_DESTROYED}")
         deletion.exports_destroyed = True
     _decide(deletion, _STATE.CONFIRMED, actor, reason)
-    signals.deletion_confirmed.send(sender=Deletion, deletion=deletion, actor=actor, previous=previous)
+    signals.deletion_confirmed.send(
+        sender=Deletion, deletion=deletion, actor=actor, previous=previous, is_automatic=is_automatic
+    )
     decided = _proposal(proposed_by, proposed_reason) | ({"bulk": str(bulk_id)} if bulk_id else {})
     _record("deletion.confirmed", deletion, actor, **decided, exports_destroyed=deletion.exports_destroyed)
     return deletion

@@ -21,7 +21,7 @@ from keys.accounts.sessions import REFRESH
 from reshare.engine.held_keys import SAMPLE, held_reshares
 from reshare.history.selectors import account_of
 from reshare.models import Move, Reshare
-from reshare.orders.decisions import Waive
+from reshare.orders.decisions import Override, Waive
 from reshare.orders.waivers import request_proofs
 from reshare.possession.selectors import with_shares
 from reshare.possession.status import holders_now
@@ -69,7 +69,8 @@ def options_of(texts: AccountTexts) -> list[Option]:
 
 def has_silent_old_holder(texts: AccountTexts) -> bool:
     """Return whether an old holder doesn't respond, so that its share may be lost without anybody knowing."""
-    row, holders = texts.account.reshare, texts.now.situation.observed.holders
+    row, seen = texts.account.reshare, texts.now.situation.observed
+    holders = (*seen.holders, *seen.awaited)
     return any(holder.is_unresponsive and holder.party.hex() in row.old_parties for holder in holders)
 
 
@@ -92,7 +93,7 @@ def old_losses_of(texts: AccountTexts, deletion: Deletion | None) -> dict[str, A
 
 
 def move_hold(move: Move) -> dict[str, Any] | None:
-    """Return the number of a move's keys that wait for new holders, and the situations of the first ones."""
+    """Return the number of a move's keys that wait for holders, and the situations of the first ones."""
     held = held_reshares(move.id)
     if not (ids := list(held.values_list("id", flat=True)[:SAMPLE])):
         return None
@@ -100,11 +101,13 @@ def move_hold(move: Move) -> dict[str, Any] | None:
     situations = situations_of(first.order_by("created_at"))
     names = party_names({party for row in situations for party in keygen_ids(row.old_parties + row.new_parties)}, first)
     waivable = next((row for row in situations if Waive().refusal(row) is None), None)
+    overridable = next((row for row in situations if Override().refusal(row) is None), None)
     return {
         "number": held.count(),
         "waits": [wait for wait, _ in counted_waits([SituationTexts(each, names) for each in situations.values()])],
         "url": reverse("admin:reshare_reshare_change", args=[ids[0]]),
         "waive_url": decision_url(Waive.name, str(waivable.id)) if waivable else "",
+        "override_url": decision_url(Override.name, str(overridable.id)) if overridable else "",
     }
 
 

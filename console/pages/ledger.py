@@ -21,10 +21,12 @@ from audit.models import Holding, Kit
 from audit.services.people import PROPOSE
 from console.pages.decisions import decision_url
 from console.summaries.reshares import party_names
+from console.toolkit.wording.labels import counted
 from console.toolkit.wording.parties import vertex_label
 from console.toolkit.wording.survival import loss_words, survival_note, tone_of
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
+from node.notices.subjects import companies
 from peers.kits.files import stored_kits
 from peers.models import Custodian, KitFile
 from reshare.ledger.decisions import DESTROYED, HOLDER
@@ -36,6 +38,7 @@ from reshare.models import Reshare, ShareReport
 from reshare.orders.decisions import Discard
 from reshare.possession.messages import ShareState
 from reshare.possession.needed_shares import NeededShares, needed_shares
+from reshare.status.observing import situation_of
 from vertex.kits.custodians import fingerprint
 
 PAGE = "keys"  # the query's parameter for the page of keys
@@ -281,7 +284,10 @@ def _what(kind: str, state: str) -> str:
 def all_alarms() -> list[LedgerAlarm]:
     """Return what is abnormal about the shares and copies that remain."""
     needed, url = needed_shares(), reverse("admin:audit_deletion_changelist") + "#ledger"
-    return [*_needed_alarms(needed), *(LedgerAlarm(*alarm, url) for alarm in alarms(needed))]
+    kept = {shares.new_gid for shares in needed}
+    quorums = [quorum for quorum in holdings.old_quorums() if bytes.fromhex(quorum.gid) not in kept]
+    others = (LedgerAlarm(*alarm, url) for alarm in _copy_alarms(kept))
+    return [*_needed_alarms(needed), *_quorum_alarms(quorums, url), *others]
 
 
 def _needed_alarms(needed: Sequence[NeededShares]) -> Iterator[LedgerAlarm]:
@@ -292,15 +298,38 @@ def _needed_alarms(needed: Sequence[NeededShares]) -> Iterator[LedgerAlarm]:
         yield LedgerAlarm(title, "Keep those shares and their backups", needed[-1].since, url)
 
 
-def alarms(needed: Iterable[NeededShares]) -> Iterator[tuple[str, str, datetime]]:
-    """Yield the title, the advice and the start of each alarm about shares and copies other than the `needed` ones."""
-    kept = {shares.new_gid for shares in needed}
-    if quorums := [quorum for quorum in holdings.old_quorums() if bytes.fromhex(quorum.gid) not in kept]:
-        title = f"{len(quorums)} old quorum{pluralize(len(quorums))} could still sign"
-        advice = "Have the shares and copies destroyed, or move the funds"
-        if all(quorum.is_parked for quorum in quorums):
-            advice = "These are unused shares of an aborted reshare. They are destroyed once all old holders abort it"
-        yield title, advice, quorums[0].since
+def _quorum_alarms(quorums: Sequence[holdings.OldQuorum], url: str) -> Iterator[LedgerAlarm]:
+    """Yield the alarms about old and parked quorums. That about the aborted reshares leads to the oldest one."""
+    parked = [bytes.fromhex(quorum.gid) for quorum in quorums if quorum.is_parked]
+    rows = Reshare.objects.filter(new_gid__in=parked, state=Reshare.State.ABORTED)
+    aborted = {bytes(gid or b"").hex() for gid in rows.values_list("new_gid", flat=True)} if parked else set()
+    if others := [quorum for quorum in quorums if quorum.gid not in aborted]:
+        title = f"{len(others)} old quorum{pluralize(len(others))} could still sign"
+        yield LedgerAlarm(title, "Have the shares and copies destroyed, or move the funds", others[0].since, url)
+    if first := next((quorum for quorum in quorums if quorum.gid in aborted), None):
+        row = rows.filter(new_gid=bytes.fromhex(first.gid)).earliest("created_at")
+        more = f" and {counted(len(aborted) - 1, 'other reshare')}" if len(aborted) > 1 else ""
+        title = f"Unused shares from the aborted reshare of “{row.key_title}”{more} could still sign"
+        yield LedgerAlarm(
+            title, _advice_after_abort(row), first.since, reverse("admin:reshare_reshare_change", args=[row.pk])
+        )
+
+
+def _advice_after_abort(row: Reshare) -> str:
+    """Return why an aborted reshare's shares are still there, and who can destroy them."""
+    seen = situation_of(row).observed
+    if seen.awaited:
+        return f"They are kept until {companies(holder.keygen_id for holder in seen.awaited)} has proved its old share"
+    missing = companies(party for party in seen.old if party not in seen.against)
+    cause = f"They are kept because {missing} has not voted to abort. " if missing else ""
+    if row.new_share is not None and row.new_share.state == KeyShare.State.PARKED:
+        return f"{cause}Destroy this vertex's unused share on the reshare's page"
+    parked = holdings.standing().filter(key_id=row.identity_id, gid=row.new_gid, kind=Holding.Kind.PARKED)
+    return f"{cause}Ask {companies(holding.keygen_id for holding in parked)} to destroy the unused share"
+
+
+def _copy_alarms(kept: Collection[bytes]) -> Iterator[tuple[str, str, datetime]]:
+    """Yield the title, the advice and the start of each alarm about copies, other than those of the `kept` shares."""
     if (disputed := holdings.disputed().order_by("since").first()) is not None:
         title = "A statement about a share or copy was signed by someone other than its vertex"
         yield title, "Somebody has read a backup. Remove its holder from the quorum, or move the funds", disputed.since

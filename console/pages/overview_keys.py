@@ -28,13 +28,14 @@ ALARMS: dict[str, str] = {
     ),
     Alarm.UNSIGNED_RECEIPT: "a receipt was not signed by its holder's vertex",
     Alarm.SHARE_MISSING: "a new holder has lost its share, so keep the old shares and their backups",
-    Alarm.HOLDER_SILENT: "a new holder is not responding, so the old shares are not erased yet",
+    Alarm.HOLDER_SILENT: "a holder is not responding, so no share is destroyed yet",
     Alarm.PAIR_STATE_MISSING: "a new holder lacks a pair state, so confirmations wait until operators waive that",
     Alarm.OLD_SHARES_LOST: "the old shares may not be enough to sign, so keep the new ones",
 }
 # The alarm that a phase's headline already states, with the holder's name.
 _STATED_BY = {
     Phase.HOLDER_SILENT: Alarm.HOLDER_SILENT,
+    Phase.OLD_HOLDER_SILENT: Alarm.HOLDER_SILENT,
     Phase.ERASURE_HELD: Alarm.HOLDER_SILENT,
     Phase.PAIR_STATE_MISSING: Alarm.PAIR_STATE_MISSING,
     Phase.NEW_SHARE_LOST: Alarm.SHARE_MISSING,
@@ -61,7 +62,7 @@ class Status:
         """The sentences about problems that the headline doesn't state."""
         situation = self.now.situation
         found = [ALARMS.get(alarm, alarm) for alarm in self.reshare.alarms if alarm != _STATED_BY.get(situation.phase)]
-        if self.held and not situation.is_held and situation.phase != Phase.CHECKING:
+        if self.held and not situation.is_held and situation.phase not in (Phase.CHECKING, Phase.CHECKING_OLD):
             found.append(f"this vertex's {self.held} is held")
         return [f"{capfirst(text)}." for text in found]
 
@@ -113,7 +114,7 @@ def silent_holders(statuses: Iterable[Status]) -> Text:
     names = {
         (type(name), name): name  # a typed name equals a verified one with the same letters
         for status in statuses
-        if status.now.situation.phase == Phase.HOLDER_SILENT
+        if status.now.situation.phase in (Phase.HOLDER_SILENT, Phase.OLD_HOLDER_SILENT)
         for name in (name_of(party, status.now.names) for party in status.now.situation.waits_for)
     }
     return joined(vertex_labels(names.values())) if names else ""

@@ -323,8 +323,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "A reshare at {{ $labels.vertex }} is held, because a new holder has not proved its share."
-          description: The reshare's page names the holder. Ask it to start its vertex, and the reshare continues by itself. You can also reject the change, or waive the proof.
+          summary: "A reshare at {{ $labels.vertex }} is held, because a holder has not proved its share."
+          description: The reshare's page names the holder. Ask it to start its vertex, and the reshare continues by itself. If it stays away, the page lists what else you can do.
           manual: docs/use/quorum-changes.md#a-held-confirmation
       - alert: VertexNewPairStateMissing
         expr: max by (vertex) (vertex_alarms{alarm="pair_state_missing"}) > 0

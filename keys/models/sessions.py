@@ -140,9 +140,6 @@ class ProtocolSession(models.Model):
     awaited = 0
     parks_at_once = False  # whether the key may wait for a decision or a proof instead of receipts. Not stored either.
     outgoing: Sequence[bytes] = ()  # challenges and proofs of possession for the room. Not stored either.
-    awaits_room = False  # whether a step waits until the room is read to its end. Not stored either.
-    has_read_room: bool | None = None  # whether that has just succeeded or failed. Not stored either.
-    has_losses = False  # whether a party is recorded as lost, so that the room may never settle. Not stored either.
 
     class Meta:
         constraints = [

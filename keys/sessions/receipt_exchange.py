@@ -119,8 +119,8 @@ def _take_answer(
 ) -> ExchangeResult:
     """Store a relay's answer. If a further relay has new receipts, the session moves there.
 
-    Reports come first. Otherwise a crash could lose the report of a missing share, and keep the votes that destroy the
-    other generation.
+    Reports come first. Otherwise a crash could lose the report of a missing share, and operators could waive it as
+    silence.
     """
     entries = {
         message.body: None

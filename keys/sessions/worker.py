@@ -1,7 +1,7 @@
 """The functions by which a worker claims a session and runs it until the session ends or has to wait."""
 
 from collections import defaultdict
-from contextlib import nullcontext, suppress
+from contextlib import nullcontext
 from datetime import timedelta
 from threading import get_ident
 from typing import Any
@@ -47,11 +47,9 @@ log = structlog.get_logger()
 State = ProtocolSession.State
 CHECK_SHARE_TASK = TaskReference[str]()
 # The longest pause (seconds) before a waiting session is retried. The second value is for sessions that only wait for
-# the other parties to finish. An aborted reshare needs the first, because each retry also checks for a lost old share
-# and posts receipts that the relay has missed.
+# the other parties to finish.
 MAX_PAUSE, MAX_PAUSE_SETTLED = 60.0, 600.0
 SETTLE_WAIT = 2.0  # the most seconds that a worker waits for a key's next receipts before it parks the session
-MAX_PAGES = 100  # the most responses in which a room must be read, so that no relay can keep a worker for ever
 KEYSTORE_PATIENCE = timedelta(seconds=10)  # how long a session that has sent nothing waits for its keystore
 _busy_threads: defaultdict[str, set[int]] = defaultdict(set)  # by queue
 
@@ -259,25 +257,8 @@ def _settle(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) ->
         if handler.advance(session):
             if finish_settling(session, handler, lease):
                 return
-        elif session.awaits_room:
-            _catch_up(session, handler, lease)
         elif not _exchange(session, handler, lease):
             raise Parked
-
-
-def _catch_up(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) -> None:
-    """Read the room to its end. If the relay fails, update the key with that result, and raise Parked."""
-    session.parks_at_once = True
-    with suppress(Parked):
-        for _ in range(MAX_PAGES):
-            cursor = session.cursor
-            _exchange(session, handler, lease)
-            if session.cursor == cursor:
-                session.has_read_room = True
-                return
-    session.has_read_room = False
-    handler.advance(session)
-    raise Parked
 
 
 def finish_settling(session: ProtocolSession, handler: ReplayedHandler, lease: Lease) -> bool:

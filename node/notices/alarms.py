@@ -56,7 +56,7 @@ ALARMS = {
     "failing": ("signatures are failing", 1),
     "suspended": ("shares are suspended and won't sign until operators decide", 0),
     "share_missing": ("a new holder has lost its share, so a reshare is held", 0),
-    "holder_silent": ("a new holder has not proved its share, so a reshare is held", 5),
+    "holder_silent": ("a holder has not proved its share, so a reshare is held", 5),
     "pair_state_missing": ("a new holder lacks a pair state, so a reshare is held", 0),
     "old_shares_lost": ("old shares are lost, so a key may depend on the new shares of a reshare", 0),
     "own_missing": ("shares are missing from this vertex's keystore and can't sign", 0),

@@ -26,7 +26,7 @@ from peers.plans.state import read
 from reshare.history.selectors import account_of
 from reshare.models import BulkDeletionItem, MovedKey, Reshare
 from reshare.orders import bulk_deletions
-from reshare.possession.selectors import open_holders, open_old_quorum
+from reshare.possession.selectors import open_old_quorum
 from reshare.selectors import progress
 from reshare.status.observing import situation_of
 from reshare.status.risks import PartyChange, attendances, risks_of
@@ -64,9 +64,7 @@ def situation_in_words(reshare: Reshare) -> PlainWords:
 def holders_concerned(reshare: Reshare, trouble: str) -> str:
     """Return the companies that have caused a reshare's alarm, have `failed`, or have `aborted`. May be empty."""
     if trouble == "old_shares_lost":
-        old = open_old_quorum(reshare)
-        silent = [holder.keygen_id for holder in old.missed_among(open_holders(reshare))]
-        return companies([loss.keygen_id for loss in old.losses] + silent)
+        return companies(holder.keygen_id for holder in open_old_quorum(reshare).losses)
     parties = progress(account_of(reshare))["parties"]
     by_trouble = {
         "failed": [party["keygen_id"] for party in parties if party["failed"]],

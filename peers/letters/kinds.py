@@ -131,6 +131,7 @@ class WhichParties(Letter, frozen=True, tag="which_parties"):
     drill_days: Digests = {}  # as in `LedgerEvidence`
     attempts: Digests = {}  # the same
     possession: Annotated[list[bytes], Meta(max_length=MAX_POSSESSION)] = []  # see `reshare.ledger.proofs_by_letter`
+    without_room: Annotated[list[Hex32], Meta(max_length=MAX_LISTED)] = []  # the `attempts` whose room the sender lacks
     erasures: Annotated[list[Claim], Meta(max_length=MAX_LISTED)] = []  # see `peers.erasures`
     share_reports: Annotated[list[bytes], Meta(max_length=MAX_LISTED)] = []  # see `peers.missing_shares`
 

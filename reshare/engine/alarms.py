@@ -32,9 +32,9 @@ class Alarm(StrEnum):
     RESTORED = "restored"  # the keystore was restored from an older copy, which lacks receipts of this vertex
     UNSIGNED_RECEIPT = "unsigned_receipt"  # a receipt lacks the signature of its party's vertex
     SHARE_MISSING = "share_missing"  # a new holder has lost its share, so the old shares must stay
-    HOLDER_SILENT = "holder_silent"  # a new holder has not answered a challenge to prove its share
+    HOLDER_SILENT = "holder_silent"  # a holder has not answered a challenge to prove its share
     PAIR_STATE_MISSING = "pair_state_missing"  # a new share needs a repair once it is active, so votes wait
-    OLD_SHARES_LOST = "old_shares_lost"  # the old shares may not be enough to sign, so the new ones must stay
+    OLD_SHARES_LOST = "old_shares_lost"  # too many old shares are known to be lost, so the new ones must stay
 
 
 # The alarm for each status in which a new holder holds a reshare.
@@ -60,8 +60,7 @@ def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, snapshot: Sn
     for holder in holders if state in Reshare.OPEN else ():
         if holder.is_blocking or (holder.loss and shares_left(holders) < row.new_threshold):  # even if it is waived
             found.add(HOLDING_ALARMS[holder.concern])
-    if _lacks_old_shares(attempt.rid, state, snapshot):
-        found.add(Alarm.OLD_SHARES_LOST)
+    found.update(_old_quorum_alarms(row, state, snapshot))
     pairs = conflicts(view.attempts, view.receipts) if view.facts.conflicted else ()
     if any(attempt.rid in (pair.first.rid, pair.second.rid) for pair in pairs):
         found.add(Alarm.EQUIVOCATION)
@@ -71,17 +70,20 @@ def alarms_of(row: Reshare, attempt: Attempt, state: Reshare.State, snapshot: Sn
     return sorted(str(alarm) for alarm in found)
 
 
-def _lacks_old_shares(rid: bytes, state: Reshare.State, snapshot: Snapshot) -> bool:
-    """Return whether losses of old shares need attention. A reshare that replaces one lost holder is no such case."""
-    if (old := snapshot.old_quorums.get(rid)) is None:
-        return False
+def _old_quorum_alarms(row: Reshare, state: Reshare.State, snapshot: Snapshot) -> Iterator[Alarm]:
+    """Yield the alarms about the old holders. A reshare that replaces one lost holder raises none."""
+    rid = bytes(row.rid or b"")
     is_undecided = state in (State.RUNNING, State.VOTING)
-    if is_undecided and rid in snapshot.held_aborts:
-        return old.holds_abort or bool(old.missed_among(snapshot.holders.get(rid, ())))
     is_parked = state == State.ABORTED and snapshot.view.new.get(rid) == New.PARKED
-    if is_parked and rid in snapshot.held_aborts and not snapshot.awaits_room(rid):
-        return old.has_accidents
-    return (is_undecided or is_parked) and old.is_short and old.has_accidents
+    if (old := snapshot.old_quorums.get(rid)) is None or not (is_undecided or is_parked):
+        return
+    held = snapshot.held_aborts.get(rid, ())
+    if (old.is_short and old.has_accidents) or (held and is_undecided and old.holds_abort):
+        yield Alarm.OLD_SHARES_LOST
+    # The deadline of a party that no letter has reached raises only `hung`, because it may have nobody to ask.
+    can_ask = row.session_id is not None or bool(row.reached)
+    if held and old.awaited and not old.is_short and (can_ask or any(move.transition.order for move in held)):
+        yield Alarm.HOLDER_SILENT
 
 
 def _passed(since: datetime | None, seconds: int, now: datetime) -> bool:

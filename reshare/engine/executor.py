@@ -19,12 +19,12 @@ from audit import peer_names
 from keys.receipts import audit_heads, vertex_signatures
 from keys.sessions.move_batches import one_commit, short_waits, step_aside, together
 from keystore.directory import one_flush
-from reshare.engine.challenges import exchange_proofs
 from reshare.engine.holds import mark_holds
 from reshare.engine.lock import exclusively, those_free
 from reshare.engine.missing_shares import record_missing
 from reshare.engine.outside_room import pass_on_receipts
-from reshare.engine.snapshot import RoomReads, Snapshot, take_snapshots
+from reshare.engine.proof_exchange import exchange_proofs
+from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
 from reshare.engine.unsigned_receipts import new_holders_vertices
@@ -42,19 +42,18 @@ class _KeyProgress:
 
     share: tuple[bytes, bytes]
     results: Results
-    reads: RoomReads
     request: str = field(default_factory=request_id)
     done: set[Any] = field(init=False)
     snapshot: Snapshot = field(init=False)
     signers: dict[bytes, str] = field(default_factory=dict)  # the last result of `new_holders_vertices`
 
 
-def advance(identity: bytes, gid: bytes, *, results: Results | None = None, reads: RoomReads | None = None) -> Snapshot:
+def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> Snapshot:
     """Perform every step that the commit rule permits now, for one party and one generation of shares (`gid`).
 
     Return the snapshot after the last step. `results` has the results of protocols that have just ended, by `rid`.
     """
-    key = _KeyProgress((identity, gid), results or {}, reads or {})
+    key = _KeyProgress((identity, gid), results or {})
     if not together(_advance_free, key):
         step_aside()
         with exclusively(identity, gid):
@@ -100,8 +99,7 @@ def _advance(keys: list[_KeyProgress]) -> None:
 
 
 def _read(keys: list[_KeyProgress]) -> None:
-    reads = {row_id: read for key in keys for row_id, read in key.reads.items()}
-    for key, snapshot in zip(keys, take_snapshots([key.share for key in keys], reads), strict=True):
+    for key, snapshot in zip(keys, take_snapshots([key.share for key in keys]), strict=True):
         key.snapshot = snapshot
         # Name a joiner before its STORED lets anybody confirm, so that no page warns about a peer.
         if (signers := new_holders_vertices(snapshot)) != key.signers:

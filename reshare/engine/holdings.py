@@ -82,6 +82,12 @@ def awaits_failures(row: Reshare, snapshot: Snapshot) -> bool:
     return bool(parties_with_new_shares(bytes(row.rid or b""), map(bytes, listed), snapshot.signed))
 
 
+def has_parked_shares(row: Reshare) -> bool:
+    """Return whether a holder of a described attempt may still have its new share, and is not recorded as lost."""
+    parked = standing().filter(key_id=row.identity_id, gid=row.new_gid, kind=Holding.Kind.PARKED, lost_at=None)
+    return row.new_gid is not None and parked.exists()
+
+
 def store_old_shares(
     key_id: UUID, row: Reshare, signed: Collection[receipts.Receipt], expected: Mapping[bytes, str], *, now: datetime
 ) -> set[bytes]:

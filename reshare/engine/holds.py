@@ -25,6 +25,6 @@ def _held_step(snapshot: Snapshot, rid: bytes, *, is_confirmed: bool) -> str:
         return Deletion.Held.ERASURE.value
     is_undecided = rid not in view.facts.committed | view.facts.aborted
     is_held = any(move.transition.name == "abort" for move in snapshot.held_aborts.get(rid, ()))
-    if is_undecided and is_held and not snapshot.awaits_room(rid):
+    if is_undecided and is_held:
         return Deletion.Held.REJECTION.value
     return ""

@@ -5,28 +5,30 @@ They are read from the database, the keystore with its journal, and the receipts
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime, timedelta
-from uuid import UUID
+from datetime import datetime
 
 from keys import clock
-from keys.models import KeyShare, ProtocolSession
+from keys.models import KeyShare
 from keys.receipts import receipts
 from keys.shares.erasure import session_keys_left, share_key_exists
 from keys.shares.storage import journal_name
 from keystore import keystore
+from mpc.reshare import verify_hellos
 from reshare.engine import queries
+from reshare.engine.missing_shares import is_given_up
 from reshare.evidence import acceptor_record, other_attempts
-from reshare.evidence.counting import attempt_of, converted, counted_receipts, held_rule_receipts, rule_receipts
+from reshare.evidence.counting import attempt_of, converted, held_rule_receipts, rule_receipts
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
-from reshare.possession.old_quorum import OldQuorum, old_quorum
+from reshare.possession.old_quorum import OldQuorum, old_quorum, records_of_old
+from reshare.possession.quorums import Quorum, passed_deadlines
 from reshare.possession.reports import check_own
-from reshare.possession.status import NewHolder, new_holders
+from reshare.possession.status import Records, ShareCheck, ShareHolder, holders_of, records_of_new
 from reshare.rule import guards
 from reshare.rule.table import EnabledTransition, enabled_by_old_quorum, enabled_by_proofs
 from reshare.rule.types import (
+    Acceptor,
     Attempt,
-    Deadline,
     DeletionState,
     HolderStatus,
     New,
@@ -34,14 +36,12 @@ from reshare.rule.types import (
     Order,
     OrderKind,
     Receipt,
-    RoomRead,
     Run,
 )
 from reshare.rule.view import View, completed, given_up, unfinished
 
 OLD_STATES = [str(state) for state in Old]
 NEW_STATES = frozenset(str(state) for state in New)
-RoomReads = Mapping[UUID, RoomRead]  # the rooms that sessions have just tried to read, by the id of the attempt's row
 
 
 @dataclass(frozen=True)
@@ -57,21 +57,41 @@ class Snapshot:
     now: datetime  # time of the database server when the snapshot was taken
     signed: Sequence[receipts.Receipt] = ()  # the receipts of `view` with their bodies, and some that don't count
     has_losses: bool = False  # whether a party of an attempt is recorded as lost
-    # The following are by `rid`, and only for attempts in which proofs of possession matter now.
-    holders: dict[bytes, list[NewHolder]] = field(default_factory=dict)
-    own_checks: dict[bytes, HolderStatus] = field(default_factory=dict)  # results of reading the new share back
+    checks: dict[bytes, dict[bytes, ShareCheck]] = field(default_factory=dict)  # of read-backs, by `gid` and party
+    # The following are by `rid`, and only for attempts in which the new holders' proofs matter now.
+    holders: dict[bytes, list[ShareHolder]] = field(default_factory=dict)
     held: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # the moves that wait for proofs
     stored_holds: Mapping[bytes, tuple[str, bool]] = field(default_factory=dict)  # `Deletion.held` and `is_waiting`
-    # The following are only set if an abort depends on the old shares now, or one of them may be lost.
-    old_check: HolderStatus | None = None  # the result of reading the old share back
+    # The following are only set if somebody needs the old holders' proofs now, or one of their shares may be lost.
     old_quorums: dict[bytes, OldQuorum] = field(default_factory=dict)
     held_aborts: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # votes and discards
     messages: dict[bytes, list[bytes]] = field(default_factory=dict)  # for the room, once `advance` has ended
 
-    def awaits_room(self, rid: bytes) -> bool:
-        """Return whether an abort or a discard waits only until the attempt's session has read its room."""
-        view = replace(self.view, rooms={})
-        return any(move.transition.when(view, move.attempt, move.ballot) for move in self.held_aborts.get(rid, ()))
+    def quorum(self, rid: bytes, *, is_old: bool) -> Quorum:
+        """Return the old or the new quorum of an attempt."""
+        is_aborted, agreed = rid in self.view.facts.aborted, self.view.ordered(OrderKind.AGREE)
+        return Quorum.of(self.rows[rid], self.now, is_old=is_old, is_aborted=is_aborted, agreed=agreed)
+
+    def new_holders(self, rid: bytes, records: Records) -> list[ShareHolder]:
+        """Return the status of an attempt's new holders."""
+        quorum = self.quorum(rid, is_old=False)
+        return holders_of(quorum, self.signed, records, self.now, self.checks.get(quorum.gid, {}))
+
+    def read_old_quorums(self) -> None:
+        """Set `old_quorums` from the database and from `checks`."""
+        gid = self.view.gid
+        records, checks = records_of_old([gid])[gid], self.checks.get(gid, {})
+        for rid in self.rows:
+            self.old_quorums[rid] = old_quorum(self.quorum(rid, is_old=True), self.signed, records, self.now, checks)
+
+    def check_old_share(self) -> HolderStatus | None:
+        """Read this party's old share back, unless that is done. Return None if it has none, or has given it up."""
+        if self.old_share is None or given_up(self.view):
+            return None
+        checks = self.checks.setdefault(self.view.gid, {})
+        if self.view.me not in checks:
+            checks[self.view.me] = ShareCheck(self.old_share, check_own(self.old_share))
+        return checks[self.view.me].status
 
     def shares_without_key(self) -> list[KeyShare]:
         """Return the party's old and new shares, in any state, whose data key the keystore has not found."""
@@ -79,7 +99,7 @@ class Snapshot:
         return [share for share in (*shares, None if self.view.old_key else self.old_share) if share is not None]
 
 
-def take_snapshots(shares: Sequence[tuple[bytes, bytes]], reads: RoomReads | None = None) -> list[Snapshot]:
+def take_snapshots(shares: Sequence[tuple[bytes, bytes]]) -> list[Snapshot]:
     """Read everything that the commit rule must know about each party and generation of shares (`gid`).
 
     Their queries share the round trips to the database.
@@ -87,7 +107,7 @@ def take_snapshots(shares: Sequence[tuple[bytes, bytes]], reads: RoomReads | Non
     attempts = queries.attempts_of_each(shares)
     signed = receipts.find_by_gids(gid for _, gid in shares)
     return [
-        _with_evidence(_snapshot(*share, found, held), found, reads or {})
+        _with_evidence(_snapshot(*share, found, held), found)
         for share, found, held in zip(shares, attempts, signed, strict=True)
     ]
 
@@ -124,7 +144,8 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
         deletions=deletions,
         receipts=frozenset([*counted, *more]),
         runs={rid: Run(row.run) for rid, row in rows.items() if row.run},
-        overdue=frozenset(_overdue(rows.values(), now)),
+        named_dealer=frozenset(rid for rid, row in rows.items() if _has_failed_as_dealer(identity, row, record)),
+        overdue=frozenset((deadline, rid) for rid, row in rows.items() for deadline in passed_deadlines(row, now)),
     )
     # Search for session keys only while they matter, which is when this party would sign DELETED without them.
     attests = record.accepted is not None and any(
@@ -136,22 +157,13 @@ def _snapshot(identity: bytes, gid: bytes, found: list[queries.FoundAttempt], he
     return Snapshot(view, rows, old_share, now, signed, any(attempt.has_losses for attempt in found))
 
 
-def _with_evidence(snapshot: Snapshot, found: list[queries.FoundAttempt], reads: RoomReads) -> Snapshot:
+def _with_evidence(snapshot: Snapshot, found: list[queries.FoundAttempt]) -> Snapshot:
     """Add what is known about the shares of both generations, and the moves that wait for more."""
     forward, back = enabled_by_proofs(snapshot.view), enabled_by_old_quorum(snapshot.view)
-    snapshot = _with_old_quorums(_with_holders(snapshot, found, forward, back), found, is_wanted=bool(back))
-    if back:
-        snapshot = replace(snapshot, view=replace(snapshot.view, rooms=_unread_rooms(snapshot.rows, reads)))
+    snapshot = _with_old_holders(_with_new_holders(snapshot, found, forward), found, is_wanted=bool(back))
     held, held_aborts = _held_among(forward, snapshot.view), _held_among(back, snapshot.view)
     stored_holds = {each.rid: (each.held or "", bool(each.is_waiting)) for each in found}
     return replace(snapshot, held=held, held_aborts=held_aborts, stored_holds=stored_holds)
-
-
-def _unread_rooms(rows: Mapping[bytes, Reshare], reads: RoomReads) -> dict[bytes, RoomRead]:
-    sessions = ProtocolSession.objects.filter(reshare__in=list(rows.values()), finished_at=None)
-    settling = set(sessions.filter(state=ProtocolSession.State.SETTLING).values_list("id", flat=True))
-    rooms = {rid: reads.get(row.id, RoomRead.DUE) for rid, row in rows.items() if row.session_id in settling}
-    return {rid: read for rid, read in rooms.items() if read != RoomRead.DONE}
 
 
 def _held_among(moves: Iterable[EnabledTransition], view: View) -> dict[bytes, list[EnabledTransition]]:
@@ -162,56 +174,60 @@ def _held_among(moves: Iterable[EnabledTransition], view: View) -> dict[bytes, l
     return held
 
 
-def check_old_share(view: View, share: KeyShare | None) -> HolderStatus | None:
-    """Read this party's old share back. Return None if it never had one, or has given it up."""
-    return None if share is None or given_up(view) else check_own(share)
-
-
-def _with_old_quorums(snapshot: Snapshot, found: list[queries.FoundAttempt], *, is_wanted: bool) -> Snapshot:
-    """Add the losses of old shares. If an abort depends on them (`is_wanted`), read this party's share back first."""
-    view, share = snapshot.view, snapshot.old_share
-    is_own_gone = share is not None and not view.old_key and not given_up(view)
-    has_records = any(attempt.has_old_reports or attempt.has_losses for attempt in found)
-    if completed(view) or not (is_wanted or is_own_gone or has_records):
-        return snapshot
-    own = check_old_share(view, share) if is_wanted or is_own_gone else None
-    quorums = {rid: old_quorum(row, snapshot.signed, own=own) for rid, row in snapshot.rows.items()}
-    losses = {party for quorum in quorums.values() for party in quorum.lost}
-    if share is not None and own != HolderStatus.PROVED and is_wanted:  # also if the keystore can't tell
-        losses.add(view.me)
-    overrides = {Order(OrderKind.OVERRIDE, rid) for rid, quorum in quorums.items() if quorum.is_overridden}
-    view = replace(
-        view, old_reads_back=own == HolderStatus.PROVED, old_losses=frozenset(losses), orders=view.orders | overrides
-    )
-    return replace(snapshot, view=view, old_check=own, old_quorums=quorums)
-
-
-def _with_holders(
-    snapshot: Snapshot,
-    found: list[queries.FoundAttempt],
-    forward: Sequence[EnabledTransition],
-    back: Sequence[EnabledTransition],
-) -> Snapshot:
-    """Add the new holders' statuses. If a `forward` move depends on them, read this party's new share back first."""
+def _with_old_holders(snapshot: Snapshot, found: list[queries.FoundAttempt], *, is_wanted: bool) -> Snapshot:
+    """Add the old holders' statuses. If a move depends on them (`is_wanted`), read this vertex's shares back first."""
     view = snapshot.view
-    proving = {move.attempt.rid for move in forward if move.attempt}
-    late = {move.attempt.rid for move in back if move.attempt and move.transition.name == "abort late"}
-    for attempt in found:
-        row, is_wanted = attempt.row, attempt.rid in proving | late
-        if attempt.rid in proving and view.me.hex() in row.new_parties:
-            snapshot.own_checks[attempt.rid] = check_own(row.new_share)
-        is_own_gone = row.new_share is not None and attempt.rid not in view.new_keys and row.state in Reshare.OPEN
-        if row.new_gid and (is_wanted or is_own_gone or attempt.has_proofs or attempt.has_losses or row.wants_proofs):
-            counted, own = counted_receipts(row, snapshot.signed), snapshot.own_checks.get(attempt.rid)
-            snapshot.holders[attempt.rid] = new_holders(
-                row, counted, snapshot.now, own=own, has_records=attempt.has_proofs or attempt.has_losses
-            )
-    holders = {rid: [each.evidence for each in known] for rid, known in snapshot.holders.items()}
-    silent = {
-        rid: frozenset(each.party for each in known if each.is_silent and not each.here)
-        for rid, known in snapshot.holders.items()
+    is_own_gone = snapshot.old_share is not None and not view.old_key and not given_up(view)
+    has_records = any(each.has_old_proofs or each.has_losses or each.row.override for each in found)
+    if not found or completed(view) or not (is_wanted or is_own_gone or has_records):
+        return snapshot
+    own = snapshot.check_old_share() if is_wanted or is_own_gone else None
+    if is_wanted:
+        _check_other_parties(snapshot, view.gid, map(bytes.fromhex, found[0].row.old_parties))
+    snapshot.read_old_quorums()
+    # An earlier read-back of the own share may be stored, but only the one that was just made counts.
+    unread = set() if own == HolderStatus.PROVED else {view.me}
+    proved = {rid: old.proved - unread for rid, old in snapshot.old_quorums.items()}
+    overrides = {
+        Order(OrderKind.OVERRIDE, rid) for rid, old in snapshot.old_quorums.items() if old.permits_override(proved[rid])
     }
-    return replace(snapshot, view=replace(view, holders=holders, silent=silent))
+    view = replace(view, old_reads_back=own == HolderStatus.PROVED, proved_old=proved, orders=view.orders | overrides)
+    return replace(snapshot, view=view)
+
+
+def _with_new_holders(
+    snapshot: Snapshot, found: list[queries.FoundAttempt], forward: Sequence[EnabledTransition]
+) -> Snapshot:
+    """Add the new holders' statuses. If a `forward` move depends on them, read this vertex's shares back first."""
+    view, proving = snapshot.view, {move.attempt.rid for move in forward if move.attempt}
+    for attempt in found:
+        row, is_wanted, has_records = attempt.row, attempt.rid in proving, attempt.has_proofs or attempt.has_losses
+        is_own_gone = row.new_share is not None and attempt.rid not in view.new_keys and row.state in Reshare.OPEN
+        if row.new_gid is None or not (is_wanted or is_own_gone or has_records or row.wants_proofs):
+            continue
+        gid, records = bytes(row.new_gid), records_of_new(row) if has_records else Records()
+        if is_wanted and view.me.hex() in row.new_parties:
+            snapshot.checks[gid] = {view.me: ShareCheck(row.new_share, check_own(row.new_share))}
+        holders = snapshot.new_holders(attempt.rid, records)
+        if is_wanted and _check_other_parties(
+            snapshot, gid, (each.party for each in holders if not each.evidence.passes)
+        ):
+            holders = snapshot.new_holders(attempt.rid, records)
+        snapshot.holders[attempt.rid] = holders
+    evidence = {rid: [each.evidence for each in known] for rid, known in snapshot.holders.items()}
+    return replace(snapshot, view=replace(view, holders=evidence))
+
+
+def _check_other_parties(snapshot: Snapshot, gid: bytes, parties: Iterable[bytes]) -> bool:
+    """Read back the shares that these parties have on this vertex, instead of asking. Return whether there are any."""
+    if not (others := set(parties) - {snapshot.view.me}):
+        return False
+    shares = KeyShare.objects.filter(gid=gid, identity__public__in=others, state__in=KeyShare.LIVING)
+    checks = snapshot.checks.setdefault(gid, {})
+    for share in shares.select_related("identity"):
+        if not is_given_up(share) and (status := check_own(share)) != HolderStatus.SILENT:
+            checks[bytes(share.identity.public)] = ShareCheck(share, status)
+    return not others.isdisjoint(checks)
 
 
 def _attempts(
@@ -254,6 +270,13 @@ def _orders(view: View, rows: dict[bytes, Reshare], has_orders: bool) -> frozens
     )
 
 
+def _has_failed_as_dealer(identity: bytes, row: Reshare, record: Acceptor) -> bool:
+    """Return whether a party had to deal in an attempt that has failed here. That matters only until it has voted."""
+    if row.run != Reshare.Run.FAILED or record.vote(bytes(row.rid or b"")) is not None or row.hellos is None:
+        return False
+    return identity in verify_hellos(bytes(row.hellos)).dealers
+
+
 def _new_state(row: Reshare) -> New | None:
     """Return the state of the new share that an attempt made, or None if there is no such share.
 
@@ -293,10 +316,3 @@ def _new_key_exists(identity: bytes, row: Reshare) -> bool:
     if row.new_gid is None:
         return False
     return keystore().journal.read(journal_name(identity, bytes(row.new_gid))) is not None
-
-
-def _overdue(rows: Iterable[Reshare], now: datetime) -> Iterable[tuple[Deadline, bytes]]:
-    for row in rows:
-        for deadline, seconds in ((Deadline.STORE_BY, row.store_by), (Deadline.VOTE_BY, row.vote_by)):
-            if row.began_at and seconds is not None and now > row.began_at + timedelta(seconds=seconds):
-                yield deadline, bytes(row.rid or b"")

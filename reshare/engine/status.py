@@ -10,7 +10,7 @@ from mpc.identity import encode_keygen_id
 from reshare import webhook_events
 from reshare.engine import deletions, queries
 from reshare.engine.alarms import alarms_of
-from reshare.engine.holdings import awaits_failures, update_holdings
+from reshare.engine.holdings import awaits_failures, has_parked_shares, update_holdings
 from reshare.engine.losses import Losses, losses_of, report_change
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.suspension import update_suspension
@@ -77,7 +77,8 @@ def deleted_by(attempt: Attempt, view: View) -> set[bytes]:
 def _is_over(state: Reshare.State, attempt: Attempt, view: View, losses: Losses) -> bool:
     """Return whether this attempt is over, so that this party needs no further receipt about it.
 
-    A complete one is over only when each new party has signed COMPLETED, or is lost.
+    A complete one is over only when each new party has signed COMPLETED, or is lost. An aborted one can also end by
+    `_update_end_of_abort`.
     """
     if state == State.ABORTED:
         return losses.is_final or bool(view.facts.completed)
@@ -85,6 +86,17 @@ def _is_over(state: Reshare.State, attempt: Attempt, view: View, losses: Losses)
         signers = {r.party for r in view.receipts if r.kind == Kind.COMPLETED and r.rid == attempt.rid}
         return signers | losses.parties >= set(attempt.new)
     return state == State.SUPERSEDED
+
+
+def _update_end_of_abort(row: Reshare, snapshot: Snapshot) -> None:
+    """End an aborted attempt once the ledger shows that no new share is left, so that nobody needs proofs for it.
+
+    Call this after the holdings are updated.
+    """
+    is_over = not has_parked_shares(row) and not awaits_failures(row, snapshot)
+    if is_over != (row.ended_at is not None):
+        row.ended_at = snapshot.now if is_over else None
+        Reshare.objects.filter(id=row.id).update(ended_at=row.ended_at)
 
 
 def missing_receipts(attempt: Attempt, view: View) -> int:
@@ -137,8 +149,8 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
             "ended_at": _is_over(state, attempt, snapshot.view, losses) and not awaits_failures(row, snapshot),
         }
         changes |= {field: now for field, holds in reached.items() if holds and getattr(row, field) is None}
-        if row.lost_at is not None and not losses.is_final:
-            changes |= {field: None for field in ("lost_at", "ended_at") if not reached[field]}
+        if (row.lost_at is not None and not losses.is_final) or row.state == State.ABORTED != state:
+            changes |= {field: None for field in ("lost_at", "ended_at") if getattr(row, field) and not reached[field]}
         if row.erased_at is None and row.old_share is not None and row.old_share.erased_at is not None:
             changes["erased_at"] = row.old_share.erased_at
         signers = expected_in(row, snapshot)
@@ -171,6 +183,8 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
                 audit.record(action="reshare.alarms", actor="system", subject=str(row.id), data=data)
         for field, value in changes.items():
             setattr(row, field, value)
+        if state == State.ABORTED and not reached["ended_at"]:
+            _update_end_of_abort(row, snapshot)
         if awaits_decision(row, snapshot.view) or (row.old_share and has_ended and row.moved_id is not None):
             waiting.append(row)
     return waiting

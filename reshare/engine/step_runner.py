@@ -332,11 +332,16 @@ class StepRunner:
             except ShareUnusable:  # the party's other receipts must still be sent
                 log.exception("new_share_unreadable", reshare=str(self._row(receipt.rid).id))
                 return
+        try:
+            identity = self._identity()
+        except ShareUnusable:  # the steps that need no signature, such as an erasure, must still be taken
+            log.exception("identity_key_unusable", gid=self._snapshot.view.gid.hex())
+            return
         row = self._snapshot.rows.get(receipt.rid)  # None if a restored database lacks the attempt's row
         head = audit_heads.field_for(self._party(), self._head)
         vertex = self._own_key()
         encoded = vertex_signatures.issue(
-            self._identity(),
+            identity,
             vertex,
             kind=str(receipt.kind),
             subject=receipt.rid,

@@ -1,13 +1,16 @@
-"""The old holders that were not in a reshare's room: whether they know of it, and which file people must carry next."""
+"""The holders outside a reshare's room: whether they know of it, and which file people must carry next."""
 
 from collections.abc import Collection, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from enum import StrEnum
 
 from audit import peer_names
+from keys import clock
 from keys.receipts.receipts import find
 from keys.receipts.signed import ABORTED, COMPLETED, CONFIRMED, DELETED, STORED, Receipt
 from mpc.identity import encode_keygen_id
+from reshare.engine.alarms import Alarm
+from reshare.engine.outside_room import overdue_parties
 from reshare.evidence.counting import counted_receipts
 from reshare.evidence.preimages import absent_parties
 from reshare.models import Reshare
@@ -36,13 +39,16 @@ class Purpose(StrEnum):
     ERASE = "erase"  # they erase their old shares
     WARN = "warn"  # they learn that a new share is missing, so that their operators don't waive it as silence
     REPORT = "report"  # they were in the room, and learn of this vertex's vote or erasure
+    FETCH = "fetch"  # they were in the room, and answer with the receipts that this vertex lacks
+    REMIND = "remind"  # their receipts are overdue, perhaps because they have lost the room
 
 
 @dataclass(frozen=True)
 class Delivery:
     """The key's file of receipts, which people must carry from this vertex to others, and their answer back.
 
-    For `REPORT`, any one of the `recipients` suffices. `is_blocking` is true if the reshare can't complete without it.
+    For `REPORT` and `FETCH`, any one of the `recipients` suffices. `is_blocking` is true if the reshare can't complete
+    without it.
     """
 
     purpose: Purpose
@@ -64,9 +70,9 @@ def absences_of(row: Reshare) -> Absences:
     """Return who is outside an attempt's room, from the database alone, so that `web` can call this."""
     if row.state not in (State.VOTING, State.COMMITTED, State.COMPLETE, State.CLEAN):
         return Absences([])
-    if not (absent := absent_parties(row)):
+    absent, me = absent_parties(row), bytes(row.identity.public)
+    if not absent and row.session_id is not None and row.committed_at is None:
         return Absences([])
-    me = bytes(row.identity.public)
     receipts = counted_receipts(row, (receipt for _, receipt in find(bytes(row.rid or b""))))
     known = _parties_with_letters(row)
     reached = known.intersection(map(bytes.fromhex, row.reached))
@@ -74,11 +80,12 @@ def absences_of(row: Reshare) -> Absences:
     by_letter = known if row.completed_at is not None else reached
     told = {*map(bytes.fromhex, row.reached), *(receipt.party for receipt in receipts)}
     holders = [AbsentHolder(party, party in told, party in known) for party in sorted(absent - {me})]
-    if me not in absent or row.session_id is not None:  # a leaver without a share is in the room, but doesn't deal
-        return Absences(holders, _delivery_from_room(row, absent - by_letter, receipts))
-    in_room = {bytes.fromhex(party) for party in (*row.old_parties, *row.new_parties)} - absent
-    delivery = None if in_room & by_letter else _delivery_to_room(row, in_room, receipts)
-    return Absences(holders, delivery, is_here=True, can_ask=bool(in_room & reached))
+    in_room = {bytes.fromhex(party) for party in (*row.old_parties, *row.new_parties)} - absent - {me}
+    if row.session_id is not None or (me not in absent and in_room & known):
+        overdue = overdue_parties(row, receipts, clock.now()) - absent - by_letter
+        return Absences(holders, _with_overdue(_delivery_from_room(row, absent - by_letter, receipts), overdue))
+    delivery = None if in_room & by_letter else _delivery_to_room(row, in_room, receipts, was_absent=me in absent)
+    return Absences(holders, delivery, is_here=me in absent, can_ask=bool(in_room & reached))
 
 
 def _parties_with_letters(row: Reshare) -> set[bytes]:
@@ -107,10 +114,22 @@ def _delivery_from_room(row: Reshare, unreached: set[bytes], receipts: Sequence[
     return Delivery(Purpose.VOTE if is_voting else Purpose.ERASE, sorted(recipients), is_blocking)
 
 
-def _delivery_to_room(row: Reshare, in_room: Collection[bytes], receipts: Sequence[Receipt]) -> Delivery | None:
-    """Return the answer that an absent party owes. It can't know whether the room has it, until that is complete."""
+def _with_overdue(delivery: Delivery | None, overdue: set[bytes]) -> Delivery | None:
+    """Add the parties that were in the room, and may have lost it."""
+    if not overdue or (delivery is not None and delivery.purpose != Purpose.ERASE):
+        return delivery
+    if delivery is None:
+        return Delivery(Purpose.REMIND, sorted(overdue), is_blocking=False)
+    return replace(delivery, recipients=sorted(overdue.union(delivery.recipients)))
+
+
+def _delivery_to_room(
+    row: Reshare, in_room: Collection[bytes], receipts: Sequence[Receipt], *, was_absent: bool
+) -> Delivery | None:
+    """Return the file that a party outside the room needs to send. It can't know what the room has, until the end."""
     if bytes(row.identity.public) not in _signers(receipts, CONFIRMED, ABORTED, DELETED):
-        return None
+        needs_news = row.state in Reshare.OPEN and (not was_absent or Alarm.HUNG in row.alarms)
+        return Delivery(Purpose.FETCH, sorted(in_room), is_blocking=False) if needs_news else None
     if row.completed_at is not None and _signers(receipts, COMPLETED):
         return None
     return Delivery(Purpose.REPORT, sorted(in_room), is_blocking=row.state != State.VOTING)

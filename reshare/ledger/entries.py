@@ -4,7 +4,7 @@ An entry proves itself, so its carrier needs no trust. `reshare.ledger.intake` v
 """
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Set
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
@@ -26,7 +26,7 @@ from mpc.hashing import TH
 from reshare.evidence import preimages
 from reshare.evidence.counting import attempt_of, rule_receipts
 from reshare.ledger.kits import StandingKit, with_drills
-from reshare.models import ProofChallenge, Reshare
+from reshare.models import Reshare
 from reshare.possession.carried_reports import signed_reports
 from reshare.rule import facts
 from vertex.errors import ApiError
@@ -48,7 +48,7 @@ class LedgerEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     drills: _Signed = []  # without dates
     dated_drills: _Signed = []
     drills_stored_on: _Days = {}  # by `KitDrill.id`
-    reports: _Signed = []  # of an open attempt's holders, that a share is missing or was found
+    reports: _Signed = []  # that a holder's share is missing or was found, until an attempt is complete
 
 
 @dataclass(frozen=True)
@@ -164,9 +164,9 @@ class GenerationEvidence:
         `with_open` adds the attempts without an outcome.
         """
         making = Reshare.objects.filter(identity=self.key_id, new_gid=self.gid, ended_at=None)
-        yield from map(_entry_of, [*making.exclude(completed_at=None).defer("hellos"), *self.decided])
-        for row in self._open if with_open else ():
-            reports = [bytes(report.message or b"") for report in signed_reports(row)]
+        yield from map(_entry_of, making.exclude(completed_at=None).defer("hellos"))
+        for row in [*self.decided, *(self._open if with_open else ())]:
+            reports = [] if self.facts.completed else [bytes(report.message or b"") for report in signed_reports(row)]
             yield msgspec.structs.replace(_entry_of(row), reports=reports)
         if self.declared:
             yield LedgerEntry(self.gid, declarations=self.declared[: receipts.MAX_RECEIPTS])
@@ -179,22 +179,6 @@ class GenerationEvidence:
                 dated_drills=[bytes(drill.dated) for drill in drills if drill.dated is not None],
                 drills_stored_on={drill.id: drill.counts_from for drill in drills if drill.dated is None},
             )
-
-    def needs_letters(self, parties: Set[bytes]) -> bool:
-        """Return whether an attempt's room doesn't connect this vertex with the one that has these parties."""
-        if any(not parties.isdisjoint(preimages.absent_parties(row)) for row in self.attempts):
-            return True
-        return self._has_no_room or not parties.isdisjoint(self._asking_by_letter)
-
-    @cached_property
-    def _asking_by_letter(self) -> set[bytes]:
-        """The parties whose challenges came by letter. One that was in the room has lost it with its database."""
-        asked = ProofChallenge.objects.filter(reshare__gid=self.gid, reshare__state__in=Reshare.OPEN, letters__gt=0)
-        return set(map(bytes, asked.values_list("party", flat=True))) if self.attempts else set()
-
-    @cached_property
-    def _has_no_room(self) -> bool:
-        return bool(self.attempts) and Reshare.objects.filter(gid=self.gid, session=None, ended_at=None).exists()
 
     def audience(self) -> set[bytes]:
         """Return the parties that may learn this evidence: those of this generation, its attempts, and later ones."""

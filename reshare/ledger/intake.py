@@ -195,12 +195,13 @@ def _tell_own_absent_parties(gid: bytes, attempts: Iterable[Reshare]) -> None:
             receive(rid=rid, bundle=bundle, actor="system")
         own = set(map(bytes, Reshare.objects.filter(rid=rid).values_list("identity__public", flat=True)))
         record_reached(gid, own)
-        proofs_by_letter.receive([gid], list(proofs_by_letter.messages_for(gid, own)))
+        between = proofs_by_letter.Correspondence(gid, ()).messages_for(own)
+        proofs_by_letter.receive([gid], list(between))
 
 
 def record_reached(gid: bytes, parties: Collection[bytes]) -> None:
-    """Record that these parties get the receipts of a generation's open attempts without files."""
-    for row in Reshare.objects.filter(gid=gid, state__in=Reshare.OPEN).only("reached", "old_parties", "new_parties"):
+    """Record that these parties get the receipts of a generation's attempts without files."""
+    for row in Reshare.objects.filter(gid=gid, ended_at=None).only("reached", "old_parties", "new_parties"):
         reached = {party.hex() for party in parties}.intersection([*row.old_parties, *row.new_parties])
         if not reached <= set(row.reached):
             Reshare.objects.filter(id=row.id).update(reached=sorted(reached.union(row.reached)))

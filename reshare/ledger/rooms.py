@@ -32,7 +32,8 @@ def inheritance_of(row: Reshare) -> list[bytes]:
     return [message for message in messages if len(message) <= _MAX_BYTES]
 
 
-def receive_message(message: bytes) -> None:
-    """Store the entry in another party's message, if it is valid."""
+def receive_message(message: bytes) -> bool:
+    """Store the entry in another party's message, if it is valid. Return whether it had anything new."""
     with suppress(msgspec.MsgspecError, UnicodeError, RecursionError, ApiError):
-        take([msgspec.msgpack.decode(message[:_MAX_BYTES], type=LedgerEntry)], actor="system")
+        return bool(take([msgspec.msgpack.decode(message[:_MAX_BYTES], type=LedgerEntry)], actor="system"))
+    return False

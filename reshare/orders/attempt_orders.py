@@ -27,10 +27,11 @@ from vertex.errors import ApiError
 State = Reshare.State
 
 
-def add_order(row: Reshare, kind: OrderKind, *, actor: str, reason: str) -> None:
+def add_order(row: Reshare, kind: OrderKind, *, actor: str, reason: str, is_automatic: bool = False) -> None:
     """Add an order to an attempt's row, which the caller must have locked in its transaction."""
     if kind not in row.orders:
-        row.orders |= {str(kind): {"actor": actor, "at": timezone.now().isoformat(), "reason": reason}}
+        order = {"actor": actor, "at": timezone.now().isoformat(), "reason": reason}
+        row.orders |= {str(kind): {**order, "automatic": True} if is_automatic else order}
         queries.store_orders_later(row)
     wake_worker(row)
 
@@ -55,7 +56,7 @@ def _locked(deletion: Deletion) -> Reshare:
     return row
 
 
-def order_deletion(*, deletion: Deletion, actor: str, previous: str, **_: Any) -> None:
+def order_deletion(*, deletion: Deletion, actor: str, previous: str, is_automatic: bool, **_: Any) -> None:
     """Store the confirmation of a deletion as an order for the commit rule.
 
     A party that has voted to abort (`previous` is `aborted`) can't vote again. So it is ordered to erase its share once
@@ -66,7 +67,7 @@ def order_deletion(*, deletion: Deletion, actor: str, previous: str, **_: Any) -
     if row.state in (State.FAILED, State.CLEAN, State.SUPERSEDED):
         raise ApiError("already_voted", "this reshare has ended, so the deletion can no longer be confirmed")
     kind = OrderKind.ERASE if previous == Deletion.State.ABORTED else OrderKind.CONFIRM
-    add_order(row, kind, actor=actor, reason=deletion.reason)
+    add_order(row, kind, actor=actor, reason=deletion.reason, is_automatic=is_automatic)
     if deletion.exports_destroyed and deletion.key_id is not None:
         state_backups_destroyed({deletion.key_id: len(deletion.statement["exports"])})
     webhook_events.deletion_changed(row, deletion, Deletion.State.CONFIRMED)
@@ -124,7 +125,7 @@ def confirm_by_policy(row_id: UUID) -> bool:
         return False
     if deletion.state != Deletion.State.PENDING:
         return False
-    audit.deletion_confirm(deletion_id=deletion.id, actor="system", reason="policy")
+    audit.deletion_confirm(deletion_id=deletion.id, actor="system", reason="policy", is_automatic=True)
     return True
 
 

@@ -13,7 +13,7 @@ from keys.names import verified_names
 from reshare.models import BulkDeletionItem, Move, Reshare
 from reshare.orders import queries
 from reshare.possession.selectors import with_shares
-from reshare.possession.status import NewHolder, holders_now
+from reshare.possession.status import ShareHolder, holders_now
 from reshare.status.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
 from reshare.status.risks import PartyChange, attendances, risks_of
 
@@ -96,7 +96,7 @@ def _state(deletion: Deletion, row: Reshare | None, exported: Collection[UUID], 
     return State.ALARM if row.alarms else State.WAITING
 
 
-def _lacks_proof(holder: NewHolder) -> bool:
+def _lacks_proof(holder: ShareHolder) -> bool:
     """Return whether a holder has failed to prove its share.
 
     A proof that has merely aged is no obstacle, because the vote itself asks for a fresh one and waits for it.

@@ -6,8 +6,8 @@
   It also ends the alarm about receipts that their vertex has not signed.
 * `discard` destroys the new share of an aborted attempt.
 * `waive` lets the vote and the erasure go ahead without the proofs of some new holders. It is stored in `waivers`.
-* `override` lets this party give up the new shares although the old ones may be lost. It is stored in
-  `accepted_losses`.
+* `override` lets this party give up the new shares although the old ones are not proved. It is stored in
+  `override`.
 """
 
 from abc import abstractmethod
@@ -24,13 +24,13 @@ from keys.models import KeyShare, Receipt
 from mpc.identity import decode_keygen_id
 from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
-from reshare.orders import moves, queries, sharing_orders, waivers
+from reshare.orders import moves, overrides, queries, sharing_orders, waivers
 from reshare.orders.attempt_orders import add_order
 from reshare.orders.wake import wake_worker
 from reshare.possession.old_quorum import OldQuorum, old_quorum_now
 from reshare.possession.outages import WAIVE
 from reshare.possession.status import holders_now, shares_left
-from reshare.rule.facts import is_kept
+from reshare.rule import facts
 from reshare.rule.types import VOTES, OrderKind
 from vertex.errors import ApiError
 
@@ -151,8 +151,8 @@ class Discard(AttemptDecisionKind):
     title = "Destroy the unused share"
     meaning = (
         "Enough holders have aborted this reshare. This vertex has kept its new share in case other holders completed "
-        "the reshare anyway. Once destroyed, the share can't be recovered, so it can't replace old shares that are "
-        "lost later."
+        "the reshare anyway. It destroys the share once enough old holders have proved theirs. The share then can't "
+        "replace old shares that are lost later."
     )
     order = OrderKind.DROP
 
@@ -170,45 +170,58 @@ def _has_parked_share(row: Reshare) -> bool:
 
 
 def _doubt_about_discarding(row: Reshare, old: OldQuorum) -> str | None:
-    """Return why the commit rule would keep a parked share despite an order, or None if it wouldn't."""
+    """Return why the commit rule would keep a parked share despite an order, whoever answers, or None."""
     if old.is_overridden:
         return None
     if old.is_short:
         return "too few old shares are left to sign"
     attempt = attempt_of(row)
-    if not is_kept(attempt, held_rule_receipts(attempt.rid, row), old.lost):
-        return f"fewer than {attempt.t} old holders have voted to abort and still have their shares"
+    if attempt.rid not in facts.count([attempt], list(held_rule_receipts(attempt.rid, row))).kept:
+        return f"fewer than {attempt.t} old holders have voted to abort"
     return None
 
 
-class Override(AttemptDecisionKind):
+class MoveWideKind(AttemptDecisionKind):
+    """A kind of decision that also covers the other keys of the attempt's move."""
+
+    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
+        move_id = Reshare.objects.filter(id=UUID(subject)).values_list("moved__move", flat=True).first()
+        if move_id is not None:
+            queries.lock_move_later(move_id)
+        question = super().question(subject, arguments)
+        owners = moves.owner_actors(move_id) if move_id is not None else frozenset()
+        return replace(question, involved=question.involved | owners)
+
+
+class Override(MoveWideKind):
     name = "override"
     title = "Give up the new shares anyway"
     meaning = (
-        "This vertex keeps this reshare alive because the old shares may not be enough to sign. With this decision, a "
-        "rejection or the deadline makes it vote to abort, and it may destroy its new share once the reshare is "
-        "aborted. Use it only if a report of a loss is false, or if the key is no longer needed. A further loss "
-        "cancels this decision."
+        "This vertex keeps this reshare alive because too few old holders have proved their shares. With this "
+        "decision, a rejection or the deadline makes it vote to abort, and it may destroy its new share once the "
+        "reshare is aborted. Use it only if you have checked that the old shares exist, or if the key is no longer "
+        "needed. If the reshare has several keys, this applies to the same vertices in all of them. It ends after a "
+        "day, when one of these holders responds, or when another one is lost or silent."
     )
-    done = "Lost old shares no longer keep this vertex from giving up the new ones."
+    done = "These holders no longer keep this vertex from giving up the new shares."
     condition = "confirm that you accept that the key may be lost for good"
 
     def refusal(self, row: Reshare) -> tuple[str, str] | None:
         if _has_parked_share(row):
-            is_needed = _doubt_about_discarding(row, old_quorum_now(row)) is not None
+            old = old_quorum_now(row)
+            is_needed = _doubt_about_discarding(row, old) is not None or bool(old.awaited)
         else:
-            is_needed = _may_vote(row) and old_quorum_now(row).holds_abort
+            is_needed = _may_vote(row) and ((old := old_quorum_now(row)).holds_abort or bool(old.awaited))
         if not is_needed:
-            return "bad_request_params", "no lost old share keeps this vertex from aborting or discarding this reshare"
+            text = "no lost or silent old holder keeps this vertex from aborting or discarding this reshare"
+            return "bad_request_params", text
         return None
 
     def carry_out(self, decision: Decision) -> None:
-        row = _locked(decision.subject)
-        Reshare.objects.filter(id=row.id).update(accepted_losses=decision.statement["losses"])
-        wake_worker(row)
+        overrides.store_override(_locked(decision.subject), decision.statement["losses"], clock.now())
 
     def is_ordered(self, row: Reshare) -> bool:
-        return row.accepted_losses is not None and old_quorum_now(row).is_overridden
+        return row.override is not None and old_quorum_now(row).is_overridden
 
 
 def _may_vote(row: Reshare) -> bool:
@@ -217,7 +230,7 @@ def _may_vote(row: Reshare) -> bool:
     return not Receipt.objects.filter(subject=row.rid, party=row.identity.public, kind__in=VOTES).exists()
 
 
-class Waive(AttemptDecisionKind):
+class Waive(MoveWideKind):
     name = WAIVE
     title = "Waive the missing proofs"
     meaning = (
@@ -238,14 +251,6 @@ class Waive(AttemptDecisionKind):
         if shares_left(holders) < row.new_threshold:
             return "bad_request_params", "too few new shares are left to sign: reject or supersede this reshare"
         return None
-
-    def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
-        move_id = Reshare.objects.filter(id=UUID(subject)).values_list("moved__move", flat=True).first()
-        if move_id is not None:
-            queries.lock_move_later(move_id)
-        question = super().question(subject, arguments)
-        owners = moves.owner_actors(move_id) if move_id is not None else frozenset()
-        return replace(question, involved=question.involved | owners)
 
     def carry_out(self, decision: Decision) -> None:
         waivers.store_waivers(_locked(decision.subject), decision.statement["holders"], clock.now())
@@ -273,7 +278,7 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
         holders = waivers.describe_waivable(row)
         return {"decision": name, "reshare": str(row.id), "rid": row.attempt, "holders": holders}
     if name == Override.name:
-        losses = [loss.to_data() for loss in old_quorum_now(row).losses]
+        losses = overrides.describe_doubts(row)
         return {"decision": name, "reshare": str(row.id), "rid": row.attempt, "losses": losses}
     return {
         "decision": name,

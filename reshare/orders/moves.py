@@ -198,6 +198,7 @@ def confirm_deletions(*moved_ids: int) -> set[int]:
                     reason=move_reason(move.id),
                     proposed_by=move.proposed_by,
                     exports_destroyed=True,  # or else the key would not be ready, or would have changed
+                    is_automatic=True,
                 )
             confirmed.add(key.pk)
         except ApiError:  # another worker, or an operator, has just decided about it

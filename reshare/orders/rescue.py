@@ -21,7 +21,8 @@ from keys.policies.approval_life import is_in_force
 from keys.policies.check import refusal_now
 from keys.shares.bans import lock_share
 from keys.shares.permissions import require_policies_attached
-from reshare.models import Reshare
+from reshare.models import Reshare, ShareReport
+from reshare.possession.messages import ShareState
 from reshare.possession.old_quorum import old_quorum_now
 from vertex.errors import ApiError
 
@@ -60,6 +61,9 @@ def refusal_of(row: Reshare) -> str | None:
     """Return the reason why an attempt's new share is not stranded, or None if it is."""
     if row.new_share is None or row.new_share.state not in KeyShare.WAITING:
         return _NO_SHARE
+    reported = ShareReport.objects.filter(gid=row.new_gid, party=row.identity.public, state=ShareState.MISSING)
+    if row.new_share.is_missing or reported.exists():
+        return "this vertex's new share is missing, so it can't be backed up: repair the keystore first"
     if not old_quorum_now(row).is_short:
         return (
             "enough old shares are left to sign, as far as this vertex knows. If an old holder is gone for good, "

@@ -13,7 +13,7 @@ from mpc.identity import decode_keygen_id
 from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
 from reshare.possession.outages import current_outages, vertex_of
-from reshare.possession.status import NewHolder, holders_now
+from reshare.possession.status import ShareHolder, holders_now
 from reshare.rule.types import HolderStatus
 
 _WOKEN = 20  # the attempts that a request wakes at once; the others are asked at their next poll, within a minute
@@ -29,7 +29,7 @@ def request_proofs(attempts: QuerySet[Reshare]) -> None:
         wake_worker(row)
 
 
-def waivable(holders: Sequence[NewHolder]) -> list[NewHolder]:
+def waivable(holders: Sequence[ShareHolder]) -> list[ShareHolder]:
     """Return the holders that a waiver would cover. Operators can't vouch for their own unreachable keystore."""
     return [holder for holder in holders if holder.is_blocking and not (holder.here and holder.is_unresponsive)]
 

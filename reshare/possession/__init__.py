@@ -1,6 +1,6 @@
-"""Evidence that the new holders still have their shares, which votes and erasures wait for (lifecycle.md, "Proofs").
+"""Evidence that the holders of a generation still have their shares (lifecycle.md, "Proofs from the holders").
 
-`status` gives each holder's status, `messages` has the signed challenges and reports, and `reports` stores the reports.
-`old_quorum` has the losses of old shares, for which aborts wait. `reshare.engine.challenges` decides
-when to ask and to answer.
+A party gives up either generation of a reshare only on such evidence about the other one. `status` gives each holder's
+status, `messages` has the signed challenges and reports, and `reports` stores the reports. `old_quorum` sums up the old
+holders. `reshare.engine.proof_exchange` asks and answers.
 """

@@ -1,7 +1,7 @@
-"""The reports about missing shares that travel with an open attempt's receipts, to the holders outside its room.
+"""The reports about missing shares that travel with an attempt's receipts, until an attempt is complete.
 
-Without them, such a holder would take a lost share for silence, which its operators can waive. Store them before the
-receipts, so that nobody can decide on a reshare without seeing its losses.
+Without them, a holder outside the room would take a lost share for silence, which its operators can waive. Store them
+before the receipts, so that nobody can decide on a reshare without seeing its losses.
 """
 
 from collections.abc import Iterable, Mapping

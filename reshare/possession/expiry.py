@@ -1,13 +1,14 @@
 """The records that keep expired evidence expired, so that a clock that is set back can't revive it."""
 
+from collections.abc import Callable
 from datetime import datetime
 
 from django.db import transaction
 
 from keys import clock
 from reshare.models import Reshare, ShareReport
+from reshare.possession.old_quorum import OldQuorum
 from reshare.possession.status import has_fresh_proof, is_fresh, is_recent
-from reshare.rule.types import HolderStatus
 
 
 def expire_hello(row: Reshare, now: datetime) -> None:
@@ -17,9 +18,9 @@ def expire_hello(row: Reshare, now: datetime) -> None:
         row.hello_expired = True
 
 
-def expire_evidence(row: Reshare) -> None:
-    """Record which proofs and waivers of an attempt have expired. Restart the timeouts that begin in the future."""
-    reports = list(ShareReport.objects.filter(gid=row.new_gid))
+def expire_proofs(row: Reshare, gid: bytes) -> None:
+    """Record which proofs of an attempt's generation `gid` have expired. Restart timeouts that begin in the future."""
+    reports = list(ShareReport.objects.filter(gid=gid))
     now = clock.now()  # later than all that was read, unless the clock was set back
     for report in reports:
         unchanged = ShareReport.objects.filter(id=report.id, proved_at=report.proved_at, asked_since=report.asked_since)
@@ -27,18 +28,39 @@ def expire_evidence(row: Reshare) -> None:
             unchanged.update(is_expired=True)
         if report.asked_since is not None and report.asked_since > now:
             unchanged.update(asked_since=now)
-    if _expired_waivers(row, now):
-        _end_waivers(row)
+
+
+def expire_waivers(row: Reshare) -> None:
+    """Record which waivers of silence have expired."""
+    if row.waivers and _expired_waivers(row, clock.now()):
+        _end_waivers(row, lambda locked: _expired_waivers(locked, clock.now()))
+
+
+def expire_override(old: OldQuorum) -> None:
+    """Delete an override that has ended, so that it can't apply again if the same holders are in doubt later."""
+    if old.row.override is not None and not old.is_overridden:
+        Reshare.objects.filter(id=old.row.id, override=old.row.override).update(override=None)
+        old.row.override = None
+
+
+def end_waivers_and_overrides() -> None:
+    """End all waivers of silence and all overrides. A restored database may lack the response that had ended one."""
+    Reshare.objects.filter(ended_at=None, override__isnull=False).update(override=None)
+    for row in Reshare.objects.filter(state__in=Reshare.OPEN).exclude(waivers={}).only("waivers"):
+        _end_waivers(row, _waived_silences)
+
+
+def _waived_silences(row: Reshare) -> list[str]:
+    return [party for party, waiver in row.waivers.items() if "outage" in waiver]
 
 
 def _expired_waivers(row: Reshare, now: datetime) -> list[str]:
-    silent = (party for party, waiver in row.waivers.items() if waiver["status"] == HolderStatus.SILENT)
-    return [party for party in silent if "outage" in row.waivers[party] and not is_recent(row.waivers[party], now)]
+    return [party for party in _waived_silences(row) if not is_recent(row.waivers[party]["at"], now)]
 
 
 @transaction.atomic
-def _end_waivers(row: Reshare) -> None:
+def _end_waivers(row: Reshare, parties_of: Callable[[Reshare], list[str]]) -> None:
     row.waivers = Reshare.objects.select_for_update().values_list("waivers", flat=True).get(id=row.id)
-    for party in _expired_waivers(row, clock.now()):
+    for party in parties_of(row):
         del row.waivers[party]["outage"]
     Reshare.objects.filter(id=row.id).update(waivers=row.waivers)

@@ -25,7 +25,7 @@ _Number = Annotated[int, msgspec.Meta(ge=0, lt=1 << 57)]
 
 
 class ShareState(StrEnum):
-    """A holder's word about its share. `MISSING` and `UNPAIRED` hold a reshare, and the others are warnings."""
+    """A holder's word about its share. The last three can hold a reshare, and the others are warnings."""
 
     READY = "ready"
     STOPPED = "stopped"
@@ -33,23 +33,24 @@ class ShareState(StrEnum):
     RULES_NOT_ATTACHED = "rules_not_attached"
     UNPAIRED = "pair_state_missing"
     MISSING = "missing"
+    ERASED = "erased"  # only as an answer: it has accepted a ballot, or its user has deleted the share
 
 
 class Challenge(msgspec.Struct, frozen=True, array_like=True, tag="challenge"):
-    """A party's request that all new holders of the attempt with this `digest` prove their shares.
+    """A party's request that all holders of a generation prove their shares. `topics.Topic` explains `subject`.
 
     Each answer repeats the signed challenge, so the asker gets its own `asked_at` back and needs to remember nothing.
     """
 
     party: _Id
-    digest: _Id
+    subject: _Id
     serial: _Number  # orders the party's challenges
     asked_at: _Number  # Unix microseconds on the asker's clock
     nonce: _Id
 
 
 class Report(msgspec.Struct, frozen=True, array_like=True, tag="report"):
-    """A holder's word about its share of the generation `gid`. An answer to a challenge also has a proof."""
+    """A holder's word about its share of the generation `gid`. An answer about a new share also has a proof."""
 
     party: _Id
     gid: _Id

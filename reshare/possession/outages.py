@@ -1,4 +1,4 @@
-"""The outages of other vertices. A waiver of silence covers one of them, and any signed report ends it."""
+"""The outages of other vertices. A waiver or an override covers one of them, and any signed report ends it."""
 
 from collections.abc import Collection, Iterable
 
@@ -7,7 +7,7 @@ from django.db.models import F, Q
 from audit import services as audit
 from audit.models import Decision
 from keys.models import Receipt as StoredReceipt
-from keys.receipts.signed import STORED, Receipt, parse_unverified
+from keys.receipts.signed import PROMISED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
 from reshare.models import Reshare, ResponseCount
 
@@ -15,7 +15,7 @@ WAIVE = "waive"  # the kind of the decision
 
 
 def vertex_of(stored: Receipt) -> str:
-    """Return the name of the vertex that has signed a STORED receipt, as in `ResponseCount`."""
+    """Return the name of the vertex that has signed a receipt, as in `ResponseCount`."""
     return signer_of(stored) or stored.party.hex()
 
 
@@ -25,11 +25,22 @@ def current_outages(vertices: Iterable[str]) -> dict[str, int]:
     return outages | dict(ResponseCount.objects.filter(vertex__in=list(outages)).values_list("vertex", "number"))
 
 
+def outages_of(gid: bytes, party: bytes) -> dict[str, int]:
+    """Return `current_outages` for the vertex that holds a party's share of `gid`."""
+    return current_outages(_vertices_of(gid, party))
+
+
+def _vertices_of(gid: bytes, party: bytes) -> list[str]:
+    """Return the vertices at which a party has stored or dealt its share of `gid`, or the party if none is known."""
+    about = Q(gid=gid) | Q(gid__in=Reshare.objects.filter(new_gid=gid).values("gid"))
+    signed = StoredReceipt.objects.filter(about, party=party, kind__in=(STORED, PROMISED))
+    vertices = {vertex_of(parse_unverified(bytes(encoded))) for encoded in signed.values_list("encoded", flat=True)}
+    return sorted(vertices) or [party.hex()]
+
+
 def record_response(gid: bytes, party: bytes) -> None:
     """End the outage of the vertex that holds a party's share of `gid`. Call this in a transaction."""
-    about = Q(gid=gid) | Q(gid__in=Reshare.objects.filter(new_gid=gid).values("gid"))
-    stored = StoredReceipt.objects.filter(about, party=party, kind=STORED).values_list("encoded", flat=True)
-    vertices = sorted({vertex_of(parse_unverified(bytes(encoded))) for encoded in stored})
+    vertices = _vertices_of(gid, party)
     for vertex in vertices:
         ResponseCount.objects.get_or_create(vertex=vertex)
         ResponseCount.objects.filter(vertex=vertex).update(number=F("number") + 1)

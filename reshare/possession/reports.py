@@ -1,8 +1,9 @@
 """The only writers of `ShareReport`: for the reports of other holders, and for this vertex's own shares."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
+from typing import NamedTuple
 
 import structlog
 from django.db import transaction
@@ -18,15 +19,23 @@ from keys.shares.storage import ShareUnusable
 from keystore import KeystoreUnavailable
 from mpc.identity import encode_keygen_id
 from reshare.evidence import preimages
-from reshare.models import ProofChallenge, Reshare, ShareReport
+from reshare.models import Reshare, ShareReport
 from reshare.possession import messages
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.outages import record_response
+from reshare.possession.topics import Topic
 from reshare.rule.types import HolderStatus
 
 log = structlog.get_logger()
 MISSING_FOR = timedelta(minutes=1)  # the shortest time after which a holder can withdraw a loss, which is an event
 _EPOCH, _MICROSECOND = datetime.fromtimestamp(0, UTC), timedelta(microseconds=1)
+
+
+class Asked(NamedTuple):
+    """The time of one of this vertex's challenges, and the occasions that it is newer than."""
+
+    at: datetime
+    occasions: Collection[str] = ()
 
 
 def microseconds(time: datetime) -> int:
@@ -43,56 +52,74 @@ def record_asked(gid: bytes, parties: Iterable[bytes], now: datetime) -> None:
         known.save(update_fields=["asked_since"])
 
 
-def receive_answer(row: Reshare, report: Report, encoded: bytes) -> bool:
-    """Store a report from an attempt's room, and return whether it was news.
+def forget_asked(gid: bytes) -> None:
+    """Record that no step waits for the holders' answers any more, so that none of them counts as overdue."""
+    for report_id in ShareReport.objects.filter(gid=gid).exclude(asked_since=None).values_list("id", flat=True):
+        ShareReport.objects.filter(id=report_id).update(asked_since=None)  # one lock at a time
+
+
+def receive_answer(topic: Topic, report: Report, encoded: bytes) -> bool:
+    """Store a holder's report about a topic, and return whether it was news.
 
     Only the first answer to this party's newest challenge is a proof, so that no replay can revive an expired one.
     """
-    statement, me = preimages.statement_of(row), bytes(row.identity.public)
-    if report.gid == row.gid:
-        # This party's own report counts too. If it has restored its share at this vertex since, it then withdraws it.
-        return report.party.hex() in row.old_parties and store(report, encoded)
-    if statement is None or report.gid != statement.gid_new or report.party not in {*statement.new_identities} - {me}:
+    # This party's own report about an old share counts too. If it has restored the share since, it then withdraws it.
+    if report.party not in topic.holders or (report.party == topic.me and not topic.is_old):
         return False
     challenge = messages.parse(report.challenge)
-    newest = ProofChallenge.objects.filter(reshare=row, party=me, message=report.challenge)
-    if not isinstance(challenge, Challenge) or not newest.exists():
+    newest = topic.challenges().filter(party=topic.me, message=report.challenge).values_list("occasions", flat=True)
+    if not isinstance(challenge, Challenge) or report.party == topic.me or (occasions := newest.first()) is None:
         return store(report, encoded)
-    public_share = statement.public_shares[statement.new_identities.index(report.party)]
-    if report.state != ShareState.MISSING and not messages.has_valid_proof(
-        report, scheme=row.scheme, public_share=public_share, digest=statement.digest
-    ):
+    if not (topic.is_old or report.state == ShareState.MISSING or _has_valid_proof(report, topic.rows[0])):
         return False
-    return store(report, encoded, asked_at=_EPOCH + challenge.asked_at * _MICROSECOND)
+    return store(report, encoded, asked=Asked(_EPOCH + challenge.asked_at * _MICROSECOND, occasions))
+
+
+def _has_valid_proof(report: Report, row: Reshare) -> bool:
+    if (statement := preimages.statement_of(row)) is None:
+        return False
+    public_share = statement.public_shares[statement.new_identities.index(report.party)]
+    return messages.has_valid_proof(report, scheme=row.scheme, public_share=public_share, digest=statement.digest)
 
 
 @transaction.atomic
 @audit.recorded_last()
-def store(report: Report, encoded: bytes | None, *, asked_at: datetime | None = None, is_own: bool = False) -> bool:
+def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, is_own: bool = False) -> bool:
     """Store a holder's report unless a later one is known. Return whether anything changed.
 
-    The caller must have verified the signature, and that the party holds a share of the generation. `asked_at` is the
-    time of this vertex's challenge that the report answers, with a verified proof unless it says "missing".
+    The caller must have verified the signature, and that the party holds a share of the generation. `asked` is this
+    vertex's challenge that the report answers. An answer that vouches for a new share must have a verified proof.
     """
     known, now = _locked(report.gid, report.party), clock.now()
     before = model_to_dict(known)
-    if not is_own and (known.asked_since is None or (asked_at is not None and asked_at < known.asked_since)):
-        asked_at = None  # the challenge has its answer. Another party of this vertex may have asked since
+    if asked is not None and not is_own and not _is_first_answer(known, asked):
+        asked = None
     # An answer to a later challenge is newer whatever its serial, because the holder's clock may have been set back.
-    is_later = asked_at is not None and known.reported_at is not None and asked_at > known.reported_at
+    is_later = asked is not None and known.reported_at is not None and asked.at > known.reported_at
     if report.serial > known.serial or is_later:
         known.serial, known.reported_at = report.serial, now
         known.next_state, known.next_message = report.state, encoded
     _take_next_state(known, now, may_wait=not is_own)
-    if asked_at is not None:
-        if report.state != ShareState.MISSING and not known.is_missing:
-            known.proved_at, known.is_expired = asked_at, False
+    if asked is not None:
+        if report.state not in (ShareState.MISSING, ShareState.ERASED) and not known.is_missing:
+            known.proved_at, known.is_expired = asked.at, False
+            known.occasions = sorted({*known.occasions, *asked.occasions})
         known.asked_since = None
     if is_changed := model_to_dict(known) != before:
         known.save()
-    if not is_own and (known.serial != before["serial"] or asked_at is not None):
+    if not is_own and (known.serial != before["serial"] or asked is not None):
         record_response(report.gid, report.party)
     return is_changed
+
+
+def _is_first_answer(known: ShareReport, asked: Asked) -> bool:
+    """Return whether a challenge still awaits this holder's answer.
+
+    Another party of this vertex may have asked since, or may have got an answer that lacks this one's occasions.
+    """
+    if known.asked_since is not None:
+        return asked.at >= known.asked_since
+    return known.missing_at is None and not set(asked.occasions) <= set(known.occasions)
 
 
 def apply_withdrawals(gid: bytes) -> None:
@@ -109,6 +136,8 @@ def _take_next_state(known: ShareReport, now: datetime, *, may_wait: bool) -> No
     if not known.next_state:
         return
     was_missing = known.is_missing
+    if was_missing and known.next_state == ShareState.ERASED:  # which doesn't mean that the share was found
+        known.next_state = ShareState.MISSING
     if may_wait and was_missing and known.next_state != ShareState.MISSING:
         known.missing_at = min(known.missing_at or now, now)
         if now < known.missing_at + MISSING_FOR:
@@ -154,7 +183,7 @@ def check_own(share: KeyShare | None) -> HolderStatus:
     return HolderStatus.PROVED
 
 
-def record_own(share: KeyShare, status: HolderStatus) -> bool:
+def record_own(share: KeyShare, status: HolderStatus, occasions: Collection[str] = ()) -> bool:
     """Store the result of `check_own`. Return whether there is a new signed report for the other holders."""
     gid, me, now = bytes(share.gid or b""), bytes(share.identity.public), clock.now()
     if status == HolderStatus.SILENT:
@@ -167,25 +196,35 @@ def record_own(share: KeyShare, status: HolderStatus) -> bool:
         with suppress(ShareUnusable):  # without its identity key, the party can only fall silent
             encoded = messages.sign(identity_open(share.identity), report)
     with transaction.atomic():
-        store(report, encoded, asked_at=now, is_own=True)
+        store(report, encoded, asked=Asked(now, occasions), is_own=True)
         if encoded is not None:
             ShareReport.objects.filter(gid=gid, party=me).update(due_at=now)
     return encoded is not None
 
 
-def answer(share: KeyShare, digest: bytes, challenge: bytes) -> bytes | None:
+def answer(share: KeyShare, topic: Topic, challenge: bytes) -> bytes | None:
     """Return the signed answer to a challenge, or None if this party can't give one now. Call `record_own` first."""
-    known = ShareReport.objects.get(gid=share.gid, party=share.identity.public)
+    known = ShareReport.objects.get(gid=topic.gid, party=topic.me)
     state = ShareState.UNPAIRED if known.is_unpaired else ShareState(known.state)
-    about = bytes(share.identity.public), bytes(share.gid or b""), known.serial, state, challenge
+    about = topic.me, topic.gid, known.serial, state, challenge
     try:
         if known.is_missing:
             return messages.sign(identity_open(share.identity), Report(*about))
         secrets = read_back(share.id, with_pairs=False)
     except (ShareUnusable, KeystoreUnavailable):
         return None
-    proof = messages.prove(secrets.share, digest, challenge, state)
+    proof = b"" if topic.is_old else messages.prove(secrets.share, topic.subject, challenge, state)
     return messages.sign(secrets.identity, Report(*about, proof))
+
+
+def answer_erased(topic: Topic, challenge: bytes) -> bytes | None:
+    """Return the signed answer that this party has given its share up, or None if its identity key is gone too."""
+    known = ShareReport.objects.filter(gid=topic.gid, party=topic.me).first() or ShareReport()
+    serial = max(microseconds(clock.now()), known.serial + 1)
+    with suppress(ShareUnusable, KeystoreUnavailable):
+        report = Report(topic.me, topic.gid, serial, ShareState.ERASED, challenge)
+        return messages.sign(identity_open(topic.identity), report)
+    return None
 
 
 def _state_of(share: KeyShare, status: HolderStatus) -> ShareState:

@@ -8,19 +8,19 @@ from django.db.models import QuerySet
 from audit.holdings import standing
 from audit.models import Deletion
 from reshare.models import Reshare
-from reshare.possession.old_quorum import OldQuorum, old_quorum_now
-from reshare.possession.status import NewHolder, holders_now
+from reshare.possession.old_quorum import OldQuorum, old_quorum_now, unknown_old_quorum
+from reshare.possession.status import ShareHolder, holders_now
 
 
-def open_holders(row: Reshare) -> list[NewHolder]:
+def open_holders(row: Reshare) -> list[ShareHolder]:
     """Return the new holders of an open reshare. Nobody asks for proofs after its end, so it then has none."""
     return holders_now(row) if row.state in Reshare.OPEN else []
 
 
 def open_old_quorum(row: Reshare) -> OldQuorum:
-    """Return the old quorum of a reshare. Its losses matter only while the key may depend on the new shares."""
+    """Return the old quorum of a reshare. It matters only while the key may depend on the new shares."""
     is_needed = row.state in Reshare.OPEN or (row.state == Reshare.State.ABORTED and _has_parked_shares(row))
-    return old_quorum_now(row) if is_needed else OldQuorum(row, [])
+    return old_quorum_now(row) if is_needed else unknown_old_quorum(row)
 
 
 def _has_parked_shares(row: Reshare) -> bool:
@@ -43,7 +43,7 @@ def vote_deadline(row: Reshare) -> datetime | None:
     return row.began_at + timedelta(seconds=row.vote_by)
 
 
-def holder_data(holder: NewHolder) -> dict[str, Any]:
+def holder_data(holder: ShareHolder) -> dict[str, Any]:
     """Return a new holder for the API."""
     return {
         "keygen_id": holder.keygen_id,

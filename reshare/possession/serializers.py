@@ -20,7 +20,7 @@ class OldLossAnswer(serializers.Serializer[Any]):
             erased="The holder has erased or deleted its share.",
         )
     )
-    since = serializers.DateTimeField(allow_null=True, help_text="When a report of a missing share arrived, or null.")
+    since = serializers.DateTimeField(allow_null=True, help_text="When the loss was reported or recorded, or null.")
 
 
 class NewHolderAnswer(serializers.Serializer[Any]):

@@ -1,51 +1,54 @@
-"""The status of each holder of a reshare's new quorum. The commit rule, the console and the API all use this one.
+"""The status of each holder of a reshare's old or new quorum. The commit rule, the console and the API all use it.
 
 The first matching row applies:
 
 | status | evidence |
 | --- | --- |
-| lost | this party's own unreadable share, a signed "missing" with no later proof, or a loss that operators recorded |
-| proved | a proof that is at most `FRESH` old, unless it was seen expired or a later challenge has timed out |
+| lost | an unreadable share on this vertex, a signed "missing", an erasure, or a loss that operators recorded |
+| proved | a proof that is newer than all occasions (`quorums`) and at most `FRESH` old |
 | pair state missing | the same, from a holder that lacks a pair state |
 | silent | anything else, including an unreachable keystore |
 
-A proof's age runs from this party's own hello or challenge, because a relay can delay any message. Clocks can only
-shorten evidence: a proof or waiver that is dated in the future has expired, and `expiry` keeps it expired.
+A proof's age runs from this party's own hello or challenge, because a relay can delay any message. It stops counting
+once a later challenge has timed out. Clocks can only shorten evidence: a proof or waiver that is dated in the future
+has expired, and `expiry` keeps it expired.
 """
 
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import NotRequired, TypedDict
+from types import MappingProxyType
+from typing import NamedTuple, NotRequired, TypedDict
 
 from audit.holdings import standing
 from audit.losses import lost_among
+from audit.models import Holding
 from keys import clock
 from keys.models import KeyShare
 from keys.receipts.receipts import find
-from keys.receipts.signed import STORED, Receipt
+from keys.receipts.signed import AUTOMATIC, CONFIRMED, DELETED, STORED, Receipt
 from mpc.identity import encode_keygen_id
 from reshare.evidence.counting import counted_receipts
 from reshare.models import Reshare, ShareReport
 from reshare.possession.messages import ShareState
 from reshare.possession.outages import current_outages
+from reshare.possession.quorums import Quorum
 from reshare.rule.types import Holder, HolderStatus
 
 FRESH = timedelta(minutes=2)
 PATIENCE = timedelta(seconds=15)  # after this, a holder that hasn't answered a challenge counts as not responding
 WAIVER_LIFE = timedelta(days=1)  # how long the operators' word stands in for a silent holder's proof
+_WARNINGS = (ShareState.STOPPED, ShareState.SUSPENDED, ShareState.RULES_NOT_ATTACHED)
 
 
 class Loss(StrEnum):
-    """The evidence that a holder's share is lost."""
+    """The evidence that a holder's share is gone."""
 
     MISSING = "missing"  # the holder says so
-    UNPROVED = "unproved"  # it has withdrawn that, but has not proved its share since
+    UNPROVED = "unproved"  # a new holder has withdrawn that, but has not proved its share since
     RECORDED = "recorded"  # by this vertex's operators
-
-
-_REPORTED = (Loss.MISSING, Loss.UNPROVED)
+    ERASED = "erased"  # an old holder has erased it in a reshare, or its user has deleted it
 
 
 class Waiver(TypedDict):
@@ -57,18 +60,32 @@ class Waiver(TypedDict):
     outage: NotRequired[int]  # removed when the waiver expires
 
 
+class ShareCheck(NamedTuple):
+    """The result of reading a share on this vertex back just now. It overrides older evidence."""
+
+    share: KeyShare | None
+    status: HolderStatus
+
+
+class Records(NamedTuple):
+    """The stored reports about one generation, and the holdings that show which holders are recorded as lost."""
+
+    reports: Sequence[ShareReport] = ()
+    holdings: Sequence[Holding] = ()
+
+
 @dataclass(frozen=True)
-class NewHolder:
-    """A party of the new quorum, as one party of the reshare sees it."""
+class ShareHolder:
+    """A party of the old or new quorum, as one party of the reshare sees it."""
 
     party: bytes
     here: bool
     status: HolderStatus
     is_waived: bool
     loss: Loss | None
+    lost_since: datetime | None  # tells one loss from a later one
     proved_at: datetime | None
     asked_since: datetime | None  # the time of the oldest challenge that it hasn't answered
-    is_silent: bool  # its vertex may be gone, even if a waiver or a reported loss explains its new share
     is_overdue: bool  # it has not answered a challenge in time
     needs_repair: bool  # it lacks a pair state, and a vote waits until operators waive that
     warning: ShareState | None  # why it couldn't sign at its last report, although it had its share
@@ -88,6 +105,11 @@ class NewHolder:
         return self.status == HolderStatus.SILENT and self.is_overdue
 
     @property
+    def would_prove(self) -> bool:
+        """Whether a new challenge is likely to bring a proof, because it has answered all earlier ones."""
+        return not self.here and self.asked_since is None and self.loss in (None, Loss.UNPROVED)
+
+    @property
     def concern(self) -> HolderStatus:
         """The status that a waiver would cover. A missing pair state outlasts the proof that reported it."""
         is_unpaired = self.needs_repair and self.loss is None and not self.is_unresponsive
@@ -99,43 +121,51 @@ class NewHolder:
         return not self.is_waived and (self.status == HolderStatus.LOST or self.is_unresponsive or self.needs_repair)
 
 
-def new_holders(
-    row: Reshare,
+def holders_of(
+    quorum: Quorum,
     receipts: Sequence[Receipt],
+    records: Records,
     now: datetime,
-    *,
-    own: HolderStatus | None = None,
-    has_records: bool = True,
-) -> list[NewHolder]:
-    """Return the status of each new holder. `receipts` are those that count for the attempt.
+    checks: Mapping[bytes, ShareCheck] = MappingProxyType({}),
+) -> list[ShareHolder]:
+    """Return the status of each holder. `receipts` are stored ones about the old generation, and `checks` by party."""
+    row, reports = quorum.row, {bytes(report.party): report for report in records.reports}
+    for party, check in checks.items():
+        reports[party] = _as_checked(reports.get(party) or ShareReport(), check.status, quorum, now)
+    recorded = _recorded_losses(quorum, records.holdings)
+    erased, stored, waived = set[bytes](), set[bytes](), dict[str, str]()
+    if quorum.is_old:
+        erased = {receipt.party for receipt in receipts if receipt.gid == row.gid and _shows_erasure(receipt)}
+    else:
+        stored = {receipt.party for receipt in counted_receipts(row, receipts) if receipt.kind == STORED}
+        waived = _waived_statuses(row.waivers, now)
+    holders = []
+    for party in quorum.parties:
+        report = reports.get(party) or ShareReport()
+        loss = _loss_of(quorum, party, report, erased, recorded, now, is_checked=party in checks)
+        since = {Loss.MISSING: report.missing_at, Loss.RECORDED: recorded.get(party)}.get(loss) if loss else None
+        proved_at = report.proved_at or (row.hello_at if party in stored and report.missing_at is None else None)
+        holders.append(_holder(quorum, party, report, loss, since, proved_at, waived.get(party.hex()), now))
+    return holders
 
-    `own` is the result of a worker's check of this party's own share just now, which overrides older evidence.
-    `has_records` is False if the caller knows that there is no report and no recorded loss, which saves two queries.
-    """
+
+def records_of_new(row: Reshare) -> Records:
+    """Return the records about an attempt's new generation."""
+    holdings = standing().filter(origin__in=[row.gid, row.new_gid], gid=row.new_gid)
+    return Records(list(ShareReport.objects.filter(gid=row.new_gid)), list(holdings))
+
+
+def holders_now(row: Reshare) -> list[ShareHolder]:
+    """Return the status of each new holder from the database alone, so that `web` can call this."""
     if row.new_gid is None:
         return []
-    reports, recorded = dict[bytes, ShareReport](), set[bytes]()
-    if has_records:
-        reports = {bytes(report.party): report for report in ShareReport.objects.filter(gid=row.new_gid)}
-        recorded = lost_among(list(standing().filter(origin__in=[row.gid, row.new_gid], gid=row.new_gid)))
-    me = bytes(row.identity.public)
-    if own is not None:
-        reports[me] = _as_checked(reports.get(me) or ShareReport(), own, now)
-    waived = _waived_statuses(row.waivers, now)
-    return [
-        _holder(row, party, reports.get(party) or ShareReport(), receipts, recorded, waived.get(party.hex()), now)
-        for party in map(bytes.fromhex, row.new_parties)
-    ]
+    signed, records = [receipt for _, receipt in find(bytes(row.rid or b""))], records_of_new(row)
+    now = clock.now()
+    return holders_of(Quorum.of(row, now, is_old=False), signed, records, now)
 
 
-def holders_now(row: Reshare) -> list[NewHolder]:
-    """Return the status of each new holder from the database alone, so that `web` can call this."""
-    signed = [receipt for _, receipt in find(bytes(row.rid))] if row.rid is not None else []
-    return new_holders(row, counted_receipts(row, signed), clock.now())
-
-
-def shares_left(holders: Sequence[NewHolder]) -> int:
-    """Return how many new shares would count after a waiver, if the holders that respond prove theirs."""
+def shares_left(holders: Sequence[ShareHolder]) -> int:
+    """Return how many shares would count after a waiver, if the holders that respond prove theirs."""
     return sum(1 for holder in holders if holder.status != HolderStatus.LOST)
 
 
@@ -144,7 +174,7 @@ def is_fresh(proved_at: datetime, now: datetime) -> bool:
 
 
 def has_fresh_proof(row: Reshare, report: ShareReport, now: datetime) -> bool:
-    """Return whether a holder's last proof counts, provided that it has signed STORED."""
+    """Return whether a holder's last proof is recent enough. Without an answer, that is a new holder's STORED."""
     asked_since = report.asked_since
     if report.is_expired or (asked_since is not None and not asked_since <= now <= asked_since + PATIENCE):
         return False
@@ -153,9 +183,10 @@ def has_fresh_proof(row: Reshare, report: ShareReport, now: datetime) -> bool:
     return row.hello_at is not None and not row.hello_expired and is_fresh(row.hello_at, now)
 
 
-def is_recent(waiver: Waiver, now: datetime) -> bool:
-    waived_at = datetime.fromisoformat(waiver["at"])
-    return waived_at <= now <= waived_at + WAIVER_LIFE
+def is_recent(decided_at: str, now: datetime) -> bool:
+    """Return whether a waiver or an override with this time is young enough to count."""
+    since = datetime.fromisoformat(decided_at)
+    return since <= now <= since + WAIVER_LIFE
 
 
 def _waived_statuses(waivers: Mapping[str, Waiver], now: datetime) -> dict[str, str]:
@@ -166,71 +197,108 @@ def _waived_statuses(waivers: Mapping[str, Waiver], now: datetime) -> dict[str, 
         party: waiver["status"]
         for party, waiver in waivers.items()
         if waiver["status"] != HolderStatus.SILENT
-        or ("outage" in waiver and waiver["outage"] == outages[waiver["vertex"]] and is_recent(waiver, now))
+        or ("outage" in waiver and waiver["outage"] == outages[waiver["vertex"]] and is_recent(waiver["at"], now))
     }
 
 
-def _as_checked(report: ShareReport, own: HolderStatus, now: datetime) -> ShareReport:
-    if own in (HolderStatus.PROVED, HolderStatus.UNPAIRED):
-        state = ShareState.READY if report.is_missing else report.state
-        return ShareReport(proved_at=now, state=state, is_unpaired=own == HolderStatus.UNPAIRED)
-    if own == HolderStatus.LOST:
-        return ShareReport(missing_at=now, state=ShareState.MISSING)
+def _as_checked(report: ShareReport, status: HolderStatus, quorum: Quorum, now: datetime) -> ShareReport:
+    if status in (HolderStatus.PROVED, HolderStatus.UNPAIRED):
+        state, is_unpaired = ShareState.READY if report.is_missing else report.state, status == HolderStatus.UNPAIRED
+        return ShareReport(proved_at=now, occasions=sorted(quorum.occasions), state=state, is_unpaired=is_unpaired)
+    if status == HolderStatus.LOST:
+        return ShareReport(missing_at=report.missing_at if report.is_missing else now, state=ShareState.MISSING)
     report.asked_since = report.asked_since or now
     return report
 
 
-def _holder(
-    row: Reshare,
+def _shows_erasure(receipt: Receipt) -> bool:
+    """Return whether a receipt shows that its signer has no old share. Only such a party confirms automatically."""
+    return receipt.kind == DELETED or (receipt.kind == CONFIRMED and receipt.body.get(AUTOMATIC) is True)
+
+
+def _recorded_losses(quorum: Quorum, holdings: Iterable[Holding]) -> dict[bytes, datetime]:
+    """Return since when parties are recorded as lost. A vertex that is lost with its new share has no old one."""
+    row = quorum.row
+    about = [holding for holding in holdings if holding.gid in (quorum.gid, row.new_gid)]
+    own = [holding for holding in about if holding.gid == quorum.gid]
+    lost = lost_among(own)
+    if quorum.is_old:
+        restored = {bytes(holding.party) for holding in own if holding.kind == "restored" and holding.lost_at is None}
+        lost |= lost_among([holding for holding in about if holding not in own]) - restored
+        lost.discard(bytes(row.identity.public))
+    times = sorted((holding.lost_at, bytes(holding.party)) for holding in about if holding.lost_at is not None)
+    return {party: lost_at for lost_at, party in times if party in lost}
+
+
+def _loss_of(
+    quorum: Quorum,
     party: bytes,
     report: ShareReport,
-    receipts: Sequence[Receipt],
+    erased: Collection[bytes],
     recorded: Collection[bytes],
+    now: datetime,
+    *,
+    is_checked: bool,
+) -> Loss | None:
+    row = quorum.row
+    own = (row.old_share if quorum.is_old else row.new_share) if party == bytes(row.identity.public) else None
+    if quorum.is_old:
+        is_given_up = own is not None and own.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED)
+        if is_given_up or party in erased or report.state == ShareState.ERASED:
+            return Loss.ERASED
+        if report.is_missing or (own is not None and own.is_missing and not is_checked):
+            return Loss.MISSING
+        return Loss.RECORDED if party in recorded else None
+    if own is not None and (own.is_missing or own.state == KeyShare.State.DISCARDED):
+        return Loss.MISSING
+    if party in recorded:
+        return Loss.RECORDED
+    if report.is_missing:
+        return Loss.MISSING
+    # Only a proof ends a withdrawn loss. A party that can't get one takes it for silence, which operators can waive.
+    cannot_ask = row.session_id is None and (not row.reached or _has_timed_out(report, now))
+    return Loss.UNPROVED if report.missing_at is not None and report.proved_at is None and not cannot_ask else None
+
+
+def _has_timed_out(report: ShareReport, now: datetime) -> bool:
+    return report.asked_since is not None and now > report.asked_since + PATIENCE
+
+
+def _holder(
+    quorum: Quorum,
+    party: bytes,
+    report: ShareReport,
+    loss: Loss | None,
+    lost_since: datetime | None,
+    proved_at: datetime | None,
     waived: str | None,
     now: datetime,
-) -> NewHolder:
+) -> ShareHolder:
+    row = quorum.row
     here = party == bytes(row.identity.public)
-    has_stored = any((receipt.kind, receipt.party) == (STORED, party) for receipt in receipts)
-    proved_at = report.proved_at or (row.hello_at if has_stored and report.missing_at is None else None)
-    loss = Loss.RECORDED if party in recorded else _reported_loss(report)
-    if (
-        here
-        and row.new_share is not None
-        and (row.new_share.is_missing or row.new_share.state == KeyShare.State.DISCARDED)
-    ):
-        loss = Loss.MISSING
-
     if loss is not None:
         status = HolderStatus.LOST
     elif here and report.asked_since is not None:  # its own keystore has not answered
         status = HolderStatus.SILENT
-    elif proved_at is not None and has_fresh_proof(row, report, now):
+    elif proved_at is not None and quorum.occasions.issubset(report.occasions) and has_fresh_proof(row, report, now):
         status = HolderStatus.UNPAIRED if report.is_unpaired else HolderStatus.PROVED
     else:
         status = HolderStatus.SILENT
 
-    has_timed_out = report.asked_since is not None and now > report.asked_since + PATIENCE
-    has_reported = report.reported_at is not None and is_fresh(report.reported_at, now)
-    is_silent = has_timed_out or status == HolderStatus.SILENT or (loss in _REPORTED and not has_reported)
     is_waived = waived == status  # it covers only what operators saw
     if is_waived and status == HolderStatus.SILENT:
-        is_waived = has_timed_out and not here
-    return NewHolder(
+        is_waived = _has_timed_out(report, now) and not here
+    may_need_repair = not quorum.is_old and row.state in Reshare.OPEN
+    return ShareHolder(
         party=party,
         here=here,
         status=status,
         is_waived=is_waived,
         loss=loss,
+        lost_since=lost_since,
         proved_at=proved_at,
         asked_since=report.asked_since,
-        is_silent=is_silent,
-        is_overdue=has_timed_out,
-        needs_repair=report.is_unpaired and waived != HolderStatus.UNPAIRED and row.state in Reshare.OPEN,
-        warning=None if report.state in (ShareState.READY, ShareState.MISSING) else ShareState(report.state),
+        is_overdue=_has_timed_out(report, now),
+        needs_repair=may_need_repair and report.is_unpaired and waived != HolderStatus.UNPAIRED,
+        warning=ShareState(report.state) if report.state in _WARNINGS else None,
     )
-
-
-def _reported_loss(report: ShareReport) -> Loss | None:
-    if report.is_missing:
-        return Loss.MISSING
-    return Loss.UNPROVED if report.missing_at is not None and report.proved_at is None else None

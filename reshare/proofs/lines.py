@@ -94,7 +94,7 @@ class MissingShares(Struct, frozen=True):
 
 
 class HolderState(Struct, frozen=True):
-    """A `reshare.possession.status.NewHolder` at the time when the proof was written."""
+    """A `reshare.possession.status.ShareHolder` at the time when the proof was written."""
 
     party: Id
     status: str

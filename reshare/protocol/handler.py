@@ -35,7 +35,7 @@ from mpc.reshare import HelloComplete, Promises, ReshareConfig, ReshareResult, r
 from mpc.schemes import scheme_of
 from mpc.wire import MAX_RECEIPTS
 from reshare import webhook_events
-from reshare.engine import challenges
+from reshare.engine import inbox
 from reshare.engine.executor import advance
 from reshare.engine.holdings import store_new_shares
 from reshare.engine.status import awaits_decision, missing_receipts
@@ -49,16 +49,16 @@ from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
 from reshare.possession import messages
 from reshare.possession.status import FRESH
+from reshare.possession.topics import topics_of
 from reshare.protocol import kits, mismatches, queries
 from reshare.protocol.hello import completion_receipts, highest_k, old_quorum_of
-from reshare.rule.types import Kind, RoomRead
+from reshare.rule.types import Kind
 from reshare.signals import batch_finished
 from vertex.errors import ApiError
 from vertex.postgres.rows import attach, now_plus
 from vertex.retry_advice import add_sentence
 
 Role, Run, State = Reshare.Role, Reshare.Run, Reshare.State
-_READS = {None: RoomRead.DUE, False: RoomRead.FAILED, True: RoomRead.DONE}
 _NEW_KEY_IDS = "The joining parties must call create to get new key ids"
 
 
@@ -181,6 +181,8 @@ class ReshareHandler(ReplayedHandler):
             _keep_from_hellos({encoded for known in hello.receipts.values() for encoded in known})
             if is_new:
                 row.rid = hello.rid
+                if hello.k > 1:
+                    inbox.forget_challenges(row.identity_id, hello.gid)
                 webhook_events.state_changed(row, State.RUNNING)
                 data = {"rid": hello.rid.hex(), "k": hello.k, "gid": hello.gid.hex(), "d": hello.d}
                 data |= quorums_of(Reshare(**preimages.attempt_columns(hello)))
@@ -316,25 +318,24 @@ class ReshareHandler(ReplayedHandler):
 
     def receive_report(self, session: ProtocolSession, message: bytes) -> bool:
         parsed = messages.parse(message)
-        return isinstance(parsed, messages.Report) and challenges.receive(_read_row(session), message, parsed)
+        return isinstance(parsed, messages.Report) and inbox.receive(topics_of(_read_row(session)), message, parsed)
 
     def receive_ledger_message(self, session: ProtocolSession, message: bytes) -> bool:
         if (parsed := messages.parse(message)) is not None:
-            return challenges.receive(_read_row(session), message, parsed)
-        receive_message(message)
-        return False
+            return inbox.receive(topics_of(_read_row(session)), message, parsed)
+        return receive_message(message) and _known_row(session).state == State.ABORTED  # which may now be over
 
     def advance(self, session: ProtocolSession) -> bool:
         row = _known_row(session)
-        read, session.has_read_room = _READS[session.has_read_room], None
-        snapshot = advance(bytes(session.share.identity.public), bytes(row.gid or b""), reads={row.id: read})
-        session.awaits_room = read == RoomRead.DUE and snapshot.awaits_room(bytes(row.rid or b""))
+        snapshot = advance(bytes(session.share.identity.public), bytes(row.gid or b""))
         known = snapshot.rows.get(bytes(row.rid or b""))
         if known is not None:
             session.awaited = missing_receipts(attempt_of(known), snapshot.view)
             rid, is_aged = bytes(row.rid or b""), known.hello_at is None or snapshot.now > known.hello_at + FRESH
             awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
-            session.parks_at_once = awaits_operator or rid in snapshot.held or (is_aged and known.state == State.VOTING)
+            is_idle = known.state == State.ABORTED or (is_aged and known.state == State.VOTING)
+            session.parks_at_once = awaits_operator or is_idle or rid in snapshot.held or rid in snapshot.held_aborts
+            row.state = known.state
             session.outgoing = snapshot.messages.get(rid, ())
         session.has_losses = snapshot.has_losses
         return known is not None and known.ended_at is not None

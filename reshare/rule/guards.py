@@ -96,10 +96,11 @@ def old_shares_suffice(view: View, attempt: Attempt) -> bool:
 def cannot_commit(view: View, attempt: Attempt) -> bool:
     """Return whether no vote can make the attempt's new shares active any more.
 
-    A restored journal may lack this party's promise, so it is no evidence that the party has not dealt.
+    Nobody can finish the protocol without each of its dealers. A restored journal may lack this party's promise, so it
+    is no evidence that the party has not dealt.
     """
     may_have_dealt = view.acceptor.has_issued(Kind.PROMISED, attempt.rid) or view.acceptor.restored
-    is_undealt = view.runs.get(attempt.rid) == Run.FAILED and not may_have_dealt
+    is_undealt = attempt.rid in view.named_dealer and view.runs.get(attempt.rid) == Run.FAILED and not may_have_dealt
     return is_undealt or attempt.rid in view.facts.aborted or attempt.rid in view.facts.doomed
 
 

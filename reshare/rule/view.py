@@ -50,6 +50,7 @@ class View:
     deletions: Mapping[bytes, DeletionState] = field(default_factory=dict)  # this party's rows of the deletion table
     receipts: frozenset[Receipt] = frozenset()
     runs: Mapping[bytes, Run] = field(default_factory=dict)
+    named_dealer: frozenset[bytes] = frozenset()  # the failed attempts whose hellos name this party as a dealer
     overdue: frozenset[tuple[Deadline, bytes]] = frozenset()
     orders: frozenset[Order] = frozenset()
     session_keys_left: bool = False  # whether a session key that could reveal the old share still exists

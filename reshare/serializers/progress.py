@@ -135,7 +135,7 @@ class ReshareLineAnswer(serializers.Serializer[Any]):
             restored="The keystore lacks receipts that its own party signed.",
             unsigned_receipt="A receipt lacks the signature of its party's vertex.",
             share_missing="A new holder has lost its share, so the deletions are held.",
-            holder_silent="A new holder has not answered a request to prove its share.",
+            holder_silent="A holder has not answered a request to prove its share.",
             pair_state_missing="A new holder lacks a pair state, so confirmations wait until operators waive that.",
             old_shares_lost="The old shares may not be enough to sign, so the vertex doesn't give up the new ones.",
         ),
@@ -229,14 +229,14 @@ class ReshareAnswer(ReshareLineAnswer):
             confirmation="The deletion is confirmed, but the vertex has not voted, because it lacks proofs, is "
             "stopped or paused, or has taken part in a later reshare. Operators can still abort.",
             erasure="The vertex keeps its old share until enough new shares are proved.",
-            rejection="The reshare is rejected, but the vertex has not voted because of `old_losses`. Operators can "
-            "still confirm.",
+            rejection="The reshare is rejected, but the vertex has not voted, because too few old holders have "
+            "proved their shares. Operators can still confirm.",
         ),
     )
     vote_deadline = serializers.DateTimeField(
         allow_null=True,
-        help_text="When the old holders that have not voted, even with a held confirmation, vote to abort, unless "
-        "the old shares may not be enough to sign. Null once the reshare is committed or has ended.",
+        help_text="When the old holders that have not voted, even with a held confirmation, vote to abort, once "
+        "enough old shares are proved. Null once the reshare is committed or has ended.",
     )
     timeline = TimelineEntryAnswer(many=True, help_text="The steps so far, the earliest first.")
     party_names = PartyNames()

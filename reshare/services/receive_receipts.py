@@ -27,14 +27,14 @@ from vertex.errors import ApiError
 def bundle_of(rid: bytes) -> Bundle:
     """Return all receipts about an attempt that this vertex has, and the signed description of the attempt.
 
-    The receipts include the old parties' PROMISED receipts for other attempts to replace the same shares. While
-    a holder is outside the room of an open attempt, they also include the reports of missing shares.
+    The receipts include the old parties' PROMISED receipts for other attempts to replace the same shares. Until
+    an attempt is complete, they also include the reports of missing shares.
     """
     row = Reshare.objects.filter(rid=rid).first()
     known = receipts.find(rid) + (other_attempts.promises_to_others(row) if row is not None else [])
     items = [encoded for encoded, _ in known]
-    if row is not None and row.state in Reshare.OPEN and preimages.absent_parties(row):
-        items += [bytes(report.message or b"") for report in carried_reports.signed_reports(row) if report.is_missing]
+    if row is not None and row.digest is not None and row.state in (*Reshare.OPEN, Reshare.State.ABORTED):
+        items += [bytes(report.message or b"") for report in carried_reports.signed_reports(row)]
     return Bundle(items, preimages.stored_preimage(rid))
 
 

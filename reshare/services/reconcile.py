@@ -39,6 +39,7 @@ from reshare.evidence import acceptor_record, certificates, preimages
 from reshare.evidence.certificates import OutcomeCertificate
 from reshare.ledger import repair
 from reshare.models import Reshare
+from reshare.possession.expiry import end_waivers_and_overrides
 from reshare.rule.types import Acceptor
 from reshare.services import queries
 from reshare.services.decommission import GONE, decommissioned
@@ -90,6 +91,7 @@ def reconcile() -> None:
     audit_heads.check_own_log()
     host_changes.check_rules()
     host_changes.check_settings()
+    end_waivers_and_overrides()
     destroy_orphaned_keys()
     _restore_rows()
     restore_export_marks()

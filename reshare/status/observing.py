@@ -11,6 +11,7 @@ from keys.models import KeyShare
 from keys.receipts.receipts import find_by_gid
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED, PROMISED, STORED
 from mpc.identity import decode_keygen_id, encode_keygen_id
+from reshare.engine.alarms import Alarm
 from reshare.evidence.counting import attempt_of
 from reshare.history.selectors import Account, account_of, accounts_of
 from reshare.ledger.absent_holders import Absences, absences_of
@@ -18,8 +19,9 @@ from reshare.models import Reshare, SharingOrder
 from reshare.orders import rescue
 from reshare.orders.decisions import CHOICES, equivocating_parties, suspended
 from reshare.orders.waiting import brake_on
-from reshare.possession.old_quorum import LossCause, OldQuorum
+from reshare.possession.old_quorum import OldQuorum
 from reshare.possession.selectors import open_holders, open_old_quorum, vote_deadline
+from reshare.possession.status import Loss
 from reshare.proofs.conduct import OldShare
 from reshare.status.phases import Action
 from reshare.status.situation import FileDelivery, Observation, Situation, situation
@@ -71,6 +73,8 @@ def _observe(account: Account) -> Observation:
         is_written_off=row.lost_at is not None,
         keeps_old_share=row.old_share is not None and row.old_share.state in KeyShare.SIGNING,
     )
+    if row.state == State.ABORTED and Alarm.HOLDER_SILENT in row.alarms:
+        return replace(seen, awaited=open_old_quorum(row).awaited)
     if row.state not in (*Reshare.OPEN, State.COMPLETE):
         return seen
     seen = _with_absences(_with_own_deletion(seen, row), absences_of(row))
@@ -122,17 +126,18 @@ def _with_absences(seen: Observation, absences: Absences) -> Observation:
 def _with_evidence(seen: Observation, row: Reshare, old: OldQuorum) -> Observation:
     holders = open_holders(row)
     may_vote = row.state != State.COMMITTED and seen.me in seen.undecided
-    may_abort = may_vote and not old.holds_abort and (old.is_overridden or not old.missed_among(holders))
+    may_abort = may_vote and not old.holds_abort and not old.awaited
     return replace(
         seen,
         holders=holders,
-        recorded_lost=[loss.keygen_id for loss in old.losses if loss.cause == LossCause.RECORDED],
+        recorded_lost=[holder.keygen_id for holder in old.losses if holder.loss == Loss.RECORDED],
         brake=brake_on(row) if may_vote else None,
         deadline=vote_deadline(row) if may_abort else None,
         is_outbid=may_vote and _is_outbid(row),
         is_disputed=suspended(row) or _has_unaccepted_conflict(row),
         is_short=old.is_short,
         holds_abort=old.holds_abort,
+        awaited=old.awaited if may_vote else (),
     )
 
 

@@ -25,6 +25,8 @@ class Phase(StrEnum):
     STOPPED = "stopped"
     PAUSED = "paused"
     OUTBID = "outbid"
+    CHECKING_OLD = "checking_old_shares"
+    OLD_HOLDER_SILENT = "old_holder_silent"
     REJECTION_HELD = "rejection_held"
     DEADLOCKED = "deadlocked"
     DISPUTED = "disputed"
@@ -124,6 +126,16 @@ PHASES = {
         "Reject it, unless you expect the other holders to complete it.",
         is_patient=False,
     ),
+    Phase.CHECKING_OLD: PhaseWords(
+        "checking", "busy", "Your rejection counts as soon as this vertex has checked the old shares."
+    ),
+    Phase.OLD_HOLDER_SILENT: PhaseWords(
+        "waiting",
+        "warn",
+        "This vertex votes to abort once {who} has proved the old share. There is no response{since}.",
+        "Call the operators of {who}. The abort continues by itself when they are back.",
+        is_patient=False,
+    ),
     Phase.REJECTION_HELD: PhaseWords(
         "held",
         "bad",
@@ -177,7 +189,12 @@ DELIVERIES = {
     "warn": "If you have sent receipts to {recipients}, carry this key's file of receipts there now, so that no old "
     "share is erased without knowing of the loss.",
     "report": "Carry this key's file of receipts to {recipients}, so that the others learn what this vertex has done.",
+    "fetch": "This vertex has no news from the reshare's room. Carry this key's file of receipts to {recipients}, and "
+    "add their answer here.",
+    "remind": "If the vertex of {recipients} is running, it may have lost the reshare's room in a restore. Then carry "
+    "this key's file of receipts there, and add their answer here.",
 }
+KEEPS_PARKED = "This vertex keeps its new share until {awaited} has proved the old one. Call the operators there."
 UNTOLD = "Not told yet: {untold}."
 BY_LETTER = "A peer is told by itself once it is online."
 ABORTS_AT = "This vertex waits until {deadline}, and then votes to abort."
@@ -200,8 +217,7 @@ class Action(StrEnum):
 class Effect(StrEnum):
     """What an action does if it is decided now, and no other holder acts first."""
 
-    ERASES = "erases"  # the last confirmation, and all new shares have fresh proofs
-    ERASES_IF_PROVED = "erases_if_proved"  # the same, but the vote first asks for proofs
+    ERASES_IF_PROVED = "erases_if_proved"  # the last confirmation, whose vote first asks for proofs
     COUNTS = "counts"  # a confirmation that is not the last
     WAITS = "waits"  # a confirmation that is held, and counts once the cause is gone
     FOLLOWS = "follows"  # enough others have confirmed
@@ -222,7 +238,6 @@ class Effect(StrEnum):
 
 # Another company can vote at any moment, so no sentence about a confirmation may say that nothing will be erased.
 EFFECTS = {
-    Effect.ERASES: "Yours is the last confirmation. The old shares of {erased} will be erased.",
     Effect.ERASES_IF_PROVED: (
         "Yours is the last confirmation. The old shares of {erased} will be erased once the new ones are proved."
     ),
@@ -235,16 +250,19 @@ EFFECTS = {
     Effect.ORDERS_ERASURE: (
         "Your vote against stays, but this vertex will erase its old share as soon as enough others have confirmed."
     ),
-    Effect.ABORTS: "Rejecting aborts the reshare, and the old shares stay in use.",
+    Effect.ABORTS: "Rejecting aborts the reshare once the old shares are proved, and they stay in use.",
     Effect.OPPOSES: "Rejecting is no veto: if {outvoting}, your old share is erased too.",
-    Effect.REJECTION_WAITS: "Old shares are lost, so a rejection waits: no vote is cast, and the reshare stays open.",
+    Effect.REJECTION_WAITS: (
+        "Old shares are lost or their holders are silent, so a rejection waits: no vote is cast, and the reshare stays "
+        "open."
+    ),
     Effect.TOO_LATE: "Enough holders have already confirmed, so rejecting doesn't stop the erasure.",
     Effect.WITHDRAWS_ORDER: "You have voted to abort. Rejecting only withdraws the order to erase your old share.",
     Effect.SKIPS_PROOFS: "Stop waiting, after checking with these holders. If you are wrong, the key can be lost.",
     Effect.ALLOWS_ANOTHER: "Allow a new reshare of the old shares, if this one can no longer be aborted.",
     Effect.PROPOSES_AGAIN: "Propose this reshare again, so that the remaining holders can complete it.",
     Effect.RESUMES: "Continue despite the alarm. Shares may then be erased.",
-    Effect.DESTROYS_NEW_SHARE: "Destroy this vertex's unused new share.",
+    Effect.DESTROYS_NEW_SHARE: "Destroy this vertex's unused new share, once the old shares are proved.",
     Effect.RISKS_KEY: "Let this vertex give up the new shares. If too few old ones exist, the key is lost.",
     Effect.EXPORTS_NEW_SHARE: "Back up the new share, to recover the key offline.",
 }

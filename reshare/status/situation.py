@@ -9,13 +9,14 @@ from datetime import UTC, datetime
 from typing import NamedTuple, TypeVar
 
 from reshare.models import Reshare
-from reshare.possession.status import NewHolder, shares_left
+from reshare.possession.status import ShareHolder, shares_left
 from reshare.rule.types import HolderStatus
 from reshare.status.phases import (
     ABORTS_AT,
     BY_LETTER,
     DELIVERIES,
     EFFECTS,
+    KEEPS_PARKED,
     PHASES,
     UNTOLD,
     UNTOUCHED,
@@ -60,7 +61,7 @@ class FileDelivery(NamedTuple):
     @property
     def needed(self) -> int:
         """The number of recipients that must get it."""
-        return 1 if self.purpose == "report" else len(self.recipients)
+        return 1 if self.purpose in ("report", "fetch") else len(self.recipients)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -73,7 +74,7 @@ class Observation:
     old: Sequence[str] = ()
     required: int = 0  # confirmations, and erasures
     new_threshold: int = 0
-    holders: Sequence[NewHolder] = ()
+    holders: Sequence[ShareHolder] = ()
     unstored: Sequence[str] = ()
     has_failed: bool = False  # the protocol ended without a new share that the reshare needs
     confirmed: Collection[str] = ()
@@ -91,7 +92,8 @@ class Observation:
     is_outbid: bool = False
     is_disputed: bool = False
     is_short: bool = False  # too few old shares are left to sign
-    holds_abort: bool = False
+    holds_abort: bool = False  # because of known losses
+    awaited: Sequence[ShareHolder] = ()  # the silent old holders whose proofs an abort or a discard needs
     is_written_off: bool = False  # all shares that remain are recorded as lost
     keeps_old_share: bool = False
 
@@ -144,6 +146,8 @@ class Situation:
             sentences.append(UNTOUCHED)
         if self.words.advice:
             sentences.append(self.words.advice)
+        if seen.awaited and self.phase == Phase.ABORTED:
+            sentences.append(KEEPS_PARKED)
         if seen.untold:
             sentences.append(UNTOLD)
         if seen.delivery is not None:
@@ -180,6 +184,7 @@ class Situation:
         missing = seen.required - len(seen.confirmed)
         return {
             "who": some(self.needed, self.waits_for) if self.waits_for else "the other holders",
+            "awaited": name([holder.keygen_id for holder in seen.awaited], "and"),
             "untold": name(seen.untold, "and"),
             "recipients": recipients(seen.delivery) if seen.delivery else "",
             "since": f" since {time_text(self.since, now)}" if self.since else "",
@@ -257,9 +262,14 @@ def _for_file(seen: Observation) -> Wait | None:
 
 
 def _own_hold(seen: Observation) -> Wait | None:
-    """Return what keeps this party's decision from becoming a vote, unless a new holder does."""
-    if seen.held == "rejection":
+    """Return what keeps this party's decision or deadline from becoming a vote, unless a new holder does."""
+    is_rejected = seen.held == "rejection"
+    if is_rejected and seen.holds_abort:
         return Wait(Phase.REJECTION_HELD)
+    if seen.awaited and (is_rejected or (seen.can_ask and not seen.has_waiting_confirmation)):
+        return _for_holders(Phase.OLD_HOLDER_SILENT, seen.awaited)
+    if is_rejected:
+        return Wait(Phase.CHECKING_OLD)
     if not seen.has_waiting_confirmation or seen.me in seen.against:
         return None
     if seen.is_outbid:
@@ -283,7 +293,7 @@ def _while_voting(seen: Observation) -> Wait:
     return _for_file(seen) or Wait(Phase.VOTING, seen.undecided, seen.since, needed)
 
 
-def _for_holders(phase: Phase, holders: Sequence[NewHolder]) -> Wait:
+def _for_holders(phase: Phase, holders: Sequence[ShareHolder]) -> Wait:
     since = min((holder.asked_since for holder in holders if holder.asked_since), default=None)
     return Wait(phase, [holder.keygen_id for holder in holders], since)
 
@@ -308,9 +318,7 @@ def _confirming(seen: Observation) -> Effect | None:
     is_unproved = any(holder.evidence.holds_vote for holder in seen.holders)
     if seen.brake or is_blocked or (is_unproved and not seen.can_ask):
         return Effect.WAITS
-    if len(seen.confirmed) + 1 < seen.required:
-        return Effect.COUNTS
-    return Effect.ERASES_IF_PROVED if is_unproved else Effect.ERASES
+    return Effect.COUNTS if len(seen.confirmed) + 1 < seen.required else Effect.ERASES_IF_PROVED
 
 
 def _rejecting(seen: Observation) -> Effect | None:
@@ -320,6 +328,6 @@ def _rejecting(seen: Observation) -> Effect | None:
         return Effect.WITHDRAWS_ORDER
     if seen.state == State.COMMITTED:
         return Effect.TOO_LATE
-    if seen.holds_abort:
+    if seen.holds_abort or seen.awaited:
         return Effect.REJECTION_WAITS
     return Effect.ABORTS if len(seen.old) - len(seen.against) - 1 < seen.required else Effect.OPPOSES

@@ -14,7 +14,7 @@ from console.toolkit.lists.admins import BadList
 from peers.models import Peer, PeerParty
 from reshare.engine.alarms import Alarm
 from reshare.models import Reshare
-from reshare.possession.old_quorum import LossCause
+from reshare.possession.status import Loss
 
 State = Reshare.State
 # The words and the tone for each reason why an old share still exists.
@@ -26,7 +26,7 @@ REMAINING = {
     "unproven": ("may still exist", "bad"),  # its receipt is about a restored copy or an absent key, or may be forged
 }
 # The words and the tone for a share that would be in use if it were not lost.
-LOSSES = {LossCause.MISSING: ("missing", "bad"), LossCause.RECORDED: REMAINING["lost"]}
+LOSSES = {Loss.MISSING: ("missing", "bad"), Loss.RECORDED: REMAINING["lost"]}
 
 
 def remaining(reason: str) -> Q:

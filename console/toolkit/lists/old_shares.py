@@ -9,7 +9,8 @@ from reshare.history.reasons import OwnDecision
 from reshare.history.selectors import Account, Participant, accounts_of
 from reshare.history.timeline import vote_time
 from reshare.models import Reshare
-from reshare.possession.old_quorum import LossCause, old_quorums_now
+from reshare.possession.old_quorum import old_quorums_now
+from reshare.possession.status import Loss
 from reshare.proofs.conduct import OldShare, Vote
 
 ADDED_COLUMNS = (
@@ -29,7 +30,7 @@ class OldShareRow:
     deletion: Deletion
     account: Account | None = None
     party: Participant | None = None
-    loss: LossCause | None = None
+    loss: Loss | None = None
 
     @property
     def old_share(self) -> OldShare | None:
@@ -108,9 +109,9 @@ def rows_of(deletions: Sequence[Deletion]) -> list[OldShareRow]:
     """Return a row for each deletion, with a fixed number of queries."""
     reshares = Reshare.objects.filter(rid__in={bytes.fromhex(deletion.attempt) for deletion in deletions})
     rows = list(reshares.select_related("identity", "old_share").defer("hellos", "old_share__sealed_share"))
-    found: dict[tuple[str, str], tuple[Account, Participant, LossCause | None]] = {}
+    found: dict[tuple[str, str], tuple[Account, Participant, Loss | None]] = {}
     for account, quorum in zip(accounts_of(rows, with_new_shares=False), old_quorums_now(rows), strict=True):
-        losses = {loss.keygen_id: loss.cause for loss in quorum.losses}
+        losses = {holder.keygen_id: holder.loss for holder in quorum.losses}
         for party in account.old_holders:  # a vertex can have several parties, and each has a row of the reshare
             if party.here or (account.reshare.attempt, party.keygen_id) not in found:
                 found[account.reshare.attempt, party.keygen_id] = account, party, losses.get(party.keygen_id)

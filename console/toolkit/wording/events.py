@@ -179,7 +179,7 @@ _ERASURE_CAUSES = {
     "followed": ". It had not voted, but enough other holders had confirmed",
 }
 # Steps that explain a vote better than the sentence of its receipt does.
-_VOTING_STEPS = ("confirm_gone", "abort", "abort_failed", "abort_late")
+_VOTING_STEPS = ("confirm_gone", "abort", "abort_following", "abort_failed", "abort_late")
 _EXPLAINED = ("decision.proposed", "decision.taken", "decision.rejected", "deletion.", "plan.asked")  # show a reason
 _TAG = re.compile("<[^>]*>")
 _WAITS = "The rule “{rule}” required approval for a call ({action}) by {actor} with {subject}"

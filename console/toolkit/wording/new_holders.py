@@ -13,7 +13,7 @@ from reshare.evidence.counting import attempt_of
 from reshare.history.selectors import Account
 from reshare.models import Reshare
 from reshare.possession.messages import ShareState
-from reshare.possession.status import Loss, NewHolder, holders_now, shares_left
+from reshare.possession.status import Loss, ShareHolder, holders_now, shares_left
 from reshare.rule.types import HolderStatus
 from reshare.rule.view import permits_vote
 from reshare.status.phases import Phase
@@ -45,7 +45,7 @@ class Proof(NamedTuple):
     warning: str = ""
 
 
-def may_destroy_backups(row: Reshare, holders: Sequence[NewHolder]) -> bool:
+def may_destroy_backups(row: Reshare, holders: Sequence[ShareHolder]) -> bool:
     """Return whether a page may tell operators to destroy the copies of a reshare's old share."""
     if row.state in Reshare.OPEN:
         return permits_vote([holder.evidence for holder in holders], attempt_of(row))
@@ -62,7 +62,7 @@ class NewHolderTexts:
     names: Mapping[str, str]
 
     @cached_property
-    def holders(self) -> list[NewHolder]:
+    def holders(self) -> list[ShareHolder]:
         """The status of each new holder. It is empty if the new shares will never be used."""
         row = self.account.reshare
         return holders_now(row) if row.state in (*Reshare.OPEN, *_COMPLETED) else []
@@ -93,7 +93,7 @@ class NewHolderTexts:
         tone = _TONES[status] if blocks or status != "unknown" else "gone"
         return Proof(badge(status, tone), reason, _WARNINGS[holder.warning] if holder.warning else "")
 
-    def _status(self, holder: NewHolder, situation: Situation) -> tuple[str, str]:
+    def _status(self, holder: ShareHolder, situation: Situation) -> tuple[str, str]:
         """Return a holder's status, and its reason unless the status says it all."""
         if holder.loss is not None:
             return "lost", _LOSSES[holder.loss]

@@ -1,6 +1,6 @@
-"""The losses in a reshare's old quorum in words: who claims each one, and what this vertex does about them."""
+"""The lost and silent holders of a reshare's old quorum in words, and what this vertex does about them."""
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 
@@ -8,27 +8,29 @@ from django.utils.html import format_html, format_html_join
 
 from console.toolkit.wording.labels import Text, counted
 from console.toolkit.wording.parties import parties_text
-from keys import clock
 from keys.receipts.signed import ABORTED, CONFIRMED, DELETED
+from reshare.evidence.preimages import absent_parties
 from reshare.history.selectors import Account
 from reshare.models import Reshare
-from reshare.possession.old_quorum import LossCause, OldQuorum
-from reshare.possession.selectors import open_old_quorum, vote_deadline
-from reshare.possession.status import NewHolder
+from reshare.possession.old_quorum import SILENT, OldQuorum, loss_data
+from reshare.possession.selectors import open_old_quorum
+from reshare.possession.status import Loss, ShareHolder
 from reshare.proofs.conduct import Vote
 from reshare.status.situation import Situation
 
 State = Reshare.State
-_CLAIMS = {
-    LossCause.MISSING: "{} reports that its old share is missing.",
-    LossCause.RECORDED: "This vertex's operators have recorded {} as lost.",
-    LossCause.ERASED: "{} has erased or deleted its old share.",
+_CLAIMS: dict[str, str] = {
+    Loss.MISSING: "{} reports that its old share is missing.",
+    Loss.RECORDED: "This vertex's operators have recorded {} as lost.",
+    Loss.ERASED: "{} has erased or deleted its old share.",
+    SILENT: "There is no response from {}, whose old share is needed.",
 }
+_OUTDATED = "A holder that still runs Vertex 0.7.0 can't answer until it has upgraded."
 
 
 def claims_text(losses: Iterable[tuple[str, str]], names: Mapping[str, str]) -> Text:
-    """Return a sentence about each loss, given its holder's keygen id and its `LossCause`."""
-    sentences = ((format_html(_CLAIMS[LossCause(cause)], parties_text([party], names)),) for party, cause in losses)
+    """Return a sentence about each loss, given its holder's keygen id and its cause."""
+    sentences = ((format_html(_CLAIMS[cause], parties_text([party], names)),) for party, cause in losses)
     return format_html_join(" ", "{}", sentences)
 
 
@@ -47,7 +49,7 @@ class OldQuorumTexts:
     @cached_property
     def missing(self) -> set[str]:
         """The keygen ids of the holders that report their old share as missing."""
-        return {loss.keygen_id for loss in self.quorum.losses if loss.cause == LossCause.MISSING}
+        return {holder.keygen_id for holder in self.quorum.losses if holder.loss == Loss.MISSING}
 
     @property
     def may_vote(self) -> bool:
@@ -56,13 +58,10 @@ class OldQuorumTexts:
         has_voted = own is None or own.received.keys() & {CONFIRMED, ABORTED, DELETED}
         return not has_voted and self.account.reshare.state in (State.RUNNING, State.VOTING)
 
-    @cached_property
-    def unresponsive(self) -> list[NewHolder]:
-        """The old holders whose silence keeps this vertex from voting to abort, now that the deadline has passed."""
-        deadline = vote_deadline(self.account.reshare)
-        if not self.may_vote or deadline is None or clock.now() <= deadline or self.quorum.is_overridden:
-            return []
-        return self.quorum.missed_among(self.situation.observed.holders)
+    @property
+    def unresponsive(self) -> Sequence[ShareHolder]:
+        """The old holders whose silence keeps this vertex from voting to abort, or from destroying its new share."""
+        return self.situation.observed.awaited
 
     def outlook(self) -> Text:
         """Return whose votes the reshare needs to complete, or that it can't complete. It may be empty."""
@@ -70,7 +69,7 @@ class OldQuorumTexts:
         if row.state not in Reshare.OPEN:
             return "This reshare is aborted, so its new shares can't become active."
         if not self.situation.observed.can_complete:
-            gone = [loss.keygen_id for loss in self.quorum.losses if loss.cause == LossCause.RECORDED]
+            gone = [holder.keygen_id for holder in self.quorum.losses if holder.loss == Loss.RECORDED]
             return (
                 format_html("This reshare can't complete without {}.", parties_text(gone, self.names)) if gone else ""
             )
@@ -95,24 +94,33 @@ class OldQuorumTexts:
         if self.quorum.is_short:
             return "Too few old shares are left to sign, so the key depends on the new shares."
         if self.unresponsive:
-            return "The deadline has passed, but the old shares may no longer be enough to sign."
+            return "Too few old holders have proved their shares, so this vertex keeps the new ones."
         return "An old share is lost." if len(self.quorum.losses) == 1 else "Old shares are lost."
 
     def claims(self) -> Text:
         """Return who claims each loss, and how many old shares remain."""
-        text = claims_text(((loss.keygen_id, loss.cause) for loss in self.quorum.losses), self.names)
+        doubts = map(loss_data, [*self.quorum.losses, *self.unresponsive])
+        text = claims_text(((doubt["keygen_id"], doubt["cause"]) for doubt in doubts), self.names)
         if self.unresponsive:
-            who = parties_text((holder.keygen_id for holder in self.unresponsive), self.names)
-            return format_html("{} There is no response from {}, whose old share is needed.", text, who)
+            return format_html("{} {}", text, self._why_unasked())
         left, needed = counted(self.quorum.left, "old share"), self.account.reshare.old_threshold
         return format_html("{} That leaves {}, and signing takes {}.", text, left, needed)
+
+    def _why_unasked(self) -> Text:
+        """Return why the silent holders may be unable to answer, although their vertices are running."""
+        row, observed = self.account.reshare, self.situation.observed
+        if not observed.can_ask:
+            return "This vertex shares neither the room nor a peer with the other holders, so it can't ask them."
+        unreached = absent_parties(row) - set(map(bytes.fromhex, row.reached))
+        if outside := [holder.keygen_id for holder in self.unresponsive if holder.party in unreached]:
+            text = "{} was outside the room, and can be asked only through a peer that is in it."
+            return format_html(f"{text} {_OUTDATED}", parties_text(outside, self.names))
+        return _OUTDATED
 
     def consequence(self) -> str:
         """Return what this vertex does because of the losses, or empty text."""
         if self.quorum.is_overridden:
-            return "This vertex's operators have accepted that the key may be lost, so these losses delay nothing."
-        if self.unresponsive and not self.quorum.holds_abort:
-            return "This vertex doesn't vote to abort until there is a response, or an operator rejects the reshare."
+            return "This vertex's operators have accepted that the key may be lost, so these holders delay nothing."
         if self.may_vote and self.quorum.holds_abort:
             return "This vertex doesn't vote to abort, even after a rejection or the deadline."
         return "This vertex keeps its new share, if it has one." if self.quorum.is_short else ""

@@ -8,7 +8,7 @@ import pytest
 
 from keys.names import plain_names
 from mpc.identity import encode_keygen_id
-from reshare.possession.status import Loss, NewHolder
+from reshare.possession.status import Loss, ShareHolder
 from reshare.rule.types import HolderStatus
 from reshare.status.phases import EFFECTS, PHASES, UNTOUCHED, Action, Effect, Phase
 from reshare.status.situation import FileDelivery, Observation, situation
@@ -32,7 +32,9 @@ def ids(names):
 
 def seen(state="voting", *, b="proved", d="proved", **changes):
     def holder(name, status):
-        proved = NewHolder(name.encode() * 32, name == "a", HolderStatus.PROVED, False, *[None] * 3, *[False] * 3, None)
+        proved = ShareHolder(
+            name.encode() * 32, name == "a", HolderStatus.PROVED, False, *[None] * 3, *[False] * 3, None
+        )
         return replace(proved, **STATUSES[status])
 
     usual = {"me": IDS["a"], "old": ids("abc"), "required": 2, "new_threshold": 2, "keeps_old_share": True}

@@ -1,0 +1,89 @@
+"""The challenges and reports that arrive in a room or by letter.
+
+A party keeps each other party's newest challenge, to answer it, and to pass it and its answers on between the room and
+the parties outside. All these messages are signed, so the carrier needs no trust.
+"""
+
+from collections.abc import Iterable
+from uuid import UUID
+
+from django.db.models import F
+
+from reshare.engine.outside_room import outside_parties, tell_peers
+from reshare.models import ProofChallenge
+from reshare.possession import reports
+from reshare.possession.messages import Challenge, Report, ShareState
+from reshare.possession.topics import Topic
+
+MAX_POSTED = 200  # the challenges by letter of one party that this party posts, so that it can't fill the room
+
+
+def receive(topics: Iterable[Topic], encoded: bytes, message: Challenge | Report, *, by_letter: bool = False) -> bool:
+    """Store a message if it is about one of these topics. Return whether this party now has something to do."""
+    for topic in topics:
+        if isinstance(message, Challenge) and message.subject == topic.subject:
+            return _receive_challenge(topic, encoded, message, by_letter=by_letter)
+        if isinstance(message, Report) and message.gid == topic.gid:
+            return _receive_report(topic, encoded, message, by_letter=by_letter)
+    return False
+
+
+def forget_challenges(key_id: UUID, gid: bytes) -> None:
+    """Drop the other parties' challenges about a generation, so that a new attempt's room doesn't get old answers."""
+    others = ProofChallenge.objects.filter(identity=key_id, subject=gid, asked_at=None, is_queued=False)
+    others.update(message=None, answer=None, letters=0, other_answers={}, carried_answers={})
+
+
+def _receive_challenge(topic: Topic, encoded: bytes, challenge: Challenge, *, by_letter: bool) -> bool:
+    if challenge.party == topic.me or challenge.party not in topic.askers:
+        return False
+    ProofChallenge.objects.get_or_create(identity=topic.identity, subject=topic.subject, party=challenge.party)
+    known = topic.challenges().filter(party=challenge.party)
+    fields = {"message": encoded, "answer": None, "other_answers": {}, "carried_answers": {}}
+    is_new = bool(known.filter(serial__lt=challenge.serial).update(serial=challenge.serial, **fields))
+    if is_new and topic.has_room and _outsiders(topic) & topic.holders - {challenge.party}:
+        tell_peers(topic.identity.id, topic.old_gid)
+    if not by_letter:
+        return is_new and topic.me in topic.holders
+    # Another party may have posted it to the room first.
+    first_by_letter = known if is_new else known.filter(letters=0, message=encoded)
+    if is_first := bool(first_by_letter.update(letters=F("letters") + 1)):
+        _send_answers(topic, known.first())
+    return is_first
+
+
+def _send_answers(topic: Topic, challenge: ProofChallenge | None) -> None:
+    if challenge is not None and challenge.answer is not None:
+        tell_peers(topic.identity.id, topic.old_gid)
+
+
+def _receive_report(topic: Topic, encoded: bytes, report: Report, *, by_letter: bool) -> bool:
+    if report.party not in topic.holders:
+        return False
+    must_post = _pass_on(topic, encoded, report, by_letter=by_letter)
+    is_news = reports.receive_answer(topic, report, encoded)
+    if is_news and report.state == ShareState.MISSING and _outsiders(topic):
+        tell_peers(topic.identity.id, topic.old_gid)
+    return is_news or must_post
+
+
+def _pass_on(topic: Topic, encoded: bytes, report: Report, *, by_letter: bool) -> bool:
+    """Keep a holder's first answer to another party's challenge, if one of the two is outside the room.
+
+    Return whether it must be posted to the room.
+    """
+    if not report.challenge or report.party == topic.me or not topic.has_room:
+        return False
+    field, holder = "carried_answers" if by_letter else "other_answers", report.party.hex()
+    asked = topic.challenges().filter(message=report.challenge).exclude(party=topic.me)
+    asked = asked if by_letter else asked.filter(letters__gt=0)
+    for kept, letters in asked.exclude(**{f"{field}__has_key": holder}).values_list(field, "letters"):
+        asked.update(**{field: kept | {holder: encoded.hex()}})
+        if letters:
+            tell_peers(topic.identity.id, topic.old_gid)
+        return by_letter
+    return False
+
+
+def _outsiders(topic: Topic) -> set[bytes]:
+    return {party for row in topic.rows for party in outside_parties(row)}
