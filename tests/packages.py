@@ -12,10 +12,6 @@ import sys
 from collections.abc import Collection
 from dataclasses import dataclass
 
-import pytest
-
-from tests.suites.selection import not_in_make_test
-
 INSTALL = ("apt-get", "install", "--yes", "--no-install-recommends")
 
 
@@ -69,6 +65,10 @@ PACKAGES = (
 
 def need(*names: str) -> None:
     """Skip the current test if one of these packages is not installed."""
+    import pytest  # the command runs before any Python package is installed
+
+    from tests.suites.selection import not_in_make_test
+
     not_in_make_test(" and ".join(names))
     for package in PACKAGES:
         if package.name in names and not package.installed:
