@@ -38,13 +38,18 @@ def page_for(deletions):
     return choose(deletions, follow=False).url
 
 
+def select(deletions):
+    """Return the subject of the decision about these deletions. This is faster than the list's action."""
+    return str(bulk_deletions.select(Deletion.objects.filter(pk__in=[each.pk for each in deletions])).id)
+
+
 def approve(url):
     submit_decision(client_of("operator"), url, reason="Ticket CHG-7")
     return submit_decision(client_of("approver"), url, reason="Checked by phone")
 
 
 def approve_without_pages(deletions):
-    subject = page_for(deletions).split("/")[-2]
+    subject = select(deletions)
     assert [decide("bulk_deletion", subject, f"operator:{name}") for name in ("operator", "approver")] == [False, True]
 
 
@@ -157,7 +162,7 @@ def test_obstacle_leaves_out_only_its_deletion_whenever_it_appears(pending, obst
     deletions = [pending(), pending()]
     if answers_before == 0:
         cause(deletions[0])
-    subject = page_for(deletions).split("/")[-2]
+    subject = select(deletions)
     for number, operator in enumerate(("operator", "approver"), 1):
         decide("bulk_deletion", subject, f"operator:{operator}")
         if answers_before == number:
