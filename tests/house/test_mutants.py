@@ -110,7 +110,7 @@ def test_every_survivor_has_a_reason_and_belongs_to_a_listed_module() -> None:
     assert {name.partition(":")[0] for name in names} <= MODULES.keys()
 
 
-@pytest.mark.check
+@pytest.mark.long
 def test_command_runs_the_mutants_of_a_module():
     command = [sys.executable, "-m", "tests.mutants", "mpc.sharing"]
     ended = subprocess.run(command, capture_output=True, text=True, check=False)

@@ -12,7 +12,7 @@ from cluster.transfers import ETHER, transfer
 from reshare.engine.unsigned_receipts import _signers_of_reshared
 from tests.outside_calls.calls import Move, ok
 
-pytestmark = [pytest.mark.django_db, pytest.mark.usefixtures("heartbeats")]
+pytestmark = [pytest.mark.long, pytest.mark.django_db, pytest.mark.usefixtures("heartbeats")]
 
 
 class Work(NamedTuple):
