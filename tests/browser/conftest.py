@@ -5,12 +5,11 @@ from contextlib import closing
 from pathlib import Path
 
 import pytest
-from playwright.sync_api import Browser, expect, sync_playwright
+from playwright.sync_api import Browser
 
 from cluster.cluster import Cluster
 from cluster.embedded import Servers
-from tests import packages
-from tests.browser.chromium import HOST, launch
+from tests.browser.chromium import HOST, running_chromium
 from tests.keys.authority import Authority
 from tests.keys.notifications.messages.mail_server import MailServer
 from tests.openid import openid_provider
@@ -18,7 +17,6 @@ from tests.servers import cluster_servers
 from tests.vertices.outside import Party, new_party
 
 __all__ = ["cluster_servers"]
-expect.set_options(timeout=60_000)  # only a hang should fail an expectation
 
 
 @pytest.fixture(scope="package")
@@ -62,11 +60,8 @@ def parties(cluster: Cluster) -> list[Party]:
 @pytest.fixture(scope="package")
 def browser() -> Iterator[Browser]:
     """Debian's Chromium, headless."""
-    packages.need("chromium", "libatomic1")
-    with sync_playwright() as playwright:
-        started = launch(playwright)
+    with running_chromium() as started:
         yield started
-        started.close()
 
 
 @pytest.fixture

@@ -97,7 +97,6 @@ def test_axe_finds_a_colour_that_fails_only_in_the_dark(browser: Browser) -> Non
     assert [each.partition(" at ")[0] for each in found] == ["dark, 1360: color-contrast"]
 
 
-@pytest.mark.long
 @pytest.mark.timeout(1800)
 def test_no_page_is_left_out_or_has_a_serious_violation(pages: dict[str, Any], browser: Browser) -> None:
     wanted = page_routes() | {str(file.relative_to(TEMPLATES)) for file in TEMPLATES.rglob("*.html")}

@@ -106,7 +106,6 @@ def count_states(user):
     return {state: states.count(state) for state in states}
 
 
-@pytest.mark.long
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("number", [4, 100])
 def test_one_form_per_operator_confirms_all_keys_while_staff_come_and_go(browser, companies, number):

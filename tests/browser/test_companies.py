@@ -13,8 +13,6 @@ from cluster.embedded import EmbeddedServers
 from cluster.vertex import Vertex
 from tests.browser.companies import Access, Mail, Program, company, run
 
-pytestmark = pytest.mark.long
-
 
 def access_to(vertex: Vertex) -> Access:
     """Return what a company gets of its vertex: its operators' passwords, and not even its admin token."""

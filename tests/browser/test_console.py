@@ -1,55 +1,16 @@
-"""Tests of the operators' console in a browser: the sign-in page, and a reshare whose old shares are deleted there."""
+"""Tests of the operators' console in a browser: mails that lead to a deletion, and the menu on a phone."""
 
 import re
 from pathlib import Path
-from typing import Any, cast
 
-import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from cluster.cluster import Cluster
 from cluster.vertex import Vertex
+from tests.browser.console import confirm_deletion, open_deletion, own_vote, sign_in, signed_in
 from tests.browser.widths import misfits
 from tests.keys.notifications.messages.mail_server import MailServer
 from tests.vertices.outside import Party, keygen, refused, reshare_of, reshared, sign, until
-
-
-def signed_in(browser: Browser, vertex: Vertex, *, scripts: bool = True) -> Page:
-    page = browser.new_page(viewport={"width": 1280, "height": 1000}, java_script_enabled=scripts)
-    page.goto(f"{vertex.url}/console/")
-    page.fill("input[name=username]", vertex.admin_user)
-    page.fill("input[name=password]", vertex.admin_password)
-    page.click("button[type=submit]")
-    expect(page).to_have_url(f"{vertex.url}/console/")
-    return page
-
-
-def test_sign_in_page_loads_all_its_files_and_its_icon(browser: Browser, cluster: Cluster) -> None:
-    vertex = cluster.vertices[0]
-    page = browser.new_page()
-    missing: list[str] = []
-    page.on("response", lambda answer: missing.append(answer.url) if answer.status >= 400 else None)
-    page.goto(f"{vertex.url}/console/")
-    icon = page.request.get(vertex.url + str(page.locator("link[rel=icon]").get_attribute("href")))
-    assert (icon.status, icon.headers["content-type"]) == (200, "image/svg+xml")
-    assert missing == []
-    page.close()
-
-
-def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:
-    """Wait until all parties have stored their new shares, and open the console page where the operator decides whether
-    the old share is deleted.
-    """
-    page.goto(f"{vertex.url}/console/reshare/reshare/{reshare['reshare_id']}/change/")
-    expect(page.locator("h1", has_text="the number needed to sign goes from 2 to 3")).to_be_visible()
-    page.click("main a.vx-button")
-    confirm = page.locator("button[value=confirm]")
-    for _ in range(240):
-        if confirm.count():
-            return
-        page.wait_for_timeout(250)
-        page.reload()
-    expect(confirm).to_be_visible()
 
 
 def store_address(page: Page, vertex: Vertex, address: str, button: str = "Store the address") -> None:
@@ -64,17 +25,10 @@ def follow_mail(browser: Browser, vertex: Vertex, smtp: MailServer, link: str, s
     until(lambda: any(link in text.splitlines() for text in smtp.texts_to(f"approver@{vertex.name}.test")), True)
     page = browser.new_page(viewport={"width": 390, "height": 844})
     page.goto(link)
-    page.fill("input[name=username]", vertex.admin_user)
-    page.fill("input[name=password]", vertex.admin_password)
     page.screenshot(path=shots / f"{vertex.name}-sign-in.png")
-    page.click("button[type=submit]")
+    sign_in(page, vertex)
     expect(page).to_have_url(link)
     return page
-
-
-def own_vote(party: Party) -> str | None:
-    [vote] = [each["vote"] for each in reshare_of(party)["parties"] if each["here"]]
-    return cast("str | None", vote)
 
 
 def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
@@ -98,18 +52,8 @@ def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
     for vertex, party, link in zip(cluster.vertices, parties, links, strict=False):
         page = follow_mail(browser, vertex, smtp, link, shots)
         expect(page.locator("#ids [data-copy]").first).to_have_attribute("data-copy", party.key_id)
-        expect(page.locator("#consequence")).to_contain_text("will be erased")
-
-        page.fill("textarea[name=reason]", "the quorum changes")
-        page.fill("input[name=password]", "not the password")
-        page.click("button:has-text('Confirm deletion')")
-        expect(page.locator("p.vx-error", has_text="password is incorrect")).to_be_visible()
-        assert own_vote(party) is None, "a vote with a wrong password was counted"
-
-        page.fill("textarea[name=reason]", "the quorum changes")
-        page.fill("input[name=password]", vertex.admin_password)
         page.screenshot(path=shots / f"{vertex.name}-decide.png", full_page=True)
-        page.click("button:has-text('Confirm deletion')")
+        confirm_deletion(page, vertex.admin_password)
         expect(page.get_by_text("Confirmed: this page shows")).to_be_visible()
         until(lambda party=party: own_vote(party), "confirmed")  # a worker casts the vote
         page.close()
@@ -132,7 +76,6 @@ def test_two_approvers_follow_their_mails_and_confirm_the_deletions(
     assert refused(parties[0]) == "share_erased"
 
 
-@pytest.mark.long
 def test_menu_opens_on_a_phone_with_the_keyboard_and_without_scripts(browser: Browser, cluster: Cluster) -> None:
     page = signed_in(browser, cluster.vertices[0], scripts=False)
     page.set_viewport_size({"width": 390, "height": 800})

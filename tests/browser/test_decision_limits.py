@@ -9,7 +9,6 @@ from tests.browser.axe import violations
 from tests.browser.test_accessibility import opened, run_tests
 from tests.browser.widths import misfits
 
-pytestmark = pytest.mark.long
 DESKTOP, PHONE = {"width": 1280, "height": 900}, {"width": 390, "height": 844}
 MAX_WORDS = 150
 # These are always visible, and don't count: warnings, backup statements, lists of keys, and unverified holders' digits.

@@ -5,13 +5,10 @@ load nothing from other hosts.
 from pathlib import Path
 from urllib.parse import urlsplit
 
-import pytest
 from playwright.sync_api import Browser, expect
 
 from cluster.cluster import Cluster
 from tests.browser.chromium import HOST
-
-pytestmark = pytest.mark.long
 
 
 def test_api_page_sends_requests_only_to_its_own_vertex(browser: Browser, cluster: Cluster, shots: Path) -> None:

@@ -1,10 +1,6 @@
 """Tests that the console's script sends a form once, however often the operator clicks."""
 
-import pytest
-
 from cluster.cluster import CHECKOUT
-
-pytestmark = pytest.mark.long
 
 PAGE = '<script src="/console.js"></script><form method="post"><button>Cancel</button></form>'
 CLICK_TWICE = """() => {

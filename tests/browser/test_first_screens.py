@@ -8,7 +8,6 @@ from playwright.sync_api import expect
 
 from tests.browser.test_accessibility import opened, run_tests
 
-pytestmark = pytest.mark.long
 PHONE, DESKTOP = {"width": 390, "height": 844}, {"width": 1360, "height": 900}
 
 

@@ -15,12 +15,11 @@ from cluster.peers import introduce
 from cluster.vertex import PROCESSES
 from reshare.possession.status import FRESH
 from tests.browser.axe import violations
-from tests.browser.test_console import signed_in
+from tests.browser.console import signed_in
 from tests.browser.test_votes import reshare_at
 from tests.browser.widths import misfits
 from tests.vertices.outside import keygen, new_party, parallel_map, renewed, reshare_body, room, sign, until
 
-pytestmark = pytest.mark.long
 PICTURES = Path(folder) if (folder := os.environ.get("VERTEX_PICTURES")) else None
 
 

@@ -14,8 +14,6 @@ from tests.browser.test_lost_joiner import PICTURES, decide, deletion_page, newe
 from tests.browser.widths import misfits
 from tests.vertices.outside import keygen, parallel_map, renewed, reshare_body, room, sign, until
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def cluster(tmp_path):

@@ -3,14 +3,12 @@
 import os
 from pathlib import Path
 
-import pytest
 from playwright.sync_api import Browser
 
 from cluster.cluster import Cluster
 from tests.browser.pages import Walk, fill
 
 
-@pytest.mark.long  # in CI, tests/console/test_menu.py opens every page without a browser
 def test_every_page_fits_and_obeys_its_security_policy(browser: Browser, cluster: Cluster) -> None:
     fill(cluster.vertices)
     kept = os.environ.get("VERTEX_PICTURES")

@@ -3,7 +3,6 @@
 import os
 from pathlib import Path
 
-import pytest
 from playwright.sync_api import Browser, Page, expect
 
 from cluster.cluster import Cluster
@@ -11,8 +10,6 @@ from tests.browser.pages import Walk, named_party
 from tests.console.test_rule_sentences import ADDRESS
 from tests.console.test_transfer_sentences import PAYROLL, USDC
 from tests.vertices.outside import Caller
-
-pytestmark = pytest.mark.long
 
 
 class PolicyWalk(Walk):

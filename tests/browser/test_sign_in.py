@@ -9,8 +9,6 @@ from playwright.sync_api import Browser, Page, expect
 from cluster.cluster import Cluster
 from cluster.vertex import Vertex
 
-pytestmark = pytest.mark.long
-
 
 @pytest.fixture
 def vertex(cluster: Cluster) -> Vertex:

@@ -10,8 +10,6 @@ from playwright.sync_api import expect
 from tests.ethereum.programs import env_of_npm
 from tests.house.checkout import CHECKOUT, MANUAL
 
-pytestmark = pytest.mark.long
-
 SITE = CHECKOUT / "build/docs/html"
 
 

@@ -11,12 +11,11 @@ from cluster.cluster import Cluster
 from cluster.embedded import EmbeddedServers
 from cluster.peers import introduce
 from tests.browser.axe import violations
-from tests.browser.test_console import signed_in
+from tests.browser.console import signed_in
 from tests.browser.widths import misfits
 from tests.reshare.history.pages import counts
 from tests.vertices.outside import keygen, new_party, parallel_map, renewed, reshare_body, room, sign, until
 
-pytestmark = pytest.mark.long
 # The votes in their order, the final state, and the numbers of confirmations, votes against and erased shares.
 STORIES = {
     "all-confirm": ({"a": "Confirm", "b": "Confirm", "c": "Confirm"}, "clean", (3, 0, 3)),

@@ -14,7 +14,7 @@ FAST, CHECK, LONG = LEVELS = ("fast", "check", "long")
 # Tests in these folders have at least this marker, so a run that doesn't need them doesn't even import them.
 FOLDER_MARKERS = {
     "bench": LONG,
-    "browser": CHECK,
+    "browser": LONG,
     "chains": LONG,
     "cloud": LONG,
     "deploy/charts": CHECK,

@@ -25,7 +25,7 @@ def test_long(): pass
 FILES = {
     "keys/test_a.py": SAMPLE,
     "keys/test_b.py": f"{SAMPLE}pytestmark = pytest.mark.long\n",
-    "browser/test_c.py": SAMPLE,
+    "faults/test_c.py": SAMPLE,
     "drill/test_d.py": SAMPLE,
 }
 EVERY_TEST = " ".join(f"{file}.{test}" for file in "abcd" for test in ("plain", "check", "long"))
@@ -78,7 +78,7 @@ SELECTIONS = {
     "tests/drill/test_d.py::test_long tests/keys": "a.plain d.long",
     "tests/keys/test_b.py": "b.plain b.check b.long",
     "--suite check": "a.check b.check c.plain c.check",
-    "--suite apps --suite browser": "a.long b.plain b.long c.long",
+    "--suite apps --suite faults": "a.long b.plain b.long c.long",
     "--suite drill": "d.plain d.check d.long",
     "--suite all": EVERY_TEST,
 }

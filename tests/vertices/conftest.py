@@ -51,8 +51,14 @@ class MixedCluster(Cluster):
 
 
 @pytest.fixture(scope="package")
+def has_operators() -> bool:
+    """Whether the consoles of `cluster` have accounts. Few tests sign in, so those call `create_operators`."""
+    return False
+
+
+@pytest.fixture(scope="package")
 def cluster(
-    cluster_servers: Servers, listener: Listener, tmp_path_factory: pytest.TempPathFactory
+    cluster_servers: Servers, listener: Listener, has_operators: bool, tmp_path_factory: pytest.TempPathFactory
 ) -> Iterator[Cluster]:
     """Six running vertices, shared by all tests of a run. A test that changes a key must therefore generate a key of
     its own.
@@ -64,7 +70,8 @@ def cluster(
         "VERTEX_MAX_UNUSED_KEYS": "50",
         "VERTEX_GUESS_RATE": UNLIMITED,  # the contract tests send an unknown token to every route
     }
-    with MixedCluster(6, run_dir, servers=cluster_servers, settings=settings, say=print) as started:
+    options = {"servers": cluster_servers, "settings": settings, "operators": has_operators, "say": print}
+    with MixedCluster(6, run_dir, **options) as started:
         yield started
 
 
