@@ -140,6 +140,7 @@ class ProtocolSession(models.Model):
     awaited = 0
     parks_at_once = False  # whether the key may wait for a decision or a proof instead of receipts. Not stored either.
     outgoing: Sequence[bytes] = ()  # challenges and proofs of possession for the room. Not stored either.
+    has_losses = False  # whether a party is recorded as lost, so that the room may never settle. Not stored either.
 
     class Meta:
         constraints = [
