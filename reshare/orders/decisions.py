@@ -21,6 +21,7 @@ from audit.models import Decision
 from audit.services import DecisionKind, Question
 from keys import clock
 from keys.models import KeyShare, Receipt
+from keys.receipts.receipts import find_by_gids
 from mpc.identity import decode_keygen_id
 from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
@@ -31,7 +32,7 @@ from reshare.possession.old_quorum import OldQuorum, old_quorum_now
 from reshare.possession.outages import WAIVE
 from reshare.possession.status import holders_now, shares_left
 from reshare.rule import facts
-from reshare.rule.types import VOTES, OrderKind
+from reshare.rule.types import VOTES, Kind, OrderKind
 from vertex.errors import ApiError
 
 State, ShareState = Reshare.State, KeyShare.State
@@ -108,7 +109,23 @@ class Carry(AttemptDecisionKind):
             )
         if row.state != State.COMMITTED:
             return "deletion_not_ready", "only an attempt that is committed but not yet complete can be carried on"
+        # The promise to carry is final, and keeps this party from accepting or confirming any lower ballot.
+        if shares_left(holders_now(row)) < row.new_threshold:
+            return "bad_request_params", "too few new shares are left to sign: supersede this reshare instead"
+        if row.old_share.state in HOLDING and not _knows_higher_ballot(row):
+            return (
+                "deletion_not_ready",
+                "no later attempt blocks this one, so this vertex can still erase its old share",
+            )
         return None
+
+
+def _knows_higher_ballot(row: Reshare) -> bool:
+    others = Reshare.objects.filter(identity=row.identity_id, gid=row.gid).values_list("k", "rid")
+    promises = [
+        (each.k, each.subject) for each in find_by_gids([bytes(row.gid or b"")])[0] if each.kind == Kind.PROMISED
+    ]
+    return any((k, bytes(rid or b"")) > attempt_of(row).ballot for k, rid in (*others, *promises))
 
 
 class Agree(AttemptDecisionKind):
