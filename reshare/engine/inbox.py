@@ -5,6 +5,7 @@ the parties outside. All these messages are signed, so the carrier needs no trus
 """
 
 from collections.abc import Iterable
+from typing import Any
 from uuid import UUID
 
 from django.db.models import F
@@ -14,8 +15,6 @@ from reshare.models import ProofChallenge
 from reshare.possession import reports
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.topics import Topic
-
-MAX_POSTED = 200  # the challenges by letter of one party that this party posts, so that it can't fill the room
 
 
 def receive(topics: Iterable[Topic], encoded: bytes, message: Challenge | Report, *, by_letter: bool = False) -> bool:
@@ -39,7 +38,7 @@ def _receive_challenge(topic: Topic, encoded: bytes, challenge: Challenge, *, by
         return False
     ProofChallenge.objects.get_or_create(identity=topic.identity, subject=topic.subject, party=challenge.party)
     known = topic.challenges().filter(party=challenge.party)
-    fields = {"message": encoded, "answer": None, "other_answers": {}, "carried_answers": {}}
+    fields: dict[str, Any] = {"message": encoded, "answer": None, "other_answers": {}, "carried_answers": {}}
     is_new = bool(known.filter(serial__lt=challenge.serial).update(serial=challenge.serial, **fields))
     if is_new and topic.has_room and _outsiders(topic) & topic.holders - {challenge.party}:
         tell_peers(topic.identity.id, topic.old_gid)

@@ -6,6 +6,7 @@ their own, so that they never wait for deadlines. A repeat takes no place, becau
 """
 
 from datetime import datetime
+from typing import Any
 
 from reshare.models import ProofChallenge, Reshare
 from reshare.orders.wake import wake_worker
@@ -17,7 +18,7 @@ AT_ONCE = 20  # in each lane
 
 def take_turn(topic: Topic, lane: str, now: datetime) -> bool:
     """Return whether this party may challenge the old holders now. If not, queue it."""
-    own = {"identity": topic.identity, "subject": topic.subject, "party": topic.me}
+    own: dict[str, Any] = {"identity": topic.identity, "subject": topic.subject, "party": topic.me}
     waiting = ProofChallenge.objects.exclude(lane="").filter(lane=lane, is_queued=False)
     if waiting.filter(asked_at__range=(now - FRESH, now + FRESH)).exclude(**own).count() < AT_ONCE:
         return True

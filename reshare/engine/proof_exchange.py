@@ -8,7 +8,6 @@ from collections.abc import Iterable, Iterator
 
 from reshare.engine import challenges
 from reshare.engine.answers import answer_challenges, due_among
-from reshare.engine.inbox import MAX_POSTED
 from reshare.engine.outside_room import outside_parties, tell_peers
 from reshare.engine.snapshot import Snapshot
 from reshare.models import ProofChallenge, Reshare, ShareReport
@@ -19,6 +18,8 @@ from reshare.possession.status import ShareCheck, records_of_new
 from reshare.possession.topics import Topic, new_topic, old_topic
 from reshare.rule.types import HolderStatus, Kind
 from reshare.rule.view import completed, given_up
+
+MAX_POSTED = 200  # the challenges by letter of one party that this party posts, so that it can't fill the room
 
 
 def exchange_proofs(snapshot: Snapshot) -> None:

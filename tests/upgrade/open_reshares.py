@@ -1,11 +1,11 @@
-"""Reshares of 2-of-2 keys of a and c that are interrupted by the upgrade. `program.reshares` has a pending one."""
+"""Reshares that the upgrade interrupts, most of 2-of-2 keys of a and c. `program.reshares` has a pending one."""
 
 import psycopg
 
 from cluster.vertex import WORKER
 from tests.upgrade.checks import same, until
 from tests.upgrade.rooms import assert_replaced, begin_reshare, confirm, new_key, new_shares, reshare_with
-from tests.vertices.outside import reshare_of, reshared, room, sign
+from tests.vertices.outside import key_state, reshare_of, reshared, room, sign, vote
 
 
 class OpenReshares:
@@ -20,6 +20,13 @@ class OpenReshares:
         if self.holds:
             self.held_new, self.withdrawn_new = reshared(self.held, 2), reshared(self.withdrawn, 2)
             until(lambda: [reshare_of(old[0])["stored"] for old in (self.held, self.withdrawn)], [2, 2])
+            with self.check("a and b reject a reshare of three holders, which leaves its new shares parked"):
+                self.rejected = new_key(self.installation, "abc")
+                self.parked = reshared(self.rejected, 2)
+                until(lambda: [reshare_of(party)["stored"] for party in self.rejected], [3] * 3)
+                for party in self.rejected[:2]:
+                    vote(party, "abort")
+                until(lambda: [key_state(party, party.key_id) for party in self.parked], ["parked"] * 3)
         self.installation.vertex("c").kill(WORKER)
         if self.holds:
             with self.check("two confirmations of a are held, because c sends no proofs"):
@@ -50,6 +57,9 @@ class OpenReshares:
                 party.admin.ok(f"POST /reshares/{reshare_of(party)['reshare_id']}/abort", {})
                 until(lambda: [reshare_of(party)["state"] for party in self.withdrawn], ["aborted"] * 2)
                 sign(self.withdrawn)
+            with self.check("c joins the earlier abort, so the parked shares are destroyed, and the old ones sign"):
+                until(lambda: [key_state(party, party.key_id) for party in self.parked], ["discarded"] * 3)
+                sign(self.rejected[1:])
         with self.check("c enters the room in which a has waited, and that reshare completes"):
             at_c = begin_reshare(self.waiting[1], self.waiting, self.room)
             self._complete(self.waiting, new_shares(self.waiting, [self.waiting_at_a, at_c]))

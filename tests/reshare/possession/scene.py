@@ -1,12 +1,15 @@
 """Helpers that age the evidence of a pending reshare, and show what a vertex of `Sites` knows about the new holders."""
 
 from datetime import datetime, timedelta
+from pathlib import Path
 
-from django.db.models import F
+from django.db.models import F, Q
 
 from audit.models import Deletion
+from keys.models import Receipt
 from keystore import keystore
 from reshare.models import ProofChallenge, Reshare, ShareReport
+from reshare.orders.decisions import CHOICES
 from reshare.possession.status import holders_now
 from reshare.proofs.rendering import as_lines
 from reshare.services.proof_scopes import scope_of
@@ -24,10 +27,10 @@ def age_here(by=timedelta(minutes=3)):
     """Make the present vertex's evidence older. The time inside a signed challenge stays, so its answer is fresh."""
     for model, fields in _TIMES.items():
         model.objects.update(**{field: F(field) - by for field in fields})
-    for row in Reshare.objects.exclude(waivers={}):
-        for waiver in row.waivers.values():
-            waiver["at"] = (datetime.fromisoformat(waiver["at"]) - by).isoformat()
-        row.save(update_fields=["waivers"])
+    for row in Reshare.objects.filter(~Q(waivers={}) | Q(override__isnull=False)):
+        for decided in (*row.waivers.values(), *filter(None, [row.override])):
+            decided["at"] = (datetime.fromisoformat(decided["at"]) - by).isoformat()
+        row.save(update_fields=["waivers", "override"])
 
 
 def age(sites, by=timedelta(minutes=3)):
@@ -36,13 +39,13 @@ def age(sites, by=timedelta(minutes=3)):
         age_here(by)
 
 
-def pass_deadline(sites):
+def pass_deadline(sites, rooms=1):
     """Let the time for the votes pass at all vertices, and run those that are up."""
     age(sites)
     for name in NAMES:
         sites.become(name)
         Reshare.objects.update(began_at=F("began_at") - timedelta(days=30))
-    sites.run()
+    sites.run(rooms)
 
 
 def row_at(sites, rows, name):
@@ -71,3 +74,21 @@ def audit_report():
 def lose_new_share(sites, rows, name):
     share = row_at(sites, rows, name).new_share
     keystore().keys.destroy(share.data_key)
+
+
+def old_key_file(sites, rows, name):
+    return Path(sites.keystores[name]) / "keys" / row_at(sites, rows, name).old_share.data_key
+
+
+def new_states(sites, rows, names="abd"):
+    return [row_at(sites, rows, name).new_share.state for name in names]
+
+
+def aborters(sites, name):
+    sites.become(name)
+    return {sites.owners[party] for party in Receipt.objects.filter(kind="ABORTED").values_list("party", flat=True)}
+
+
+def offered(sites, rows, name):
+    row = row_at(sites, rows, name)
+    return {kind for kind, choice in CHOICES.items() if choice.refusal(row) is None}

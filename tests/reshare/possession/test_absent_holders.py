@@ -15,7 +15,7 @@ from console.pages.reshares import as_text
 from keys.models import KeyShare, Policy
 from keys.shares.identities import identity_open
 from peers.models import Peer
-from reshare.engine import challenges
+from reshare.engine import proof_exchange
 from reshare.ledger import files, proofs_by_letter
 from reshare.ledger.absent_holders import Purpose, absences_of
 from reshare.ledger.intake import take
@@ -300,7 +300,7 @@ def test_answer_to_an_earlier_challenge_leaves_a_later_one_open(sites):
     reports.record_asked(bytes(row.new_gid), [holder], now)
     answer = messages.Report(holder, bytes(row.new_gid), 1, messages.ShareState.READY)
 
-    reports.store(answer, None, asked_at=now - timedelta(minutes=10))
+    reports.store(answer, None, asked=reports.Asked(now - timedelta(minutes=10)))
 
     assert ShareReport.objects.values_list("asked_since", "proved_at").get(party=holder) == (now, None)
 
@@ -311,7 +311,7 @@ def test_second_encoding_of_a_challenge_does_not_displace_it(sites):
     rows |= told_rows(sites, "c")
     sites.vote(rows, "c")
     row = row_at(sites, rows, "c")
-    with_longer_header = b"\xdc\x00\x03" + bytes(row.challenges.get().message)[1:]
+    with_longer_header = b"\xdc\x00\x03" + bytes(ProofChallenge.objects.get(party=row.identity.public).message)[1:]
     for name in "ab":
         sites.become(name)
         proofs_by_letter.receive([bytes(row.gid)], [with_longer_header])
@@ -320,7 +320,7 @@ def test_second_encoding_of_a_challenge_does_not_displace_it(sites):
 
 
 def test_absent_holder_cannot_fill_the_room_with_challenges(sites, monkeypatch):
-    monkeypatch.setattr(challenges, "MAX_POSTED", 2)
+    monkeypatch.setattr(proof_exchange, "MAX_POSTED", 2)
     rows = deal_without(sites, "cd")
     digest, gid = (bytes(value) for value in (row_at(sites, rows, "a").digest, row_at(sites, rows, "a").gid))
     identity = identity_open(sites.at("c").share.identity)

@@ -9,13 +9,14 @@ from keys import clock
 from keys.models import ProtocolSession
 from keys.sessions.sweep import sweep
 from keys.shares.identities import identity_open
-from reshare.engine import challenges
+from reshare.engine import inbox
 from reshare.models import Move, Reshare, ShareReport
 from reshare.orders import moves, wake
 from reshare.orders.waivers import request_proofs
 from reshare.possession import messages
 from reshare.possession.messages import Report, ShareState
 from reshare.possession.status import holders_now
+from reshare.possession.topics import topics_of
 from tests.decided import decide
 from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.moves import hold_move
@@ -185,7 +186,7 @@ def test_room_limits_the_withdrawal_of_a_loss_but_does_not_drop_it(sites, rows, 
     row = row_at(sites, rows, "b")
     for serial in range(20):
         report = Report(identity.public, gid, serial, ShareState.READY if serial % 2 else ShareState.MISSING)
-        challenges.receive(row, messages.sign(identity, report), report)
+        inbox.receive(topics_of(row), messages.sign(identity, report), report)
     changes = Event.objects.filter(action__startswith="holder.share_").order_by("seq").values_list("action", flat=True)
     assert list(changes.all()) == ["holder.share_missing"]
     step_clock(sites, "b", -HOUR)

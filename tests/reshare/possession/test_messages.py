@@ -11,13 +11,14 @@ from keys import clock
 from keys.shares.identities import identity_open
 from keys.shares.read_back import read_back
 from mpc.identity import Identity
-from reshare.engine import challenges
+from reshare.engine import answers, inbox
 from reshare.engine.executor import advance
 from reshare.ledger.entries import LedgerEntry
 from reshare.models import ProofChallenge
 from reshare.possession import messages, reports
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.status import holders_now
+from reshare.possession.topics import topics_of
 from tests.reshare.possession.scene import age_here
 from tests.reshare.requests import reshare
 
@@ -40,7 +41,8 @@ def challenge_of(row, identity=None, **changes):
 
 def ask(row, challenge):
     """Make this the party's newest challenge, which no holder has answered."""
-    ProofChallenge.objects.update_or_create(reshare=row, party=row.identity.public, defaults={"message": challenge})
+    own = {"identity": row.identity, "subject": row.digest, "party": row.identity.public}
+    ProofChallenge.objects.update_or_create(**own, defaults={"message": challenge})
     others = set(map(bytes.fromhex, row.new_parties)) - {row.identity.public}
     asked_at = datetime.fromtimestamp(0, UTC) + timedelta(microseconds=messages.parse(challenge).asked_at)
     reports.record_asked(row.new_gid, others, asked_at)
@@ -55,7 +57,7 @@ def report_of(row, challenge=b"", state=ShareState.READY, serial=1, proved=None,
 
 
 def deliver(row, encoded):
-    return challenges.receive(row, encoded, messages.parse(encoded))
+    return inbox.receive(topics_of(row), encoded, messages.parse(encoded))
 
 
 def status_of_other(row):
@@ -69,7 +71,7 @@ def test_only_a_proof_for_an_own_recent_challenge_counts(rows):
         "no challenge": report_of(b),
         "the holder's own challenge": report_of(b, challenge_of(b)),
         "a forged challenge": report_of(b, challenge_of(a, Identity(bytes(32)), party=bytes(a.identity.public))),
-        "a challenge of another attempt": report_of(b, challenge_of(a, digest=bytes(32))),
+        "a challenge of another attempt": report_of(b, challenge_of(a, subject=bytes(32))),
         "a challenge that a later one has replaced": report_of(b, challenge_of(a)),
         "a proof for another challenge": report_of(b, own, proved=(challenge_of(a), ShareState.READY)),
         "a proof for another state": report_of(b, own, proved=(own, ShareState.STOPPED)),
@@ -103,17 +105,17 @@ def test_missing_share_stays_lost_until_a_later_proof(rows):
 def test_holder_answers_only_parties_of_the_attempt_and_at_a_bounded_rate(rows):
     a, b = rows
     assert not deliver(b, challenge_of(a, Identity(bytes(32))))
-    assert not deliver(b, challenge_of(a, digest=bytes(32)))
+    assert not deliver(b, challenge_of(a, subject=bytes(32)))
     answered = []
-    for _ in range(challenges.ANSWER_BURST + 2):
+    for _ in range(answers.ANSWER_BURST + 2):
         assert deliver(b, last := challenge_of(a))
         advance(bytes(b.identity.public), bytes(b.gid))
-        answered.append(ProofChallenge.objects.get(reshare=b).answer is not None)
-    assert answered == [True] * challenges.ANSWER_BURST + [False] * 2
+        answered.append(ProofChallenge.objects.get(identity=b.identity).answer is not None)
+    assert answered == [True] * answers.ANSWER_BURST + [False] * 2
     assert not deliver(b, challenge_of(a, serial=0)), "a replay doesn't displace the newest challenge"
     age_here()
     advance(bytes(b.identity.public), bytes(b.gid))
-    assert messages.parse(bytes(ProofChallenge.objects.get(reshare=b).answer)).challenge == last
+    assert messages.parse(bytes(ProofChallenge.objects.get(identity=b.identity).answer)).challenge == last
 
 
 def test_changed_or_malformed_message_is_ignored_and_earlier_releases_ignore_all():

@@ -1,36 +1,34 @@
-"""An abort keeps the old quorum, so rejections, deadlines and discards wait while that quorum may be gone."""
-
-from contextlib import suppress
-from datetime import timedelta
-from pathlib import Path
+"""A lost old share holds aborts and discards, raises an alarm, and shows on the pages. `test_aborts` has silence."""
 
 import pytest
-from django.conf import settings
 
-from keys.models import ProtocolSession, Receipt
 from keys.shares.identities import identity_open
 from keystore import keystore
 from mpc.identity import encode_keygen_id
 from peers import missing_shares
 from peers.letters.kinds import WhichParties
-from relay.client import RelayUnavailable
 from reshare.engine.missing_shares import check_share
 from reshare.ledger.losses import LOST
 from reshare.models import Reshare, ShareReport
-from reshare.orders.decisions import CHOICES
 from reshare.possession import messages
 from reshare.possession.messages import ShareState
 from reshare.possession.old_quorum import old_quorum_now
-from reshare.protocol.handler import ReshareHandler
 from reshare.selectors import reshare_detail
 from reshare.services.receive_receipts import bundle_of, receive
-from reshare.services.reconcile import reconcile
 from tests.decided import abort, decide
-from tests.life import Killed
 from tests.reshare.history.pages import deletion_url, element, plain, reshare_url
 from tests.reshare.ledger.checkpoints import pending_reshare
 from tests.reshare.possession.matrix import signs, stored_shares
-from tests.reshare.possession.scene import age, deletion_at, lose_new_share, pass_deadline, row_at
+from tests.reshare.possession.scene import (
+    aborters,
+    age,
+    deletion_at,
+    new_states,
+    offered,
+    old_key_file,
+    pass_deadline,
+    row_at,
+)
 from vertex.errors import ApiError
 
 pytestmark = pytest.mark.check
@@ -42,30 +40,12 @@ def rows(sites):
     return pending_reshare(sites, "ab", "abd")
 
 
-def old_key_file(sites, rows, name):
-    return Path(sites.keystores[name]) / "keys" / row_at(sites, rows, name).old_share.data_key
-
-
 def remove(path):
     path.unlink()
 
 
 def damage(path):
     path.write_bytes(path.read_bytes()[:-1])
-
-
-def new_states(sites, rows, names="abd"):
-    return [row_at(sites, rows, name).new_share.state for name in names]
-
-
-def aborters(sites, name):
-    sites.become(name)
-    return {sites.owners[party] for party in Receipt.objects.filter(kind="ABORTED").values_list("party", flat=True)}
-
-
-def offered(sites, rows, name):
-    row = row_at(sites, rows, name)
-    return {kind for kind, choice in CHOICES.items() if choice.refusal(row) is None}
 
 
 def can_sign(sites, rows):
@@ -129,20 +109,6 @@ def test_loss_of_a_spare_old_share_holds_only_its_own_holders_vote(sites):
     assert new_states(sites, rows, "d") == ["discarded"]
 
 
-def test_deadline_waits_for_a_needed_old_holder_that_does_not_respond(sites, rows):
-    sites.down.add("b")
-    pass_deadline(sites)
-    age(sites, timedelta(seconds=20))
-    sites.run()
-    assert aborters(sites, "a") == set()
-    assert "old_shares_lost" in row_at(sites, rows, "a").alarms
-    page = sites.console("a").get(deletion_url(deletion_at(sites, rows, "a")))
-    assert "whose old share is needed" in element(page, 'id="old-losses"', "div")
-    sites.down.clear()
-    sites.run()
-    assert new_states(sites, rows) == ["discarded"] * 3
-
-
 def test_holder_that_is_recorded_as_lost_holds_a_rejection(sites, rows):
     sites.down.add("b")
     sites.become("a")
@@ -154,6 +120,7 @@ def test_holder_that_is_recorded_as_lost_holds_a_rejection(sites, rows):
 
 def test_loss_after_the_votes_keeps_the_parked_shares_even_against_an_order(sites):
     rows = pending_reshare(sites, "abc", "abd")
+    sites.vote(rows, "c")
     sites.vote(rows, "ab", abort)
     assert decide("discard", row_at(sites, rows, "d").id, "admin")
     sites.down.add("d")
@@ -172,21 +139,6 @@ def test_loss_after_the_votes_keeps_the_parked_shares_even_against_an_order(site
     assert decide("override", row_at(sites, rows, "d").id, "admin", acknowledged=True)
     sites.run()
     assert new_states(sites, rows) == ["parked", "parked", "discarded"]
-
-
-def test_vote_of_a_holder_that_has_lost_its_share_since_permits_no_discard(sites):
-    rows = pending_reshare(sites, "abc", "abd")
-    sites.down.add("c")
-    sites.vote(rows, "ab", abort)
-    remove(old_key_file(sites, rows, "a"))
-    assert decide("discard", row_at(sites, rows, "a").id, "admin")
-    sites.run()
-    assert (new_states(sites, rows), row_at(sites, rows, "a").alarms) == (["parked"] * 3, ["old_shares_lost"])
-    with pytest.raises(ApiError, match="fewer than 2 old holders"):
-        decide("discard", row_at(sites, rows, "d").id, "admin")
-    assert decide("override", row_at(sites, rows, "a").id, "admin", acknowledged=True)
-    sites.run()
-    assert new_states(sites, rows) == ["discarded", "parked", "parked"]
 
 
 def test_override_lets_the_abort_continue(sites, rows):
@@ -211,68 +163,6 @@ def test_new_loss_voids_an_override(sites):
     sites.run()
     sites.vote(rows, "a", abort)
     assert (aborters(sites, "a"), "override" in offered(sites, rows, "a")) == (set(), True)
-
-
-@pytest.mark.parametrize("absence", ["offline", "restarted", "restored"])
-@pytest.mark.parametrize("cause", ["deadline", "rejection"])
-def test_returning_party_reads_the_room_before_it_aborts(sites, absence, cause):
-    rows = pending_reshare(sites, "ab", "ad")
-    sites.vote(rows, "b", abort)
-    copy = sites.copy_database("a")
-    sites.down |= set() if absence == "restored" else {"a"}
-    remove(old_key_file(sites, rows, "b"))
-    sites.run()
-    sites.load_database("a", copy)
-    sites.down.add("a")
-    pass_deadline(sites) if cause == "deadline" else abort(row_at(sites, rows, "a"))
-    sites.down.clear()
-    sites.become("a")
-    if absence != "offline":
-        reconcile()
-    sites.run()
-    assert (aborters(sites, "a"), new_states(sites, rows, "ad")) == ({"b"}, ["quarantined"] * 2)
-
-
-def test_failing_relay_holds_the_deadline_but_no_rejection(sites):
-    rows = pending_reshare(sites, "abc", "ad")
-    sites.vertex.relay.down = RelayUnavailable("down")
-    pass_deadline(sites)
-    assert aborters(sites, "b") == set()
-    sites.vote(rows, "b", abort)
-    assert aborters(sites, "b") == {"b"}
-
-
-@pytest.mark.parametrize("step", ["receive_report", "receive_ledger_message"])
-def test_crash_keeps_no_votes_without_the_report_that_came_with_them(sites, monkeypatch, step):
-    def die(*arguments):
-        raise Killed
-
-    sites.generate("ab")
-    rows = sites.deal("cd")
-    sites.down |= {"c", "d"}
-    sites.vote(rows, "ab", abort)
-    remove(old_key_file(sites, rows, "b"))
-    sites.run()
-    sites.down.remove("d")
-    with monkeypatch.context() as patch, suppress(Killed):
-        patch.setattr(ReshareHandler, step, lambda *_: settings.VERTEX_NAME == "d" and die())
-        sites.run()
-    sites.become("d")
-    ProtocolSession.objects.update(lease_until=None)
-    sites.down.clear()
-    sites.run()
-    assert new_states(sites, rows, "cd") == ["parked"] * 2
-
-
-def test_deadline_waits_for_a_holder_that_has_reported_its_new_share_missing_and_died(sites, rows):
-    lose_new_share(sites, rows, "b")
-    sites.run()
-    sites.down.add("b")
-    pass_deadline(sites)
-    assert aborters(sites, "a") == set()
-    sites.down.clear()
-    sites.run()
-    assert aborters(sites, "a") == {"a", "b"}
 
 
 def test_deadline_that_one_silent_holder_blocks_does_not_keep_challenging_the_others(sites):
@@ -333,7 +223,7 @@ def test_deleted_and_erased_shares_count_as_gone(sites):
         sites.run_tasks()
     sites.run()
     sites.down.add("b")
-    assert [(sites.owners[loss.party], loss.cause) for loss in old_quorum_now(row_at(sites, rows, "d")).losses] == [
+    assert [(sites.owners[each.party], each.loss) for each in old_quorum_now(row_at(sites, rows, "d")).losses] == [
         ("c", "erased")
     ]
     sites.vote(rows, "a")

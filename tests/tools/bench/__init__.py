@@ -7,6 +7,7 @@
 * ``peers`` compares signatures through one vertex with those in a room. It signs ``payments``.
 * ``burst`` measures an overloaded vertex.
 * ``plans``, ``large_move`` and ``throttled`` measure ``bulk_moves``. ``processes`` reads CPU time and memory.
+* ``deadline`` measures the clean-up of a move that nobody confirms.
 * ``queries`` reads and fills the databases of vertices.
 * ``figures`` prints the results.
 """

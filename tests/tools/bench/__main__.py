@@ -13,6 +13,7 @@ from cluster.vertex import WorkerMode
 from tests.tools.bench import (
     burst,
     cpu,
+    deadline,
     delay,
     erasure,
     growth,
@@ -36,6 +37,7 @@ from vertex.supervisor import overwriting_allocator
 # `make bench` runs `cpu`, `rest` and these parts. They share a cluster, so those that introduce peers come last.
 HEADLINE: dict[str, Any] = {"service": service, "reshare": reshare, "peers": peers, "burst": burst, "pause": pause}
 BY_NAME: dict[str, Any] = {
+    "deadline": deadline,
     "delay": delay,
     "erasure": erasure,
     "growth": growth,

@@ -393,3 +393,32 @@ class _Copier:
                 sql.SQL(" AND ").join(same or [sql.SQL("true")]),
             )
         )
+
+
+def active_shares(connection: Connection) -> list[str]:
+    """Return the key ids of a vertex's shares that can sign."""
+    return [key_id for (key_id,) in connection.execute("SELECT id::text FROM keys_keyshare WHERE state = 'active'")]
+
+
+def ready_deletions(connection: Connection) -> int:
+    """Return the number of old shares, at any vertex, whose reshares have stored all new shares."""
+    [(number,)] = connection.execute("SELECT count(*) FROM audit_deletion WHERE ready_at IS NOT NULL")
+    return int(number)
+
+
+def pass_deadlines(connection: Connection) -> None:
+    """Make a vertex's reshares and their sessions older than the default time for votes."""
+    week = "interval '7 days 1 minute'"
+    connection.execute(f"UPDATE keys_protocolsession SET created_at = created_at - {week} WHERE finished_at IS NULL")
+    connection.execute(f"UPDATE reshare_reshare SET began_at = began_at - {week}, hello_at = hello_at - {week}")
+
+
+def remains_of_aborts(connection: Connection) -> tuple[int, int, int]:
+    """Return the numbers of a vertex's reshares that are not aborted, of those not ended, and of its sessions."""
+    query = """
+        SELECT count(*) FILTER (WHERE state <> 'aborted'), count(*) FILTER (WHERE ended_at IS NULL),
+               (SELECT count(*) FROM keys_protocolsession WHERE finished_at IS NULL)
+          FROM reshare_reshare WHERE rid IS NOT NULL
+    """
+    [(undecided, unended, sessions)] = connection.execute(query)
+    return undecided, unended, sessions
