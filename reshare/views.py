@@ -230,7 +230,7 @@ class AbortView(OperatorDecision):
     def post(self, request: Request, name: str) -> Response:
         """Vote to abort a reshare, withdrawing a held confirmation.
 
-        The vote waits while the old shares may not be enough to sign.
+        The vote waits until enough old holders have proved their shares.
         """
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name)
         attempt_orders.abort(row=row, answer=operator_answer(request, valid(VoteSerializer, request.data)))
@@ -290,9 +290,10 @@ class OverrideView(OperatorDecision):
     @refuses(*_OF_A_VOTE)
     @extend_schema(request=OverrideSerializer, parameters=[NAME], responses={200: ReshareAnswer})
     def post(self, request: Request, name: str) -> Response:
-        """Allow an abort or a discard despite lost old shares.
+        """Allow an abort or a discard although too few old holders have proved their shares.
 
-        This can lose the key. It binds only this vertex, and a further loss cancels it. If two operators must decide,
+        This can lose the key. It binds only this vertex, and covers all keys of a move. It ends after a day, at a
+        restart, when a holder that it names responds, or when another is lost or silent. If two operators must decide,
         this call only proposes it.
         """
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name, decision=Override.name)

@@ -57,7 +57,7 @@ def pass_on_receipts(snapshot: Snapshot) -> None:
 def _needs_letters(row: Reshare, snapshot: Snapshot) -> bool:
     is_stored = row.rid in snapshot.view.facts.stored
     if row.session_id is None:  # after a restore, this party has only its own receipts
-        return is_stored or row.digest is not None
+        return row.digest is not None
     if is_stored and outside_parties(row):
         return True
     # For overdue votes it is enough to start the letters, which then repeat by themselves.

@@ -50,7 +50,7 @@ class WaiverSerializer(DecisionSerializer):
 
 
 class OverrideSerializer(DecisionSerializer):
-    """An operator's approval of giving up the new shares despite lost old ones."""
+    """An operator's approval of giving up the new shares despite lost or silent old holders."""
 
     accept_key_loss = StrictBooleanField(
         required=False, default=False, help_text="Must be true. It states that you accept that the key may be lost."

@@ -180,7 +180,8 @@ def _vertex_found(key: KeyShare) -> Decision:
 
 def _discard(key: KeyShare) -> Decision:
     parked = new_key(gid=b"\x33" * 32, state="parked")
-    return asked("discard", reshare(key, state="aborted", new_share=parked, accepted_losses=[]).id)
+    override = {"at": timezone.now().isoformat(), "holders": []}  # which stands in for the votes
+    return asked("discard", reshare(key, state="aborted", new_share=parked, override=override).id)
 
 
 def _override(key: KeyShare) -> Decision:

@@ -122,6 +122,7 @@ def test_old_quorum_signs_until_the_reshare_completes_and_then_the_new_one(
 
     # An operator can't change a vote.
     assert first.admin.call(f"POST {paths[0]}/confirm-deletion", {}).status == 200
+    until(lambda: first.user.ok(f"GET {paths[0]}")["confirmed"], 1)
     for vote in ("confirm-deletion", "abort"):
         assert first.admin.call(f"POST {paths[0]}/{vote}", {}).error == (400, "already_voted")
     sign(old[1:])

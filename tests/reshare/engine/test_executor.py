@@ -70,15 +70,12 @@ def test_nothing_of_an_erased_share_is_left() -> None:
     assert deleted.digest == attempt.result("a").digest
 
 
-def test_abort_parks_new_shares_and_unanimous_abort_discards_them() -> None:
+def test_remaining_holder_joins_an_abort_and_the_new_shares_are_discarded() -> None:
     attempt = Attempt().run_until_stored()
     attempt.abort("ab")
     attempt.settle()
     assert old_states() == ["active"] * 3
-    assert [attempt.new_state(name) for name in "abc"] == ["parked"] * 3
-    Reshare.objects.update(began_at=timezone.now() - timedelta(days=8))
-    attempt.settle()
-    assert attempt.receipt_kinds("c")[-1] == "ABORTED", "automatically, after its time to vote"
+    assert attempt.receipt_kinds("c")[-1] == "ABORTED", "automatically, once the attempt is aborted"
     assert [attempt.new_state(name) for name in "abc"] == ["discarded"] * 3
     assert {row.share_id for row in Erasure.objects.all()} == {attempt.row(name).new_share_id for name in "abc"}
     assert all(share_key_exists(old_share(name)) for name in OLD)
