@@ -4,25 +4,8 @@ import pytest
 
 from keys.receipts.receipts import KINDS
 from reshare.rule import facts
-from reshare.rule.types import Attempt, Ballot, Kind, Mode, Receipt
-
-A, B, C, D = (bytes([65 + index]) * 32 for index in range(4))
-RID, OTHER = b"r" * 32, b"s" * 32
-DIGEST = b"d" * 32
-# A reshare from the 2-of-3 quorum {A, B, C} to the 2-of-3 quorum {A, B, D}. Two deletions (d = 2) complete it.
-ATTEMPT = Attempt(RID, 1, b"g" * 32, DIGEST, (A, B, C), 2, (A, B, D), 2, 2)
-
-
-def receipts_of(
-    kind: Kind, *parties: bytes, rid: bytes = RID, k: int = 1, digest: bytes | None = DIGEST
-) -> set[Receipt]:
-    signed = digest if kind in (Kind.STORED, Kind.CONFIRMED, Kind.DELETED) else None
-    return {Receipt(kind, party, rid, k, signed) for party in parties}
-
-
-def carry_promise(party: bytes, k: int, reported: Ballot | None = None, rid: bytes = RID) -> Receipt:
-    return Receipt(Kind.PROMISED, party, rid, k, None, Mode.CARRYING, reported)
-
+from reshare.rule.types import Ballot, Kind, Receipt
+from tests.reshare.rule.views import ATTEMPT, OTHER, RID, A, B, C, D, carry_promise, receipts_of
 
 COUNTS = [
     ("stored by all", "stored", receipts_of(Kind.STORED, A, B, D), True),
@@ -36,6 +19,12 @@ COUNTS = [
     ),
     ("one failed", "failed", receipts_of(Kind.FAILED, D), True),
     ("a stranger failed", "failed", receipts_of(Kind.FAILED, C), False),
+    ("failed and not stored", "doomed", receipts_of(Kind.FAILED, D) | receipts_of(Kind.STORED, A, B), True),
+    ("failed but also stored", "doomed", receipts_of(Kind.FAILED, D) | receipts_of(Kind.STORED, D), False),
+    ("one of two failed also stored", "doomed", receipts_of(Kind.FAILED, B, D) | receipts_of(Kind.STORED, D), True),
+    ("not stored yet", "doomed", receipts_of(Kind.STORED, A, B), False),
+    ("failed as a leaver", "doomed", receipts_of(Kind.FAILED, C), False),
+    ("failed in another attempt", "doomed", receipts_of(Kind.FAILED, D, rid=OTHER), False),
     ("d confirmed", "committed", receipts_of(Kind.CONFIRMED, A, C), True),
     ("d - 1 confirmed", "committed", receipts_of(Kind.CONFIRMED, A), False),
     ("confirmed by a joiner", "committed", receipts_of(Kind.CONFIRMED, A, D), False),
@@ -56,6 +45,12 @@ COUNTS = [
 @pytest.mark.parametrize(("fact", "receipts", "holds"), [case[1:] for case in COUNTS], ids=[c[0] for c in COUNTS])
 def test_fact_needs_enough_receipts_of_the_right_parties(fact: str, receipts: set[Receipt], holds: bool) -> None:
     assert getattr(facts.read([ATTEMPT], receipts), fact) == (frozenset({RID}) if holds else frozenset())
+
+
+@pytest.mark.parametrize(("voters", "kept"), [((A,), False), ((A, D), False), ((A, C), True)])
+def test_old_quorum_is_kept_by_t_votes_even_if_fewer_abort(voters: tuple[bytes, ...], kept: bool) -> None:
+    found = facts.read([ATTEMPT._replace(d=3, new_t=3)], receipts_of(Kind.ABORTED, *voters))
+    assert (RID in found.aborted, RID in found.kept) == (True, kept)
 
 
 def test_rule_knows_all_kinds_of_receipts() -> None:

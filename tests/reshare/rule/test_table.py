@@ -1,4 +1,7 @@
-"""Tests of the transition table: the transitions that a party may make, and the order of their steps."""
+"""Tests of the transition table: the transitions that a party may make, and the order of their steps.
+
+`test_evidence.py` has the guards that ask for proofs of shares.
+"""
 
 from dataclasses import replace
 from typing import Any
@@ -7,42 +10,54 @@ import pytest
 
 from mpc.wire import MAX_K, MAX_K_STEP
 from reshare.rule.steps import Database, Erase, Journal, Prove, Seal, Send, Verify
-from reshare.rule.table import NEEDS_PROOFS, TABLE, EnabledTransition, enabled, enabled_by_proofs
+from reshare.rule.table import NEEDS_OLD_QUORUM, NEEDS_PROOFS, TABLE, EnabledTransition, enabled
 from reshare.rule.types import (
     Acceptor,
     Ballot,
     Deadline,
     DeletionState,
-    Holder,
-    HolderStatus,
     Kind,
     New,
     Old,
     Order,
     OrderKind,
     Receipt,
-    RoomRead,
     Run,
 )
 from reshare.rule.view import View
-from tests.reshare.rule.test_facts import ATTEMPT, DIGEST, OTHER, RID, A, B, C, D, carry_promise, receipts_of
+from tests.reshare.rule.views import (
+    ABORTED,
+    ACCEPTED,
+    ATTEMPT,
+    COMMITTED,
+    COMPLETE,
+    CONFIRMED,
+    DIGEST,
+    GONE,
+    HIGHER,
+    LOST,
+    OTHER,
+    PARKED,
+    QUARANTINED,
+    RESTORED,
+    RID,
+    SECOND,
+    STORED,
+    SUPERSEDING,
+    A,
+    B,
+    C,
+    D,
+    carry_promise,
+    names,
+    orders,
+    receipts_of,
+    view,
+    with_journal,
+)
 
-PROVED, UNCHECKED = Holder(HolderStatus.PROVED), Holder(HolderStatus.NOT_CHECKED)
-SILENT, LOST = Holder(HolderStatus.SILENT), Holder(HolderStatus.LOST)
-UNPAIRED = Holder(HolderStatus.UNPAIRED)
-WAIVED_SILENT, WAIVED_LOST = SILENT._replace(is_waived=True), LOST._replace(is_waived=True)
-STORED = receipts_of(Kind.STORED, A, B, D)
-COMMITTED = STORED | receipts_of(Kind.CONFIRMED, A, B)
-ABORTED = STORED | receipts_of(Kind.ABORTED, A, B)
-COMPLETE = COMMITTED | receipts_of(Kind.DELETED, A, B)
-CONFIRMED = Acceptor(promised=ATTEMPT.ballot, issued=frozenset(receipts_of(Kind.CONFIRMED, A)))
-ACCEPTED = Acceptor(promised=ATTEMPT.ballot, accepted=ATTEMPT.ballot)
-HIGHER = Acceptor(promised=Ballot(2, OTHER))
-RESTORED = Acceptor(restored=True)
 # A party that proposes the first attempt again, while the others have completed the second one.
 CARRIER = Acceptor(promised=Ballot(3, RID), accepted=ATTEMPT.ballot)
-SECOND = ATTEMPT._replace(rid=OTHER, k=2)
-SUPERSEDING = frozenset(r for kind in (Kind.CONFIRMED, Kind.DELETED) for r in receipts_of(kind, B, C, rid=OTHER, k=2))
 SECOND_COMPLETED: dict[str, Any] = {
     "attempts": (ATTEMPT, SECOND),
     "old": Old.ERASED,
@@ -51,43 +66,10 @@ SECOND_COMPLETED: dict[str, Any] = {
 }
 
 
-def view(me: bytes = A, receipts: set[Receipt] | frozenset[Receipt] = frozenset(), **changes: Any) -> View:
-    """Return the view of an old party that stays in the quorum and has its share. Its database rows are up to date."""
-    known: dict[str, Any] = {
-        "attempts": (ATTEMPT,),
-        "old": Old.RETIRING if me in ATTEMPT.old else None,
-        "old_key": me in ATTEMPT.old,
-        "old_reads_back": me in ATTEMPT.old and changes.get("old_key", True),
-        "deletions": {RID: DeletionState.PENDING},
-        "holders": dict.fromkeys((RID, OTHER), [PROVED] * 3),
-    }
-    return View(me, ATTEMPT.gid, receipts=frozenset(receipts), **{**known, **changes})
-
-
-def orders(*kinds: OrderKind) -> frozenset[Order]:
-    whole = (OrderKind.AGREE, OrderKind.DELETE)
-    return frozenset(Order(kind, b"" if kind in whole else RID) for kind in kinds)
-
-
-def names(seen: View) -> list[str]:
-    return [move.transition.name for move in enabled(seen)]
-
-
 def move(seen: View, name: str) -> EnabledTransition:
     return next(found for found in enabled(seen) if found.transition.name == name)
 
 
-QUARANTINED: dict[str, Any] = {"new": {RID: New.QUARANTINED}, "new_keys": frozenset({RID})}
-GONE: dict[str, Any] = {"old": Old.ERASED, "old_key": False}
-PARKED: dict[str, Any] = {"new": {RID: New.PARKED}, "new_keys": frozenset({RID})}
-ABORTS: dict[str, dict[str, Any]] = {
-    "abort": {"receipts": STORED, "orders": orders(OrderKind.ABORT)},
-    "abort failed": {"receipts": receipts_of(Kind.FAILED, D)},
-    "abort late": {"receipts": STORED, "overdue": frozenset({(Deadline.VOTE_BY, RID)})},
-}
-OVERRIDE, OVERRIDDEN = orders(OrderKind.OVERRIDE), {"old_reads_back": False, "old_losses": frozenset({A, B})}
-ORDERED_DISCARD = {"me": D, "receipts": ABORTED, "orders": orders(OrderKind.DROP), **PARKED}
-UNANIMOUS = {"me": D, "receipts": ABORTED | receipts_of(Kind.ABORTED, C), **PARKED}
 CASES: list[tuple[str, View, set[str]]] = [
     ("deals in its first attempt", view(runs={RID: Run.HELLO}), {"deal"}),
     ("does not deal below a promise", view(runs={RID: Run.HELLO}, acceptor=HIGHER), set()),
@@ -115,11 +97,6 @@ CASES: list[tuple[str, View, set[str]]] = [
     (
         "does not confirm while it is stopped or paused",
         view(receipts=STORED, orders=orders(OrderKind.CONFIRM), suspended=frozenset({RID})),
-        set(),
-    ),
-    (
-        "does not confirm while a holder lacks a pair state",
-        view(receipts=STORED, orders=orders(OrderKind.CONFIRM), holders={RID: [PROVED, PROVED, UNPAIRED]}),
         set(),
     ),
     (
@@ -190,82 +167,6 @@ CASES: list[tuple[str, View, set[str]]] = [
         set(),
     ),
     ("parks the new share on abort", view(D, receipts=ABORTED, **QUARANTINED), {"park"}),
-    *(
-        (f"{name} {condition}", view(**given, **changes), set() if waits else {name})
-        for name, given in ABORTS.items()
-        for condition, changes, waits in (
-            ("with one spare share lost", {"old_losses": frozenset({C})}, False),
-            ("waits without a read-back", {"old_reads_back": False}, True),
-            ("waits if the quorum is short", {"old_losses": frozenset({B, C})}, True),
-        )
-    ),
-    *(
-        (f"{name} by override", view(**given | OVERRIDDEN | {"orders": OVERRIDE | given.get("orders", set())}), {name})
-        for name, given in ABORTS.items()
-    ),
-    (
-        "does not abort after it has given up its share",
-        view(**ABORTS["abort"], acceptor=Acceptor(deleted=True), old=Old.SUPERSEDED),
-        {"erase"},
-    ),
-    ("aborts late with one holder silent", view(**ABORTS["abort late"], silent={RID: frozenset({B})}), {"abort late"}),
-    (
-        "does not abort late if a silent holder's share is needed",
-        view(**ABORTS["abort late"], silent={RID: frozenset({B})}, old_losses=frozenset({C})),
-        set(),
-    ),
-    (
-        "aborts by order although a silent holder's share is needed",
-        view(**ABORTS["abort"], silent={RID: frozenset({B})}, old_losses=frozenset({C})),
-        {"abort"},
-    ),
-    (
-        "keeps a parked share despite all votes if the quorum is short",
-        view(D, receipts=ABORTED | receipts_of(Kind.ABORTED, C), old_losses=frozenset({B, C}), **PARKED),
-        set(),
-    ),
-    (
-        "keeps a parked share despite an order if the quorum is short",
-        view(D, receipts=ABORTED, orders=orders(OrderKind.DROP), old_losses=frozenset({B, C}), **PARKED),
-        set(),
-    ),
-    (
-        "keeps a parked share despite an order if a needed voter has lost its old share since",
-        view(**ORDERED_DISCARD, old_losses=frozenset({A})),
-        set(),
-    ),
-    (
-        "drops a parked share by order if only a holder that has not voted is lost",
-        view(**ORDERED_DISCARD, old_losses=frozenset({C})),
-        {"discard parked"},
-    ),
-    (
-        "keeps a parked share despite an order if fewer than t have aborted",
-        view(
-            D,
-            STORED | receipts_of(Kind.ABORTED, A),
-            attempts=(ATTEMPT._replace(d=3),),
-            orders=orders(OrderKind.DROP),
-            **PARKED,
-        ),
-        set(),
-    ),
-    (
-        "drops a parked share by override",
-        view(D, receipts=ABORTED, **OVERRIDDEN, orders=OVERRIDE | orders(OrderKind.DROP), **PARKED),
-        {"discard parked"},
-    ),
-    *(
-        (f"{name} with the room's reading {read}", view(**given, rooms={RID: read}), {name} if goes_ahead else set())
-        for name, given, read, goes_ahead in (
-            ("abort", ABORTS["abort"], RoomRead.DUE, False),
-            ("abort", ABORTS["abort"], RoomRead.FAILED, True),
-            ("abort late", ABORTS["abort late"], RoomRead.FAILED, False),
-            ("discard parked", ORDERED_DISCARD, RoomRead.DUE, False),
-            ("discard parked", ORDERED_DISCARD, RoomRead.FAILED, True),
-            ("discard unanimous", UNANIMOUS, RoomRead.FAILED, False),
-        )
-    ),
     ("keeps a parked share", view(D, receipts=ABORTED, **PARKED), set()),
     (
         "drops a parked share if all have aborted",
@@ -285,7 +186,7 @@ CASES: list[tuple[str, View, set[str]]] = [
     (
         "resumes the old share if all attempts are aborted",
         view(receipts=receipts_of(Kind.ABORTED, B, C), deletions={RID: "aborted"}),
-        {"resume"},
+        {"resume", "abort following"},
     ),
     ("answers a proposal to carry", view(C, receipts=COMMITTED | {carry_promise(A, 2)}), {"answer"}),
     (
@@ -354,14 +255,6 @@ CASES: list[tuple[str, View, set[str]]] = [
     ),
     ("adopts an own receipt that its journal lacks", view(receipts=receipts_of(Kind.ABORTED, A)), {"adopt"}),
 ]
-_MINE = (Kind.STORED, Kind.CONFIRMED, Kind.ABORTED, Kind.DELETED, Kind.FAILED)
-
-
-def with_journal(seen: View) -> View:
-    """Return a copy of the view `seen` in which the journal has the party's own receipts."""
-    own = frozenset(r for r in seen.receipts if r.party == seen.me and r.kind in _MINE and r.kind != Kind.DELETED)
-    record = seen.acceptor._replace(issued=seen.acceptor.issued | own)
-    return View(**{name: getattr(seen, name) for name in View.__slots__} | {"acceptor": record})
 
 
 @pytest.mark.parametrize(("seen", "expected"), [case[1:] for case in CASES], ids=[case[0] for case in CASES])
@@ -370,41 +263,16 @@ def test_only_the_expected_transitions_are_enabled(seen: View, expected: set[str
     assert found - {"reissue"} == expected
 
 
-# The holders of a new 2-of-3 quorum, and whether they permit the vote and the accept.
-EVIDENCE = {
-    "all proved": ([PROVED, PROVED, PROVED], True, True),
-    "unchecked holders": ([PROVED, UNCHECKED, UNCHECKED], False, False),
-    "one silent": ([PROVED, PROVED, SILENT], False, True),
-    "one lost": ([PROVED, PROVED, LOST], False, True),
-    "two silent": ([PROVED, SILENT, SILENT], False, False),
-    "two silent, one waived": ([PROVED, WAIVED_SILENT, SILENT], False, True),
-    "two silent and waived": ([PROVED, WAIVED_SILENT, WAIVED_SILENT], True, True),
-    "one lost and waived": ([PROVED, PROVED, WAIVED_LOST], True, True),
-    "two lost and waived": ([PROVED, WAIVED_LOST, WAIVED_LOST], False, False),
-    "no evidence": ([], False, False),
-}
-
-
-@pytest.mark.parametrize(("holders", "votes", "accepts"), EVIDENCE.values(), ids=EVIDENCE)
-def test_votes_and_accepts_wait_for_the_new_holders(holders: list[Holder], votes: bool, accepts: bool) -> None:
-    waiting = {
-        "confirm": {"receipts": STORED, "orders": orders(OrderKind.CONFIRM)},
-        "accept confirmed": {"receipts": COMMITTED, "acceptor": CONFIRMED},
-        "accept following": {"me": C, "receipts": COMMITTED | receipts_of(Kind.DELETED, A)},
-        "accept gone": {"me": C, "receipts": COMMITTED, "acceptor": Acceptor(deleted=True), **GONE},
-        "accept ordered": {"me": C, "receipts": COMMITTED, "orders": orders(OrderKind.ERASE)},
-    }
-    assert waiting.keys() == NEEDS_PROOFS
-    for name, known in waiting.items():
-        seen = view(holders={RID: holders}, **known)
-        assert (name in names(seen)) is (votes if name == "confirm" else accepts), name
-        assert name in [found.transition.name for found in enabled_by_proofs(seen)]
-
-
 @pytest.mark.parametrize(("seen", "expected"), [case[1:] for case in CASES], ids=[case[0] for case in CASES])
 def test_lost_holders_delay_no_other_transition(seen: View, expected: set[str]) -> None:
     seen = replace(seen if "adopt" in expected else with_journal(seen), holders={RID: [LOST] * 3})
     assert set(names(seen)) - {"reissue"} == expected - NEEDS_PROOFS
+
+
+@pytest.mark.parametrize(("seen", "expected"), [case[1:] for case in CASES], ids=[case[0] for case in CASES])
+def test_silent_old_holders_delay_no_other_transition(seen: View, expected: set[str]) -> None:
+    seen = replace(seen if "adopt" in expected else with_journal(seen), proved_old={})
+    assert set(names(seen)) - {"reissue"} - NEEDS_OLD_QUORUM == expected - NEEDS_OLD_QUORUM
 
 
 STEPS: list[tuple[str, View, str, list[type]]] = [
@@ -507,6 +375,11 @@ def test_another_attempt_is_dealt_only_by_order_while_one_is_open() -> None:
     assert "supersede" in names(ordered)
     ended = view(attempts=(ATTEMPT, second), runs={OTHER: Run.HELLO}, receipts=receipts_of(Kind.ABORTED, B, C))
     assert "deal" in names(ended)
+
+
+def test_joining_an_abort_precedes_a_waiting_confirmation() -> None:
+    found = names(view(C, ABORTED, orders=orders(OrderKind.CONFIRM)))
+    assert found.index("abort following") < found.index("confirm")
 
 
 def test_names_of_transitions_are_unique() -> None:
