@@ -120,6 +120,8 @@ def _translate(term, constants):
             body(instance, state, scope + values) for values in product(*(instance.domains[sort] for sort in sorts))
         )
     kind, name = term.decl().kind(), term.decl().name()
+    if kind == z3.Z3_OP_FALSE:
+        return lambda *context: False
     if kind == z3.Z3_OP_IMPLIES:
         return _translate(z3.Or(z3.Not(term.arg(0)), term.arg(1)), constants)
     if kind == z3.Z3_OP_DISTINCT and term.num_args() == 2:
@@ -159,7 +161,7 @@ def actions(known):
     """Yield the specification's actions, whose guards read the facts from `known`."""
     for name, action in spec.ACTIONS.items():
         constants = parameters(action)
-        guards, changes = action(spec.ANY_STATE, known, *constants)
+        guards, changes, _ = action(spec.ANY_STATE, known, *constants)
         updates = {}
         for relation, change in changes.items():
             variables = arguments(spec.RELATIONS[relation])

@@ -1,34 +1,89 @@
-"""The theorems I1, I2, I3 and I5 of docs/internals/lifecycle.md, and the inductive invariants that imply them.
+"""The theorems of docs/internals/lifecycle.md, and the inductive invariants that imply them.
 
 All assume at most f liars, by the smallest `d` of all attempts. Further assumptions are part of each formula. I4 is
 about progress, and is only searched (tests/reshare/model).
+
+Losses can end any key, so I1 and I6 are theorems about each step of the rule, in any reachable state. An excuse covers
+only the step that needs it.
 """
 
 from z3 import And, Implies, Not, Or
 
 from tests.reshare.induction import spec
-from tests.reshare.induction.logic import exists, forall
-from tests.reshare.induction.spec import below, liar, misled, old, overridden, own, rid
+from tests.reshare.induction.logic import exists, forall, parameters
+from tests.reshare.induction.spec import below, dealer, liar, old, overrides, own, rid, waives
 
 
 def no_liars():
     return forall(lambda m: Not(liar(m)))
 
 
-def i1_applies(s):
-    """Nobody overrides a guard, proofs are valid, and each loss is one that `spec._loss` covers.
+def no_overrides():
+    return forall(lambda m, a: Not(overrides(m, a)))
 
-    I1 also counts a liar's share as long as the liar hasn't erased, lost or deleted it by an action.
-    """
-    return And(Not(overridden()), Not(misled()), Not(s.excused()))
+
+def no_waivers():
+    return forall(lambda p, m, a: Not(waives(p, m, a)))
+
+
+def aborts_are_final():
+    """A liar can get an attempt both aborted and committed, and an override then destroys the wrong shares."""
+    return Or(no_liars(), no_overrides())
+
+
+def has_losses(s):
+    return Or(exists(lambda m: Or(s.lost_old(m), s.user_deleted(m))), exists(lambda m, a: s.lost_new(m, a)))
 
 
 def destroyed(s, m, a):
     return And(s.stored(m, a), Not(s.new_key(m, a)), Not(s.lost_new(m, a)))
 
 
+def has_old_quorum(s):
+    """An old share counts until its holder accepts a ballot, because the erasure then follows unconditionally."""
+    return exists(lambda q: And(spec.signs_old(q), spec.each(q, lambda m: spec.holds(s, m))))
+
+
+def has_new_quorum(s, a):
+    return exists(lambda q: And(spec.signs_new(q, a), spec.each(q, lambda m: And(s.new_key(m, a), s.stored(m, a)))))
+
+
+def lacks_dealer(s, a):
+    return exists(lambda m: And(dealer(m, a), Not(liar(m)), s.rejected(m, a), Not(s.dealt(m, a))))
+
+
+def step_theorems(s, name, without=()):
+    """Return the theorems about one action of the rule, whose parameters are free. `without` has guards to ignore."""
+    p, *rest = parameters(spec.RULE[name])
+    action = spec.RULE[name](s, spec.facts(s), p, *rest)
+    after = s.changed(action.changes)
+    happens = And(*(guard for label, guard in action.guards.items() if (name, label) not in without))
+    is_judged = And(happens, Not(action.excused), aborts_are_final())
+    is_complete = exists(lambda b: spec.complete(s, b))
+
+    def has_key(shares, accepted=None):
+        """Once an attempt is complete, only its shares count. An accept must be backed by its own attempt."""
+        of_winner = exists(lambda b: And(spec.complete(s, b), has_new_quorum(shares, rid(b))))
+        of_open = exists(lambda a: has_new_quorum(shares, a)) if accepted is None else has_new_quorum(shares, accepted)
+        return Or(has_old_quorum(shares), of_winner, And(Not(is_complete), of_open))
+
+    accepted = rid(rest[0]) if "accepted" in action.changes else None
+    found = {
+        "I1": Implies(And(is_judged, has_key(s)), has_key(after, accepted)),
+        "an excuse needs a cause": Implies(action.excused, Or(has_losses(s), Not(no_overrides()))),
+        "a missing dealer never deals": Implies(
+            happens, forall(lambda a: Implies(lacks_dealer(s, a), lacks_dealer(after, a)))
+        ),
+    }
+    if "rejected" in action.changes:
+        [voted_on] = rest
+        is_under_way = Or(is_complete, exists(lambda a: And(s.begun(a), has_new_quorum(s, a))))
+        cannot_commit = Or(spec.aborted(s, voted_on), spec.doomed(s, voted_on), lacks_dealer(after, voted_on))
+        found["I6"] = Implies(And(is_judged, Not(liar(p))), Or(has_old_quorum(s), is_under_way, cannot_commit))
+    return found
+
+
 def theorems(s):
-    old_shares_exist = exists(lambda q: And(spec.signs_old(q), spec.each(q, s.old_key)))
     # A liar may have kept a copy.
     old_quorum_is_gone = forall(lambda q: Implies(spec.signs_old(q), spec.some_honest(q, lambda m: Not(s.old_key(m)))))
 
@@ -40,37 +95,17 @@ def theorems(s):
         return And(old(m), Not(s.old_key(m)), Not(s.lost_old(m)), Not(s.user_deleted(m)))
 
     return {
-        "I1": Implies(i1_applies(s), Or(old_shares_exist, spec.has_new_quorum(s))),
         "I2": forall(lambda m, a: Implies(s.active(m, a), And(old_quorum_is_gone, has_no_rival(a)))),
-        "I3": Implies(
-            Or(no_liars(), Not(overridden())), forall(lambda m1, m2, a: Not(And(s.active(m1, a), destroyed(s, m2, a))))
-        ),
+        "I3": Implies(aborts_are_final(), forall(lambda m1, m2, a: Not(And(s.active(m1, a), destroyed(s, m2, a))))),
         "I5": And(
             forall(lambda m: Implies(is_erased(m), s.has_accepted(m))),
             forall(lambda m, b: Implies(s.accepted(m, b), spec.committed(s, rid(b)))),
             Implies(no_liars(), forall(lambda a: Not(And(spec.committed(s, a), spec.aborted(s, a))))),
         ),
-    }
-
-
-def covered_losses(s):
-    """The two kinds of loss that lifecycle.md names for I1. Neither ends `i1_applies`."""
-
-    def is_intact(state, m):
-        return Not(Or(state.lost_old(m), state.user_deleted(m)))
-
-    def new_share(p, a):
-        after = s.changed(spec.lose_new(s, None, p, a).changes)
-        return Implies(And(Not(s.begun(a)), forall(lambda m: is_intact(s, m))), i1_applies(after))
-
-    def old_share(p):
-        after = s.changed(spec.lose_old(s, None, p).changes)
-        voters_are_intact = forall(lambda m, a: Implies(Or(liar(m), s.rejected(m, a)), is_intact(after, m)))
-        return Implies(And(spec.has_new_quorum(s), voters_are_intact), i1_applies(after))
-
-    return {
-        "new shares, before the first accept": Implies(i1_applies(s), forall(new_share)),
-        "old shares, before a vote to abort": Implies(i1_applies(s), forall(old_share)),
+        # I5 has the third exception of I6, an aborted attempt.
+        "the exceptions of I6 can't commit": forall(
+            lambda a: Implies(Or(spec.doomed(s, a), lacks_dealer(s, a)), Not(spec.committed(s, a)))
+        ),
     }
 
 
@@ -79,7 +114,8 @@ def _records(s):
     return {
         "one vote": forall(lambda m, a: Not(And(s.confirmed(m, a), s.rejected(m, a)))),
         "only old holders have old shares": forall(lambda m: Implies(s.old_key(m), old(m))),
-        "only old holders vouch": forall(lambda m, a: Implies(s.rejected(m, a), Or(old(m), overridden()))),
+        "stored or failed": forall(lambda m, a: Not(And(s.stored(m, a), s.failed(m, a)))),
+        "a lost share never returns": forall(lambda m, a: Not(And(s.lost_new(m, a), s.new_key(m, a)))),
         "an old share goes for a reason": forall(
             lambda m: Implies(old(m), Or(s.old_key(m), s.lost_old(m), spec.given_up(s, m)))
         ),
@@ -88,7 +124,6 @@ def _records(s):
             lambda m, b: Implies(Or(s.accepted(m, b), s.deleted(m, b)), Or(s.bound(m, b), s.certified(b)))
         ),
         "an accept is recorded": forall(lambda m, b: Implies(s.bound(m, b), And(s.has_accepted(m), s.begun(rid(b))))),
-        "an accept begins an attempt": Implies(exists(lambda m: s.has_accepted(m)), exists(lambda a: s.begun(a))),
     }
 
 
@@ -137,7 +172,7 @@ def _paxos(s):
 
 
 def _outcomes(s):
-    """Why new shares are activated or destroyed, and why enough shares are left."""
+    """Why new shares are activated or destroyed."""
     is_decided = exists(lambda b: s.certified(b))
 
     def has_won(a):
@@ -147,19 +182,38 @@ def _outcomes(s):
         return And(is_decided, forall(lambda b: Implies(s.certified(b), rid(b) != a)))
 
     def is_refused(a):
-        return Or(spec.kept(s, a), And(overridden(), spec.aborted(s, a)))
+        return Or(spec.kept(s, a), And(Not(no_overrides()), spec.aborted(s, a)))
 
     return {
         "active means won": forall(lambda m, a: Implies(s.active(m, a), has_won(a))),
         "destroyed means refused or beaten": forall(
             lambda m, a: Implies(destroyed(s, m, a), Or(is_refused(a), is_beaten(a)))
         ),
-        "an accepted attempt survives": Implies(
-            i1_applies(s), forall(lambda a: Implies(s.begun(a), spec.proved(s, a)))
+    }
+
+
+def _answers(s):
+    """What an answer still shows when it is used, and why it can be outdated."""
+    is_handed_over = Or(exists(lambda b: s.certified(b)), spec.an_accepted_attempt_survives(s))
+    return {
+        "a current old answer is true or handed over": forall(
+            lambda m, p: Implies(
+                And(s.old_proof(m, p), Not(s.outdated_old(m, p))),
+                Or(spec.holds(s, m), And(s.has_accepted(m), is_handed_over)),
+            )
         ),
-        "the key is protected": Implies(i1_applies(s), spec.is_protected(s)),
+        "a new answer is outdated by its holder's loss": forall(
+            lambda m, p, a: And(
+                Implies(And(s.new_proof(m, p, a), s.lost_new(m, a)), s.outdated_new(m, p, a)),
+                Implies(s.outdated_new(m, p, a), s.lost_new(m, a)),
+            )
+        ),
+        "an old answer is outdated by a loss": forall(lambda m, p: Implies(s.outdated_old(m, p), has_losses(s))),
+        "an accepted attempt survives without losses": Or(
+            has_losses(s), forall(lambda m: Not(s.has_accepted(m))), spec.an_accepted_attempt_survives(s)
+        ),
     }
 
 
 def invariants(s):
-    return _records(s) | _votes(s) | _paxos(s) | _outcomes(s)
+    return _records(s) | _votes(s) | _paxos(s) | _outcomes(s) | _answers(s)

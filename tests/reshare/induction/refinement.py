@@ -3,6 +3,9 @@
 Each distinct move of a party must be an action of the specification, or change nothing in it. The guards are the
 formulas that the solver reasons about. Their facts are evaluated on the sent receipts, so the product's counting code
 is checked too. Receipts that are only in a journal are left out, which can't make a fact true.
+
+The search stores no answers. So a move gets those that the specification's holders can have given, and only an excused
+move gets the answers of holders that have lost or deleted their shares.
 """
 
 from functools import cache, lru_cache
@@ -11,11 +14,18 @@ from types import SimpleNamespace
 from reshare.rule.types import Ballot, Kind, Mode
 from tests.reshare.induction import finite, spec
 from tests.reshare.induction.logic import arguments, relation
-from tests.reshare.model.knowledge import LOST, LOST_OLD
+from tests.reshare.model.answers import LOST, LOST_OLD, OUTDATED, OVERRIDDEN, USER_DELETED
 
 # The facts that depend on each part of the receipts: votes, deletions and promises (`knowledge.split_receipts`).
-FACTS_BY_PART = (("through", "all_stored", "committed", "aborted", "kept", "proved"), ("complete",), ("carriable",))
-BY_ATTEMPT = {Kind.STORED: "stored", Kind.CONFIRMED: "confirmed", Kind.ABORTED: "rejected", LOST: "lost_new"}
+FACTS_BY_PART = (("through", "all_stored", "committed", "aborted", "kept", "doomed"), ("complete",), ("carriable",))
+BY_ATTEMPT = {
+    Kind.STORED: "stored",
+    Kind.FAILED: "failed",
+    Kind.CONFIRMED: "confirmed",
+    Kind.ABORTED: "rejected",
+    LOST: "lost_new",
+}
+BY_PARTY = {LOST_OLD: "lost_old", USER_DELETED: "user_deleted"}
 # The facts as plain relations, so that a guard can be evaluated without the receipts of other parties.
 GIVEN_FACTS = SimpleNamespace(**{fact.__name__: relation(fact.__name__, letter) for fact, letter in spec.FACTS.items()})
 
@@ -56,6 +66,23 @@ def _facts_of_attempt(instance, rid, atoms, names):
     return found
 
 
+@lru_cache(maxsize=10_000)
+def _evidence(instance, atoms, *, outdated):
+    """Return which parties may have enough answers, and which may be dealers, after the STORED and losses `atoms`."""
+    parties, rids = instance.domains["Party"], instance.domains["Attempt"]
+    gone = frozenset() if outdated else atoms
+    olds = [m for m in instance.old if not {("lost_old", m), ("user_deleted", m)} & gone]
+    news = [(m, a) for m in parties for a in rids if ("stored", m, a) in atoms and ("lost_new", m, a) not in gone]
+    answers = [("old_proof", m, p) for m in olds for p in parties]
+    answers += [("new_proof", m, p, a) for m, a in news for p in parties]
+    state, found = dict.fromkeys(answers, True), set()
+    for name in ("old_proved", "new_proved"):
+        letters, holds = _facts()[name]
+        found |= {(name, *values) for values in instance.values(letters) if holds(instance, state, *values)}
+    unstored = [a for a in rids if not any(("stored", m, a) in atoms for m in parties)]
+    return frozenset(found | {("dealer", p, a) for p in instance.old for a in unstored})
+
+
 def _covered(instance, ballot):
     return [c for c in instance.domains["Ballot"] if ballot is not None and c.rid == ballot.rid and c <= ballot]
 
@@ -65,8 +92,8 @@ def receipt_atoms(instance, party, receipts):
     for receipt in receipts:
         if receipt.kind in BY_ATTEMPT:
             yield BY_ATTEMPT[receipt.kind], party, receipt.rid
-        elif receipt.kind == LOST_OLD:
-            yield "lost_old", party
+        elif receipt.kind in BY_PARTY:
+            yield BY_PARTY[receipt.kind], party
         elif receipt.kind == Kind.DELETED:
             yield "deleted", party, receipt.ballot
         elif receipt.mode == Mode.DEALING:
@@ -101,6 +128,7 @@ class Refinement:
         self.instance = finite.Instance(world.attempts, world.size.highest, liars={b"liar"})
         # The search visits millions of states, but few distinct cases.
         self._atoms, self._part_facts = cache(self._atoms), cache(self._part_facts)
+        self._part_evidence = cache(self._part_evidence)
         self._candidates, self._is_action = cache(self._candidates), cache(self._is_action)
 
     def deviation(self):
@@ -112,14 +140,19 @@ class Refinement:
             if self._atoms(identifier) != ({("old_key", party)} if party in self.instance.old else set()):
                 return f"the search starts with {sorted(self._atoms(identifier))}"
         # Different receipts can give the same knowledge, so a move must be allowed with each of them.
-        facts = {}
+        facts, evidence = {}, {}
         for parts, known in self.world.knowledge_by_parts.items():
             true = frozenset().union(*(self._part_facts(index, part) for index, part in enumerate(parts)))
             facts[known] = facts.get(known, true) & true
+            for outdated in (False, True):
+                true = self._part_evidence(parts[0], outdated=outdated)
+                evidence[known, outdated] = evidence.get((known, outdated), true) & true
+        overrides = {("overrides", *values) for values in self.instance.values("pa")}
         for (identifier, known), moves in self.world.reached.items():
             local = self.world.locals[identifier]
-            given = facts[known] | self._assumptions(local)
             for label, result in moves:
+                given = facts[known] | evidence[known, label.endswith(OUTDATED)]
+                given |= overrides if label.endswith(OVERRIDDEN) else set()
                 before, after = self._atoms(identifier), self._atoms(result)
                 if not self._is_allowed(self._party(local), before, after, given):
                     return f"{label}: from {sorted(before)} to {sorted(after)} with {sorted(given)}"
@@ -128,23 +161,26 @@ class Refinement:
     def _party(self, local):
         return self.world.names[self.world.groups[local.role]]
 
-    def _assumptions(self, local):
-        flags = {"misled": not local.checks, "overridden": self.world.size.overrides}
-        return {(name,) for name, is_set in flags.items() if is_set}
-
     def _atoms(self, identifier):
         local = self.world.locals[identifier]
         return frozenset(party_atoms(self.instance, self._party(local), local))
 
-    def _part_facts(self, index, part):
-        atoms = set()
+    def _part_atoms(self, part):
         for party, number in zip(self.world.names, part, strict=False):
-            atoms.update(receipt_atoms(self.instance, party, self.world.part_receipts[number]))
-        return true_facts(self.instance, atoms, FACTS_BY_PART[index])
+            yield from receipt_atoms(self.instance, party, self.world.part_receipts[number])
+
+    def _part_facts(self, index, part):
+        return true_facts(self.instance, set(self._part_atoms(part)), FACTS_BY_PART[index])
+
+    def _part_evidence(self, part, *, outdated):
+        names = ("stored", "lost_new", *BY_PARTY.values())
+        atoms = frozenset(atom for atom in self._part_atoms(part) if atom[0] in names)
+        return _evidence(self.instance, atoms, outdated=outdated)
 
     def _is_allowed(self, party, before, after, given):
-        # To save states, the search merges a step with the STORED or DELETED that follows it.
-        between = after - {atom for atom in after - before if atom[0] in ("stored", "deleted")}
+        # To save states, the search merges a step with the STORED or DELETED that follows it. A party that
+        # performs all steps of `fail` signs FAILED and discards its share, and these two actions commute.
+        between = after - {atom for atom in after - before if atom[0] in ("stored", "failed", "deleted")}
         steps = ((before, between), (between, after))
         return all(start == end or self._is_action(party, start, end, given) for start, end in steps)
 

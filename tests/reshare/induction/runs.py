@@ -11,16 +11,18 @@ from tests.reshare.induction.finite import conjunction, disjunction, negation
 from tests.reshare.induction.logic import solve
 
 # The specification lets any party take any action, but a run should make sense in the product.
-BY_NEW_HOLDERS = {"seal", "store", "fail", "activate", "discard_superseded", "discard_aborted", "lose_new"}
+BY_NEW_HOLDERS = {"seal", "store", "fail", "prove_new", "activate", "lose_new"}
+BY_NEW_HOLDERS |= {"discard_failed", "discard_superseded", "discard_aborted"}
 
 
 class Runs:
-    """All runs of up to `rounds` rounds. The solver also chooses whether guards are overridden or proofs outdated."""
+    """All runs of up to `rounds` rounds. The solver also chooses the dealers, overrides and waivers."""
 
     def __init__(self, instance, rounds):
         self.instance, self.steps, self.conditions = instance, [], []
         self.state = {("old_key", party): True for party in instance.old}
-        self.state |= {(name,): z3.Bool(f"is {name}") for name in ("overridden", "misled")}
+        for name, letters in (("dealer", "pa"), ("overrides", "pa"), ("waives", "pma")):
+            self.state |= {(name, *values): z3.Bool(f"{name} {values}") for values in instance.values(letters)}
         actions = list(finite.actions(spec.facts(spec.ANY_STATE)))
         self.dropped = {
             (action.name, guard): z3.Bool(f"{action.name} ignores {guard}")

@@ -6,11 +6,16 @@ The specification allows more than `reshare/rule/table.py`. It has no orders, de
 all of them, including restored databases. Each action is one durable step, so a party may crash between any two. A
 receipt exists once it is in the journal, and a party may act on it at any later time or never.
 
-A liar is an old holder that counts as having signed every vote, promise and deletion. New holders are honest about
-storing their shares. Keystores are never restored, and a lost share never returns.
+An answer to a challenge is state too. A holder gives it only while it has its share, and the party that asked may use
+it at any later time or never. No guard reads another party's shares. A loss marks the answers that were given before it
+as *outdated*, and a step is *excused* only if it needs an outdated answer, a wrong waiver or an override.
+
+A liar is an old holder that counts as having signed every vote, promise and deletion, but its answers are true. New
+holders are honest. Keystores are never restored, and a lost share never returns.
 """
 
 from collections.abc import Callable
+from functools import partial
 from types import SimpleNamespace
 from typing import NamedTuple
 
@@ -25,8 +30,9 @@ rid = z3.Function("rid", Ballot, Attempt)
 own = relation("own", "b")  # the ballot is its attempt's own, and not that of a carry
 below = relation("below", "bb")
 old, liar, new = relation("old", "p"), relation("liar", "p"), relation("new", "pa")
-overridden = relation("overridden")  # operators may override the guards that protect the old quorum
-misled = relation("misled")  # a party may accept without valid proofs: outdated, wrongly waived, or an older release
+dealer = relation("dealer", "pa")  # the attempt's hellos name p as a dealer
+overrides = relation("overrides", "pa")  # p's operators override the guards that protect the old quorum
+waives = relation("waives", "pma")  # p's operators count the new holder m without an answer
 
 member, witness = relation("member", "pq"), relation("witness", "pw")
 commits = relation("commits", "qa")  # d old parties
@@ -102,11 +108,15 @@ LOCAL = {
     # Receipts
     "dealt": "pa",
     "stored": "pa",
+    "failed": "pa",
     "confirmed": "pa",
     "rejected": "pa",  # ABORTED
     "promised": "pb",  # PROMISED, for a carry
     "reported": "pbc",  # its promise to b reports c, or a higher ballot of the same attempt
     "deleted": "pb",
+    # Answers to the challenges of m
+    "old_proof": "pm",
+    "new_proof": "pma",
     # Shares
     "old_key": "p",
     "new_key": "pa",
@@ -120,7 +130,8 @@ GHOSTS = {
     "begun": "a",  # some party has accepted the attempt in that way
     "overtaken": "b",  # some party has accepted a higher ballot of another attempt in that way
     "certified": "b",  # some party has acted on the completion of b
-    "excused": "",  # a loss has happened that I1 doesn't cover
+    "outdated_old": "pm",  # there was a loss after this answer
+    "outdated_new": "pma",
 }
 RELATIONS = LOCAL | GHOSTS
 
@@ -143,8 +154,13 @@ def signed(q, receipt, subject):
 
 
 def through(s, a):
-    """The protocol can have succeeded, which `mpc/attempt.py` allows only with p dealers."""
-    return exists(lambda q: And(promises(q), signed(q, s.dealt, a)))
+    """The protocol can have succeeded. It needs each of its dealers, and `mpc/attempt.py` requires p of them."""
+    all_dealt = forall(lambda m: Implies(dealer(m, a), Or(liar(m), s.dealt(m, a))))
+    return And(all_dealt, exists(lambda q: And(promises(q), signed(q, s.dealt, a))))
+
+
+def doomed(s, a):
+    return exists(lambda m: And(new(m, a), s.failed(m, a)))
 
 
 def all_stored(s, a):
@@ -167,8 +183,12 @@ def complete(s, b):
     return exists(lambda q: And(completes(q, rid(b)), signed(q, s.deleted, b)))
 
 
-def proved(s, a):
-    return exists(lambda q: And(signs_new(q, a), each(q, lambda m: Not(s.lost_new(m, a)))))
+def old_proved(s, p):
+    return exists(lambda q: And(signs_old(q), each(q, lambda m: s.old_proof(m, p))))
+
+
+def new_proved(s, p, a):
+    return exists(lambda q: And(signs_new(q, a), each(q, lambda m: Or(s.new_proof(m, p, a), waives(p, m, a)))))
 
 
 def carriable(s, b):
@@ -191,13 +211,15 @@ def carriable(s, b):
 
 
 FACTS = {
-    **dict.fromkeys((through, all_stored, committed, aborted, kept, proved), "a"),
+    **dict.fromkeys((through, all_stored, committed, aborted, kept, doomed), "a"),
     **dict.fromkeys((complete, carriable), "b"),
+    old_proved: "p",
+    new_proved: "pa",
 }
 
 
 def facts(s):
-    return SimpleNamespace(**{fact.__name__: lambda subject, fact=fact: fact(s, subject) for fact in FACTS})
+    return SimpleNamespace(**{fact.__name__: partial(fact, s) for fact in FACTS})
 
 
 # Shares
@@ -211,23 +233,47 @@ def holds(s, p):
     return And(s.old_key(p), Not(given_up(s, p)))
 
 
-def has_new_quorum(s):
-    return exists(lambda a, q: And(signs_new(q, a), each(q, lambda m: And(s.new_key(m, a), s.stored(m, a)))))
+def survives(s, a):
+    """Losses have left the attempt t' new holders."""
+    return exists(lambda q: And(signs_new(q, a), each(q, lambda m: Not(s.lost_new(m, a)))))
 
 
-def is_protected(s):
-    """Until the first accept, t old shares remain, or t' new ones and each old share behind a vote to abort."""
-    has_old_quorum = exists(lambda q: And(signs_old(q), each(q, lambda m: holds(s, m))))
-    votes_are_true = forall(lambda m, a: Implies(Or(liar(m), s.rejected(m, a)), holds(s, m)))
-    return Or(exists(lambda a: s.begun(a)), has_old_quorum, And(has_new_quorum(s), votes_are_true))
+def an_accepted_attempt_survives(s):
+    return exists(lambda a: And(s.begun(a), survives(s, a)))
 
 
-# Actions. Each takes the state, the facts and the acting party `p`. Some also take a ballot `b` or an attempt `a`.
+# Excuses. Each says that a guard holds, but wouldn't without an outdated answer, a wrong waiver or an override.
+
+
+def misjudges_old_shares(s, p, a):
+    current = s.changed({"old_proof": lambda m, p2: And(s.old_proof(m, p2), Not(s.outdated_old(m, p2)))})
+    return And(Or(old_proved(s, p), overrides(p, a)), Not(old_proved(current, p)))
+
+
+def misjudges_new_shares(s, p, a):
+    def counts_rightly(m):
+        is_current = And(s.new_proof(m, p, a), Not(s.outdated_new(m, p, a)))
+        return Or(is_current, And(waives(p, m, a), Not(s.lost_new(m, a))))
+
+    return And(new_proved(s, p, a), Not(exists(lambda q: And(signs_new(q, a), each(q, counts_rightly)))))
+
+
+def _outdated_by_accepts(s):
+    """A holder that accepts after answering hands the key to the new shares. Their loss outdates its answer."""
+    is_in_vain = Not(an_accepted_attempt_survives(s))
+    return {
+        "outdated_old": lambda m, p: Or(s.outdated_old(m, p), And(s.old_proof(m, p), s.has_accepted(m), is_in_vain))
+    }
+
+
+# Actions. Each takes the state, the facts and the acting party `p`. Some also take a ballot `b`, an attempt `a` or
+# another party `m`.
 
 
 class Action(NamedTuple):
     guards: dict[str, z3.BoolRef]
     changes: dict[str, Callable]
+    excused: z3.BoolRef = z3.BoolVal(False)
 
 
 def _at(key, arguments):
@@ -264,21 +310,44 @@ def deal(s, known, p, b):
         "has accepted nothing": Not(s.has_accepted(p)),
         "has its share": And(s.old_key(p), Not(s.user_deleted(p))),
         "promised nothing higher": Not(s.passed(p, b)),
+        "has not aborted": Not(s.rejected(p, rid(b))),
     }
     return Action(guards, {"dealt": add(s.dealt, p, rid(b)), "passed": _pass(s, p, b)})
 
 
 def seal(s, known, p, a):
-    guards = {"p parties dealt": known.through(a), "not stored before": Not(s.stored(p, a))}
-    return Action(guards, {"new_key": add(s.new_key, p, a)})
+    guards = {"the dealers dealt": known.through(a), "not stored before": Not(s.stored(p, a))}
+
+    def sealed(m, a2):
+        return Or(s.new_key(m, a2), And(m == p, a2 == a, Not(s.lost_new(p, a))))
+
+    return Action(guards, {"new_key": sealed})
 
 
 def store(s, known, p, a):
-    return Action({"has the new share": s.new_key(p, a)}, {"stored": add(s.stored, p, a)})
+    guards = {"has the new share": s.new_key(p, a), "has not failed": Not(s.failed(p, a))}
+    return Action(guards, {"stored": add(s.stored, p, a)})
 
 
 def fail(s, known, p, a):
+    return Action({"not stored": Not(s.stored(p, a))}, {"failed": add(s.failed, p, a)})
+
+
+def discard_failed(s, known, p, a):
     return Action({"not stored": Not(s.stored(p, a))}, {"new_key": remove(s.new_key, p, a)})
+
+
+def prove_old(s, known, p, m):
+    guards = {
+        "has its share": s.old_key(p),
+        "has accepted nothing": Not(s.has_accepted(p)),
+        "has not deleted it": Not(s.user_deleted(p)),
+    }
+    return Action(guards, {"old_proof": add(s.old_proof, p, m)})
+
+
+def prove_new(s, known, p, m, a):
+    return Action({"has the new share": s.new_key(p, a)}, {"new_proof": add(s.new_proof, p, m, a)})
 
 
 def confirm(s, known, p, a):
@@ -287,8 +356,13 @@ def confirm(s, known, p, a):
 
 
 def abort(s, known, p, a):
-    guards = {"has not confirmed": Not(s.confirmed(p, a)), "has its share": Or(holds(s, p), overridden())}
-    return Action(guards, {"rejected": add(s.rejected, p, a)})
+    cannot_commit = Or(known.aborted(a), known.doomed(a), And(dealer(p, a), Not(s.dealt(p, a))))
+    guards = {
+        "has not confirmed": Not(s.confirmed(p, a)),
+        "has its share": Or(holds(s, p), overrides(p, a)),
+        "old shares proved": Or(known.old_proved(p), cannot_commit, overrides(p, a)),
+    }
+    return Action(guards, {"rejected": add(s.rejected, p, a)}, misjudges_old_shares(s, p, a))
 
 
 def promise(s, known, p, b):
@@ -304,14 +378,15 @@ def accept(s, known, p, b):
         "committed": Or(known.committed(rid(b)), exists(lambda c: And(s.accepted(p, c), rid(c) == rid(b)))),
         "own or carriable": Or(own(b), known.carriable(b)),
         "promised nothing higher": Not(s.passed(p, b)),
-        "new shares proved": Or(known.proved(rid(b)), misled()),
+        "new shares proved": known.new_proved(p, rid(b)),
     }
     history = {
         "bound": add(s.bound, p, b),
         "begun": add(s.begun, rid(b)),
         "overtaken": lambda c: Or(s.overtaken(c), And(below(c, b), rid(c) != rid(b))),
     }
-    return Action(guards, _record(s, p, b) | history)
+    changes = _record(s, p, b) | history
+    return Action(guards, changes | _outdated_by_accepts(s.changed(changes)), misjudges_new_shares(s, p, rid(b)))
 
 
 def accept_completed(s, known, p, b):
@@ -338,34 +413,38 @@ def discard_superseded(s, known, p, b, a):
 
 
 def discard_aborted(s, known, p, a):
-    guards = {"aborted": known.aborted(a), "t votes to abort": Or(known.kept(a), overridden())}
-    return Action(guards, {"new_key": remove(s.new_key, p, a)})
+    guards = {
+        "aborted": known.aborted(a),
+        "t votes to abort": Or(known.kept(a), overrides(p, a)),
+        "old shares proved": Or(known.old_proved(p), overrides(p, a)),
+    }
+    return Action(guards, {"new_key": remove(s.new_key, p, a)}, misjudges_old_shares(s, p, a))
 
 
-# A share may be lost or deleted at any time. I1 doesn't cover a loss that leaves the key unprotected, or that leaves an
-# accepted attempt with fewer than t' shares.
+# A share may be lost or deleted at any time. That outdates the answers that its holder has given so far.
 
 
-def _loss(s, changes):
-    after = s.changed(changes)
-    accepted_attempts_survive = forall(lambda a: Implies(s.begun(a), proved(after, a)))
-    excused = Or(s.excused(), Not(is_protected(after)), Not(accepted_attempts_survive))
-    return Action({}, changes | {"excused": lambda: excused})
+def _outdated_old(s, p):
+    return {"outdated_old": lambda m, p2: Or(s.outdated_old(m, p2), And(m == p, s.old_proof(m, p2)))}
 
 
 def give_up(s, known, p):
-    return _loss(s, {"user_deleted": add(s.user_deleted, p)})
+    return Action({}, {"user_deleted": add(s.user_deleted, p)} | _outdated_old(s, p))
 
 
 def lose_old(s, known, p):
-    return _loss(s, {"old_key": remove(s.old_key, p), "lost_old": add(s.lost_old, p)})
+    return Action({}, {"old_key": remove(s.old_key, p), "lost_old": add(s.lost_old, p)} | _outdated_old(s, p))
 
 
 def lose_new(s, known, p, a):
-    return _loss(s, {"new_key": remove(s.new_key, p, a), "lost_new": add(s.lost_new, p, a)})
+    def outdated(m, p2, a2):
+        return Or(s.outdated_new(m, p2, a2), And(m == p, a2 == a, s.new_proof(m, p2, a2)))
+
+    changes = {"new_key": remove(s.new_key, p, a), "lost_new": add(s.lost_new, p, a), "outdated_new": outdated}
+    return Action({}, changes | _outdated_by_accepts(s.changed(changes)))
 
 
-_RULE = (deal, seal, store, fail, confirm, abort, promise, accept, accept_completed, erase, attest, activate)
-ACTIONS = {
-    action.__name__: action for action in (*_RULE, discard_superseded, discard_aborted, give_up, lose_old, lose_new)
-}
+_PROTOCOL = (deal, seal, store, fail, discard_failed, prove_old, prove_new)
+_DECISION = (confirm, abort, promise, accept, accept_completed, erase, attest)
+RULE = {action.__name__: action for action in (*_PROTOCOL, *_DECISION, activate, discard_superseded, discard_aborted)}
+ACTIONS = RULE | {action.__name__: action for action in (give_up, lose_old, lose_new)}

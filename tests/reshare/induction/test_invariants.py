@@ -6,25 +6,26 @@ import pytest
 from z3 import And, Implies
 
 from tests.reshare.induction import spec
-from tests.reshare.induction.invariants import covered_losses, invariants, theorems
+from tests.reshare.induction.invariants import invariants, step_theorems, theorems
 from tests.reshare.induction.logic import UndecidedError, exists, follows, forall, parameters, solve
-from tests.reshare.induction.spec import ACTIONS, ANY_STATE, AXIOMS, START, below
+from tests.reshare.induction.spec import ACTIONS, ANY_STATE, AXIOMS, RULE, START, below
 
 INVARIANTS = invariants(ANY_STATE)
-CONCLUSIONS = theorems(ANY_STATE) | covered_losses(ANY_STATE)
+THEOREMS = theorems(ANY_STATE)
 # Safety doesn't depend on these guards. `test_runs.py` shows that it depends on each of the others.
 REDUNDANT = {
     ("deal", "has its share"),
     ("deal", "promised nothing higher"),  # in the specification, a lower promise never replaces a higher one
     ("promise", "a higher ballot"),  # likewise
     ("seal", "not stored before"),
+    ("abort", "has its share"),  # each discard asks for proofs itself, so a vote needn't show a share
 }
 
 
 def broken_by(name, without=()):
     """Return the invariants that the action may break, if it ignores the guards in `without`."""
     action = ACTIONS[name]
-    guards, changes = action(ANY_STATE, spec.facts(ANY_STATE), *parameters(action))
+    guards, changes, _ = action(ANY_STATE, spec.facts(ANY_STATE), *parameters(action))
     premises = (*AXIOMS, *INVARIANTS.values(), *(guards[label] for label in guards if (name, label) not in without))
     after = invariants(ANY_STATE.changed(changes))
     return [label for label in after if not after[label].eq(INVARIANTS[label]) and not follows(after[label], *premises)]
@@ -39,15 +40,27 @@ def test_action_preserves_the_invariants(name):
     assert broken_by(name) == []
 
 
-@pytest.mark.parametrize("name", CONCLUSIONS)
+@pytest.mark.parametrize("name", THEOREMS)
 def test_invariants_imply_the_theorem(name):
-    assert follows(CONCLUSIONS[name], *AXIOMS, *INVARIANTS.values())
-    assert not follows(CONCLUSIONS[name], *AXIOMS)
+    assert follows(THEOREMS[name], *AXIOMS, *INVARIANTS.values())
+    assert not follows(THEOREMS[name], *AXIOMS)
+
+
+def unproved_steps(name, without=()):
+    """Return the theorems about the action that don't follow from the invariants."""
+    claims = step_theorems(ANY_STATE, name, without)
+    return [label for label, claim in claims.items() if not follows(claim, *AXIOMS, *INVARIANTS.values())]
+
+
+@pytest.mark.parametrize("name", RULE)
+def test_unexcused_step_never_costs_the_key(name):
+    assert unproved_steps(name) == []
 
 
 @pytest.mark.parametrize("name", sorted({name for name, _ in REDUNDANT}))
-def test_invariants_need_no_redundant_guard(name):
+def test_proof_needs_no_redundant_guard(name):
     assert broken_by(name, without=REDUNDANT) == []
+    assert unproved_steps(name, without=REDUNDANT) == []
 
 
 def test_proof_fails_without_a_necessary_guard():

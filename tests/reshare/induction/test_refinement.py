@@ -18,10 +18,9 @@ from tests.reshare.model.sizes import ONE, TWO
 from tests.reshare.model.world import Size, World
 
 SIZES = (
-    Size(2, 2, 0, 1, TWO, 3),
-    Size(2, 0, 3, 0, ONE, 2, deletions=1),
-    Size(2, 3, 0, 1, losses=1, old_losses=1, unchecking=1),
-    Size(2, 0, 2, 0, explicit=True, restores=1),
+    Size(2, 2, 0, 1, TWO, 2),
+    Size(2, 3, 0, 1, deletions=1, losses=1, old_losses=1),
+    Size(2, 1, 1, 0, ONE, 2, explicit=True),
 )
 
 
@@ -31,7 +30,8 @@ def test_each_move_is_an_action_and_each_action_occurs():
         refinement = Refinement(search(size).world)
         assert refinement.deviation() is None
         matched |= refinement.matched
-    assert matched == set(spec.ACTIONS)
+    # The search stores no answers, so giving one is no move of it.
+    assert matched == set(spec.ACTIONS) - {"prove_old", "prove_new"}
 
 
 LARGER = {
@@ -65,7 +65,7 @@ MISTAKES = {
 
 @pytest.mark.parametrize("blamed", MISTAKES)
 def test_mistake_is_found_at_a_size_where_it_does_no_harm(blamed):
-    size = Size(2, 3, 0, 1, ONE, 2, deletions=1)
+    size = Size(2, 3, 0, 1, ONE, 2) if blamed in ("accept", "answer") else Size(2, 3, 0, 1, deletions=1)
     with mutated(Mutant(blamed, size, (MISTAKES[blamed],), "")) as mistaken:
         found = search(size, mistaken, check_blame=False)
         assert found.violated is None

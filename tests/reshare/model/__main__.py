@@ -9,12 +9,12 @@ import time
 
 from tests.reshare.induction.refinement import Refinement
 from tests.reshare.model.search import search
-from tests.reshare.model.sizes import LARGE, SMALL
+from tests.reshare.model.sizes import LARGE, MEDIUM, SMALL
 
 
 def main(wanted: list[str]) -> int:
     failed = 0
-    for name, run in {**SMALL, **LARGE}.items():
+    for name, run in (SMALL | MEDIUM | LARGE).items():
         if wanted and not all(word in name for word in wanted):
             continue
         started = time.process_time()

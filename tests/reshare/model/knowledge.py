@@ -13,23 +13,15 @@ from typing import NamedTuple
 from reshare.rule import facts as reading
 from reshare.rule.facts import Facts
 from reshare.rule.types import Attempt, Ballot, Kind, Mode, Receipt
-
-ME = b"me"
-# Not receipts, but marks among a party's sent receipts: it has lost a new share, has accepted an attempt, has lost its
-# old share, or has destroyed a new share.
-LOST, ACCEPTED, LOST_OLD, DROPPED = MARKS = ("LOST", "ACCEPTED", "LOST_OLD", "DROPPED")
+from tests.reshare.model.answers import Receipts, Shares, shares_after
 
 
 class Knowledge(NamedTuple):
     facts: Facts
     through: frozenset[bytes]  # attempts in which enough old parties have dealt
-    lost: tuple[bytes, ...] = ()  # the attempt of each new share that its holder has lost
-    accepted: frozenset[bytes] = frozenset()  # attempts that any party has accepted; only in sizes with losses
-    old_losses: int = 0  # the number of old shares that their holders have lost; no party's View includes it
-    dropped: frozenset[bytes] = frozenset()  # attempts with a destroyed new share; only in sizes with old losses
+    shares: Shares = Shares()
 
 
-Receipts = frozenset[Receipt]
 Parts = tuple[tuple[Receipts, ...], ...]  # votes, deletions and promises, each as one set per party
 
 
@@ -75,10 +67,8 @@ class PossibleKnowledge:
         found = [_together(votes[0], self._deleted(parts[1]), everything)]
         found += [_together(votes[0], self._none, promises) for promises in bounded]
         found += [_together(fewer, self._deleted(parts[1]), everything) for fewer in votes[1:]]
-        marked = {mark: [r.rid for sent in parts[0] for r in sent if r.kind == mark] for mark in MARKS}
-        lost, accepted = tuple(sorted(marked[LOST])), frozenset(marked[ACCEPTED])
-        old_losses, dropped = len(marked[LOST_OLD]), frozenset(marked[DROPPED])
-        return tuple(Knowledge(facts, through, lost, accepted, old_losses, dropped) for facts in dict.fromkeys(found))
+        shares = shares_after(self._attempts, parts[0])
+        return tuple(Knowledge(facts, through, shares) for facts in dict.fromkeys(found))
 
     def _named(self, sent: tuple[Receipts, ...], part: int) -> Receipts:
         parties = zip(self._names, sent, strict=False)

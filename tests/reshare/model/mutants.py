@@ -1,6 +1,7 @@
 """Deliberate mistakes in the commit rule, which the search must find.
 
-Each is a patch of the real rule, with a size at which it breaks an invariant.
+Each is a patch of the real rule, with a size at which it breaks an invariant. `evidence_mutants.py` has the
+mistakes in the guards that ask for proofs.
 """
 
 from collections.abc import Callable, Iterator
@@ -15,7 +16,7 @@ from reshare.rule.facts import promises_needed
 from reshare.rule.steps import Database, Erase, Send
 from reshare.rule.table import TABLE, Transition
 from reshare.rule.types import Ballot, Kind, Old, Run
-from tests.reshare.model.sizes import ACCEPTED_BOTH, DEALT_A, DEALT_B, EQUAL, LOSING, LOSING_OLD, ONE, TWO, WITH_LIAR
+from tests.reshare.model.sizes import ACCEPTED_BOTH, DEALT_A, DEALT_B, EQUAL, ONE, TWO, WITH_LIAR
 from tests.reshare.model.world import Size
 
 REFRESH_22 = Size(2, 0, 2, 0)
@@ -35,7 +36,7 @@ LIAR_STAY = Size(2, 1, 1, 1, ONE, 1, extra=1, liar=True)
 
 _NOT_NEEDED = frozenset(
     {"fail", "abort", "abort failed", "abort late", "discard superseded", "discard unanimous", "discard parked"}
-    | {"confirm gone", "accept following", "accept ordered"}
+    | {"abort following", "confirm gone", "accept following", "accept ordered"}
 )
 
 
@@ -142,35 +143,13 @@ def _any_attempt(receipt: Any, attempt: Any) -> bool:
 
 
 _promise, _confirm, _deletion, _may_accept = table.promise, table.confirm, view.deletion_receipt, guards.may_accept
-_propose, _suffice = guards.propose, guards.new_shares_suffice
+_propose = guards.propose
 
 _PROMISED_BY_P = Patch(
     facts, "may_carry", lambda ballot, received, known: len({r.party for r in received}) >= promises_needed(known)
 )
 
-_UNCHECKED = Patch(guards, "new_shares_suffice", lambda seen, attempt: True)
-_TRUSTS_DELETED = Patch(
-    guards, "new_shares_suffice", lambda seen, attempt: attempt.rid in seen.facts.deleting or _suffice(seen, attempt)
-)
-
-_UNREAD = Patch(guards, "vouches_for_old_share", lambda seen: True)
-
 MUTANTS = (
-    *(Mutant(f"aborting without a read-back: {name}", size, (_UNREAD,), "I1") for name, size in LOSING_OLD.items()),
-    Mutant(
-        "discarding without t votes to abort",
-        LOSING_OLD["2-of-3 with d one higher, two losses"],
-        (Patch(facts, "kept_needed", facts.aborted_needed),),
-        "I1",
-    ),
-    *(Mutant(f"accepting without proofs: {name}", size, (_UNCHECKED,), "I1") for name, size in LOSING.items()),
-    Mutant("trusting another party's DELETED", LOSING["2-of-3, a leaver that doesn't check"], (_TRUSTS_DELETED,), "I1"),
-    Mutant(
-        "counting a waived lost holder",
-        LOSING["2-of-3"],
-        (Patch(view, "survives", lambda holders, attempt: all(each.passes or each.is_waived for each in holders)),),
-        "I1",
-    ),
     Mutant(
         "n - t deletions complete",
         LEAVE_23,
@@ -218,7 +197,7 @@ MUTANTS = (
         without=_NOT_NEEDED,
         first_moves=WITH_LIAR,
     ),
-    Mutant("accepting before commit", REFRESH_22, (Patch(view, "committed", lambda seen, rid: True),), "I1"),
+    Mutant("accepting before commit", REFRESH_22, (Patch(view, "committed", lambda seen, rid: True),), "I5"),
     Mutant(
         "accepting on too few votes",
         LEAVE_23,
@@ -237,9 +216,9 @@ MUTANTS = (
         "confirming with t' STORED",
         JOIN_TWO,
         (Patch(facts, "stored_needed", lambda attempt: attempt.new_t),),
-        "I1",
+        "I5",
     ),
-    Mutant("dropping a stored share by oneself", REFRESH_22, (Patch(guards, "discard_parked", _drop_stored),), "I1"),
+    Mutant("dropping a stored share by oneself", REFRESH_22, (Patch(guards, "may_discard", _drop_stored),), "I1"),
     Mutant(
         "aborting on n - d",
         REFRESH_23,
@@ -252,7 +231,7 @@ MUTANTS = (
         "the acceptor record only in the database",
         SUPERSEDE_22._replace(restores=1, forgetful=True),
         (),
-        "I5",
+        "I1",
     ),
     Mutant(
         "activating on CONFIRMED",
@@ -291,7 +270,7 @@ MUTANTS = (
         ),
         "I1",
     ),
-    Mutant("receipts bound to the generation number", SUPERSEDE_22, (Patch(facts, "counts_for", _any_attempt),), "I5"),
+    Mutant("receipts bound to the generation number", SUPERSEDE_22, (Patch(facts, "counts_for", _any_attempt),), "I2"),
     Mutant("erasing without gid", REFRESH_22, (Patch(table, "erase", _erase_unnamed),), "I1"),
     Mutant(
         "sending before the journal",

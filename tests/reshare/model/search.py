@@ -11,7 +11,9 @@ import numpy as np
 from numpy.typing import NDArray
 
 from reshare.rule.table import TABLE, Transition
+from tests.reshare.model.answers import is_excused
 from tests.reshare.model.invariants import Judge
+from tests.reshare.model.step_checks import Harm, StepChecks
 from tests.reshare.model.world import Size, State, World
 
 Array = NDArray[np.int64]
@@ -32,11 +34,13 @@ class Found(NamedTuple):
 class Level(NamedTuple):
     """The sorted states that are first reached after a certain number of moves.
 
-    For each of them, `parents` has the index of the state before it in the previous level.
+    For each of them, `parents` has the index of the state before it in the previous level. `harm` is a step from that
+    level which breaks an invariant, if there is one.
     """
 
     keys: Keys
     parents: Array
+    harm: Harm | None = None
 
 
 def search(
@@ -62,6 +66,9 @@ def search(
         level = lattice.following(levels[-1].keys, seen)
         seen = np.sort(np.concatenate([seen, level.keys]), kind="stable")
         levels.append(level)
+        if level.harm is not None:
+            trace = (*first_moves, *_trace(lattice, levels[:-1], level.harm.row), level.harm.label)
+            return Found(len(seen), level.harm.violated, trace, frozenset(lattice.possible_moves), world)
         violation = lattice.violation(level.keys)
         if violation is not None:
             row, name = violation
@@ -96,6 +103,7 @@ class Lattice:
     def __init__(self, world: World, judge: Judge) -> None:
         self.world, self.judge = world, judge
         self.possible_moves: set[str] = set()
+        self._steps = StepChecks(world, judge.progress if judge.check_i4 else None)
         self._width = len(world.start)
         self._bits = 64 // max(1, self._width)
 
@@ -154,38 +162,43 @@ class Lattice:
     def following(self, keys: Keys, seen: Keys) -> Level:
         """Return the next level of the search: all successors of `keys` that are not in `seen`."""
         found, parents = np.zeros(0, dtype=np.uint64), np.zeros(0, dtype=np.int64)
+        first_harm = None
         for start in range(0, len(keys), CHUNK):
-            after, rows = self._expanded(self.unpack(keys[start : start + CHUNK]))
+            after, rows, harm = self._expanded(self.unpack(keys[start : start + CHUNK]))
+            if first_harm is None and harm is not None:
+                first_harm = harm._replace(row=harm.row + start)
             after, first = np.unique(after, return_index=True)
             fresh = ~_member(after, seen) & ~_member(after, found)
             merged = np.concatenate([found, after[fresh]])
             origin = np.concatenate([parents, rows[first][fresh] + start])
             order = np.argsort(merged, kind="stable")
             found, parents = merged[order], origin[order]
-        return Level(found, parents)
+        return Level(found, parents, first_harm)
 
-    def _expanded(self, ids: Array) -> tuple[Keys, Array]:
-        """Return every successor of these rows, and the index of the row that it comes from."""
+    def _expanded(self, ids: Array) -> tuple[Keys, Array, Harm | None]:
+        """Return every successor of these rows, the index of the row that it comes from, and any harmful step."""
         case, rows = self._cases(ids, (0, 1, 2))
         known = np.array([self.world.knowledge(tuple(map(int, ids[row]))) for row in rows], dtype=np.int64)[case]
         results: list[tuple[Array, Array]] = []
+        harm = None
         for column in range(self._width):
             mine = np.arange(len(ids))
             if column not in self.world.groups:
                 mine = mine[ids[:, column] != ids[:, column - 1]]
-            row, party = self._moved(ids[mine, column], known[mine])
+            row, party, unexcused = self._moved(ids[mine, column], known[mine])
+            harm = harm or self._steps.first_harm(ids, mine[row[unexcused]], column, party[unexcused])
             after = ids[mine[row]]
             after[:, column] = party
             results.append((after, mine[row]))
         after = np.concatenate([each for each, _ in results])
         origin = np.concatenate([each for _, each in results])
         within = self._bounded(after)
-        return self.pack(after[within]), origin[within]
+        return self.pack(after[within]), origin[within], harm
 
-    def _moved(self, party: Array, known: Array) -> tuple[Array, Array]:
+    def _moved(self, party: Array, known: Array) -> tuple[Array, Array, NDArray[np.bool_]]:
         """Return every move that one party of each row can make with its knowledge.
 
-        A move has the index of the row, and the number of the party's state after the move.
+        A move has the index of the row, the number of the party's state after the move, and whether it is unexcused.
         """
         pairs, which = np.unique(known * (1 << 32) + party, return_inverse=True)
         reached = [self.world.reach(int(pair) & 0xFFFFFFFF, int(pair) >> 32) for pair in pairs]
@@ -196,7 +209,9 @@ class Lattice:
         counts = lengths[which]
         row = np.repeat(np.arange(len(party)), counts)
         place = np.arange(len(row)) - np.repeat(np.cumsum(counts) - counts, counts)
-        return row, flat[starts[which][row] + place]
+        unexcused = np.array([not is_excused(name) for reach in reached for name, _ in reach], dtype=np.bool_)
+        move = starts[which][row] + place
+        return row, flat[move], unexcused[move]
 
     def _bounded(self, ids: Array) -> NDArray[np.bool_]:
         """Return the rows (as a mask) in which users have deleted no more shares than this search allows."""
@@ -224,26 +239,23 @@ class Lattice:
         size, judge = self.world.size, self.judge
         fates = [judge.fate(identifier) for identifier in range(len(self.world.locals))]
         index = {rid: number for number, rid in enumerate(self.world.rids)}
-        old_key, stored, destroyed, active, lost = (
-            np.array([fate[field] for fate in fates], dtype=np.int64)[ids] for field in range(5)
+        old_key, destroyed, active = (
+            np.array([fate[field] for fate in fates], dtype=np.int64)[ids] for field in range(3)
         )
         erased_for = np.array([1 << index[f.erased_for] if f.erased_for is not None else 0 for f in fates])[ids]
         case, rows = self._cases(ids, (0, 1))
         sent = [judge.sent(tuple(map(int, ids[row]))) for row in rows]
-        committed, aborted, complete = (
-            np.array([judge.mask(each[field]) for each in sent], dtype=np.int64)[case] for field in range(3)
+        committed, aborted, complete, stored = (
+            np.array([judge.mask(each[field]) for each in sent], dtype=np.int64)[case] for field in range(4)
         )
         olds = old_key.sum(axis=1) + size.liar
         joint = slice(size.leaving, self._width)
-        kept = np.bitwise_and.reduce((stored | lost)[:, joint], axis=1, initial=judge.all)
-        for bit in index.values():
-            kept[(stored[:, joint] >> bit & 1).sum(axis=1) < size.new_t] &= ~(1 << bit)
         live = np.bitwise_or.reduce(active[:, joint], axis=1)
         dead = np.bitwise_or.reduce(destroyed[:, joint], axis=1)
-        broken = (olds < size.t) & (kept == 0)
-        broken |= (live != 0) & ((olds >= size.t) | (live & (live - 1) != 0) | (complete & ~live != 0))
+        broken = (live != 0) & ((olds >= size.t) | (live & (live - 1) != 0) | (complete & ~live != 0))
         broken |= live & dead != 0
         broken |= np.bitwise_or.reduce(erased_for, axis=1) & ~committed != 0
+        broken |= committed & ~stored != 0
         broken |= (not size.liar) & (committed & aborted != 0)
         if judge.check_blame:
             broken |= self._accusing(ids)

@@ -1,6 +1,6 @@
 """The sizes at which the model is searched. All invariants hold at each of them.
 
-Tests search SMALL, and `make model` also searches LARGE.
+CI searches SMALL, which has one size for each kind of fault. The slow suite adds MEDIUM, and `make model` searches all.
 """
 
 from typing import NamedTuple
@@ -28,62 +28,103 @@ _FORWARD = frozenset({"store a", "confirm a", "accept confirmed a", "erase", "ac
 _CARRIED = _FORWARD | {"propose a", "answer a"}
 _BOTH = _FORWARD | {"supersede b", "activate b", "discard superseded a", "discard superseded b"}
 
-# Sizes in which a new holder loses its stored share. Without the accept guard, the key is lost at each of them.
-LOSING = {
-    "2-of-3": Size(2, 3, 0, 1, ONE, 2, losses=1),
-    "refresh of 2-of-3, two losses": Size(2, 0, 3, 0, losses=2),
-    "2-of-2, two attempts": Size(2, 2, 0, 1, TWO, 3, losses=1),
-    "2-of-3, two attempts": Size(2, 3, 0, 1, TWO, 2, losses=1),
-    "2-of-3, a share deleted by its user": Size(2, 3, 0, 1, ONE, 2, deletions=1, losses=1),
-    "2-of-4, two absent leavers, an old share too": Size(2, 2, 2, 0, losses=2, old_losses=1),
-    "2-of-3, a leaver that doesn't check": Size(2, 3, 0, 1, ONE, 2, losses=1, unchecking=1),
-}
-
-# Sizes in which an old holder loses its share while the votes are pending.
-LOSING_OLD = {
-    "2-of-2": Size(2, 0, 2, 1, old_losses=1),
-    "2-of-3, two losses": Size(2, 3, 0, 1, ONE, 2, old_losses=2),
-    "2-of-2, two attempts": Size(2, 2, 0, 1, TWO, 3, old_losses=1),
-    "2-of-3, two attempts": Size(2, 3, 0, 1, TWO, 2, old_losses=2),
-    "2-of-3 with d one higher, two losses": Size(2, 3, 0, 1, extra=1, old_losses=2),
-}
+# Each step is possible on true answers, and also on those that a loss has outdated.
+_LOSING = _FORWARD | {"lose a", "accept confirmed a (outdated)"}
+_LOSING_OLD = _FORWARD | {"lose old", "abort a", "abort a (outdated)", "discard parked a (outdated)"}
+_LOSING_BOTH = _LOSING | _LOSING_OLD
 
 SMALL: dict[str, Run] = {
-    **{f"an old share is lost: {name}": Run(size, False, _FORWARD | {"lose old"}) for name, size in LOSING_OLD.items()},
-    **{f"a new share is lost: {name}": Run(size, False, _FORWARD | {"lose a"}) for name, size in LOSING.items()},
-    "a spare new share is lost, always finishes": Run(Size(2, 3, 0, 2, ONE, 2, losses=1), True, _CARRIED | {"lose a"}),
+    "2-of-3, old and new shares lost": Run(Size(2, 3, 0, 1, losses=1, old_losses=2), False, _LOSING_BOTH),
+    "2-of-3, two old shares lost, always finishes": Run(Size(2, 3, 0, 1, old_losses=2), True, _LOSING_OLD),
+    "2-of-2 to 3-of-4, two new shares lost": Run(Size(2, 2, 0, 4, losses=2), False, _LOSING),
+    "2-of-2, two attempts, an old share lost": Run(
+        Size(2, 2, 0, 1, TWO, 2, old_losses=1), False, _FORWARD | {"lose old", "supersede b", "discard superseded a"}
+    ),
+    "2-of-3 with d one higher, two old shares lost, always finishes": Run(
+        Size(2, 3, 0, 1, extra=1, old_losses=2), True, _FORWARD | {"lose old", "abort following a"}
+    ),
+    "2-of-3, one liar, d one higher, old and new shares lost": Run(
+        Size(2, 2, 0, 1, extra=1, liar=True, losses=1, old_losses=2), False, _LOSING | {"lose old"}
+    ),
+    "2-of-3 with d one higher, a share lost, one deleted by its user, guards overridden": Run(
+        Size(2, 3, 0, 1, extra=1, deletions=1, old_losses=1, overrides=True),
+        False,
+        _FORWARD | {"give up", "abort a (overridden)", "discard parked a (overridden)"},
+    ),
+    "2-of-2, an old share lost, a dealer's keystore restored": Run(
+        Size(2, 2, 0, 1, old_losses=1, forgets_dealing=True), False, _FORWARD | {"restore keystore", "adopt"}
+    ),
     "refresh of 2-of-2, database and every step explicit, restores": Run(
         Size(2, 0, 2, 0, explicit=True, restores=1),
         False,
         frozenset({"restore", "reissue", "remake row a", "retire", "resume", "park a", "activate a"}),
     ),
-    "2-of-3 leave, every step explicit, restores": Run(
-        Size(2, 3, 0, 1, explicit=True, restores=1), False, _FORWARD | {"restore", "attest a", "accept following a"}
-    ),
-    "2-of-2, three ballots over two attempts": Run(Size(2, 2, 0, 1, TWO, 3), False, _BOTH | _CARRIED),
-    "refresh of 2-of-3, carried, a share deleted by its user": Run(
-        Size(2, 0, 3, 0, ONE, 2, deletions=1), False, _CARRIED | {"give up", "accept gone a"}
-    ),
     "2-of-3, carried, always finishes": Run(
         Size(2, 3, 0, 1, ONE, 2), True, _CARRIED | {"accept gone a", "discard parked a"}
     ),
     "2-of-3, one stays, one joins": Run(Size(2, 2, 1, 1), True, _FORWARD | {"fail a", "discard unanimous a"}),
+    "2-of-2, three ballots over two attempts": Run(Size(2, 2, 0, 1, TWO, 3), False, _BOTH | _CARRIED),
+}
+
+MEDIUM: dict[str, Run] = {
+    "2-of-2, one joins, an old share lost": Run(Size(2, 0, 2, 1, old_losses=1), False, _FORWARD | {"lose old"}),
+    "refresh of 2-of-3, two new shares lost": Run(Size(2, 0, 3, 0, losses=2), False, _LOSING),
+    "2-of-4, two absent leavers, old and new shares lost": Run(
+        Size(2, 2, 2, 0, losses=2, old_losses=1), False, _LOSING
+    ),
+    "2-of-3, one stays, one liar, old and new shares lost": Run(
+        Size(2, 1, 1, 1, extra=1, liar=True, losses=1, old_losses=2), False, _LOSING | {"lose old"}
+    ),
+    "2-of-2, two attempts, old and new shares lost": Run(
+        Size(2, 2, 0, 1, TWO, 2, losses=1, old_losses=1), False, _LOSING | {"lose old", "supersede b"}
+    ),
+    "2-of-2, two attempts, an old share lost, always finishes": Run(
+        Size(2, 2, 0, 1, TWO, 2, old_losses=1), True, _FORWARD | {"lose old", "supersede b"}
+    ),
+    "2-of-3, carried, two old shares lost, always finishes": Run(
+        Size(2, 3, 0, 1, ONE, 2, old_losses=2), True, _CARRIED | _LOSING_OLD
+    ),
+    "2-of-3, carried, shares lost and deleted, guards overridden": Run(
+        Size(2, 3, 0, 1, ONE, 2, deletions=1, losses=1, old_losses=1, overrides=True), False, _CARRIED | _LOSING_BOTH
+    ),
+    "2-of-3, a spare new share lost, always finishes": Run(
+        Size(2, 3, 0, 2, ONE, 2, losses=1), True, _CARRIED | {"lose a"}
+    ),
+    "2-of-3 leave, every step explicit, restores": Run(
+        Size(2, 3, 0, 1, explicit=True, restores=1), False, _FORWARD | {"restore", "attest a", "accept following a"}
+    ),
+    "refresh of 2-of-3, carried, a share deleted by its user": Run(
+        Size(2, 0, 3, 0, ONE, 2, deletions=1), False, _CARRIED | {"give up", "accept gone a"}
+    ),
     "2-of-3, two attempts": Run(Size(2, 3, 0, 1, TWO, 2), False, _FORWARD | {"supersede b", "activate b"}),
     "refresh of 3-of-3, carried": Run(Size(3, 0, 3, 0, ONE, 2), False, _CARRIED),
     "2-of-3 with d one higher, always finishes": Run(Size(2, 3, 0, 1, ONE, 2, extra=1), True, _CARRIED),
     "2-of-3 with d one higher, guards overridden": Run(
-        Size(2, 3, 0, 1, ONE, 2, extra=1, deletions=1, overrides=True), False, _CARRIED | {"discard parked a"}
+        Size(2, 3, 0, 1, ONE, 2, extra=1, deletions=1, overrides=True),
+        False,
+        _CARRIED | {"discard parked a (overridden)"},
     ),
     "2-of-3, one liar, d one higher, three ballots": Run(
         Size(2, 2, 0, 1, TWO, 3, extra=1, liar=True), False, _FORWARD | {"answer a", "propose b", "activate b"}
     ),
-    "3-of-3, three ballots over two attempts": Run(Size(3, 3, 0, 1, TWO, 3), False, _CARRIED | {"supersede b"}),
-    "2-of-4, two attempts that do not know of each other": Run(
-        Size(2, 4, 0, 1, EQUAL, 1), False, _FORWARD | {"supersede b", "activate b"}
+    "2-of-3, one liar, two attempts, old and new shares lost": Run(
+        Size(2, 2, 0, 1, TWO, 2, extra=1, liar=True, losses=1, old_losses=1), False, _LOSING | {"lose old"}
     ),
+    "2-of-3, two attempts, a new share lost": Run(Size(2, 3, 0, 1, TWO, 2, losses=1), False, _LOSING),
+    "2-of-3, two attempts, two old shares lost": Run(Size(2, 3, 0, 1, TWO, 2, old_losses=2), False, _LOSING_OLD),
 }
 
 LARGE: dict[str, Run] = {
+    "2-of-4, two attempts that do not know of each other": Run(
+        Size(2, 4, 0, 1, EQUAL, 1), False, _FORWARD | {"supersede b", "activate b"}
+    ),
+    "2-of-3, two attempts, old and new shares lost": Run(
+        Size(2, 3, 0, 1, TWO, 2, losses=1, old_losses=1), False, _LOSING_BOTH
+    ),
+    "2-of-2, three ballots over two attempts, old and new shares lost, always finishes": Run(
+        Size(2, 2, 0, 1, TWO, 3, losses=1, old_losses=1), True, _BOTH | _CARRIED | {"lose a", "lose old"}
+    ),
+    "3-of-3, three ballots over two attempts": Run(Size(3, 3, 0, 1, TWO, 3), False, _CARRIED | {"supersede b"}),
     "refresh of 2-of-2, three ballots over two attempts": Run(Size(2, 0, 2, 0, TWO, 3), True, _BOTH | _CARRIED),
     "2-of-2, two attempts, every step explicit, restores": Run(
         Size(2, 2, 0, 1, TWO, 2, explicit=True, restores=1),

@@ -13,10 +13,8 @@ The model needs few states, and they still cover every case:
 * **Orders, time limits and ends of the protocol** may come at any moment, so the View always has all of them.
 * **The database** is not in the state, unless `explicit` is set. Its rows may be in any state at any time, which covers
   any number of restores.
-* **Losses.** With `losses`, a new holder may lose its stored share until the attempt's first accept. Evidence is
-  instant, and operators waive each lost holder for the vote. A silent holder would only forbid moves.
-* **Old losses.** With `old_losses`, an old holder may lose its share until it votes to abort, provided that some
-  attempt has all its new shares. No other party learns of the loss, so the votes alone must protect the key.
+* **Losses.** A holder may lose its old share or a stored new share at any moment, up to the size's limits. No party
+  learns of that, except from the answers to its challenges. `answers.py` lists the answers that matter.
 * **Parties** of one role are interchangeable, so a state is a sorted tuple.
 """
 
@@ -31,8 +29,6 @@ from reshare.rule.types import (
     Attempt,
     Ballot,
     Deadline,
-    Holder,
-    HolderStatus,
     Kind,
     Mode,
     New,
@@ -43,17 +39,23 @@ from reshare.rule.types import (
     Run,
 )
 from reshare.rule.view import View
-from tests.reshare.model.knowledge import (
+from tests.reshare.model.answers import (
     ACCEPTED,
-    DROPPED,
+    EXCUSES,
     LOST,
     LOST_OLD,
     MARKS,
     ME,
-    Knowledge,
-    PossibleKnowledge,
-    split_receipts,
+    OUTDATED,
+    OVERRIDDEN,
+    UNEXCUSED,
+    USER_DELETED,
+    Answers,
+    is_excused,
+    outdated_answers,
+    unexcused_answers,
 )
+from tests.reshare.model.knowledge import Knowledge, PossibleKnowledge, split_receipts
 
 GID = b"gid"
 DIGEST = b"digest of "
@@ -92,9 +94,9 @@ class Size(NamedTuple):
     restores: int = 0
     forgetful: bool = False  # a deliberate mistake: a restore loses the acceptor record as well
     losses: int = 0  # maximum number of new shares that their holders may lose
-    unchecking: int = 0  # leaving parties of an older release, which never check the new holders
     old_losses: int = 0  # maximum number of old shares that their holders may lose
-    overrides: bool = False  # whether operators override the guards that protect the old quorum
+    overrides: bool = False  # whether operators may override the guards that protect the old quorum
+    forgets_dealing: bool = False  # whether a keystore may be restored while its journal has only a dealer's promise
 
     @property
     def new_t(self) -> int:
@@ -141,7 +143,6 @@ class Local(NamedTuple):
     sent: frozenset[Receipt]
     db: Db | None
     restores: int = 0
-    checks: bool = True
 
 
 State = tuple[int, ...]
@@ -197,13 +198,13 @@ class World:
             lies=self.lies,
             reordered=size.explicit,
         )
-        fresh = (self._fresh(role)._replace(checks=index >= size.unchecking) for index, role in enumerate(roles))
-        self.start: State = tuple(map(self.intern, fresh))
+        self.start: State = tuple(self.intern(self._fresh(role)) for role in roles)
         self.groups = (0, size.leaving, size.leaving + size.staying, len(roles))
         every = [OrderKind.CONFIRM, OrderKind.ABORT, OrderKind.ERASE, OrderKind.SUPERSEDE, OrderKind.CARRY]
-        every += [OrderKind.DROP, OrderKind.OVERRIDE] if size.overrides else [OrderKind.DROP]
         whole = {Order(OrderKind.AGREE)} | ({Order(OrderKind.DELETE)} if size.deletions else set())
-        self.orders = frozenset({Order(kind, rid) for kind in every for rid in self.rids} | whole)
+        self.orders = frozenset({Order(kind, rid) for kind in (*every, OrderKind.DROP) for rid in self.rids} | whole)
+        self.overrides = frozenset(Order(OrderKind.OVERRIDE, rid) for rid in self.rids)
+        self.excuses = EXCUSES if size.overrides else (UNEXCUSED, OUTDATED)
         self.overdue = frozenset((deadline, rid) for deadline in Deadline for rid in self.rids)
 
     @staticmethod
@@ -279,9 +280,25 @@ class World:
 
     # The moves that a party can make
 
-    def views(self, local: Local, known: Knowledge) -> Iterator[View]:
-        holders = {rid: self._holders(known.lost.count(rid) if local.checks else 0) for rid in self.rids}
+    def views(self, local: Local, known: Knowledge, excuse: str = UNEXCUSED) -> Iterator[View]:
+        """Yield the views from which this party can make each move that needs at most this excuse."""
+        attempts, record = self.mine[local.role], local.acceptor
+        holds = local.old_key and record.accepted is None and not record.deleted
+        if excuse == OUTDATED:
+            possible = outdated_answers(attempts, known.shares, holds_old_share=holds)
+        else:
+            possible = unexcused_answers(attempts, known.shares, local.sent, holds_old_share=holds)
+        orders = self.orders | self.overrides if excuse == OVERRIDDEN else self.orders
+        for answers in possible:
+            yield from self.views_with(local, known, answers, orders)
+
+    def views_with(self, local: Local, known: Knowledge, answers: Answers, orders: frozenset[Order]) -> Iterator[View]:
+        """Yield the party's view for each state of its database."""
         sent = frozenset(receipt for receipt in local.sent if receipt.kind not in MARKS)
+        possible_in = {Run.HELLO: self.rids if answers.has_dealers else (), Run.THROUGH: known.through}
+        # All dealers that the hellos name have dealt before the first share is stored.
+        dealt = {receipt.rid for receipt in sent if receipt.mode == Mode.DEALING}
+        named_dealer = frozenset(rid for rid in self.rids if rid in dealt or rid not in known.shares.stored)
         for old, new, run in _DATABASE_STATES:
             rows = (
                 dict.fromkeys(self.rids, new) if local.db is None else dict(zip(self.rids, local.db.new, strict=True))
@@ -289,7 +306,6 @@ class World:
             if local.role == 0:
                 rows = {}
             state = old if local.db is None else local.db.old
-            runs = {rid: run for rid in self.rids if run != Run.THROUGH or rid in known.through}
             yield View(
                 me=ME,
                 gid=GID,
@@ -301,25 +317,25 @@ class World:
                 new={rid: row for rid, row in rows.items() if row is not None},
                 new_keys=local.new_keys,
                 receipts=frozenset() if self.size.forgetful else sent,
-                runs=runs,
+                runs=dict.fromkeys(possible_in.get(run, self.rids), run),
+                named_dealer=named_dealer,
                 overdue=self.overdue,
-                orders=self.orders,
-                holders=holders,
+                orders=orders,
+                holders=answers.holders,
+                proved_old=dict.fromkeys(self.rids, answers.proved_old),
                 facts=known.facts,
             )
         if self.size.deletions and local.role < 2 and local.db is None:
             # The view of a party that has no receipts about any attempt.
             yield View(ME, GID, (), local.acceptor, Old.ACTIVE, local.old_key, facts=Facts(), orders=self.orders)
 
-    def _holders(self, lost: int) -> list[Holder]:
-        left = self.size.staying + self.size.joining - lost
-        return [Holder(HolderStatus.PROVED)] * left + [Holder(HolderStatus.LOST, is_waived=True)] * lost
-
     def apply(self, local: Local, step: Step) -> Local:
         match step:
             case Journal(record):
                 if self.size.losses and record.accepted is not None:
-                    local = local._replace(sent=local.sent | {Receipt(ACCEPTED, ME, record.accepted.rid, 0)})
+                    local = _marked(local, ACCEPTED, record.accepted.rid)
+                if record.deleted:
+                    local = _marked(local, USER_DELETED)
                 return local._replace(acceptor=record._replace(certificate=()))
             case Database(old, new, _):
                 active = local.active | {new[0]} if new is not None and new[1] == New.ACTIVE else local.active
@@ -333,8 +349,6 @@ class World:
             case Seal(rid):
                 return local._replace(new_keys=local.new_keys | {rid})
             case Drop(rid):
-                if self.size.old_losses and rid in local.new_keys:
-                    local = local._replace(sent=local.sent | {Receipt(DROPPED, ME, rid, 0)})
                 return local._replace(new_keys=local.new_keys - {rid})
             case Erase(gid):
                 if gid != GID and local.new_keys:  # deliberate mistake: a wrong `gid` erases the newest share
@@ -379,19 +393,14 @@ class World:
         if found is None:
             local = self.locals[identifier]
             after: dict[int, str] = {}
-            for view in self.views(local, known):
-                for move in enabled(view, self.acting):
-                    for result in self.prefixes(local, move.steps):
-                        if self.within(result):
-                            after.setdefault(self.intern(result), _label(move))
-            for result in self._restored(local):
-                after.setdefault(self.intern(result), "restore")
-            for rid in self._losable(local, known):
-                lost = local._replace(new_keys=local.new_keys - {rid}, sent=local.sent | {Receipt(LOST, ME, rid, 0)})
-                after.setdefault(self.intern(lost), f"lose {rid.decode()}")
-            if self._may_lose_old_share(local, known):
-                lost = local._replace(old_key=False, sent=local.sent | {Receipt(LOST_OLD, ME, b"", 0)})
-                after.setdefault(self.intern(lost), "lose old")
+            for excuse in self.excuses:
+                for view in self.views(local, known, excuse):
+                    for move in enabled(view, self.acting):
+                        for result in self.prefixes(local, move.steps):
+                            if self.within(result):
+                                after.setdefault(self.intern(result), _label(move) + excuse)
+            for label, result in (*self._restored(local), *self._lost(local, known)):
+                after.setdefault(self.intern(result), label)
             after.pop(identifier, None)
             found = self._moves[key] = tuple((name, result) for result, name in after.items())
         return found
@@ -409,24 +418,25 @@ class World:
         promised = local.acceptor.promised
         return promised is None or promised.k <= self.size.highest
 
-    def _losable(self, local: Local, known: Knowledge) -> list[bytes]:
-        """Return the attempts whose stored new share this party may lose now."""
-        if len(known.lost) >= self.size.losses:
-            return []
-        return [rid for rid in sorted(local.new_keys - known.accepted) if local.acceptor.has_issued(Kind.STORED, rid)]
+    def _lost(self, local: Local, known: Knowledge) -> Iterator[tuple[str, Local]]:
+        """Yield each loss of a share that the size still allows, with the party's state after it."""
+        if len(known.shares.lost) < self.size.losses:
+            for rid in sorted(local.new_keys):
+                if local.acceptor.has_issued(Kind.STORED, rid):
+                    yield f"lose {rid.decode()}", _marked(local._replace(new_keys=local.new_keys - {rid}), LOST, rid)
+        is_given_up = local.acceptor.accepted is not None or local.acceptor.deleted
+        if known.shares.lost_old < self.size.old_losses and local.old_key and not is_given_up:
+            yield "lose old", _marked(local._replace(old_key=False), LOST_OLD)
 
-    def _may_lose_old_share(self, local: Local, known: Knowledge) -> bool:
-        has_aborted = any(receipt.kind == Kind.ABORTED for receipt in local.acceptor.issued)
-        has_new_quorum = bool(known.facts.stored - known.dropped)
-        return local.old_key and not has_aborted and has_new_quorum and known.old_losses < self.size.old_losses
-
-    def _restored(self, local: Local) -> Iterator[Local]:
-        """Yield the party's state after its database was restored to a time before the first attempt."""
-        if local.restores >= self.size.restores:
-            return
+    def _restored(self, local: Local) -> Iterator[tuple[str, Local]]:
+        """Yield the party's state after its database or keystore was restored to a time before the first attempt."""
         older = self._fresh(local.role)
-        acceptor = older.acceptor if self.size.forgetful else local.acceptor
-        yield local._replace(db=older.db, acceptor=acceptor, restores=local.restores + 1)
+        if local.restores < self.size.restores:
+            acceptor = older.acceptor if self.size.forgetful else local.acceptor
+            yield "restore", local._replace(db=older.db, acceptor=acceptor, restores=local.restores + 1)
+        has_only_dealt = [r.mode for r in local.acceptor.issued] == [Mode.DEALING] and local.acceptor.accepted is None
+        if self.size.forgets_dealing and has_only_dealt:
+            yield "restore keystore", local._replace(acceptor=Acceptor(restored=True))
 
     def reach(self, identifier: int, known: int) -> tuple[tuple[str, int], ...]:
         """Return every move that this party can make with any knowledge in `knowledges[known]`.
@@ -439,7 +449,8 @@ class World:
             after: dict[int, str] = {}
             for subset in self.knowledges[known]:
                 for name, result in self.moves(identifier, subset):
-                    after.setdefault(result, name)
+                    if result not in after or (is_excused(after[result]) and not is_excused(name)):
+                        after[result] = name
             found = self.reached[key] = tuple((name, result) for result, name in after.items())
         return found
 
@@ -449,6 +460,10 @@ class World:
             if position in self.groups or state[position - 1] != identifier:
                 for name, result in self.reach(identifier, known):
                     yield name, self.canonical((*state[:position], result, *state[position + 1 :]))
+
+
+def _marked(local: Local, mark: str, rid: bytes = b"") -> Local:
+    return local._replace(sent=local.sent | {Receipt(mark, ME, rid, 0)})
 
 
 def _label(move: EnabledTransition) -> str:
