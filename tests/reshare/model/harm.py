@@ -1,4 +1,7 @@
-"""Checks of the invariants I1 and I6, which are about a single step: did it cost the key?
+"""Checks of the invariants I1 and I6, which are about a single step.
+
+* I1: no step destroys the last quorum.
+* I6: no party votes to abort an attempt that can still commit, unless the key survives without that attempt.
 
 A loss can end any key, so no such invariant holds for states. Instead, each step that the commit rule takes without an
 excuse (`answers.py`) is judged by what it does to the real shares. The checks use neither the step's name nor any code
@@ -10,7 +13,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from reshare.rule.types import Ballot, Kind, Mode
-from tests.reshare.model.answers import LOST, LOST_OLD, USER_DELETED
+from tests.reshare.model.answers import ACCEPTED, LOST, LOST_OLD, USER_DELETED
 from tests.reshare.model.world import Local, Size
 
 
@@ -20,6 +23,7 @@ class Stake(NamedTuple):
     holds_old_share: bool
     new_shares: frozenset[bytes]  # intact, and with STORED
     accepted: Ballot | None
+    begun: frozenset[bytes]  # the attempt of that ballot, and in sizes with losses also those that it accepted earlier
     dealt: frozenset[bytes]
     stored: frozenset[bytes]
     failed: frozenset[bytes]
@@ -34,10 +38,12 @@ def stake_of(local: Local) -> Stake:
     stored, failed, aborted = (
         frozenset(r.rid for r in signed if r.kind == kind) for kind in (Kind.STORED, Kind.FAILED, Kind.ABORTED)
     )
+    begun = {r.rid for r in signed if r.kind == ACCEPTED} | ({record.accepted.rid} if record.accepted else set())
     return Stake(
         holds_old_share=local.old_key and record.accepted is None and not record.deleted,
         new_shares=stored & local.new_keys,
         accepted=record.accepted,
+        begun=frozenset(begun),
         dealt=frozenset(r.rid for r in signed if r.mode == Mode.DEALING),
         stored=stored,
         failed=failed,
@@ -69,7 +75,8 @@ def harm(size: Size, others: Sequence[Stake], before: Stake, after: Stake) -> st
         has &= accepted
     if (_has_old_quorum(size, earlier) or had) and not has:
         return "I1"
-    is_under_way = complete or any(stake.accepted is not None and stake.accepted.rid in has for stake in later)
+    # A holder may answer and then accept. The key has then passed to the accepted attempt, so the vote isn't to blame.
+    is_under_way = complete or any(stake.begun & has for stake in later)
     if not is_under_way and any(_can_commit(size, earlier, before, rid) for rid in after.aborted - before.aborted):
         return "I6"
     return None

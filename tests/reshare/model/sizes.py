@@ -73,7 +73,7 @@ MEDIUM: dict[str, Run] = {
         Size(2, 2, 2, 0, losses=2, old_losses=1), False, _LOSING
     ),
     "2-of-3, one stays, one liar, old and new shares lost": Run(
-        Size(2, 1, 1, 1, extra=1, liar=True, losses=1, old_losses=2), False, _LOSING | {"lose old"}
+        Size(2, 1, 1, 1, extra=1, liar=True, losses=2, old_losses=2), False, _LOSING | {"lose old"}
     ),
     "2-of-2, two attempts, old and new shares lost": Run(
         Size(2, 2, 0, 1, TWO, 2, losses=1, old_losses=1), False, _LOSING | {"lose old", "supersede b"}
