@@ -69,7 +69,7 @@ servers: $(INSTALLED)
 test: servers
 	@exec $(PYTEST)
 
-## Run the other tests that CI requires, including a browser, killed workers and the upgrade from the last release.
+## Run the other tests that CI requires, including real vertices, a browser and killed workers.
 check: servers
 	@$(PY) -m tests.packages check
 	@exec $(PYTEST) --suite check

@@ -1,4 +1,4 @@
-"""The upgrade from each release. CI runs only that from the last one, one vertex at a time."""
+"""The upgrade from each release, and from the last one also one vertex at a time."""
 
 import re
 import subprocess
@@ -10,12 +10,13 @@ from tests.upgrade.checks import Checks
 from tests.upgrade.releases import RELEASES
 from tests.upgrade.run import upgrade_from
 
+pytestmark = pytest.mark.long
+
 
 def django_of(old):
     return subprocess.check_output(old.command("-c", "import django; print(django.__version__)"), text=True).strip()
 
 
-@pytest.mark.long
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.commit)
 def test_data_of_a_release_opens_whole_after_the_upgrade(release, tmp_path):
     assert_upgrade_works(release, tmp_path, one_by_one=False)

@@ -79,6 +79,7 @@ def end_peering(sites, *pairs):
             Peer.objects.select_for_update().get(name=other).delete()
 
 
+@pytest.mark.long
 def test_absent_peers_vote_and_the_reshare_ends_clean_without_a_file(sites):
     rows = deal_without(sites, "cd")
     sites.vote(rows, "ab")
@@ -97,7 +98,7 @@ def test_absent_peers_vote_and_the_reshare_ends_clean_without_a_file(sites):
     assert ([sites.at(name).state for name in "ab"], sites.ledgers("abcd")) == (["active"] * 2, [])
 
 
-@pytest.mark.parametrize("loss", ["disk", "share"])
+@pytest.mark.parametrize("loss", [pytest.param("disk", marks=pytest.mark.long), "share"])
 def test_absent_holders_erase_nothing_after_a_new_share_is_lost(sites, loss):
     rows = deal_without(sites, "cd")
     sites.vote(rows, "ab")
@@ -132,6 +133,7 @@ def test_peer_in_the_room_brings_the_proof_of_a_joiner_that_is_a_stranger(sites)
     assert states(sites, rows) == dict.fromkeys("abcd", "clean")
 
 
+@pytest.mark.long
 def test_rejections_of_absent_peers_abort_the_reshare(sites):
     rows = deal_without(sites, "cd")
     sites.vote(rows, "ab")
@@ -165,6 +167,7 @@ def next_delivery(sites, rows, name):
     return delivery and (delivery.purpose, {sites.owners[party] for party in delivery.recipients}, delivery.is_blocking)
 
 
+@pytest.mark.long
 def test_without_peers_the_named_files_and_a_waiver_finish_the_reshare(sites):
     rows = deal_without(sites, "cd", strangers=ALL_PAIRS)
     sites.vote(rows, "ab")
