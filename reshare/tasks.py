@@ -17,7 +17,7 @@ from reshare.services.reconcile import reconcile, reconcile_lock
 from reshare.services.recover_shares import recover_missing
 from reshare.services.rescue_share import rescue_task
 from reshare.services.restore_backup import agreed_task, restore_task
-from vertex.liveness import reconciled
+from vertex.liveness import compared, reconciled
 
 
 @shared_task(name="protocol.reshare")
@@ -28,9 +28,12 @@ def reshare_task(session_id: str) -> None:
 
 @shared_task(name="reshare.advance")
 def advance_task(reshare_id: str) -> None:
-    """Apply orders, receipts and time limits to this attempt, and to all others that replace the same shares."""
+    """Apply orders, receipts and time limits to this attempt, and to all others that replace the same shares.
+
+    Do nothing until a restored database has caught up with the keystore. A sweep then wakes the attempt again.
+    """
     row = Reshare.objects.select_related("identity").get(id=UUID(reshare_id))
-    if row.gid is not None:
+    if row.gid is not None and compared(bytes(row.identity.public)):
         advance(bytes(row.identity.public), bytes(row.gid))
 
 

@@ -293,7 +293,7 @@ class OverrideView(OperatorDecision):
         """Allow an abort or a discard although too few old holders have proved their shares.
 
         This can lose the key. It binds only this vertex, and covers all keys of a move. It ends after a day, at a
-        restart, when a holder that it names responds, or when another is lost or silent. If two operators must decide,
+        restart, when a holder that it names is back, or when another is lost or silent. If two operators must decide,
         this call only proposes it.
         """
         row = selectors.reshare_of(selectors.reshares_seen_by(principal_in(request)), name, decision=Override.name)

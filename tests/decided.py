@@ -6,7 +6,7 @@ from typing import Any, TypeVar
 from django.db import transaction
 
 from audit import services as audit
-from audit.models import Decision
+from audit.models import Decision, Deletion
 from audit.services import OperatorAnswer
 from audit.services.decisions import DECISION_KINDS
 from reshare.models import Reshare
@@ -62,3 +62,9 @@ def with_approval(call: Callable[[], T]) -> T:
 _SIGN = {"action": "sign", "request": {}, "extra_data": None, "api_key": ""}
 PERMIT: dict[str, Any] = {"asked": _SIGN, "operators": False, "heard": {}}
 SIGNING: dict[str, Any] = {"digest": "11" * 32, "permit": PERMIT}
+
+
+def confirm_as_policy(row):
+    """Confirm a reshare's deletion as a policy does, so that fresh STORED receipts count as proofs."""
+    deletion = Deletion.objects.get(attempt=row.attempt, party=row.identity.public)
+    audit.deletion_confirm(deletion_id=deletion.id, actor="system", reason="policy", is_automatic=True)

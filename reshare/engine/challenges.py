@@ -126,15 +126,13 @@ def _repeat(
     now: datetime,
     first_pause: timedelta,
 ) -> ProofChallenge | None:
-    """Repeat an unanswered challenge if that is due. It also goes by letter, because a holder may lack the room."""
+    """Repeat an unanswered challenge if that is due."""
     unanswered = [holder.asked_since for holder in others if holder.asked_since is not None]
     if not unanswered or last is None or last.asked_at is None:
         return None
     if not _is_older(last, min(max(last.asked_at - min(unanswered), first_pause), LAST_RETRY), now):
         return None
-    repeated = _ask(topic, last, others, occasions, now)
-    tell_peers(topic.identity.id, topic.old_gid)
-    return repeated
+    return _ask(topic, last, others, occasions, now)
 
 
 def _ask(
@@ -162,4 +160,6 @@ def _ask(
             defaults=fields | {"lane": lane, "is_queued": False},
         )
         reports.record_asked(topic.gid, [holder.party for holder in others], now)
+    if any(holder.is_overdue for holder in others):  # it may have lost the room
+        tell_peers(topic.identity.id, topic.old_gid)
     return challenge

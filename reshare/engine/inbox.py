@@ -41,19 +41,14 @@ def _receive_challenge(topic: Topic, encoded: bytes, challenge: Challenge, *, by
     fields: dict[str, Any] = {"message": encoded, "answer": None, "other_answers": {}, "carried_answers": {}}
     is_new = bool(known.filter(serial__lt=challenge.serial).update(serial=challenge.serial, **fields))
     if is_new and topic.has_room and _outsiders(topic) & topic.holders - {challenge.party}:
-        tell_peers(topic.identity.id, topic.old_gid)
+        _write_soon(topic)
     if not by_letter:
         return is_new and topic.me in topic.holders
     # Another party may have posted it to the room first.
     first_by_letter = known if is_new else known.filter(letters=0, message=encoded)
     if is_first := bool(first_by_letter.update(letters=F("letters") + 1)):
-        _send_answers(topic, known.first())
+        _write_soon(topic)  # it may have its answer already
     return is_first
-
-
-def _send_answers(topic: Topic, challenge: ProofChallenge | None) -> None:
-    if challenge is not None and challenge.answer is not None:
-        tell_peers(topic.identity.id, topic.old_gid)
 
 
 def _receive_report(topic: Topic, encoded: bytes, report: Report, *, by_letter: bool) -> bool:
@@ -62,7 +57,7 @@ def _receive_report(topic: Topic, encoded: bytes, report: Report, *, by_letter: 
     must_post = _pass_on(topic, encoded, report, by_letter=by_letter)
     is_news = reports.receive_answer(topic, report, encoded)
     if is_news and report.state == ShareState.MISSING and _outsiders(topic):
-        tell_peers(topic.identity.id, topic.old_gid)
+        _write_soon(topic)
     return is_news or must_post
 
 
@@ -79,9 +74,14 @@ def _pass_on(topic: Topic, encoded: bytes, report: Report, *, by_letter: bool) -
     for kept, letters in asked.exclude(**{f"{field}__has_key": holder}).values_list(field, "letters"):
         asked.update(**{field: kept | {holder: encoded.hex()}})
         if letters:
-            tell_peers(topic.identity.id, topic.old_gid)
+            _write_soon(topic)
         return by_letter
     return False
+
+
+def _write_soon(topic: Topic) -> None:
+    """Have the next sweep write to the peers, so that a flood of messages causes no flood of letters."""
+    tell_peers(topic.identity.id, topic.old_gid, at_once=False)
 
 
 def _outsiders(topic: Topic) -> set[bytes]:

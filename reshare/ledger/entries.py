@@ -95,10 +95,16 @@ class GenerationEvidence:
 
     @cached_property
     def stored(self) -> list[Reshare]:
-        """The attempts whose new shares are all stored. Before that, an absent party could do nothing about one."""
+        """The attempts whose new shares are all stored. Before that, an absent party could do nothing about one.
+
+        An attempt whose room this vertex has lost counts too, because restored parties may each have one STORED.
+        """
         signed = [receipt for receipt in self.signed if receipt.kind == receipts.STORED]
         counted = [each for row in self.attempts for each in rule_receipts(row, _about(row, signed))]
         stored = facts.count(list(map(attempt_of, self.attempts)), counted).stored
+        if unstored := [row.rid for row in self.attempts if row.rid not in stored]:
+            without_room = Reshare.objects.filter(rid__in=unstored, session=None, ended_at=None)
+            stored |= {bytes(rid or b"") for rid in without_room.values_list("rid", flat=True)}
         return [row for row in self.attempts if row.rid in stored]
 
     @cached_property

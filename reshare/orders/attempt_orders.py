@@ -28,8 +28,11 @@ State = Reshare.State
 
 
 def add_order(row: Reshare, kind: OrderKind, *, actor: str, reason: str, is_automatic: bool = False) -> None:
-    """Add an order to an attempt's row, which the caller must have locked in its transaction."""
-    if kind not in row.orders:
+    """Add an order to an attempt's row, which the caller must have locked in its transaction.
+
+    An order that operators give again replaces the earlier one, so that it needs new proofs too.
+    """
+    if not (is_automatic and kind in row.orders):
         order = {"actor": actor, "at": timezone.now().isoformat(), "reason": reason}
         row.orders |= {str(kind): {**order, "automatic": True} if is_automatic else order}
         queries.store_orders_later(row)

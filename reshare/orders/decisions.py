@@ -218,7 +218,7 @@ class Override(MoveWideKind):
         "decision, a rejection or the deadline makes it vote to abort, and it may destroy its new share once the "
         "reshare is aborted. Use it only if you have checked that the old shares exist, or if the key is no longer "
         "needed. If the reshare has several keys, this applies to the same vertices in all of them. It ends after a "
-        "day, when one of these holders responds, or when another one is lost or silent."
+        "day, when one of these holders is back, or when another one is lost or silent."
     )
     done = "These holders no longer keep this vertex from giving up the new shares."
     condition = "confirm that you accept that the key may be lost for good"

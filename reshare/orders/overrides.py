@@ -10,7 +10,6 @@ from reshare.models import Reshare
 from reshare.orders.wake import wake_worker
 from reshare.possession.old_quorum import SILENT, Doubt, OldQuorum, old_quorum_now, old_quorums_now
 from reshare.possession.outages import outages_of
-from reshare.possession.status import ShareHolder
 
 
 def describe_doubts(row: Reshare) -> list[Doubt]:
@@ -33,7 +32,7 @@ def store_override(row: Reshare, doubts: Sequence[Doubt], at: datetime) -> None:
     same = Reshare.objects.filter(id=row.id)
     if row.moved is not None:
         same |= attempts_to_override(row.moved.move_id)
-    same = same.select_for_update(of=("self",)).select_related("identity", "old_share", "moved", "session")
+    same = same.select_for_update(of=("self",)).select_related("identity", "old_share", "session")
     quorums = old_quorums_now(list(same.defer("hellos", "old_share__sealed_share").order_by("id")))
     shown = next(old for old in quorums if old.row.id == row.id)
     causes = {doubt["keygen_id"]: doubt["cause"] for doubt in doubts}
@@ -41,7 +40,7 @@ def store_override(row: Reshare, doubts: Sequence[Doubt], at: datetime) -> None:
         vertex: causes[holder.keygen_id]
         for holder in shown.holders
         if holder.keygen_id in causes
-        for vertex in _names_of_vertex(shown, holder)
+        for vertex in outages_of(shown.quorum.gid, holder.party)
     }
     for old in quorums:
         named = list(doubts) if old is shown else _doubts_like(old, by_vertex)
@@ -55,12 +54,5 @@ def _doubts_like(old: OldQuorum, causes: dict[str, str]) -> list[Doubt]:
     return [
         old.doubt_about(holder)
         for holder in old.holders
-        if any(causes.get(vertex) == (holder.loss or SILENT) for vertex in _names_of_vertex(old, holder))
+        if any(causes.get(vertex) == (holder.loss or SILENT) for vertex in outages_of(old.quorum.gid, holder.party))
     ]
-
-
-def _names_of_vertex(old: OldQuorum, holder: ShareHolder) -> set[str]:
-    """Return what names a holder's vertex in all keys of a move. A joiner has no receipt of an absent holder."""
-    moved = old.row.moved
-    name = moved.facts["old"]["parties"].get(holder.keygen_id) if moved is not None else None
-    return {*outages_of(old.quorum.gid, holder.party), *([f"name {name}"] if name else [])}

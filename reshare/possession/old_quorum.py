@@ -31,7 +31,7 @@ class Doubt(TypedDict):
     here: bool
     cause: str
     since: str | None
-    outages: NotRequired[dict[str, int]]  # of its vertex, if a response would contradict the cause
+    outages: NotRequired[dict[str, int]]  # of a silent holder's vertex
 
 
 @dataclass(frozen=True)
@@ -93,9 +93,12 @@ class OldQuorum:
         return [holder for holder in self.holders if holder.loss is not None or holder in self._unresponsive]
 
     def doubt_about(self, holder: ShareHolder) -> Doubt:
-        """Describe a holder for an override: by its loss, or else as silent."""
+        """Describe a holder for an override: by its loss, or else as silent.
+
+        A response ends only a silence. Otherwise a holder could keep the override from ever applying.
+        """
         doubt = Doubt(**loss_data(holder))  # type: ignore[typeddict-item]
-        if holder.loss in (None, Loss.RECORDED):
+        if holder.loss is None:
             doubt["outages"] = outages_of(self.quorum.gid, holder.party)
         return doubt
 

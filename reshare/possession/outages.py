@@ -9,7 +9,9 @@ from audit.models import Decision
 from keys.models import Receipt as StoredReceipt
 from keys.receipts.signed import PROMISED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
-from reshare.models import Reshare, ResponseCount
+from mpc.hashing import TH
+from mpc.identity import encode_keygen_id
+from reshare.models import MovedKey, Reshare, ResponseCount
 
 WAIVE = "waive"  # the kind of the decision
 
@@ -31,11 +33,18 @@ def outages_of(gid: bytes, party: bytes) -> dict[str, int]:
 
 
 def _vertices_of(gid: bytes, party: bytes) -> list[str]:
-    """Return the vertices at which a party has stored or dealt its share of `gid`, or the party if none is known."""
+    """Return the vertices at which a party has stored or dealt its share of `gid`, or else another name for it."""
     about = Q(gid=gid) | Q(gid__in=Reshare.objects.filter(new_gid=gid).values("gid"))
     signed = StoredReceipt.objects.filter(about, party=party, kind__in=(STORED, PROMISED))
     vertices = {vertex_of(parse_unverified(bytes(encoded))) for encoded in signed.values_list("encoded", flat=True)}
-    return sorted(vertices) or [party.hex()]
+    return sorted(vertices) or [_name_in_move(gid, party) or party.hex()]
+
+
+def _name_in_move(gid: bytes, party: bytes) -> str | None:
+    """Return a name for an old holder's vertex in all keys of its move. A joiner has no receipt of an absent one."""
+    moved = MovedKey.objects.filter(attempts__gid=gid).order_by("-id").values_list("move", "facts").first()
+    name = moved and moved[1]["old"]["parties"].get(encode_keygen_id(party))
+    return TH("outage", moved[0].bytes, name.encode()).hex() if moved and name else None
 
 
 def record_response(gid: bytes, party: bytes) -> None:

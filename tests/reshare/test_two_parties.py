@@ -10,7 +10,7 @@ from keys.models import KeyShare
 from keys.selectors import share_of_user
 from keys.validation.key_ids import PublicKey
 from reshare.models import Reshare
-from tests.decided import abort
+from tests.decided import abort, confirm
 from tests.reshare.history.pages import deletion_url
 from tests.reshare.ledger.sites import databases, sites
 from tests.reshare.requests import departing_request, existing_request, joining_request, new_quorum, request_fields
@@ -54,6 +54,8 @@ def test_vote_by_rid_uses_the_party_with_the_old_share(sites, monkeypatch, admin
 
 def test_discard_by_rid_uses_the_party_with_the_new_share(sites, monkeypatch, admin):
     rows = replace_own_party(sites, monkeypatch, first="departing")
+    confirm(Reshare.objects.get(id=rows["departing"]))  # so that the abort is not unanimous
+    sites.run()
     sites.vote(rows, "ab", abort)
     sites.become("c")
     post(admin, "discard")

@@ -25,7 +25,7 @@ from reshare.services.reconcile import reconcile
 from reshare.services.rescue_share import rescue_request, rescue_task
 from tests.backups import export, new_operation, restore
 from tests.console.pages import visible
-from tests.decided import abort, decide
+from tests.decided import abort, confirm_as_policy, decide
 from tests.keys.policed import bind, rule
 from tests.life import Party
 from tests.reshare.console import submit_decision
@@ -113,7 +113,7 @@ def test_backup_is_old_unless_its_share_becomes_active(sites, rows, end):
     if end == "complete after an alarm":
         Holding.objects.filter(kind__in=("parked", "backup")).update(is_old=True)
         sites.down.add("d")
-        sites.vote(rows, "a")
+        sites.vote(rows, "a", confirm_as_policy)
         rid = bytes(row_at(sites, rows, "a").rid)
         bundle = bundle_of(rid)
         sites.become("d")

@@ -7,15 +7,19 @@ from django.db.models.functions import Now
 
 from console.pages.ledger import all_alarms
 from keys.models import ProtocolSession, Receipt
+from keys.shares.identities import identity_open
 from keystore import keystore
 from relay.client import RelayUnavailable
-from reshare.engine import pacing
+from reshare.engine import inbox, pacing
 from reshare.engine.executor import advance
 from reshare.ledger.losses import LOST
 from reshare.models import ProofChallenge, Reshare
 from reshare.orders import rescue
 from reshare.orders.waivers import request_proofs
+from reshare.possession import messages
+from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.old_quorum import old_quorum_now
+from reshare.possession.topics import topics_of
 from reshare.services.reconcile import reconcile
 from reshare.status.observing import situation_of
 from tests.decided import abort, confirm, decide
@@ -116,6 +120,16 @@ def test_abort_voids_the_proofs_for_the_vote(sites):
     assert (aborters(sites, "b"), new_states(sites, rows, "bd")) == ({"a", "b"}, ["parked"] * 2)
 
 
+def test_second_rejection_voids_the_proofs_for_the_first(sites):
+    rows = rejection_held_for_b(sites)
+    sites.down.add("c")
+    sites.vote(rows, "a")
+    sites.vote(rows, "a", abort)
+    sites.down.remove("b")
+    sites.run()
+    assert aborters(sites, "a") == set()
+
+
 def test_proofs_from_opening_a_page_permit_no_confirmation(sites):
     rows = pending_reshare(sites, "ab", "abd")
     sites.become("a")
@@ -190,6 +204,33 @@ def test_override_asks_first_and_ends_with_its_cause(sites, end):
         assert row_at(sites, rows, "a").override is None
     else:
         assert (aborters(sites, "a"), bool(row_at(sites, rows, "a").override)) == ({"a"} if not end else set(), not end)
+
+
+def test_holder_that_is_recorded_as_lost_cannot_end_the_override(sites):
+    rows = rejection_held_for_b(sites)
+    sites.become("a")
+    sites._learn_parties()
+    assert decide(LOST.name, "holder:b", "admin", acknowledged=True)
+    assert decide("override", row_at(sites, rows, "a").id, "admin", acknowledged=True)
+    report = sign_as(sites, rows, "b", lambda party, gid: Report(party, gid, 5, ShareState.READY))
+    inbox.receive(topics_of(row_at(sites, rows, "a")), report, messages.parse(report))
+    sites.run()
+    assert aborters(sites, "a") == {"a"}
+
+
+def sign_as(sites, rows, name, message_of):
+    row = row_at(sites, rows, name)
+    return messages.sign(identity_open(row.identity), message_of(bytes(row.identity.public), bytes(row.gid)))
+
+
+def test_challenge_of_another_party_causes_no_letter_at_once(sites):
+    rows = rejection_held_for_b(sites)
+    challenge = sign_as(sites, rows, "d", lambda party, gid: Challenge(party, gid, 1, 1, bytes(32)))
+    row = row_at(sites, rows, "c")
+    row.outside = row.old_parties
+    sites.vertex.tasks.clear()
+    assert inbox.receive(topics_of(row), challenge, messages.parse(challenge))
+    assert sites.vertex.tasks == []
 
 
 def test_move_paces_its_challenges_and_needs_one_override(sites, monkeypatch):

@@ -7,7 +7,7 @@ from django.db.models import F
 
 from audit.models import Event
 from keys import clock
-from keys.models import Stop
+from keys.models import KeyShare, Policy, Stop
 from keystore import keystore
 from reshare.engine import executor, step_runner
 from reshare.ledger.losses import LOST
@@ -18,6 +18,7 @@ from reshare.possession.status import holders_now
 from reshare.services.receive_receipts import bundle_of, receive
 from tests.decided import abort, confirm, decide
 from tests.reshare.ledger.checkpoints import pending_reshare
+from tests.reshare.possession.moves import deal_move, generate_keys
 from tests.reshare.possession.scene import age, age_here, deletion_at, lose_new_share, old_states, row_at, statuses
 from vertex.errors import ApiError
 
@@ -60,9 +61,20 @@ def test_holder_whose_receipt_announces_no_proofs_must_prove_its_share(sites, mo
     assert posted(sites, messages.Challenge)
 
 
-def test_prompt_reshare_sends_no_challenge(sites, rows):
-    sites.vote(rows, "a")
-    assert old_states(sites, rows, "ab") == ["erased"] * 2
+def confirm_by_policy(sites):
+    sites.generate("ab")
+    sites.become("a")
+    KeyShare.objects.update(policy=Policy.objects.create(name="unattended", confirms_deletion=True))
+    return sites.deal("ad")
+
+
+def confirm_by_move(sites):
+    return deal_move(sites, generate_keys(sites, "ab", 1))[0]
+
+
+@pytest.mark.parametrize("reshare", [confirm_by_policy, confirm_by_move])
+def test_prompt_reshare_sends_no_challenge(sites, reshare):
+    assert old_states(sites, reshare(sites), "ab") == ["erased"] * 2
     assert posted(sites, messages.Challenge | messages.Report) == []
 
 

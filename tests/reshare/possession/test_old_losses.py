@@ -1,5 +1,7 @@
 """A lost old share holds aborts and discards, raises an alarm, and shows on the pages. `test_aborts` has silence."""
 
+from datetime import timedelta
+
 import pytest
 
 from keys.shares.identities import identity_open
@@ -127,10 +129,6 @@ def test_loss_after_the_votes_keeps_the_parked_shares_even_against_an_order(site
     for name in "ab":
         remove(old_key_file(sites, rows, name))
     sites.run()
-    sites.become("a")
-    letter = WhichParties(None, {}, share_reports=list(ShareReport.objects.values_list("message", flat=True)))
-    sites.become("d")
-    missing_shares.receive(letter)
     sites.down.clear()
     sites.run()
     assert (new_states(sites, rows), row_at(sites, rows, "d").alarms) == (["parked"] * 3, ["old_shares_lost"])
@@ -222,11 +220,14 @@ def test_deleted_and_erased_shares_count_as_gone(sites):
         receive(rid=rid, bundle=bundle, actor="admin")
         sites.run_tasks()
     sites.run()
-    sites.down.add("b")
     assert [(sites.owners[each.party], each.loss) for each in old_quorum_now(row_at(sites, rows, "d")).losses] == [
         ("c", "erased")
     ]
+    sites.down.add("b")
     sites.vote(rows, "a")
+    age(sites, timedelta(seconds=20))
+    assert decide("waive", row_at(sites, rows, "a").id, "admin", acknowledged=True)
+    sites.run()
     assert {sites.owners[party] for party in old_quorum_now(row_at(sites, rows, "d")).lost} == {"a", "c"}
 
 
