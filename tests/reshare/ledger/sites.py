@@ -118,6 +118,10 @@ class Sites:
         self.become(name)
         empty_tables()
         set_reconciled(True)
+        self.exchange_cards(name)
+
+    def exchange_cards(self, name):
+        self.become(name)
         self.cards[name] = own_keys()
         for other in self.cards.keys() - {name}:
             self._accept(name, other)

@@ -11,7 +11,7 @@ from reshare.models import Reshare
 from reshare.selectors import reshare_detail
 from tests.reshare.history.pages import counts, deletion_url, reshare_url
 from tests.reshare.possession.scene import audit_report
-from tests.reshare.simulator.destruction import may_show_proof
+from tests.reshare.simulator.evidence import is_waived, may_show_proof
 
 _VOTES = {"confirmed": "CONFIRMED", "aborted": "ABORTED"}
 
@@ -41,7 +41,7 @@ def check_api(truth, row):
         return
     detail = reshare_detail(row)
     for party in detail["parties"]:
-        if party["vote"] and _VOTES[party["vote"]] != attempt.votes.get(decode_keygen_id(party["keygen_id"])):
+        if party["vote"] and (decode_keygen_id(party["keygen_id"]), _VOTES[party["vote"]]) not in attempt.votes:
             truth.violate("the API shows a vote that was not cast", party)
     for holder in detail["old_holders"]:
         share = truth.shares[decode_keygen_id(holder["keygen_id"]), attempt.gid]
@@ -51,9 +51,9 @@ def check_api(truth, row):
     for holder in detail["new_holders"]:
         if (share := new.get(decode_keygen_id(holder["keygen_id"]))) is None or holder["here"]:
             continue
-        if holder["status"] == "proved" and not may_show_proof(truth, share, attempt, bytes(row.identity.public)):
+        if holder["status"] == "proved" and not may_show_proof(truth, bytes(row.identity.public), attempt, share):
             truth.violate("an expired proof counts again", f"the proof of {share.vertex}")
-        if holder["status"] == "silent" and holder["waived"] and not truth.is_waived(settings.VERTEX_NAME, share):
+        if holder["status"] == "silent" and holder["waived"] and not is_waived(truth, share, attempt.rid):
             truth.violate("a waiver outlived its outage", f"the waiver of {share.vertex}")
 
 

@@ -15,6 +15,7 @@ from reshare.orders.attempt_orders import may_supersede
 from reshare.status.observing import situation_of
 from reshare.status.phases import Effect, Phase
 
+ANSWER_PAUSE = 11  # seconds until a holder answers again, if it was asked too often
 _WAITS_FOR_PROOFS = (Phase.HOLDER_SILENT, Phase.CANNOT_ASK, Phase.NEW_SHARE_LOST, Phase.PAIR_STATE_MISSING)
 
 
@@ -32,6 +33,7 @@ class Promise:
     named: frozenset  # the old holders whose shares the page says will be erased
     waivable: frozenset  # the new holders that were lost, unpaired or not responding
     silent: frozenset  # the vertices of those that were not responding
+    awaited: frozenset  # the vertices of the old holders that were not responding
     phase: Phase
 
 
@@ -47,11 +49,12 @@ def read_promise(world, row, action):
         row_id=row.id,
         rid=attempt.rid,
         party=bytes(row.identity.public),
-        votes=dict(attempt.votes),
+        votes=dict(sorted(attempt.votes)),
         knows_votes=len(seen.confirmed) + len(seen.against) == len(attempt.votes),
         named=frozenset(map(decode_keygen_id, set(seen.old) - {*seen.untold, *seen.recorded_lost})),
         waivable=frozenset(holder.keygen_id for holder in seen.holders if holder.is_blocking),
         silent=frozenset(world.truth.vertex_of(holder.party) for holder in seen.holders if holder.is_unresponsive),
+        awaited=frozenset(world.truth.vertex_of(holder.party) for holder in seen.awaited),
         phase=situation.phase,
     )
 
@@ -59,11 +62,16 @@ def read_promise(world, row, action):
 def check_promise(world, promise):
     if promise.at not in world.online:
         return  # it has crashed before it could act
-    world.enter(promise.at)
     world.effects[promise.effect] += 1
-    for claim, holds in _CLAIMS[promise.effect](_Aftermath(world, promise)):
-        if not holds:
-            world.truth.violate(f"a page promised `{promise.effect}`, but it is false that {claim}", promise.phase)
+    if any(_broken_claims(world, promise)):
+        world.wait(ANSWER_PAUSE)
+    for claim in _broken_claims(world, promise) if promise.at in world.online else ():
+        world.truth.violate(f"a page promised `{promise.effect}`, but it is false that {claim}", promise.phase)
+
+
+def _broken_claims(world, promise):
+    world.enter(promise.at)
+    return [claim for claim, holds in _CLAIMS[promise.effect](_Aftermath(world, promise)) if not holds]
 
 
 class _Aftermath:
@@ -73,18 +81,23 @@ class _Aftermath:
         truth, traffic = world.truth, world.network.traffic
         self.world, self.promise, self.attempt = world, promise, truth.attempts[promise.rid]
         self.row = Reshare.objects.get(id=promise.row_id)
-        self.vote = self.attempt.votes.get(promise.party)
+        self.vote = dict(sorted(self.attempt.votes)).get(promise.party)
         faulty, new = truth.damaged | truth.restored, {share.vertex for share in truth.new_shares(promise.rid)}
         # All work has settled, so only a crashed worker can have a lease. The order waits until that expires.
         is_leased = self.row.session is not None and self.row.session.lease_until is not None
-        self.is_healthy = promise.at not in faulty and promise.at not in traffic.deaf and not is_leased
-        self.has_quiet_network = not (traffic.deaf or traffic.mute or world.machines.crashed)
+        self.is_healthy = promise.at not in faulty and promise.at not in traffic.deaf | traffic.cut and not is_leased
+        self.has_quiet_network = not (traffic.deaf or traffic.mute or traffic.is_faulty or world.machines.crashed)
         self.can_prove = self.is_healthy and self.has_quiet_network and new <= set(world.online) - faulty
         if promise.party not in self.attempt.in_room:  # letters need equal clocks, and a peer in the room
             room = set(map(truth.vertex_of, self.attempt.in_room))
             self.can_prove &= room <= set(world.online) - faulty and len(set(world.machines.offsets.values())) == 1
-        self.knows_losses = self.has_quiet_network and not truth.has_repairs and not truth.restored
-        self.has_no_loss = not (faulty or truth.lost_disks)
+        old = [share for share in truth.generation(self.attempt.gid) if share.party in self.attempt.dealers]
+        proving = [share for share in old if truth.is_intact(share) and share.vertex in set(world.online) - faulty]
+        self.can_prove_old = self.is_healthy and self.has_quiet_network and promise.party in self.attempt.in_room
+        self.can_prove_old &= bool(old) and len(proving) >= old[0].threshold and not truth.has_records
+        self.knows_losses = self.has_quiet_network and not (
+            truth.has_repairs or truth.restored or traffic.drops_reports
+        )
         self.is_only_attempt = sum(1 for each in truth.attempts.values() if each.gid == self.attempt.gid) == 1
 
     def before(self, kind):
@@ -111,12 +124,6 @@ def _last_confirmation(after):
     yield "it was the last confirmation", after.before("CONFIRMED") + 1 >= after.attempt.needed
     if after.promise.knows_votes:
         yield from after.erasures()
-
-
-def _erases(after):
-    if after.is_healthy and after.promise.knows_votes and after.is_only_attempt:
-        yield "it erased without waiting", after.has_erased(after.promise.party)
-    yield from _last_confirmation(after)
 
 
 def _counts(after):
@@ -148,7 +155,7 @@ def _orders_erasure(after):
 
 
 def _vote_against(after):
-    if after.is_healthy and after.has_no_loss and after.promise.knows_votes:
+    if after.can_prove_old and after.promise.knows_votes:
         yield "the vote was cast", after.vote == "ABORTED"
 
 
@@ -168,7 +175,8 @@ def _opposes(after):
 
 
 def _rejection_waits(after):
-    if after.knows_losses:
+    has_returned = not after.promise.awaited.isdisjoint(after.world.online)
+    if after.knows_losses and not (has_returned or after.attempt.is_aborted):
         yield "no vote was cast", after.vote != "ABORTED"
 
 
@@ -203,14 +211,19 @@ def _resumes(after):
 
 
 def _destroys_new_share(after):
-    if after.is_healthy and after.has_no_loss:
+    if after.can_prove_old:
         own = [share for share in after.world.truth.new_shares(after.promise.rid) if share.party == after.promise.party]
         yield "the new share was destroyed", all(share.is_destroyed for share in own)
 
 
 def _risks_key(after):
-    if after.promise.phase == Phase.REJECTION_HELD and after.has_quiet_network and not after.world.truth.damaged:
-        yield "the held rejection was cast", after.vote is not None
+    """An override ends as soon as a holder that it names responds, or another one doesn't."""
+    promise, truth = after.promise, after.world.truth
+    away = {truth.vertex_of(party) for party in after.attempt.old}.difference(after.world.online)
+    is_calm = after.is_healthy and after.has_quiet_network and after.attempt.dealers.issuperset(after.attempt.old)
+    is_calm &= not (truth.damaged or truth.restored or truth.has_records)
+    if promise.phase == Phase.OLD_HOLDER_SILENT and is_calm and promise.awaited == away and not promise.votes:
+        yield "the held vote was cast", after.vote is not None
 
 
 def _exports_new_share(after):
@@ -219,7 +232,6 @@ def _exports_new_share(after):
 
 # Each function yields pairs of a claim and whether it holds.
 _CLAIMS = {
-    Effect.ERASES: _erases,
     Effect.ERASES_IF_PROVED: _last_confirmation,
     Effect.COUNTS: _counts,
     Effect.WAITS: _waits,

@@ -1,6 +1,7 @@
-"""The oracle for each destruction by the product: if some generation had enough intact shares, one still does.
+"""The oracles for the steps that give up a generation.
 
-The excuses are the risks that THREAT_MODEL.md accepts.
+At each destruction by the product, if some generation had enough intact shares, one still does. At each vote to abort,
+the voter's old share is intact, and either enough old shares are or the attempt can never commit.
 """
 
 from contextlib import contextmanager
@@ -8,14 +9,7 @@ from pathlib import Path
 
 from django.conf import settings
 
-from reshare.models import ShareReport
-from tests.reshare.simulator.truth import FRESH
-
-LOST_AFTER_PROOF = "a new share was lost after a fresh proof"
-PROLONGED = "a clock was set back before the proof was seen expired"
-WAIVED = "operators waived a silent holder whose share was lost"
-LOST_AFTER_ABORT = "an old share was lost unnoticed after its holder voted to abort"
-OVERRIDDEN = "operators overrode the guards of an abort"
+from tests.reshare.simulator.evidence import Risk, excuse_for, excuse_from, grounds_for
 
 
 @contextmanager
@@ -26,12 +20,13 @@ def judging_destruction(truth, ref):
     share = next((share for share in truth.shares.values() if share.key_file == file), None)
     existed, had_quorum = file.exists(), share is not None and bool(truth.quorums(share.public_key))
     yield
-    if existed:
-        truth.originals.pop(file, None)
+    if existed and truth.originals.pop(file, None) is None:
+        truth.destroyed_files.add(file)
     if share is None:
         return
     share.is_destroyed |= existed
     share.was_absent |= not share.is_destroyed
+    truth.date_losses()
     if had_quorum and not truth.quorums(share.public_key):
         _judge_loss(truth, share)
 
@@ -39,66 +34,66 @@ def judging_destruction(truth, ref):
 def _judge_loss(truth, share):
     accepted = [each for each in truth.attempts.values() if each.gid == share.gid and share.party in each.accepts]
     if accepted:
-        excuse = next(filter(None, (attempt.accepts[share.party] for attempt in accepted)), None)
-        signature = "an erasure destroyed the last quorum"
-    else:
-        excuse = _excuse_for_discard(truth, truth.attempts[share.rid]) if share.rid in truth.attempts else None
-        signature = "a discard destroyed the last quorum"
-    if excuse is None:
-        truth.violate(signature, f"key {truth.keys.index(share.public_key) + 1}")
-    else:
-        truth.excuses[excuse] += 1
+        excuses = (_excuse_for_erasure(truth, attempt, share.party) for attempt in accepted)
+        truth.excuse_or_violate(next(filter(None, excuses), None), "an erasure destroyed the last quorum", share)
+    elif not share.is_released:  # a user may delete the last quorum
+        excuse = _excuse_for_discard(truth, truth.attempts[share.rid], share) if share.rid in truth.attempts else None
+        truth.excuse_or_violate(excuse, "a discard destroyed the last quorum", share)
 
 
 def judge_accept(truth, attempt, party):
-    """Check the evidence for the accept that a party has just journaled. Return its excuse if the key gets lost."""
-    new, passing = truth.new_shares(attempt.rid), set()
-    for excuse, passes in (
-        (LOST_AFTER_PROOF, lambda share: _has_fresh_proof(truth, share, party)),
-        (WAIVED, lambda share: truth.is_waived(settings.VERTEX_NAME, share)),
-        (PROLONGED, lambda share: _has_prolonged_proof(truth, share, attempt, party)),
-    ):
-        passing |= {share.party for share in new if passes(share)}
-        if new and len(passing) >= new[0].threshold:
-            return excuse
-    if len(attempt.accepts) >= attempt.needed:  # a complete attempt needs no proofs, so its first accepts answer for it
-        return next(filter(None, attempt.accepts.values()), None)
-    truth.violate("a party accepted without enough proofs", f"only {len(passing)} new holders pass")
-    return None
+    """Check the evidence for the accept that a party has just journaled. Return its grounds, or None if it needs none.
+
+    An order voids earlier answers, but that is only held against an erasure that loses the key.
+    """
+    new = truth.new_shares(attempt.rid)
+    if attempt.is_complete:
+        return None
+    if not new or len(grounds := grounds_for(truth, party, attempt, new)) < new[0].threshold:
+        truth.violate("a party accepted without enough proofs", f"only {len(new and grounds)} new holders pass")
+    return grounds_for(truth, party, attempt, new, since=_ordered_at(truth, attempt))
 
 
-def _has_fresh_proof(truth, share, party):
-    """Return whether a share was intact and proved a moment ago. A party must read its own share back."""
-    if share.party == party:
-        return truth.is_intact(share)
-    return truth.time < min(_last_proof(truth, share), share.lost_at or truth.time) + FRESH
+def _excuse_for_erasure(truth, attempt, party):
+    if (grounds := attempt.accepts[party]) is None:
+        return last_loss(truth, "an erasure", attempt)
+    return excuse_from(truth, "an erasure", truth.new_shares(attempt.rid), grounds)
 
 
-def _last_proof(truth, share):
-    """Return the latest time of a proof. The parties of one vertex learn of each other's shares without a message."""
-    return (share.lost_at or truth.time) if share.vertex == settings.VERTEX_NAME else share.proved_at
+def _excuse_for_discard(truth, attempt, share):
+    """A share without `STORED` relies on the dealing, and one of a superseded attempt on the completion."""
+    if share.party not in attempt.stored or truth.is_replaced(attempt.gid):
+        return last_loss(truth, "a discard", attempt)
+    old, since = truth.generation(attempt.gid), max(_ordered_at(truth, attempt), attempt.aborted_at or 0.0)
+    return excuse_from(truth, "a discard", old, grounds_for(truth, share.party, attempt, old, since))
 
 
-def may_show_proof(truth, share, attempt, party):
-    """Return whether a party may still call another holder's share proved."""
-    return truth.time < _last_proof(truth, share) + FRESH or _has_prolonged_proof(truth, share, attempt, party)
+def last_loss(truth, harm, attempt):
+    """Return the excuse that names the key's last lost share, for a step whose evidence was checked earlier."""
+    public_key = truth.generation(attempt.gid)[0].public_key
+    lost = [share for share in truth.shares.values() if share.public_key == public_key and truth.is_lost(share)]
+    return excuse_for(truth, Risk.LOST_AFTER_ANSWER, harm, max(lost, key=truth.lost_at)) if lost else None
 
 
-def _has_prolonged_proof(truth, share, attempt, party):
-    """Return whether the party's clock was set back before the party had asked again for an expired proof."""
-    asked = (time for time in truth.challenged[party, attempt.digest] if time > share.proved_at + FRESH)
-    seen_expired = min(asked, default=truth.time)
-    return share.party != party and any(time < seen_expired for time in truth.set_back[settings.VERTEX_NAME])
+def judge_abort(truth, attempt, party):
+    """Judge the vote to abort that a party has just journaled. Call this before it is counted."""
+    own, old = truth.shares[party, attempt.gid], truth.generation(attempt.gid)
+    grounds = grounds_for(truth, party, attempt, old, since=_ordered_at(truth, attempt) or _deadline(truth, attempt))
+    has_failed_early = party not in attempt.dealers and not truth.new_shares(attempt.rid)
+    can_commit = not (attempt.is_aborted or attempt.failed or has_failed_early)
+    if not truth.is_intact(own):
+        excuse = excuse_for(truth, Risk.OVERRIDDEN, "a vote", own) if party in grounds else None
+        truth.excuse_or_violate(excuse, "a party voted to abort without its old share", own)
+    elif can_commit and len(list(filter(truth.is_intact, old))) < own.threshold:
+        excuse = excuse_from(truth, "a vote", old, grounds)
+        truth.excuse_or_violate(excuse, "a party voted to abort although too few old shares are intact", own)
 
 
-def _excuse_for_discard(truth, attempt):
-    for other in truth.attempts.values():
-        if other is not attempt and other.gid == attempt.gid and len(other.accepts) >= other.needed:
-            return next(filter(None, other.accepts.values()), None)
-    if attempt.is_overridden:
-        return OVERRIDDEN
-    old = truth.generation(attempt.gid)
-    known = set(ShareReport.objects.filter(gid=attempt.gid, state="missing").values_list("party", flat=True))
-    vouched = attempt.intact_at_abort - set(map(bytes, known))
-    believed = [share for share in old if truth.is_intact(share) or share.party in vouched]
-    return LOST_AFTER_ABORT if len(believed) >= old[0].threshold else None
+def _ordered_at(truth, attempt):
+    return truth.evidence.ordered.get((settings.VERTEX_NAME, attempt.rid), 0.0)
+
+
+def _deadline(truth, attempt):
+    """Return the earliest time at which the current vertex's `vote_by` can have passed, or 0 if it hasn't."""
+    deadline = attempt.began_at + settings.VERTEX_VOTE_BY - 1
+    return deadline if truth.time > deadline and not truth.evidence.clock_steps[settings.VERTEX_NAME] else 0.0

@@ -1,12 +1,9 @@
 """The steps by which storage, processes, messages and clocks fail and recover."""
 
-from pathlib import Path
-
-from keys.models import KeyShare
 from reshare.models import Move
 from reshare.orders import moves
+from tests.reshare.simulator.checkpoints import write_private
 from tests.reshare.simulator.steps import action, reshare_of
-from tests.reshare.simulator.world import write_private
 
 # Storage
 
@@ -37,15 +34,8 @@ def _file_of(world, at, which, what, key, row):
     )
     if share is None:
         return None
-    identity = (
-        KeyShare.objects.filter(identity__public=share.party).values_list("identity__data_key", flat=True).first()
-    )
-    files = {
-        "data_key": [share.key_file],
-        "pair_state": share.pair_files,
-        "identity_key": [share.key_file.with_name(identity)] if identity else [],
-    }
-    file = next((file for file in files[what] if file.exists() and file not in truth.originals), None)
+    files = {"data_key": [share.key_file], "pair_state": share.pair_files, "identity_key": [share.identity_file]}
+    file = next((file for file in files[what] if file and file.exists() and file not in truth.originals), None)
     if file is not None:
         truth.originals[file] = file.read_bytes()
         truth.damaged.add(at)
@@ -63,7 +53,7 @@ def bring_back(world, *, at):
     """Put back a vertex's lost disk, and the lost or damaged files that the product has not destroyed."""
     truth = world.truth
     truth.has_repairs = True
-    for file in [file for file in truth.originals if file.is_relative_to(Path(world.sites.keystores[at]))]:
+    for file in [file for file in truth.originals if file.is_relative_to(world.folder / at)]:
         write_private(file, truth.originals.pop(file))
     if at in truth.lost_disks:
         truth.lost_disks.remove(at)
@@ -79,8 +69,18 @@ def back_up_database(world, *, at):
 def restore_database(world, *, at):
     if at in world.machines.backups and at not in world.truth.lost_disks:
         world.sites.load_database(at, world.machines.backups[at])
-        world.truth.restored.add(at)
-        world.restart(at)
+        world.restart(at, is_restored=True)
+
+
+@action
+def fail_keystore(world, *, at):
+    world.machines.locked_out.add(at)
+    world.truth.damaged.add(at)
+
+
+@action
+def fix_keystore(world, *, at):
+    world.machines.locked_out.discard(at)
 
 
 # Processes
@@ -144,6 +144,28 @@ def reorder(world, *, at):
     world.network.traffic.reversed ^= {at}
 
 
+@action
+def fail_relay(world, *, at):
+    """Make each call of these vertices to the relay fail, until `fix_relay`."""
+    world.network.traffic.cut.update(at)
+
+
+@action
+def fix_relay(world):
+    world.network.traffic.cut.clear()
+
+
+@action
+def lose_rooms(world):
+    world.network.lose_rooms()
+
+
+@action
+def drop_reports(world):
+    """Drop every unsolicited report of a lost share from now on."""
+    world.network.traffic.drops_reports = True
+
+
 # Time
 
 
@@ -155,7 +177,6 @@ def wait(world, *, seconds):
 @action
 def step_clock(world, *, at, seconds):
     world.machines.offsets[at] += seconds
-    if seconds < 0:
-        world.truth.set_back[at].append(world.truth.time)
+    world.truth.evidence.clock_steps[at].append((world.truth.time, seconds))
     if at in world.online:
         world.sweep(at, housekeeping=False)

@@ -1,27 +1,38 @@
-"""A relay that notifies vertices as the real one does, and that can delay, repeat and reorder messages."""
+"""A relay that notifies vertices as the real one does, and that can fail, and delay, drop or repeat messages."""
 
 from collections import defaultdict
 from dataclasses import dataclass, field
+from uuid import uuid4
 
+import msgspec
 from django.conf import settings
 
-from relay.client import Exchanged, News, RelayUnavailable
+from relay.client import Exchanged, News, RelayRefused, RelayUnavailable
 from tests.life import MemoryRelay
+from tests.reshare.simulator.evidence import is_unsolicited_loss
 
 
 @dataclass
 class Traffic:
     """Everything that the relay has stored besides its rooms. All names are those of vertices."""
 
+    letterboxes: dict = field(default_factory=dict)  # the receiver of each
     members: dict = field(default_factory=lambda: defaultdict(dict))  # by room, each party's vertex
     news: dict = field(default_factory=lambda: defaultdict(list))
     letters: dict = field(default_factory=lambda: defaultdict(list))  # by receiver
     delivered: dict = field(default_factory=lambda: defaultdict(list))  # the letters that could be repeated
     deaf: set = field(default_factory=set)  # messages to these are delayed
     mute: set = field(default_factory=set)  # messages from these are delayed
+    cut: set = field(default_factory=set)  # the relay fails for these
+    has_lost_rooms: bool = False
+    drops_reports: bool = False  # no unsolicited report of a lost share arrives, in a room, a letter or a file
     unposted: dict = field(default_factory=lambda: defaultdict(list))  # (room, message) or (None, letter), by sender
     repeated: set = field(default_factory=set)  # each (room, party) whose next read starts at the beginning
     reversed: set = field(default_factory=set)  # these read each response backwards
+
+    @property
+    def is_faulty(self):
+        return bool(self.cut) or self.has_lost_rooms
 
 
 class Network(MemoryRelay):
@@ -30,9 +41,9 @@ class Network(MemoryRelay):
     `on_post` and `on_read` get the body of each message that the current vertex posts or reads.
     """
 
-    def __init__(self, letterboxes, on_post, on_read):
+    def __init__(self, on_post, on_read):
         super().__init__()
-        self.traffic, self._letterboxes, self._on_post, self._on_read = Traffic(), letterboxes, on_post, on_read
+        self.traffic, self._on_post, self._on_read = Traffic(), on_post, on_read
 
     def join(self, room, *, party, **terms):
         was_full = room in self.rooms and self.rooms[room].filled is not None
@@ -44,6 +55,8 @@ class Network(MemoryRelay):
 
     def exchange(self, room, *, party, after="", wait=0, want=1, messages=()):
         name, traffic = settings.VERTEX_NAME, self.traffic
+        if party not in self._room(room).joined:
+            raise RelayRefused("not_joined", "you have not joined this room")
         for message in messages:
             self._on_post(message.body)
             if name in traffic.mute:
@@ -56,9 +69,10 @@ class Network(MemoryRelay):
             traffic.repeated.remove((room, party))
             after = ""
         answer = super().exchange(room, party=party, after=after)
-        for message in answer.messages:
+        arrived = tuple(message for message in answer.messages if self._arrives(message.body))
+        for message in arrived:
             self._on_read(message.body)
-        return Exchanged(answer.messages[:: -1 if name in traffic.reversed else 1], answer.cursor, answer.refused)
+        return Exchanged(arrived[:: -1 if name in traffic.reversed else 1], answer.cursor, answer.refused)
 
     def refuse(self, room, *, party, err_type, **terms):
         super().refuse(room, party=party, err_type=err_type, **terms)
@@ -73,13 +87,47 @@ class Network(MemoryRelay):
     def put_letterboxes(self, inbox, letterboxes):
         """Do nothing, because the letterboxes are known from the start."""
 
+    def create_room(self, room_size):
+        """Create a room for a user, who can reach the relay even if a vertex can't."""
+        name = str(uuid4())
+        super()._room(name, make=room_size)
+        return name
+
+    def _room(self, room, make=None):
+        self._check_reachable()
+        return super()._room(room, make)
+
+    def _check_reachable(self):
+        if settings.VERTEX_NAME in self.traffic.cut:
+            raise RelayUnavailable("the relay doesn't respond")
+
     def post_letters(self, letters):
-        for letter in (letter for letter in letters if letter.letterbox in self._letterboxes):
+        self._check_reachable()
+        letterboxes = self.traffic.letterboxes
+        for letter in (letter for letter in letters if letter.letterbox in letterboxes):
             if settings.VERTEX_NAME in self.traffic.mute:
                 self.traffic.unposted[settings.VERTEX_NAME].append((None, letter))
             else:
                 self._post(None, letter)
-        return [None if letter.letterbox in self._letterboxes else "letterbox_not_found" for letter in letters]
+        return [None if letter.letterbox in letterboxes else "letterbox_not_found" for letter in letters]
+
+    def carry(self, content):
+        """Return what arrives of a letter's content, or of the entries or receipts in a file."""
+        if isinstance(content, msgspec.Struct):
+            fields = {name: self.carry(getattr(content, name)) for name in content.__struct_fields__}
+            return msgspec.structs.replace(content, **fields)
+        if isinstance(content, list):
+            return [self.carry(item) for item in content if not isinstance(item, bytes) or self._arrives(item)]
+        return content
+
+    def _arrives(self, body):
+        return not (self.traffic.drops_reports and is_unsolicited_loss(body))
+
+    def lose_rooms(self):
+        """Forget all rooms and all that waits for delivery, as a relay does that restarts without its data."""
+        self.traffic.has_lost_rooms = True
+        for stored in (self.rooms, self.traffic.members, self.traffic.news, self.traffic.letters):
+            stored.clear()
 
     def release(self, name, *, backwards):
         """Deliver the delayed messages from and to a vertex."""
@@ -98,7 +146,9 @@ class Network(MemoryRelay):
 
     def _post(self, room, message):
         if room is None:
-            self.traffic.letters[self._letterboxes[message.letterbox]].append(message)
+            self.traffic.letters[self.traffic.letterboxes[message.letterbox]].append(message)
+            return
+        if room not in self.rooms:
             return
         slots, place = self.rooms[room].slots, (message.session, message.round, message.sender, message.receiver)
         if place not in slots:
@@ -109,3 +159,12 @@ class Network(MemoryRelay):
         for party, name in self.traffic.members[news.room].items():
             if party != sender and only in ("", party) and news not in self.traffic.news[name]:
                 self.traffic.news[name].append(news)
+
+
+def bodies_in(content):
+    """Yield the signed messages in a letter's content, whichever fields have them."""
+    if isinstance(content, bytes):
+        yield content
+    elif isinstance(content, msgspec.Struct | list):
+        for item in content if isinstance(content, list) else msgspec.structs.astuple(content):
+            yield from bodies_in(item)

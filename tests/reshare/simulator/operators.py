@@ -1,6 +1,6 @@
 """The steps of operators, and the list of those that a vertex offers them now.
 
-Operators make no blind decisions: they waive only intact shares, and override only if enough old shares are intact.
+Unless a step says `blindly`, operators waive only intact shares, and override only if enough old shares are intact.
 """
 
 from contextlib import suppress
@@ -13,11 +13,10 @@ from audit.models import Deletion
 from audit.services import OperatorAnswer
 from audit.services.decisions import DECISION_KINDS
 from keys.models import Stop
+from keys.receipts.receipts import Bundle
 from keys.safeguards import stopping
 from keys.shares.bans import open_bans
-from keys.shares.identities import identity_open
-from keys.shares.storage import ShareUnusable
-from mpc.identity import decode_keygen_id
+from mpc.identity import decode_keygen_id, encode_keygen_id
 from peers.models import Plan
 from peers.plans.orders import plan_cancel
 from reshare.ledger import files
@@ -29,11 +28,12 @@ from reshare.orders.decisions import CHOICES
 from reshare.possession.selectors import open_holders
 from reshare.services.receive_receipts import bundle_of, receive
 from reshare.status.observing import situation_of
+from tests.reshare import rescue as rescuing
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.simulator.claims import check_pages
 from tests.reshare.simulator.consequences import Promise, check_promise, read_promise
+from tests.reshare.simulator.evidence import Exemption
 from tests.reshare.simulator.steps import action, reshare_of, reshares_of, step
-from tests.reshare.simulator.truth import Waiver
 from tests.reshare.simulator.world import OPERATORS
 from vertex.errors import ApiError
 
@@ -64,11 +64,7 @@ SUBJECTS = dict.fromkeys(CHOICES, lambda row: row.id) | {
     "lift_bans": _share_with_ban,
 }
 OTHER_ACTIONS = ("reject", "stop", "start", "pause", "cancel_move", "bulk_deletion", "cancel_bulk_deletion")
-OFFERS = (*SUBJECTS, *OTHER_ACTIONS, "vertex_lost", "vertex_found", "look", "pass_receipts", "carry_file")
-if "rescue" in DECISION_KINDS:  # the simulator also runs on 0.6.0, to show that it finds that release's faults
-    from tests.reshare import rescue as rescuing
-
-    OFFERS += ("rescue",)
+OFFERS = (*SUBJECTS, *OTHER_ACTIONS, "vertex_lost", "vertex_found", "look", "pass_receipts", "carry_file", "rescue")
 
 
 def _statement_hash(kind, subject):
@@ -91,7 +87,7 @@ def approve_subject(world, kind, subject, operators=2):
         except ApiError as error:
             world.truth.violate(f"{kind} was offered, but refused", error.message)
             return None
-        world.truth.proposed.setdefault(decision.id, world.truth.time)
+        world.truth.evidence.proposed.setdefault(decision.id, world.truth.time)
         if decision.state == "taken":
             world.reached[kind] += 1
             return decision
@@ -118,11 +114,11 @@ def _with_row(world, at, key, row, do):
 
 
 @action
-def approve(world, *, at, what, key=1, row=0, operators=2):
+def approve(world, *, at, what, key=1, row=0, operators=2, blindly=0):
     """Approve a decision about a reshare. With `operators=1`, give only the next of the two approvals."""
 
     def decide(reshare):
-        if what not in SUBJECTS or not _is_responsible(world.truth, what, reshare):
+        if what not in SUBJECTS or not (blindly or _is_responsible(world.truth, what, reshare)):
             return None
         silent = _silent_vertices(world.truth, reshare) if what == "waive" else ()
         promise = read_promise(world, reshare, "confirm" if what == "deletion" else what)
@@ -130,16 +126,33 @@ def approve(world, *, at, what, key=1, row=0, operators=2):
             if promise is not None and operators == 2:
                 world.truth.violate(f"a page offers {what}, but the vertex doesn't", promise.effect)
             return None
-        rids, times = (
-            None if reshare.moved_id else {bytes(reshare.rid)},
-            (world.truth.proposed[decision.id], world.truth.time),
-        )
-        world.truth.waivers += [Waiver(settings.VERTEX_NAME, holder, rids, *times) for holder in silent]
-        if what == "override" and bytes(reshare.rid) in world.truth.attempts:
-            world.truth.attempts[bytes(reshare.rid)].is_overridden = True
+        if what == "waive":
+            world.truth.evidence.waivers += _exemptions(world.truth, reshare, decision, silent)
+        elif what == "override":
+            named = _named_vertices(world.truth, reshare, decision)
+            world.truth.evidence.overrides += _exemptions(world.truth, reshare, decision, named)
+        elif what in ("deletion", "discard"):
+            _see_order(world.truth, reshare.rid)
         return promise
 
     _with_row(world, at, key, row, decide)
+
+
+def _see_order(truth, rid):
+    truth.evidence.ordered[settings.VERTEX_NAME, bytes(rid)] = truth.time
+
+
+def _exemptions(truth, row, decision, holders):
+    """Return a waiver or override for each of these vertices. It covers a reshare and the others of its move."""
+    same = Reshare.objects.filter(moved__move=row.moved.move_id).exclude(rid=None) if row.moved else [row]
+    rids, proposed_at = {bytes(each.rid) for each in same}, truth.evidence.proposed[decision.id]
+    return [Exemption(settings.VERTEX_NAME, holder, rids, proposed_at, truth.time) for holder in holders]
+
+
+def _named_vertices(truth, row, decision):
+    """Return the vertices of the old holders that operators have read about in a decision's statement."""
+    old = truth.generation(bytes(row.gid))
+    return sorted({share.vertex for share in old if encode_keygen_id(share.party) in str(decision.statement)})
 
 
 def _silent_vertices(truth, row):
@@ -175,6 +188,8 @@ def reject(world, *, at, key=1, row=0):
             if promise is not None:
                 world.truth.violate("a page offers reject, but the vertex doesn't", error.message)
             return None
+        if promise is not None and promise.party not in promise.votes:
+            _see_order(world.truth, reshare.rid)
         return promise
 
     _with_row(world, at, key, row, decide)
@@ -191,7 +206,8 @@ def pass_receipts(world, *, at, to, key=1, row=0):
     """Take a file with a reshare's receipts to other vertices."""
     taken = []
     _with_row(world, at, key, row, lambda reshare: taken.append((bytes(reshare.rid), bundle_of(bytes(reshare.rid)))))
-    for rid, bundle in taken:
+    for rid, whole in taken:
+        bundle = Bundle(world.network.carry(list(whole.receipts)), whole.preimage)
         _at_each(world, to, lambda rid=rid, bundle=bundle: receive(rid=rid, bundle=bundle, actor=ANN))
         world.reached["pass_receipts"] += 1
 
@@ -202,7 +218,7 @@ def carry_file(world, *, at, to, key=1, row=0):
     carried = []
 
     def add_and_answer():
-        entries = files.entries_in(carried.pop())
+        entries = world.network.carry(files.entries_in(carried.pop()))
         take(entries, actor=ANN)
         world.settle()  # people are slower than workers
         world.enter(to)
@@ -218,16 +234,13 @@ def carry_file(world, *, at, to, key=1, row=0):
     if carried:
         _at_each(world, to, add_and_answer)
     if carried:
-        _at_each(world, at, lambda: take(files.entries_in(carried.pop()), actor=ANN))
+        _at_each(world, at, lambda: take(world.network.carry(files.entries_in(carried.pop())), actor=ANN))
 
 
 def _recipients(truth, row):
     """Return the vertices to which a reshare's page tells operators to carry a file."""
-    attempt = truth.attempts.get(bytes(row.rid))
-    if attempt is None or attempt.in_room.issuperset(attempt.old):
-        return []
-    delivery = situation_of(row).observed.delivery
-    return sorted({truth.vertex_of(decode_keygen_id(party)) for party in delivery.recipients}) if delivery else []
+    delivery = situation_of(row).observed.delivery if row.ended_at is None else None
+    return sorted({truth.vertex_of(decode_keygen_id(x)) for x in delivery.recipients} - {None}) if delivery else []
 
 
 @action
@@ -249,19 +262,15 @@ def rescue(world, *, at, key=1, row=0):
 
 def _is_rescue_offered(world, row):
     """Return whether operators can rescue a share that opens."""
-    if "rescue" not in OFFERS or row.new_share is None or row.new_share.state not in ("quarantined", "parked"):
+    if row.new_share is None or row.new_share.state not in ("quarantined", "parked"):
+        return False
+    if settings.VERTEX_NAME not in world.working:
         return False
     with rescuing.with_backups(world.sites, settings.VERTEX_NAME):
         if _statement_hash("rescue", row.id) is None:
             return False
     share = world.truth.shares.get((bytes(row.identity.public), bytes(row.new_gid)))
-    return share is not None and world.truth.is_intact(share) and has_identity(row.identity)
-
-
-def has_identity(identity):
-    with suppress(ShareUnusable):
-        return identity_open(identity) is not None
-    return False
+    return share is not None and world.truth.is_intact(share) and not world.truth.is_gone(share.party)
 
 
 @action
@@ -305,9 +314,14 @@ def _pending():
 @action
 def delete_in_bulk(world, *, at, operators=2):
     """Select all pending deletions and approve them. The next sweep confirms them."""
-    _at_each(
-        world, at, lambda: approve_subject(world, "bulk_deletion", bulk_deletions.select(_pending()).id, operators)
-    )
+
+    def select_and_approve():
+        rids = [bytes.fromhex(attempt) for attempt in _pending().values_list("attempt", flat=True)]
+        if approve_subject(world, "bulk_deletion", bulk_deletions.select(_pending()).id, operators):
+            for rid in rids:
+                _see_order(world.truth, rid)
+
+    _at_each(world, at, select_and_approve)
     world.wait(2)
 
 

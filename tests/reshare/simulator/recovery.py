@@ -1,41 +1,37 @@
 """The oracle for the end of a history: when the faults end, operators who follow the pages get a signature.
 
 Lost files and disks stay lost. The key must be usable if enough shares of a generation and their identity keys aren't.
+If only rescue backups give the key, that needs an excuse.
 """
 
 from collections import defaultdict
 from contextlib import suppress
 
-from keys.models import KeyShare, PartyIdentity
+from keys.models import KeyShare, PartyIdentity, Receipt
 from keys.shares.identities import identity_open
 from keys.shares.storage import pairs_open, share_open
 from mpc.identity import encode_keygen_id
 from mpc.schemes import group_of
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.possession.matrix import UNREADABLE, Stored, _may_sign, signs
+from tests.reshare.rescue import recover_key
 from tests.reshare.simulator import faults, operators, requests
-
-ROUNDS = 8  # each waiver, the completion, a repair and its confirmation can need a round of their own
-# What operators do to get a key back, in this order.
-_REMEDIES = (
-    "start",
-    "agree",
-    "let_act",
-    "carry_file",
-    "pass_receipts",
-    "move",
-    "deletion",
-    "waive",
-    "carry",
-    "lift_bans",
-)
+from tests.reshare.simulator.advice import follow_pages, rounds
+from tests.reshare.simulator.destruction import last_loss
+from tests.reshare.simulator.evidence import Risk, excuse_for
 
 
 def end_faults(world):
     machines = world.machines
     machines.crash_in.clear()
     machines.places.clear()
-    machines.offsets = dict.fromkeys(NAMES, max(machines.offsets.values()))
+    machines.locked_out.clear()
+    faults.fix_relay(world)
+    latest = max(machines.offsets.values())
+    for name, offset in machines.offsets.items():
+        if offset != latest:
+            world.truth.evidence.clock_steps[name].append((world.truth.time, latest - offset))
+    machines.offsets = dict.fromkeys(NAMES, latest)
     for name in NAMES:
         world.network.release(name, backwards=False)
         faults.come_back(world, at=name)
@@ -47,9 +43,13 @@ def end_faults(world):
 
 def check_recovery(world):
     for number, public_key in enumerate(world.truth.keys, 1):
-        if not _should_survive(world, public_key) or _recover(world, number, public_key):
+        if not _usable_quorums(world, public_key) or _recover(world, number, public_key):
             continue
-        if _should_survive(world, public_key):  # or else the product has destroyed it meanwhile, which was judged
+        if rescued := _rescue(world, number, public_key):
+            world.truth.rescues += 1
+            excuse = _excuse_for_rescue(world, world.truth.attempts[rescued[0].rid])
+            world.truth.excuse_or_violate(excuse, "only a rescue saves a key whose reshare could complete", rescued[0])
+        elif _usable_quorums(world, public_key):  # or else the product has destroyed it meanwhile, which was judged
             shares = [(name, row.generation, row.state, row.suspended) for name, row in _rows(world, public_key)]
             signature = f"intact shares are out of reach{_circumstances(world.truth)}"
             world.truth.violate(signature, f"key {number}: {shares}")
@@ -79,63 +79,85 @@ def _open_shares(world, public_key):
     return found
 
 
-def _is_usable(world, share):
-    """Return whether a share and its identity key are intact."""
-    if not world.truth.is_intact(share):
+def has_identity(world, share):
+    """Return whether no fault has taken the identity key of a share's holder. A restore can lose its row."""
+    if share.identity_file in world.truth.destroyed_files:
+        return True  # the product has no excuse for that
+    if world.truth.is_gone(share.party) or not (share.identity_file and share.identity_file.exists()):
         return False
     world.enter(share.vertex)
-    identity = PartyIdentity.objects.filter(public=share.party).first()
-    return identity is not None and operators.has_identity(identity)
+    return PartyIdentity.objects.filter(public=share.party).exists()
 
 
-def _should_survive(world, public_key):
+def is_usable(world, share):
+    return world.truth.is_intact(share) and has_identity(world, share)
+
+
+def _usable_quorums(world, public_key):
     quorums = world.truth.quorums(public_key)
-    return any(sum(1 for share in shares if _is_usable(world, share)) >= shares[0].threshold for shares in quorums)
+    return [shares for shares in quorums if len([x for x in shares if is_usable(world, x)]) >= shares[0].threshold]
 
 
 def _recover(world, key, public_key):
-    for _ in range(ROUNDS):
+    for _ in rounds(world):
         if _signs(world, public_key):
             return True
         _report_failed_signatures(world, public_key)
-        for remedy in _REMEDIES:
-            _use(world, remedy, key)
         _repair_pairs(world, key, public_key)
-        world.wait(61)
-    return _signs(world, public_key) or _rescue(world, key, public_key)
-
-
-def _use(world, remedy, key):
-    for name in world.online:
-        for offered in operators.offers(world, name, [remedy], rows=20).get(remedy, ()):
-            if dict(offered.arguments).get("key", 1) == key or remedy == "start":
-                offered.run(world)
+        follow_pages(world, key)
+    return _signs(world, public_key)
 
 
 def _report_failed_signatures(world, public_key):
     """Let each vertex check the shares that don't open, as it does after a signature has failed for that reason."""
     for name, row in list(_rows(world, public_key)):
-        if row.activated_at and not _is_usable(world, world.truth.shares[bytes(row.identity.public), bytes(row.gid)]):
+        if row.activated_at and not is_usable(world, world.truth.shares[bytes(row.identity.public), bytes(row.gid)]):
             world.machines.tasks[name].append((0, "reshare.check_share", [str(row.id)]))
     world.settle()
 
 
 def _rescue(world, key, public_key):
-    """Record the holders that are gone as lost, and return whether rescue backups give the private key."""
-    if "rescue" not in operators.OFFERS:
-        return False
+    """Record the holders that are gone as lost. Return the shares of a generation whose rescue gives the key, or []."""
     truth = world.truth
     shares = [share for share in truth.shares.values() if share.public_key == public_key]
-    for gone in [share for share in shares if not share.is_destroyed and not _is_usable(world, share)]:
+    for gone in [share for share in shares if not share.is_destroyed and not is_usable(world, share)]:
         operators.record(world, at=NAMES, holder=encode_keygen_id(gone.party), what="vertex_lost")
-    _use(world, "rescue", key)
+    for name in world.online:
+        for offered in operators.offers(world, name, ["rescue"], rows=20).get("rescue", ()):
+            if dict(offered.arguments).get("key", 1) == key:
+                offered.run(world)
     for gid, threshold in {share.gid: share.threshold for share in shares}.items():
         files = [file for (of, _), file in world.machines.rescued.items() if of == gid]
         if len(files) >= threshold:
-            secret = operators.rescuing.recover_key(world.sites, files[:threshold])["private_key"]
-            group = group_of("ecdsa" if shares[0].pair_files else "ed25519")
-            return group.base_mul(group.decode_scalar(bytes.fromhex(secret))).to_bytes() == public_key
-    return False
+            secret = bytes.fromhex(recover_key(world.sites, files[:threshold])["private_key"])
+            group = group_of("ecdsa" if any(share.pair_files for share in shares) else "ed25519")
+            return truth.generation(gid) if group.base_mul(group.decode_scalar(secret)).to_bytes() == public_key else []
+    return []
+
+
+def _excuse_for_rescue(world, attempt):
+    """Return why the old holders can't complete an attempt, or None if they can. Votes were judged when cast."""
+    truth, new = world.truth, world.truth.new_shares(attempt.rid)
+    gone = [share for share in truth.generation(attempt.gid) if not has_identity(world, share)]
+    present = set(attempt.old) - {share.party for share in gone}
+    confirming, erasing = present | _signers(world, attempt, "CONFIRMED"), present | _signers(world, attempt, "DELETED")
+    if min(len(confirming), len(erasing)) < attempt.needed:
+        return excuse_for(truth, Risk.GONE, "a rescue", max(gone, key=truth.lost_at))
+    later = [each for each in truth.attempts.values() if each.gid == attempt.gid and each.began_at > attempt.began_at]
+    outbid = {party for each in later for party in each.dealers | each.carriers}
+    willing = confirming - attempt.voters("ABORTED") - (outbid - attempt.voters("CONFIRMED"))
+    if len(willing) < attempt.needed or len(_signers(world, attempt, "STORED")) < len(new[0].parties):
+        return last_loss(truth, "a rescue", attempt)
+    return last_loss(truth, "a rescue", attempt) if truth.is_replaced(attempt.gid) and not attempt.is_complete else None
+
+
+def _signers(world, attempt, kind):
+    """Return the parties whose receipt of this kind is in the database of a vertex that is left."""
+    found = set()
+    for name in world.online:
+        world.enter(name)
+        found.update(map(bytes, Receipt.objects.filter(subject=attempt.rid, kind=kind).values_list("party", flat=True)))
+    return found
 
 
 def _signs(world, public_key):

@@ -8,8 +8,6 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NamedTuple
 
-from django.db import transaction
-
 from keys.models import KeyShare, ProtocolSession
 from keys.party_lists import sign_list
 from keys.sessions.cancelling import cancel_room_request
@@ -17,7 +15,7 @@ from keys.sessions.services import UNSTARTED
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError
 from mpc.identity import encode_keygen_id
-from peers.models import Peer, Plan
+from peers.models import Plan
 from peers.plans import requests as plans
 from reshare.models import Reshare
 from reshare.services.move_keys import move_request
@@ -67,7 +65,8 @@ class RoomCall(NamedTuple):
 def create_keys(world, *, holders, threshold=2, scheme="ed25519", keys=1, strangers=""):
     """Generate keys. The vertices in `strangers` have no peers, so only rooms and files reach them."""
     vertex = world.sites.vertex
-    _end_peerings(world, set(strangers))
+    world.truth.strangers |= set(strangers)
+    world.end_peerings()
     for _ in range(keys):
         parties, room = [_new_party(world, name, scheme) for name in holders], vertex.room(len(holders))
         for party in parties:
@@ -83,16 +82,6 @@ def create_keys(world, *, holders, threshold=2, scheme="ed25519", keys=1, strang
     world.wait(2)
     for name in world.online:
         world.machines.backups[name] = world.sites.copy_database(name)
-
-
-def _end_peerings(world, strangers):
-    world.truth.strangers |= strangers
-    for name in world.online if strangers else ():
-        world.enter(name)
-        with transaction.atomic():
-            for peer in Peer.objects.select_for_update():
-                if strangers & {name, peer.name}:
-                    peer.delete()
 
 
 def _new_party(world, name, scheme):
@@ -175,7 +164,7 @@ def cancel(world, *, at):
                     world.truth.cancelled[session.room] = at
                     world.reached["cancel"] += 1
             except ApiError as error:
-                if world.network.rooms[session.room].filled is None:
+                if not world.network.traffic.is_faulty and world.network.rooms[session.room].filled is None:
                     world.truth.violate("a request whose room isn't full can't be cancelled", error.message)
 
 

@@ -4,18 +4,19 @@ import pytest
 
 from reshare.rule import guards
 from reshare.status.phases import Effect
+from tests.reshare.simulator.runner import Ending, ending_of
 from tests.reshare.simulator.steps import parse
 
-# 33, 113 and 145 begin with a late party, absent peers and absent strangers.
-SEEDS = [(1, 25), pytest.param((1, 25, 33, 113, 145), marks=pytest.mark.long)]
-REJOINING_SEED = 193
+# These share one trunk. Between them, they abort, discard and erase.
+SEEDS = [(14, 17), pytest.param(range(12, 24), marks=pytest.mark.long)]
+REPLAYED_SEED = 17
 
 
 @pytest.mark.parametrize("seeds", SEEDS, ids=str)
 def test_fixed_seeds_have_no_violation(simulator, seeds):
     violations = {seed: simulator.run_seed(seed).violations for seed in seeds}
     assert violations == {seed: {} for seed in seeds}
-    assert {"confirm", "erase", "activate"} <= simulator.world.transitions.keys()
+    assert {"abort", "abort late", "discard unanimous", "erase"} <= simulator.world.transitions.keys()
 
 
 @pytest.mark.long
@@ -24,14 +25,18 @@ def test_a_history_replays_from_its_seed_and_from_its_text(simulator):
         attempts = simulator.world.truth.attempts
         return outcome.steps, [(rid, attempt.votes, attempt.accepts) for rid, attempt in attempts.items()]
 
-    steps, attempts = result(simulator.run_seed(REJOINING_SEED))
+    steps, attempts = result(simulator.run_seed(REPLAYED_SEED))
     assert attempts
-    assert result(simulator.run_seed(REJOINING_SEED)) == (steps, attempts)
-    assert result(simulator.play(parse("\n".join(map(str, steps))))) == (steps, attempts)
+    assert result(simulator.run_seed(REPLAYED_SEED)) == (steps, attempts)
+    assert result(simulator.play(parse("\n".join(map(str, steps))), ending=ending_of(REPLAYED_SEED))) == (
+        steps,
+        attempts,
+    )
 
 
 @pytest.mark.long
-def test_a_missing_guard_is_found_and_its_history_shrinks(simulator, monkeypatch):
+def test_a_missing_guard_is_found_and_its_history_shrinks(private_simulator, monkeypatch):
+    simulator = private_simulator
     monkeypatch.setattr(guards, "new_shares_suffice", lambda view, attempt: True)
     monkeypatch.setattr(guards.v, "permits_vote", lambda holders, attempt: True)
     needed = ["create_keys holders=ab", "reshare to=ad", "lose at=a share=new", "approve at=a what=deletion"]
@@ -42,7 +47,7 @@ def test_a_missing_guard_is_found_and_its_history_shrinks(simulator, monkeypatch
 
 def test_a_cancellation_wins_against_a_full_room_whose_news_is_late(simulator):
     race = ["reshare to=ad late=d", "delay at=a messages=incoming", "arrive", "cancel at=a"]
-    assert simulator.play(parse("\n".join(["create_keys holders=ab", *race]))).violations == {}
+    assert simulator.play(parse("\n".join(["create_keys holders=ab", *race])), ending=Ending.SIGNATURE).violations == {}
     assert (list(simulator.world.truth.cancelled.values()), simulator.world.truth.attempts) == (["a"], {})
 
 
@@ -54,17 +59,21 @@ def test_without_peers_the_pages_lead_to_the_end(simulator):
 
 
 @pytest.mark.long
-def test_a_page_that_states_a_wrong_effect_is_found(simulator, monkeypatch):
+def test_a_page_that_states_a_wrong_effect_is_found(private_simulator, monkeypatch):
     monkeypatch.setattr("reshare.status.situation._confirming", lambda seen: Effect.COUNTS)
-    violations = simulator.play(parse("create_keys holders=ab\nreshare to=ad\napprove at=a what=deletion")).violations
+    violations = private_simulator.play_script(
+        "create_keys holders=ab\nreshare to=ad\napprove at=a what=deletion"
+    ).violations
     assert list(violations) == ["a page promised `counts`, but it is false that further confirmations are needed"]
 
 
 @pytest.mark.long
-def test_an_error_that_a_worker_only_logs_is_a_violation(simulator, monkeypatch):
+def test_an_error_that_a_worker_only_logs_is_a_violation(private_simulator, monkeypatch):
     def divide_by_zero(*arguments):
         return 1 / 0
 
     monkeypatch.setattr("reshare.protocol.handler.ReshareHandler.advance", divide_by_zero)
     signature = "ZeroDivisionError in test_fixed_seeds.py:divide_by_zero"
-    assert signature in simulator.play(parse("create_keys holders=ab\nreshare to=ad"), until=signature).violations
+    assert (
+        signature in private_simulator.play(parse("create_keys holders=ab\nreshare to=ad"), until=signature).violations
+    )

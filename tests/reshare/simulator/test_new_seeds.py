@@ -17,7 +17,11 @@ def say(*lines):
 
 
 def test_new_histories_have_no_violation(simulator, lock_faults):
-    """Play seeds for `SIMULATE_MINUTES`, and at least one. `SIMULATE_SHRINK` limits each shrinking, in seconds."""
+    """Play seeds for `SIMULATE_MINUTES`, and at least one. `SIMULATE_SHRINK` limits each shrinking, in seconds.
+
+    `SIMULATE_DROP_REPORTS=1` drops the unsolicited reports of lost shares in all histories, and 0 in none.
+    """
+    drops_reports = {"0": False, "1": True}.get(os.environ.get("SIMULATE_DROP_REPORTS"))
     first = int(os.environ.get("SIMULATE_SEED") or secrets.randbelow(10**9))
     seconds, shrinking = (
         60 * float(os.environ.get("SIMULATE_MINUTES", "5")),
@@ -26,7 +30,7 @@ def test_new_histories_have_no_violation(simulator, lock_faults):
     summary, begun = Summary(), time.monotonic()
     say(f"\nStarting at seed {first}")
     for seed in count(first):
-        outcome = simulator.run_seed(seed)
+        outcome = simulator.run_seed(seed, drops_reports=drops_reports)
         if faults := set(lock_faults.readlines()):
             say(f"\nSeed {seed} breaks the lock order", *sorted(faults))
             summary.seeds.setdefault("lock order", []).append(seed)
@@ -36,5 +40,5 @@ def test_new_histories_have_no_violation(simulator, lock_faults):
         summary.add(seed, outcome)
         if time.monotonic() > begun + seconds:
             break
-    say("", *summary.lines(simulator.world))
+    say("", *summary.lines(simulator))
     assert not summary.seeds

@@ -5,7 +5,7 @@ Each comment has the seed that found the history, and the product's version, bec
 
 import pytest
 
-from tests.reshare.simulator.steps import parse
+from tests.reshare.simulator.runner import Ending
 
 HISTORIES = {
     # Seed 3252 on 0.6.0
@@ -215,27 +215,27 @@ HISTORIES = {
         approve what=carry at=b
     """,
 }
-# The others take a few seconds each too, and either check no guard or have a direct test in tests/reshare/possession.
+# The histories that run in CI, with the shortest ending that shows their fault. The others take several seconds each,
+# and either check no guard or have a shorter history in test_guards.py or a direct test in tests/reshare/possession.
 IN_CI = {
-    "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost",
-    "a_clock_set_back_revives_no_proof",
-    "a_response_ends_the_waiver_for_all_keys",
-    "a_stopped_vertex_casts_no_confirmation",
-    "a_cancelled_move_casts_no_confirmation",
-    "the_vote_of_a_lost_old_share_permits_no_discard",
-    "an_absent_share_is_not_called_erased",
-    "a_data_key_that_returns_after_its_erasure_is_destroyed",
-    "agreeing_on_the_reshare_releases_a_new_share_that_was_found_again",
-    "a_peer_that_missed_a_complete_reshare_erases_within_an_hour",
-    "an_order_waits_for_the_lease_of_a_crashed_worker",
+    "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost": Ending.NONE,
+    "a_response_ends_the_waiver_for_all_keys": Ending.NONE,
+    "a_stopped_vertex_casts_no_confirmation": Ending.SIGNATURE,
+    "a_cancelled_move_casts_no_confirmation": Ending.SIGNATURE,
+    "the_vote_of_a_lost_old_share_permits_no_discard": Ending.NONE,
+    "an_absent_share_is_not_called_erased": Ending.SIGNATURE,
+    "a_data_key_that_returns_after_its_erasure_is_destroyed": Ending.SIGNATURE,
+    "agreeing_on_the_reshare_releases_a_new_share_that_was_found_again": Ending.SIGNATURE,
+    "a_peer_that_missed_a_complete_reshare_erases_within_an_hour": Ending.FULL,
+    "an_order_waits_for_the_lease_of_a_crashed_worker": Ending.NONE,
 }
-assert HISTORIES.keys() >= IN_CI
+assert HISTORIES.keys() >= IN_CI.keys()
 
 
 @pytest.mark.parametrize(
     "name", [pytest.param(name, marks=() if name in IN_CI else pytest.mark.long) for name in HISTORIES]
 )
 def test_history_has_no_violation(simulator, name):
-    outcome = simulator.play(parse(HISTORIES[name]))
+    outcome = simulator.play_script(HISTORIES[name], IN_CI.get(name, Ending.FULL))
     assert outcome.violations == {}
     assert simulator.world.truth.attempts, "the history started no reshare"

@@ -6,19 +6,17 @@ Nothing here asks the product for an opinion. It only uses the product's decoder
 import base64
 import json
 import uuid
-from collections import Counter, defaultdict
+from collections import defaultdict
 from dataclasses import dataclass, field
 from pathlib import Path
 
 from django.conf import settings
 
+from keys.models import PartyIdentity
 from keys.shares.storage import share_aad
 from keystore import keystore
 from mpc.shares import Share
-from reshare.possession import messages
-
-FRESH = 120  # seconds for which an erasure may rely on a proof
-DAY = 86_400
+from tests.reshare.simulator.evidence import Evidence
 
 
 @dataclass
@@ -35,9 +33,11 @@ class StoredShare:
     key_file: Path
     content: bytes = field(repr=False)
     journal_file: Path
+    identity_file: Path | None
     pair_files: list
-    proved_at: float  # when its holder last posted a proof, or else sealed it
+    sealed_at: float
     lost_at: float | None = None  # when it last stopped being intact
+    is_released: bool = False  # its user has asked to delete it
     is_destroyed: bool = False  # the product has overwritten its data key
     was_absent: bool = False  # the product tried to, while the key was somewhere else
 
@@ -49,19 +49,25 @@ class StoredShare:
 
 @dataclass
 class Attempt:
-    """A reshare attempt. `votes` has the kind of each journaled vote by party."""
+    """A reshare attempt, with the parties that have journaled each step."""
 
     rid: bytes
     gid: bytes
     old: tuple
     needed: int  # confirmations
+    began_at: float
     digest: bytes | None = None
-    in_room: set = field(default_factory=set)
-    votes: dict = field(default_factory=dict)
-    intact_at_abort: set = field(default_factory=set)  # the parties that had their old shares when they voted to abort
-    accepts: dict = field(default_factory=dict)  # by party: the excuse for a loss that its accept causes, or None
+    dealers: set = field(default_factory=set)
+    stored: set = field(default_factory=set)
+    failed: set = field(default_factory=set)
+    votes: set = field(default_factory=set)  # each (party, kind). A party that has lost its journal can cast both
+    aborted_at: float | None = None
+    accepts: dict = field(default_factory=dict)  # by party, the result of `judge_accept`
     carriers: set = field(default_factory=set)  # the parties that have proposed it again, or answered that
-    is_overridden: bool = False
+
+    @property
+    def in_room(self):
+        return self.dealers | self.stored
 
     @property
     def is_committed(self):
@@ -71,19 +77,15 @@ class Attempt:
     def is_aborted(self):
         return len(self.old) - self.count("ABORTED") < self.needed
 
+    @property
+    def is_complete(self):
+        return len(self.accepts) >= self.needed
+
+    def voters(self, kind):
+        return {party for party, vote in self.votes if vote == kind}
+
     def count(self, kind):
-        return sum(1 for vote in self.votes.values() if vote == kind)
-
-
-@dataclass
-class Waiver:
-    """The waiver of a silent vertex. `rids` are the attempts that it can cover, or None for those of a move."""
-
-    at: str
-    holder: str
-    rids: set | None
-    proposed_at: float
-    approved_at: float
+        return len(self.voters(kind))
 
 
 @dataclass
@@ -95,27 +97,43 @@ class Truth:
     shares: dict = field(default_factory=dict)  # by party and gid
     attempts: dict = field(default_factory=dict)  # by rid, oldest first
     originals: dict = field(default_factory=dict)  # the content of each lost or damaged file that can come back
+    destroyed_files: set = field(default_factory=set)  # the intact files that the product has destroyed
     lost_disks: set = field(default_factory=set)
     damaged: set = field(default_factory=set)  # the vertices that have had a storage fault
     has_repairs: bool = False  # a lost file or disk has come back
     has_records: bool = False  # operators have recorded a vertex as lost, perhaps wrongly
     strangers: set = field(default_factory=set)  # the vertices without peers
     cancelled: dict = field(default_factory=dict)  # by room, the vertex that has cancelled its request
-    restored: set = field(default_factory=set)  # the vertices whose database was restored
-    set_back: dict = field(default_factory=lambda: defaultdict(list))  # by vertex, when its clock was set back
-    challenged: dict = field(default_factory=lambda: defaultdict(list))  # by party and digest, when it asked for proofs
-    posted: dict = field(default_factory=dict)  # when each challenge or report was first posted
-    responded: dict = field(default_factory=dict)  # by asking and responding vertex, the newest response that arrived
-    proposed: dict = field(default_factory=dict)  # by decision, the time of its first approval
-    waivers: list = field(default_factory=list)
+    restored: set = field(default_factory=set)  # the vertices whose database or shares were restored
+    evidence: Evidence = field(default_factory=Evidence)
     violations: dict = field(default_factory=dict)  # the details by signature
-    excuses: Counter = field(default_factory=Counter)
+    excuses: list = field(default_factory=list)
+    rescues: int = 0  # of keys that could sign in no other way
 
     def violate(self, signature, details):
         self.violations.setdefault(signature, f"at {settings.VERTEX_NAME}: {details}")
 
+    def excuse_or_violate(self, excuse, signature, share):
+        if excuse is None:
+            self.violate(signature, f"key {self.keys.index(share.public_key) + 1}")
+        else:
+            self.excuses.append(excuse)
+
     def is_intact(self, share):
         return share.vertex not in self.lost_disks and share.is_readable and share.journal_file.exists()
+
+    def is_lost(self, share):
+        """Return whether a fault or its user has taken a share away."""
+        return not self.is_intact(share) and (share.is_released or not share.is_destroyed)
+
+    def lost_at(self, share):
+        """Return the last time at which a share was intact."""
+        return self.time if share.lost_at is None else share.lost_at
+
+    def is_gone(self, party):
+        """Return whether a party can sign no message, because its disk or its identity key is lost."""
+        shares = [share for share in self.shares.values() if share.party == party]
+        return any(each.vertex in self.lost_disks or each.identity_file in self.originals for each in shares)
 
     def may_exist(self, share):
         """Return whether a share can be read now, or after its data key is brought back."""
@@ -126,6 +144,14 @@ class Truth:
 
     def new_shares(self, rid):
         return [share for share in self.shares.values() if share.rid == rid]
+
+    def attempts_of(self, key):
+        """Return the attempts to reshare the key with this number, oldest first."""
+        public_key = self.keys[key - 1]
+        return [each for each in self.attempts.values() if self.generation(each.gid)[0].public_key == public_key]
+
+    def is_replaced(self, gid):
+        return any(attempt.gid == gid and attempt.is_complete for attempt in self.attempts.values())
 
     def vertex_of(self, party):
         return next((share.vertex for share in self.shares.values() if share.party == party), None)
@@ -146,53 +172,30 @@ class Truth:
                 share.lost_at = self.time
 
     def find_shares(self):
-        """Decrypt and record the shares that the current vertex has sealed since the last call."""
-        root, known = Path(settings.VERTEX_KEYSTORE), {share.journal_file for share in self.shares.values()}
-        for file in sorted(set((root / "journal").glob("share.*")) - known):
-            entry = json.loads(keystore().journal.read(file.name.replace(".", "/")))
-            bound = share_aad(
-                key_id=uuid.UUID(entry["key_id"]), gid=bytes.fromhex(entry["gid"]), scheme=entry["scheme"]
-            )
-            share = Share.decode(keystore().keys.unwrap(entry["data_key"], base64.b64decode(entry["sealed"]), bound))
-            key_file, rid = root / "keys" / entry["data_key"], entry["extra"].get("rid")
-            self.shares[share.identity, share.gid] = StoredShare(
-                vertex=settings.VERTEX_NAME,
-                party=share.identity,
-                gid=share.gid,
-                rid=bytes.fromhex(rid) if rid else None,
-                public_key=share.public_key,
-                threshold=share.t,
-                parties=share.identities,
-                key_file=key_file,
-                content=key_file.read_bytes(),
-                journal_file=file,
-                pair_files=[root / "keys" / pair["data_key"] for pair in entry["pairs"]],
-                proved_at=self.time,
-            )
+        """Record the shares that the current vertex has sealed since the last call."""
+        known = {share.journal_file for share in self.shares.values()}
+        for file in sorted(set(Path(settings.VERTEX_KEYSTORE, "journal").glob("share.*")) - known):
+            self.find_share(file)
 
-    def see_posted(self, body):
-        """Record a challenge or report that the current vertex sends, in a room or in a letter."""
-        if b"possession" in body[:16] and body not in self.posted:
-            self.posted[body] = self.time
-            if isinstance(parsed := messages.parse(body), messages.Challenge):
-                self.challenged[parsed.party, parsed.digest].append(self.time)
-            elif parsed is not None and parsed.proof:
-                self.shares[parsed.party, parsed.gid].proved_at = self.time
-
-    def see_read(self, body):
-        """Record a response to a challenge of the current vertex."""
-        report = messages.parse(body) if body in self.posted else None
-        challenge = messages.parse(report.challenge) if isinstance(report, messages.Report) else None
-        if challenge is not None and self.vertex_of(challenge.party) == settings.VERTEX_NAME:
-            pair = settings.VERTEX_NAME, self.vertex_of(report.party)
-            self.responded[pair] = max(self.posted[body], self.responded.get(pair, 0.0))
-
-    def is_waived(self, at, share):
-        """Return whether two operators have waived a share's vertex during its present outage, and recently."""
-        return any(
-            (waiver.at, waiver.holder) == (at, share.vertex)
-            and (waiver.rids is None or share.rid in waiver.rids)
-            and self.responded.get((at, share.vertex), 0.0) < waiver.proposed_at
-            and (self.time < waiver.approved_at + DAY + 1 or max(self.set_back[at], default=0) > waiver.approved_at)
-            for waiver in self.waivers
+    def find_share(self, file):
+        """Decrypt and record the share in one of the current vertex's journal files. It may be a restored one."""
+        entry, keys = json.loads(keystore().journal.read(file.name.replace(".", "/"))), file.parent.with_name("keys")
+        bound = share_aad(key_id=uuid.UUID(entry["key_id"]), gid=bytes.fromhex(entry["gid"]), scheme=entry["scheme"])
+        share = Share.decode(keystore().keys.unwrap(entry["data_key"], base64.b64decode(entry["sealed"]), bound))
+        identity = PartyIdentity.objects.filter(public=share.identity).values_list("data_key", flat=True).first()
+        original = self.shares.get((share.identity, share.gid))
+        self.shares[share.identity, share.gid] = StoredShare(
+            vertex=settings.VERTEX_NAME,
+            party=share.identity,
+            gid=share.gid,
+            rid=original.rid if original else bytes.fromhex(entry["extra"].get("rid", "")) or None,
+            public_key=share.public_key,
+            threshold=share.t,
+            parties=share.identities,
+            key_file=keys / entry["data_key"],
+            content=(keys / entry["data_key"]).read_bytes(),
+            journal_file=file,
+            identity_file=keys / identity if identity else None,
+            pair_files=[keys / pair["data_key"] for pair in entry["pairs"]],
+            sealed_at=original.sealed_at if original else self.time,
         )

@@ -4,14 +4,14 @@ from audit.models import Decision, Deletion, Event
 from keys.models import Stop
 from reshare.evidence import acceptor_record
 from reshare.models import BulkDeletionItem, Reshare
-from tests.reshare.simulator.destruction import judge_accept
+from tests.reshare.simulator.destruction import judge_abort, judge_accept
 from tests.reshare.simulator.truth import Attempt
 
 
 def see_attempts(truth, described):
     """Record the parameters of the attempts that a vertex is working on."""
     for each in described:
-        attempt = truth.attempts.setdefault(each.rid, Attempt(each.rid, each.gid, each.old, each.d))
+        attempt = truth.attempts.setdefault(each.rid, Attempt(each.rid, each.gid, each.old, each.d, truth.time))
         attempt.digest = attempt.digest or each.digest
 
 
@@ -21,20 +21,25 @@ def see_journal(truth, party, gid):
     for receipt in sorted(record.issued, key=repr):
         if (attempt := truth.attempts.get(receipt.rid)) is None:
             continue
-        if receipt.kind == "STORED" or receipt.mode == "dealing":
-            attempt.in_room.add(party)
-        if receipt.mode == "carrying":
-            attempt.carriers.add(party)
-        if receipt.kind in ("CONFIRMED", "ABORTED") and party not in attempt.votes:
-            if receipt.kind == "ABORTED" and truth.is_intact(truth.shares[party, gid]):
-                attempt.intact_at_abort.add(party)
-            is_automatic = record.accepted is not None or record.deleted
-            if receipt.kind == "CONFIRMED" and not is_automatic and attempt.count("CONFIRMED") < attempt.needed:
-                _check_brakes(truth, attempt, party)
-            attempt.votes[party] = str(receipt.kind)
+        steps = {"STORED": attempt.stored, "FAILED": attempt.failed}
+        steps |= {"dealing": attempt.dealers, "carrying": attempt.carriers}
+        if (parties := steps.get(receipt.mode or receipt.kind)) is not None:
+            parties.add(party)
+        if receipt.kind in ("CONFIRMED", "ABORTED") and (party, receipt.kind) not in attempt.votes:
+            _see_vote(truth, attempt, party, str(receipt.kind), is_automatic=bool(record.accepted or record.deleted))
     attempt = truth.attempts.get(record.accepted.rid) if record.accepted else None
     if attempt is not None and party not in attempt.accepts:
         attempt.accepts[party] = judge_accept(truth, attempt, party)
+
+
+def _see_vote(truth, attempt, party, kind, *, is_automatic):
+    if kind == "ABORTED":
+        judge_abort(truth, attempt, party)
+    elif not is_automatic and not attempt.is_committed:
+        _check_brakes(truth, attempt, party)
+    attempt.votes.add((party, kind))
+    if attempt.is_aborted and attempt.aborted_at is None:
+        attempt.aborted_at = truth.time
 
 
 def _check_brakes(truth, attempt, party):

@@ -3,47 +3,53 @@
 As in production, a session continues only if the relay's news, a task or a sweep wakes it.
 """
 
-import copy
 import logging
+import shutil
 import sys
 import traceback
 from collections import Counter, defaultdict
 from contextlib import contextmanager
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from hashlib import shake_128
 from itertools import islice
 from pathlib import Path
 from types import SimpleNamespace
 
 from django.conf import settings
-from django.db import connection
+from django.db import connection, transaction
 
 from keys.accounts.operators import OperatorEntry, operator_ensure
 from keys.models import PartyIdentity
+from keys.sessions import relay_health
 from keys.shares.storage import ShareUnusable
-from keystore import KeystoreError
+from keystore import KeystoreError, KeystoreUnavailable
+from keystore.directory import Directory
 from keystore.files import FileKeys
 from node import jobs
 from node.news import handle_news
-from peers import delivery, ledger
+from peers import delivery
 from peers.letters import sending
+from peers.letters.envelope import Channel
 from peers.models import Peer
 from reshare.engine.step_runner import StepRunner
 from reshare.orders import moves
 from reshare.rule.steps import Journal
 from tests.audit.console import PASSWORD
+from tests.conftest import empty_tables
 from tests.life import RELAY, Killed
 from tests.reshare.ledger.sites import NAMES
-from tests.reshare.simulator import votes
+from tests.reshare.simulator import evidence, votes
+from tests.reshare.simulator.checkpoints import clear_vertex
 from tests.reshare.simulator.clocks import TICK, Clock, install_clock
 from tests.reshare.simulator.destruction import judging_destruction
-from tests.reshare.simulator.network import Network
+from tests.reshare.simulator.network import Network, bodies_in
 from tests.reshare.simulator.truth import Truth
 from vertex import liveness
 from vertex.celery import app
 
 OPERATORS = ("ann", "bob")
 MAX_ROUNDS = 150
+_KEYSTORE_CALLS = ("read", "exists", "names", "create", "replace", "update", "destroy")
 # These jobs have nothing to do with shares, and would only cost time.
 _UNRELATED = (
     "payment",
@@ -67,6 +73,7 @@ class Machines:
     used: set = field(default_factory=set)  # the others have nothing to sweep
     offline: set = field(default_factory=set)
     crashed: set = field(default_factory=set)  # these must restart when they return
+    locked_out: set = field(default_factory=set)  # these can't reach their keystores
     crash_in: dict = field(default_factory=dict)  # the steps of transitions until the crash
     offsets: dict = field(default_factory=lambda: dict.fromkeys(NAMES, 0.0))  # of the clocks, in seconds
     places: dict = field(default_factory=dict)  # how many keys a move or bulk deletion confirms at once
@@ -74,6 +81,8 @@ class Machines:
     late: list = field(default_factory=list)  # the requests for a reshare that users have yet to send
     rescued: dict = field(default_factory=dict)  # the files of rescue backups, by gid and party
     backups: dict = field(default_factory=dict)  # of the databases
+    exports: dict = field(default_factory=dict)  # the backup and the scheme of a share, by party and gid
+    relay_failures: dict = field(default_factory=dict)  # what `relay_health` remembers
 
 
 class SeededBytes:
@@ -96,30 +105,75 @@ class SeededBytes:
 
 
 class World:
-    """The simulated vertices. `transitions`, `reached` (actions) and `effects` count over all histories."""
+    """The simulated vertices, with their keystores in `folder`. The counters run over all histories."""
 
-    def __init__(self, sites, monkeypatch):
+    def __init__(self, sites, monkeypatch, folder):
         self.sites, self.machines, self.truth, self.clock = sites, Machines(), Truth(), Clock()
-        self.random, self.touched = SeededBytes(), set()
-        self.transitions, self.reached, self.effects = Counter(), Counter(), Counter()
-        self._usual_places, letterboxes = moves.AT_ONCE, {}
-        self.network = sites.vertex.relay = Network(
-            letterboxes, lambda body: self.truth.see_posted(body), lambda body: self.truth.see_read(body)
-        )
-        self._patch(monkeypatch)
-        for name in NAMES:
-            sites.become(name)
-            install_clock()
-            self.enter(name)
-            letterboxes |= dict.fromkeys(Peer.objects.values_list("letterbox", flat=True), name)
-            for operator in OPERATORS:
-                entry = OperatorEntry(username=operator, password=PASSWORD, groups=["approver"])
-                operator_ensure(entry=entry, actor="system")
+        self.folder, self.random, self.touched = folder, SeededBytes(), set()
+        self.transitions, self.reached, self.effects = Counter(), Counter(), Counter()  # `reached` has actions
+        self._usual_places, self._is_locked_out = moves.AT_ONCE, False
+        self.network = sites.vertex.relay = Network(self._see_posted, self._see_read)
+        self._installed, sites.keystores = sites.keystores, {name: str(folder / name) for name in NAMES}
         settings.VERTEX_TWO_PERSON = True
+        self._patch(monkeypatch)
+
+    def install(self):
+        """Prepare the empty vertices of `sites`. A world that loads a checkpoint doesn't need this."""
+        for name in NAMES:
+            shutil.copytree(self._installed[name], self.folder / name)
+            self.sites.become(name)
+            install_clock()
+            self._add_operators(name)
+        self._find_letterboxes()
+
+    def _add_operators(self, name):
+        self.enter(name)
+        for operator in OPERATORS:
+            entry = OperatorEntry(username=operator, password=PASSWORD, groups=["approver"])
+            operator_ensure(entry=entry, actor="system")
+
+    def _find_letterboxes(self):
+        self.network.traffic.letterboxes.clear()
+        for name in NAMES:
+            self.enter(name)
+            self.network.traffic.letterboxes |= dict.fromkeys(Peer.objects.values_list("letterbox", flat=True), name)
+
+    def end_peerings(self):
+        """Remove the peerings of the vertices that are strangers."""
+        for name in NAMES if self.truth.strangers else ():
+            self.enter(name)
+            with transaction.atomic():
+                for peer in Peer.objects.select_for_update():
+                    if self.truth.strangers & {name, peer.name}:
+                        peer.delete()
+
+    def replace_vertex(self, name):
+        """Put a new, empty vertex in the place of one whose storage is gone for good. It gets the same peers."""
+        truth, machines = self.truth, self.machines
+        clear_vertex(self, name)
+        self.enter(name)
+        empty_tables()
+        truth.date_losses()
+        for file in [file for file in truth.originals if file.is_relative_to(self.folder / name)]:
+            del truth.originals[file]
+        for vertices in (truth.lost_disks, machines.locked_out):
+            vertices.discard(name)
+        machines.backups.pop(name, None)
+        self._add_operators(name)
+        self.sites.exchange_cards(name)
+        self.end_peerings()
+        self._find_letterboxes()
+        self.restart(name, is_restored=True)
+
+    def _see_posted(self, body):
+        evidence.see_posted(self.truth, body)
+
+    def _see_read(self, body):
+        evidence.see_read(self.truth, body)
 
     def _patch(self, monkeypatch):
         destroy, run_step = FileKeys.destroy, StepRunner.run_step
-        send_letter, handle_letter = ledger.send_if_possible, delivery._handle
+        write_letter, handle_letter = Channel.write, delivery._handle
 
         def judged_destroy(keys, ref):
             with judging_destruction(self.truth, ref):
@@ -135,32 +189,46 @@ class World:
                 votes.see_journal(self.truth, view.me, view.gid)
             self._count_down_to_crash()
 
-        def watched_send(name, content, **options):
-            for body in getattr(content, "possession", ()):
-                self.truth.see_posted(body)
-            return send_letter(name, content, **options)
+        def watched_write(channel, content, *, now):
+            for body in bodies_in(content):
+                self._see_posted(body)
+            return write_letter(channel, content, now=now)
 
         def watched_handle(received):
-            for body in getattr(received.content, "possession", ()):
-                self.truth.see_read(body)
+            received = replace(received, content=self.network.carry(received.content))
+            for body in bodies_in(received.content):
+                self._see_read(body)
             handle_letter(received)
 
         def send_task(name, args=(), countdown=0, **options):
             task = (self.truth.time + countdown if countdown else 0, name, list(args))
             if task not in (queued := self.machines.tasks[settings.VERTEX_NAME]):
                 queued.append(task)
+            self.sites.vertex.tasks[:] = [task[1:]]  # for the helpers that run the last task themselves
 
         monkeypatch.setattr(FileKeys, "destroy", judged_destroy)
         monkeypatch.setattr(StepRunner, "run_step", watched_step)
-        monkeypatch.setattr(ledger, "send_if_possible", watched_send)
+        monkeypatch.setattr(Channel, "write", watched_write)
         monkeypatch.setattr(delivery, "_handle", watched_handle)
         monkeypatch.setattr(app, "send_task", send_task)
         monkeypatch.setattr(moves, "AT_ONCE", moves.AT_ONCE)
         monkeypatch.setattr("os.urandom", self.random.read)
         monkeypatch.setattr("django.utils.timezone.now", self.clock.now)
         monkeypatch.setattr("peers.ledger.time", SimpleNamespace(time=self.clock.time))
+        monkeypatch.setattr(relay_health, "time", SimpleNamespace(monotonic=lambda: self.truth.time))
+        monkeypatch.setattr(relay_health, "_store", relay_health._Store())
         monkeypatch.setattr(sending, "_skipped_until", {})
         monkeypatch.setattr(logging.root, "handlers", [_LoggedErrors(self)])
+        for name in _KEYSTORE_CALLS:
+            monkeypatch.setattr(Directory, name, self._unless_locked_out(getattr(Directory, name)))
+
+    def _unless_locked_out(self, method):
+        def call(*arguments, **options):
+            if self._is_locked_out:
+                raise KeystoreUnavailable("the keystore doesn't respond")
+            return method(*arguments, **options)
+
+        return call
 
     def _count_down_to_crash(self):
         name, crash_in = settings.VERTEX_NAME, self.machines.crash_in
@@ -174,12 +242,18 @@ class World:
     def online(self):
         return [name for name in NAMES if name not in self.machines.offline | self.truth.lost_disks]
 
+    @property
+    def working(self):
+        """The vertices that are online and reach their keystores."""
+        return [name for name in self.online if name not in self.machines.locked_out]
+
     def enter(self, name):
         """Make the process this vertex, a moment later than before."""
         self.sites.become(name)
         self.truth.time += TICK
         self.clock.set(self.truth.time + self.machines.offsets[name])
         moves.AT_ONCE = self.machines.places.get(name, self._usual_places)
+        relay_health._store.failures = self.machines.relay_failures
 
     @contextmanager
     def process(self, name):
@@ -187,6 +261,7 @@ class World:
         self.enter(name)
         self.touched.add(name)
         self.machines.used.add(name)
+        self._is_locked_out = name in self.machines.locked_out
         try:
             yield
         except Killed:
@@ -194,6 +269,7 @@ class World:
             self.machines.crashed.add(name)
         except Exception as error:
             self.see_error(error)
+        self._is_locked_out = False
         connection.close()
 
     def see_error(self, error):
@@ -222,10 +298,11 @@ class World:
     def _work(self, name):
         """Give a vertex its news and letters, and run its tasks. Return whether there were any."""
         traffic, news, letters = self.network.traffic, [], []
-        if name not in self.online:
+        if name not in self.online or name in traffic.cut:
             traffic.letters.pop(name, None)  # the relay keeps a letter only for seconds
+        if name not in self.online:
             return False
-        if name not in traffic.deaf:
+        if name not in traffic.deaf | traffic.cut:
             news, letters = traffic.news.pop(name, []), traffic.letters.pop(name, [])
         if news:
             with self.process(name):
@@ -254,8 +331,12 @@ class World:
             self.sweep(name, housekeeping=seconds >= 30)
         self.settle()
 
-    def restart(self, name):
+    def restart(self, name, *, is_restored=False):
         """Start a vertex's processes again. They have lost their tasks, and first compare database and keystore."""
+        if is_restored:
+            self.truth.restored.add(name)
+            ordered = self.truth.evidence.ordered
+            self.truth.evidence.ordered = {place: time for place, time in ordered.items() if place[0] != name}
         self.machines.crashed.discard(name)
         self.machines.offline.discard(name)
         self.machines.tasks[name] = [(0, "reshare.reconcile", [])]
@@ -274,37 +355,3 @@ class _LoggedErrors(logging.Handler):
         has_traceback = record.exc_info or (isinstance(record.msg, dict) and "exception" in record.msg)
         if has_traceback and isinstance(error := sys.exception(), Exception):
             self._world.see_error(error)
-
-
-class Checkpoint:
-    """A copy of a world at rest, so that histories with the same first steps run them only once."""
-
-    def __init__(self, world):
-        self._databases = {name: world.sites.copy_database(name) for name in NAMES}
-        self._files = {file: file.read_bytes() for file in _keystore_files(world)}
-        self._state = copy.deepcopy((world.machines, world.truth, world.network.rooms, world.network.traffic))
-
-    def load(self, world):
-        world.machines, world.truth, world.network.rooms, world.network.traffic = copy.deepcopy(self._state)
-        for file in _keystore_files(world):
-            file.unlink()
-        for file, content in self._files.items():
-            write_private(file, content)
-        redis = liveness.connection()
-        for name in NAMES:
-            world.sites.load_database(name, self._databases[name])
-            if names := redis.keys(f"{name}:*"):
-                redis.delete(*names)
-            liveness.set_reconciled(True)
-
-
-def _keystore_files(world):
-    roots = map(Path, world.sites.keystores.values())
-    return [
-        file for root in roots for part in ("keys", "journal") for file in (root / part).iterdir() if file.is_file()
-    ]
-
-
-def write_private(file, content):
-    file.touch(mode=0o600)
-    file.write_bytes(content)
