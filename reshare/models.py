@@ -206,6 +206,11 @@ class Reshare(models.Model):
         return uuid.uuid5(self.id, "new share")
 
     @property
+    def may_complete(self) -> bool:
+        """Whether the new shares can still become active. After a lie, an aborted attempt can be committed too."""
+        return self.state in self.OPEN or (self.state == self.State.ABORTED and self.committed_at is not None)
+
+    @property
     def key_title(self) -> str:
         """The name of the key that is reshared."""
         share = self.old_share or self.new_share

@@ -45,7 +45,8 @@ def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
     stored = {bytes(challenge.party): challenge for challenge in topic.challenges()}
     own = stored.pop(topic.me, None)
     # The row's state lags behind the steps, which may just have discarded the share of an aborted attempt.
-    is_open = row.state in Reshare.OPEN and rid not in snapshot.view.facts.aborted
+    facts = snapshot.view.facts
+    is_open = row.may_complete and (rid not in facts.aborted or rid in facts.committed)
     due = due_among(stored.values(), topic, snapshot.now) if is_open else []
     has_news = is_open and _vouch_for_new(topic, snapshot, due)
     snapshot.holders[rid] = snapshot.new_holders(rid, records_of_new(row))

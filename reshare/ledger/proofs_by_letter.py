@@ -62,7 +62,7 @@ class Correspondence:
         holders = defaultdict[bytes, set[bytes]](set, {self._gid: set()})
         for row in self._rows:
             holders[self._gid].update(map(bytes.fromhex, row.old_parties))
-            if row.digest is not None and row.state in Reshare.OPEN:
+            if row.digest is not None and row.may_complete:
                 holders[bytes(row.digest)].update(map(bytes.fromhex, row.new_parties))
         return holders
 
@@ -98,7 +98,7 @@ def _topics_of_parties(gids: Collection[bytes]) -> Iterator[list[Topic]]:
     for row in Reshare.objects.filter(gid__in=gids).select_related("identity", "session").defer("hellos"):
         attempts[row.identity_id, bytes(row.gid or b"")].append(row)
     for rows in attempts.values():
-        described = [row for row in rows if row.digest is not None and row.state in Reshare.OPEN]
+        described = [row for row in rows if row.digest is not None and row.may_complete]
         yield [old_topic(rows), *map(new_topic, described)]
     shares = KeyShare.objects.filter(gid__in=gids, state__in=OLD_STATES).select_related("identity")
     for share in shares.defer("sealed_share"):

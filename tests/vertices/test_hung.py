@@ -120,10 +120,11 @@ def test_key_survives_a_party_that_confirms_and_aborts(cluster: Cluster, parties
     new = reshared([a, b, c], 2)
     rid = rid_of(a, new[0])
     confirmed, failed, aborted = false_receipts(cluster.vertices[2], rid, "CONFIRMED", "FAILED", "ABORTED")
+    vote(a, "confirm-deletion")
+    until(lambda: about(a, rid)["confirmed"], 1)
     cluster.vertices[1].kill("worker")
     try:
         assert a.user.ok(f"POST /reshares/{rid}/receipts", {"receipts": [confirmed]})["new"] == 1
-        vote(a, "confirm-deletion")
         until(lambda: key_state(a, a.key_id), "erased")
         assert b.user.ok(f"POST /reshares/{rid}/receipts", {"receipts": [failed, aborted]})["new"] == 2
     finally:
@@ -131,7 +132,7 @@ def test_key_survives_a_party_that_confirms_and_aborts(cluster: Cluster, parties
     for party in (a, b):
         until(lambda party=party: "two_faces" in about(party, rid)["alarms"], True)
         assert {named for named, *_ in about(party, rid)["conflicts"]} == {c.keygen_id}
-    assert key_state(b, b.key_id) == "active", "the attempt is aborted for B and committed for A"
+    until(lambda: key_state(b, b.key_id), "active")  # the attempt is aborted for B, and committed for A
     assert {key_state(party, party.key_id) for party in new[:2]} <= {"quarantined", "parked"}, (
         "no new share may be destroyed"
     )
