@@ -46,6 +46,7 @@ class Exemption:
     rids: set
     proposed_at: float
     approved_at: float
+    is_recorded: bool = False  # operators have recorded the holder as lost, which no response takes back
 
 
 @dataclass
@@ -197,7 +198,7 @@ def _is_exempt(truth, share, rid, exemptions, responded_at):
     return any(
         (each.at, each.holder) == (settings.VERTEX_NAME, share.vertex)
         and rid in each.rids
-        and responded_at < each.proposed_at
+        and (each.is_recorded or responded_at < each.proposed_at)
         and _age(truth, each.approved_at, until=truth.time) < DAY + 1
         for each in exemptions
     )

@@ -16,7 +16,7 @@ from keys.models import Stop
 from keys.receipts.receipts import Bundle
 from keys.safeguards import stopping
 from keys.shares.bans import open_bans
-from mpc.identity import decode_keygen_id, encode_keygen_id
+from mpc.identity import decode_keygen_id
 from peers.models import Plan
 from peers.plans.orders import plan_cancel
 from reshare.ledger import files
@@ -129,8 +129,7 @@ def approve(world, *, at, what, key=1, row=0, operators=2, blindly=0):
         if what == "waive":
             world.truth.evidence.waivers += _exemptions(world.truth, reshare, decision, silent)
         elif what == "override":
-            named = _named_vertices(world.truth, reshare, decision)
-            world.truth.evidence.overrides += _exemptions(world.truth, reshare, decision, named)
+            world.truth.evidence.overrides += _overrides(world.truth, reshare, decision)
         elif what in ("deletion", "discard"):
             _see_order(world.truth, reshare.rid)
         return promise
@@ -149,10 +148,13 @@ def _exemptions(truth, row, decision, holders):
     return [Exemption(settings.VERTEX_NAME, holder, rids, proposed_at, truth.time) for holder in holders]
 
 
-def _named_vertices(truth, row, decision):
-    """Return the vertices of the old holders that operators have read about in a decision's statement."""
-    old = truth.generation(bytes(row.gid))
-    return sorted({share.vertex for share in old if encode_keygen_id(share.party) in str(decision.statement)})
+def _overrides(truth, row, decision):
+    """Return an override for the vertex of each old holder that operators have read about in the statement."""
+    named = decision.statement["losses"]
+    overrides = _exemptions(truth, row, decision, [truth.vertex_of(decode_keygen_id(x["keygen_id"])) for x in named])
+    for override, holder in zip(overrides, named, strict=True):
+        override.is_recorded = holder["cause"] == "recorded"
+    return overrides
 
 
 def _silent_vertices(truth, row):

@@ -98,11 +98,10 @@ ERASING = {
     "a_waiver_from_the_future_has_expired": f"""{TWO}
         go_offline at=d
         look at=a
-        wait seconds=20
+        wait seconds=100
         approve at=a what=waive
-        step_clock at=a seconds=-3600
+        step_clock at=a seconds=-60
         approve at=a what=deletion
-        wait seconds=20
         expect confirmed=-
     """,
 }
@@ -163,7 +162,7 @@ ABORTING = {
         come_back at=d
         expect old=a new=d
     """,
-    "a_holder_without_a_row_answers_by_letter": f"""{TWO}
+    "a_restored_holder_proves_its_old_share_by_letter": f"""{TWO}
         wait seconds=130
         restore_database at=b
         reject at=a
@@ -178,13 +177,20 @@ ABORTING = {
         reject at=a
         expect aborted=-
     """,
-    "an_override_ends_when_its_holder_responds": f"""{STAYING}
-        record at=a holder=b what=vertex_lost
-        approve at=a what=override
-        look at=a
-        lose_disk at=b
+    "an_override_ends_for_the_whole_move_when_its_silent_holder_responds": """
+        create_keys holders=ab keys=2
+        set_places at=abcd places=0
+        move to=ad keys=12
+        go_offline at=b
         reject at=a
-        expect aborted=-
+        wait seconds=20
+        approve at=a what=override
+        come_back at=b
+        lose_disk at=b
+        reject at=a key=2
+        wait seconds=20
+        expect aborted=a
+        expect aborted=- key=2
     """,
     "an_override_asks_first_and_ends_when_another_holder_is_silent": f"""{THREE}
         lose at=a share=old

@@ -214,6 +214,15 @@ HISTORIES = {
         come_back at=b
         approve what=carry at=b
     """,
+    # Seed 3, on 0.7.0
+    "holders_that_were_all_restored_exchange_their_receipts": """
+        create_keys holders=ab
+        reshare to=ab
+        go_offline at=b
+        restore_database at=a
+        restore_database at=b
+        lose at=b share=old
+    """,
 }
 # The histories that run in CI, with the shortest ending that shows their fault. The others take several seconds each,
 # and either check no guard or have a shorter history in test_guards.py or a direct test in tests/reshare/possession.
@@ -228,6 +237,7 @@ IN_CI = {
     "agreeing_on_the_reshare_releases_a_new_share_that_was_found_again": Ending.SIGNATURE,
     "a_peer_that_missed_a_complete_reshare_erases_within_an_hour": Ending.FULL,
     "an_order_waits_for_the_lease_of_a_crashed_worker": Ending.NONE,
+    "holders_that_were_all_restored_exchange_their_receipts": Ending.SIGNATURE,
 }
 assert HISTORIES.keys() >= IN_CI.keys()
 
