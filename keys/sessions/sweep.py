@@ -28,6 +28,9 @@ from vertex.errors import ApiError
 log = structlog.get_logger()
 State = ProtocolSession.State
 AT_ONCE = 200  # maximum number of begun sessions that one sweep continues
+# Polls of settling sessions fill the workers' queue only up to this length. On slow workers, hundreds of them would
+# delay the sessions that have news until their proofs of possession have expired.
+POLLS_UP_TO = 30
 
 
 def _end_overdue_sessions() -> int:
@@ -44,6 +47,16 @@ def _end_overdue_sessions() -> int:
         error = missing_parties_error(session)
         session_fail(session_id=session.id, error=error, actor="system", cause=error.cause)
     return len(sessions)
+
+
+def _without_surplus_polls(sessions: list[ProtocolSession]) -> list[ProtocolSession]:
+    """Leave out the polls for which the workers have no time. They stay due, and one always passes."""
+    polls = [each for each in sessions if each.state == State.SETTLING and not each.woken and each.lease_until is None]
+    if len(polls) < 2:
+        return sessions
+    queued = ProtocolSession.objects.filter(finished_at=None, state=State.SETTLING, woken=True).count()
+    surplus = set(polls[max(1, POLLS_UP_TO - queued) :])
+    return [session for session in sessions if session not in surplus]
 
 
 def queue_woken_sessions() -> None:
@@ -72,7 +85,7 @@ def sweep() -> int:
     # While no worker takes tasks, each sweep would add the same ones again until Redis is full.
     may_send_tasks = backlog() < AT_ONCE
     # Take some at random. In a fixed order, the many waiting sessions of one user could keep all others out.
-    for session in unfinished.filter(stale).order_by("?")[:AT_ONCE]:
+    for session in _without_surplus_polls(list(unfinished.filter(stale).order_by("?")[:AT_ONCE])):
         too_late = session.state == State.JOINING and session.deadline < clock.now()  # no worker may claim it any more
         if too_late or (session.state == State.RUNNING and not is_replayed(session)):
             end_lost_session(session)

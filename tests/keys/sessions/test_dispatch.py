@@ -4,6 +4,7 @@ from functools import partial
 from uuid import uuid4
 
 import pytest
+from django.db.models.functions import Now
 
 from keys.models import ProtocolSession
 from keys.sessions import dispatch, sweep, turns
@@ -62,6 +63,14 @@ def test_sweep_adds_no_tasks_to_a_queue_that_no_worker_takes(keygens, monkeypatc
     for _ in range(5):
         sweep.sweep()
     assert dispatch.backlog() == sweep.AT_ONCE
+
+
+@pytest.mark.parametrize(("limit", "woken"), [(2, 2), (1, 1), (0, 1)])
+def test_sweep_polls_only_as_many_settling_sessions_as_workers_have_time_for(keygens, monkeypatch, limit, woken):
+    monkeypatch.setattr(sweep, "POLLS_UP_TO", limit)
+    keygens.update(state="settling", woken=False, poll_at=Now())
+    sweep.sweep()
+    assert keygens.filter(woken=True).count() == woken
 
 
 def test_reserved_threads_run_no_session_and_waiting_sessions_are_queued_again(vertex, monkeypatch):
