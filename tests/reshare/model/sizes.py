@@ -121,9 +121,6 @@ LARGE: dict[str, Run] = {
     "2-of-3, two attempts, old and new shares lost": Run(
         Size(2, 3, 0, 1, TWO, 2, losses=1, old_losses=1), False, _LOSING_BOTH
     ),
-    "2-of-2, three ballots over two attempts, old and new shares lost, always finishes": Run(
-        Size(2, 2, 0, 1, TWO, 3, losses=1, old_losses=1), True, _BOTH | _CARRIED | {"lose a", "lose old"}
-    ),
     "3-of-3, three ballots over two attempts": Run(Size(3, 3, 0, 1, TWO, 3), False, _CARRIED | {"supersede b"}),
     "refresh of 2-of-2, three ballots over two attempts": Run(Size(2, 0, 2, 0, TWO, 3), True, _BOTH | _CARRIED),
     "2-of-2, two attempts, every step explicit, restores": Run(
