@@ -1,12 +1,11 @@
 """The time and CPU with which a large move cleans up after its deadline, on workers with a tenth of a core each.
 
-Every old share has a backup whose destruction nobody states, so the move of 2-of-3 Ed25519 keys deals and then waits.
-The databases' times are then set back by a week. The workers are throttled as in `throttled`.
+Every old share has the record of a backup, whose destruction nobody states. So the move of 2-of-3 Ed25519 keys deals,
+and then waits. The databases' times are then set back by a week, and the workers throttled as in `throttled`.
 """
 
 import time
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 
@@ -25,16 +24,6 @@ KEYS = 250
 POLL = 5.0  # seconds
 
 
-class BackedUpCluster(Cluster):
-    """A cluster whose shares can be backed up."""
-
-    def settings_of(self, name: str) -> dict[str, str]:
-        return {"VERTEX_BACKUP": "encrypted", "VERTEX_BACKUP_PUBLIC_KEY": "09" + "00" * 31}
-
-
-CLUSTER = BackedUpCluster
-
-
 def measure(cluster: Cluster) -> Iterator[Figure]:
     """Yield the seconds until no vertex has a new share or a session left. Raise RuntimeError if that stalls."""
     vertices = cluster.vertices[:PARTIES]
@@ -42,8 +31,8 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
     keys, since = bulk_moves.generate(vertices[:3], "ed25519", KEYS), datetime.now(UTC)
     with ExitStack() as stack:
         databases = [stack.enter_context(psycopg.connect(each.database_url, autocommit=True)) for each in vertices]
-        for vertex, database in zip(vertices[:3], databases, strict=False):
-            _back_up(vertex, database)
+        for database in databases:
+            queries.record_exports(database)
         user = stack.enter_context(closing(Caller(vertices[0].url, keys.api_key)))
         user.start("/moves", {"from": vertices[2].name, "to": vertices[3].name})
         _deal(vertices, databases, since)
@@ -57,12 +46,6 @@ def measure(cluster: Cluster) -> Iterator[Figure]:
         if any(queries.active_keys(database) != keys.public_keys for database in databases[:3]):
             raise RuntimeError("Not all old shares are active again.")
         yield Figure("clean-up after a move's deadline", time.monotonic() - began, "s", None, more)
-
-
-def _back_up(vertex: Vertex, database: queries.Connection) -> None:
-    say(f"backing up the shares of {vertex.name}")
-    with ThreadPoolExecutor(4) as pool:
-        list(pool.map(lambda share: call(vertex, f"POST /keys/{share}/backup", {}), queries.active_shares(database)))
 
 
 def _deal(vertices: Sequence[Vertex], databases: Sequence[queries.Connection], since: datetime) -> None:

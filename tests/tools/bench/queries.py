@@ -395,9 +395,12 @@ class _Copier:
         )
 
 
-def active_shares(connection: Connection) -> list[str]:
-    """Return the key ids of a vertex's shares that can sign."""
-    return [key_id for (key_id,) in connection.execute("SELECT id::text FROM keys_keyshare WHERE state = 'active'")]
+def record_exports(connection: Connection) -> None:
+    """Record a backup of each active share. Real ones would add the letters about their ledger entries."""
+    connection.execute("""
+        INSERT INTO keys_shareexport (share_id, caller, kind, created_at)
+        SELECT id, 'admin', 'backup', now() FROM keys_keyshare WHERE state = 'active'
+    """)
 
 
 def ready_deletions(connection: Connection) -> int:
