@@ -5,7 +5,7 @@ record as lost those that are gone for good.
 """
 
 from audit.holdings import LONGEST_PAUSE
-from keys.models import PartyIdentity
+from keys.models import KeyShare, PartyIdentity
 from mpc.identity import decode_keygen_id
 from reshare.models import Reshare
 from reshare.status.observing import situation_of
@@ -16,7 +16,7 @@ from tests.reshare.simulator.steps import reshare_of, reshares_of
 MAX_ROUNDS = 12  # a file there and back, each waiver, a repair and its confirmation can need a round of their own
 _ADVISE_REJECTION = (Phase.OUTBID, Phase.TOO_FEW_NEW_SHARES)
 _DECISIONS = {Action.AGREE: "agree", Action.CONFIRM: "deletion", Action.WAIVE: "waive", Action.CARRY: "carry"}
-_OTHER_PAGES = ("start", "let_act", "move", "lift_bans")  # those of the vertex, the key and the move
+_OTHER_PAGES = ("start", "move", "lift_bans")  # those of the vertex, the key and the move
 
 
 def rounds(world):
@@ -32,7 +32,7 @@ def rounds(world):
 
 
 def _progress(world):
-    return world.transitions.total(), [world.reached[kind] for kind in (*_DECISIONS.values(), *_OTHER_PAGES)]
+    return world.transitions.total(), [world.reached[kind] for kind in (*_DECISIONS.values(), *_OTHER_PAGES, "let_act")]
 
 
 def follow_pages(world, key):
@@ -42,12 +42,22 @@ def follow_pages(world, key):
             for offered in steps:
                 if offered.name == "start" or dict(offered.arguments).get("key", 1) == key:
                     offered.run(world)
+        _let_restored_shares_act(world, name, key)
     for name in world.online:
         world.enter(name)
         for number, row in enumerate(reshares_of(world, key)):
             if row.ended_at is None:
                 _follow_page(world, at=name, key=key, row=number)
     world.wait(61)
+
+
+def _let_restored_shares_act(world, name, key):
+    """Agree on the key's page, which also shows a restored share whose vertex knows no reshare."""
+    with world.process(name):
+        suspended = KeyShare.objects.filter(public_key=world.truth.keys[key - 1], suspended=KeyShare.RESTORED)
+        for share_id in suspended.order_by("created_at").values_list("id", flat=True):
+            operators.approve_subject(world, "let_act", share_id)
+    world.settle()
 
 
 def _situation(world, *, at, key, row):

@@ -95,7 +95,7 @@ HISTORIES = {
         wait seconds=130
     """,
     # Seed 3164 on 0.6.0
-    "new_shares_that_cannot_become_active_can_be_rescued": """
+    "the_loss_of_a_remaining_holder_does_not_strand_the_key": """
         create_keys holders=ab
         reshare to=abd
         wait seconds=130
