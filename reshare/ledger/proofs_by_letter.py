@@ -49,7 +49,7 @@ class Correspondence:
         for challenge in self._challenges:
             asker, is_own = bytes(challenge.party), challenge.asked_at is not None
             holders = self._holders[bytes(challenge.subject)] - set(map(bytes.fromhex, challenge.carried_answers))
-            if asker not in parties and ((is_own and has_no_room) or holders & parties & self._unreached):
+            if (is_own and has_no_room) or (asker not in parties and holders & parties & self._unreached):
                 yield bytes(challenge.message or b"")
             if challenge.letters and challenge.answer and (asker in parties or has_no_room):
                 yield bytes(challenge.answer)
