@@ -95,13 +95,13 @@ def take_due(limit: int, *, later: Iterable[Any] = ()) -> list[tuple[UUID, bytes
     return sorted(set(due))
 
 
-def compare_soon(key_id: UUID, origin: bytes) -> None:
-    """Restart the comparisons of one generation's holdings with peers, from the shortest pause."""
+def compare_soon(key_id: UUID, origin: bytes, *, restart: bool = True) -> None:
+    """Have one generation's holdings compared with peers soon. With `restart`, the pauses begin at the shortest."""
     rows = Holding.objects.filter(key_id=key_id, origin=origin, ended_at=None)
     with transaction.atomic():
         free = list(rows.select_for_update(skip_locked=True, no_key=True).values_list("pk", flat=True))
         soon = Now() + timedelta(seconds=SHORTEST_PAUSE)
-        rows.filter(pk__in=free).update(changed_at=Now(), due_at=Least("due_at", soon))
+        rows.filter(pk__in=free).update(changed_at=Now() if restart else F("changed_at"), due_at=Least("due_at", soon))
 
 
 def keys_by_urgency(later_keys: Mapping[UUID, UUID]) -> QuerySet[Holding, dict[str, Any]]:

@@ -25,7 +25,7 @@ from django.db.models.functions import Least, Now
 
 from audit.holdings import standing, take_due
 from audit.models import Holding, Kit
-from keys.models import KeyShare
+from keys.models import KeyShare, ProtocolSession
 from keys.shares.generations import present_share
 from peers.letters.kinds import MAX_LISTED, MAX_POSSESSION, LedgerEvidence, WhichParties
 from peers.letters.opening import ReceivedLetter
@@ -46,6 +46,7 @@ from vertex.liveness import reconciled
 from vertex.scheduling import claim_due
 
 _AT_ONCE = 40  # holdings of one sweep
+_BEHIND = 5  # sessions with news, from which holdings wait
 _LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
 _LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once more
 _LEFT_TO_ROOM = timedelta(minutes=10)  # how long a reshare counts as new
@@ -54,9 +55,21 @@ _A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a dig
 
 def sweep(*, has_peers: bool = True) -> None:
     """Have a worker check the holdings and kits that are due. Kits stay due until there is a peer."""
+    if _are_workers_behind():
+        return
     holdings = take_due(_AT_ONCE, later=_being_reshared())
     if due := sorted({*holdings, *(_take_due_kits(_AT_ONCE) if has_peers else ())}):
         enqueue(ledger_task, [(str(key_id), gid.hex()) for key_id, gid in due])
+
+
+def _are_workers_behind() -> bool:
+    """Return whether several rooms have news that no worker has handled yet.
+
+    When a large move's deadline passes, all its holdings fall due. Comparing them would keep slow workers from the
+    proofs that end them.
+    """
+    with_news = ProtocolSession.objects.filter(finished_at=None, state="settling", woken=True, poll_at=None)
+    return with_news[:_BEHIND].count() == _BEHIND
 
 
 def _being_reshared() -> QuerySet[Reshare, Any]:

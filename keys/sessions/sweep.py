@@ -50,11 +50,16 @@ def _end_overdue_sessions() -> int:
 
 
 def _without_surplus_polls(sessions: list[ProtocolSession]) -> list[ProtocolSession]:
-    """Leave out the polls for which the workers have no time. They stay due, and one always passes."""
-    polls = [each for each in sessions if each.state == State.SETTLING and not each.woken and each.lease_until is None]
+    """Leave out the settling sessions for which the workers have no time. They stay due, and one always passes.
+
+    A woken session counts like a poll, because its task is probably still queued. It is only known to be lost if no
+    worker runs any such session.
+    """
+    polls = [each for each in sessions if each.state == State.SETTLING and each.lease_until is None]
     if len(polls) < 2:
         return sessions
-    queued = ProtocolSession.objects.filter(finished_at=None, state=State.SETTLING, woken=True).count()
+    settling = ProtocolSession.objects.filter(finished_at=None, state=State.SETTLING)
+    queued = settling.filter(woken=True).count() if settling.filter(lease_until__gt=Now()).exists() else 0
     surplus = set(polls[max(1, POLLS_UP_TO - queued) :])
     return [session for session in sessions if session not in surplus]
 

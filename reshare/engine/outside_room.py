@@ -46,23 +46,31 @@ def pass_on_receipts(snapshot: Snapshot) -> None:
     """Tell peers about the new receipts of each attempt that has a party outside its room, or may have."""
     for rid, row in snapshot.rows.items():
         known = sum(1 for receipt in snapshot.signed if receipt.subject == rid)
-        if known != row.receipts_passed_on and _needs_letters(row, snapshot):
+        if known == row.receipts_passed_on:
+            continue
+        if _has_party_outside(row, snapshot):
             # Until an absent holder has responded, a short delay lets a prompt reshare end without any letter.
             has_responded = not outside_parties(row).isdisjoint(map(bytes.fromhex, row.reached + row.outside))
             tell_peers(row.identity_id, snapshot.view.gid, at_once=row.session_id is None or has_responded)
-            Reshare.objects.filter(id=row.id).update(receipts_passed_on=known)
-            row.receipts_passed_on = known
+        elif _may_have_party_outside(row, snapshot):
+            compare_soon(row.identity_id, snapshot.view.gid, restart=row.state == State.COMMITTED)
+        else:
+            continue
+        Reshare.objects.filter(id=row.id).update(receipts_passed_on=known)
+        row.receipts_passed_on = known
 
 
-def _needs_letters(row: Reshare, snapshot: Snapshot) -> bool:
-    is_stored = row.rid in snapshot.view.facts.stored
+def _has_party_outside(row: Reshare, snapshot: Snapshot) -> bool:
     if row.session_id is None:  # after a restore, this party has only its own receipts
         return row.digest is not None
-    if is_stored and outside_parties(row):
-        return True
-    # For overdue votes it is enough to start the letters, which then repeat by themselves.
-    may_be_lost = row.state == State.COMMITTED or (row.state == State.VOTING and not row.receipts_passed_on)
-    return is_stored and may_be_lost and bool(overdue_parties(row, snapshot.signed, snapshot.now))
+    return row.rid in snapshot.view.facts.stored and bool(outside_parties(row))
+
+
+def _may_have_party_outside(row: Reshare, snapshot: Snapshot) -> bool:
+    """Return whether a receipt is overdue. For votes it is enough to start the letters, which repeat by themselves."""
+    is_due = row.state == State.COMMITTED or (row.state == State.VOTING and not row.receipts_passed_on)
+    is_stored = row.rid in snapshot.view.facts.stored
+    return is_stored and is_due and bool(overdue_parties(row, snapshot.signed, snapshot.now))
 
 
 def tell_peers(key_id: UUID, gid: bytes, *, at_once: bool = True) -> None:

@@ -19,7 +19,7 @@ from reshare.ledger.entries import accounts_of
 from reshare.models import Reshare
 from tests.console.cases import holding, new_key
 from tests.console.pages import visible
-from tests.decided import abort
+from tests.decided import abort, confirm_as_policy
 
 pytestmark = pytest.mark.long
 
@@ -57,7 +57,7 @@ def test_joiner_that_has_missed_its_activation_and_its_removal_erases(sites):
     sites.generate("ab")
     rows = sites.deal("abd")
     sites.down = {"d"}
-    sites.vote(rows, "a")
+    sites.vote(rows, "a", confirm_as_policy)
     sites.reshare("ab", confirming="ab")
     assert (sites.at("d").state, sites.ledgers("ab")) == ("quarantined", ["d share"])
     sites.down = set()
@@ -68,16 +68,17 @@ def test_joiner_that_has_missed_its_activation_and_its_removal_erases(sites):
 def test_parked_shares_are_a_quorum_until_their_holders_have_destroyed_them(sites):
     sites.generate("abc")
     rows = sites.deal("abd")
+    sites.down = {"c"}
     sites.vote(rows, "ab", abort)
     assert sites.ledgers("abcd") == ["a parked", "b parked", "d parked"]
-    assert sites.exposure("c").has_old_quorum
+    assert sites.exposure("a").has_old_quorum
     sites.down = {"d"}
     assert "Destroy the unused share" in visible(sites.console("a").get("/console/audit/deletion/"))
-    sites.vote(rows, "c", lambda row: Reshare.objects.update(vote_by=0))  # its abort makes the vote unanimous
+    sites.run()  # c joins the abort, which makes it unanimous
     assert (sites.ledgers("abc"), sites.exposure("c").could_sign) == (["d parked"], False)
     sites.down = set()
     sites.write_letters()
-    sites.run()  # d reads its room to the end before it discards
+    sites.run()  # d asks for proofs before it discards
     sites.write_letters()
     assert (sites.at("d").state, sites.ledgers("abcd")) == ("discarded", [])
 
@@ -102,6 +103,19 @@ def test_letters_reveal_nothing_to_an_outsider_and_no_open_reshare_to_an_older_r
     assert [bool(entry.preimage) for entry in answers_to("c", attempts={gid: ""})[0].entries] == [True, False]
     monkeypatch.setattr(ledger, "_A_MINUTE", 0)
     assert answers_to("b") == []
+
+
+def test_holdings_wait_while_workers_are_behind_with_their_rooms(sites, monkeypatch):
+    monkeypatch.setattr(ledger, "_BEHIND", 1)
+    sites.generate("ab")
+    sites.deal("ab")
+    sites.become("a")
+    for is_behind in (True, False):
+        ProtocolSession.objects.filter(kind="reshare").update(woken=is_behind, poll_at=None)
+        Holding.objects.update(due_at=Now())
+        sites.vertex.tasks.clear()
+        ledger.sweep()
+        assert bool(sites.vertex.tasks) != is_behind
 
 
 def test_generation_is_left_to_its_room_while_a_worker_runs_its_new_reshare(sites, monkeypatch):
@@ -147,7 +161,8 @@ def test_letters_become_rarer_but_never_end(quiet, pause):
 
 def test_joiner_learns_in_its_room_of_a_parked_share_from_an_earlier_attempt(sites):
     sites.generate("abc")
-    sites.vote(sites.deal("ac"), "ab", abort)
+    rows = sites.deal("ac")
     sites.down = {"c"}
+    sites.vote(rows, "ab", abort)
     sites.reshare("bd", confirming="ab")
     assert sites.ledgers("bd") == ["c parked", "c share"]
