@@ -57,7 +57,9 @@ class Filled:
         self._back_up()
         sites.reshare("abc", confirming="bc")
         self.kit = new_kit(sites, "abc")
-        sites.vote(sites.deal("abc"), "bc", abort)
+        rows = sites.deal("abc")
+        sites.vote(rows, "b")  # so that the new shares stay parked
+        sites.vote(rows, "ac", abort)
         self.suspended = share = sites.at("a").share
         named = share.identity.public, share.gid
         acceptor_record.replace(*named, expected=acceptor_record.read(*named), record=EMPTY)

@@ -266,6 +266,8 @@ def test_ended_attempt_has_no_recovery_options() -> None:
 
 def test_parked_share_can_be_discarded_by_order() -> None:
     attempt = Attempt().run_until_stored()
+    attempt.confirm("c")
+    attempt.settle()
     attempt.abort("ab")
     attempt.settle()
     assert attempt.new_state("a") == "parked"

@@ -18,6 +18,7 @@ from reshare.possession import reports
 from reshare.possession.messages import Report, ShareState
 from reshare.services.reconcile import reconcile
 from tests.console.pages import buttons, in_sight, visible
+from tests.decided import confirm_as_policy
 from tests.reshare.console import submit_decision
 from tests.reshare.history.pages import counts, deletion_url, element, plain, reshare_url, situation
 from tests.reshare.ledger.checkpoints import shared_beginning
@@ -170,7 +171,7 @@ def test_held_erasure_has_no_deadline_and_cannot_be_rejected(sites):
     rows = deal(sites, "abc")
     sites.vote(rows, "b")
     sites.down = set("abd")
-    sites.vote(rows, "c")
+    sites.vote(rows, "c", confirm_as_policy)
     age(sites)
     sites.down = {"d"}
     sites.run()

@@ -3,6 +3,7 @@
 import pytest
 
 from reshare.erasure_progress import erasures_of
+from tests.decided import confirm_as_policy
 
 pytestmark = pytest.mark.long
 
@@ -17,7 +18,7 @@ def test_refresh_awaits_a_holder_that_has_not_erased(sites):
     sites.write_letters()
     rows = sites.deal("abc")
     sites.down = {"c"}
-    sites.vote(rows, "ab")
+    sites.vote(rows, "ab", confirm_as_policy)
     assert result(sites) == ("complete", False, ["c"])
     sites.down = set()
     sites.run()

@@ -142,4 +142,4 @@ def test_warning_beside_reject_follows_the_votes(sites):
     decide(sites, "c", "confirm")
     assert "if b confirms, your old share is erased too" in warning()
     decide(sites, "b", "reject")
-    assert warning() == "Rejecting aborts the reshare, and the old shares stay in use."
+    assert warning() == "Rejecting aborts the reshare once the old shares are proved, and they stay in use."

@@ -31,7 +31,7 @@ from reshare.services.decommission import why_kept
 from reshare.services.reconcile import reconcile
 from reshare.tasks import recover_task
 from tests.console.pages import visible
-from tests.decided import abort, confirm, decide
+from tests.decided import abort, confirm_as_policy, decide
 from tests.reshare.full_disk import FullDisk
 from tests.reshare.history.pages import deletion_url, holders, reshare_url, timeline
 from tests.reshare.ledger.test_backup_readers import Reader, alarms, apply_rule
@@ -169,7 +169,7 @@ def test_crash_neither_invents_nor_hides_an_absence(sites, monkeypatch, crash, i
     file = take_key(sites, "b") if is_absent else copy_key(sites, "b")
     owner, name, after = CRASHES[crash]
     fail_once(monkeypatch, owner, name, after=after)
-    confirm(Reshare.objects.get(id=rows["b"]))
+    confirm_as_policy(Reshare.objects.get(id=rows["b"]))
     with pytest.raises(KeystoreUnavailable):
         apply_rule()
     assert KeyShare.objects.get(id=file.share_id).state == "superseded"

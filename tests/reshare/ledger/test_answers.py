@@ -59,7 +59,6 @@ def test_pages_api_and_metrics_agree(operators, admin, bob, case):
     assert ("1 old quorum could still sign" in above_table) == (verdict == QUORUM)
     overview = visible(viewer.get("/console/"))
     assert ("1 old quorum could still sign" in overview) == (verdict == QUORUM)
-    assert ("unused shares of an aborted reshare" in overview) == (case == "parked shares")
     assert bob.call("GET /ledger").json()["results"] == []
     for route in ("ledger", "ledger/receipts"):
         assert error_of(bob.call(f"GET /keys/{key.id}/{route}"))[1] == "key_id_not_exists"

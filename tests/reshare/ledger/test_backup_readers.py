@@ -172,7 +172,9 @@ def test_older_release_and_a_restored_party_with_a_new_card_raise_no_alarm(sites
 def test_forged_destruction_of_a_parked_share_is_disputed(sites):
     sites.generate("abc")
     reader = Reader(sites)
-    sites.vote(sites.deal("ab"), "ab", abort)
+    rows = sites.deal("ab")
+    sites.vote(rows, "c")
+    sites.vote(rows, "ab", abort)
     sites.become("a")
     reader.declare("ab", kind="parked", gid=Reshare.objects.get().new_gid, destroyed_at=2)
     sites.write_letters()

@@ -25,7 +25,9 @@ pytestmark = pytest.mark.long
 def sites(sites):
     """d joins at its second attempt."""
     sites.generate("abc")
-    sites.vote(sites.deal("abd"), "ab", abort)
+    rows = sites.deal("abd")
+    sites.vote(rows, "c")  # so that the new shares stay parked
+    sites.vote(rows, "ab", abort)
     sites.write_letters()
     return sites
 

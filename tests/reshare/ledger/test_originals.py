@@ -135,8 +135,11 @@ def test_original_that_outlives_a_trial_restore_ends_without_operators(sites):
 def test_restored_vertex_does_not_declare_the_unused_share_of_its_lost_keystore_destroyed(sites):
     sites.generate("abc")
     backup = sites.back_up("b")
-    sites.vote(sites.deal("abc"), "ac", abort)
+    rows = sites.deal("abc")
+    sites.down.add("b")
+    sites.vote(rows, "ac", abort)
     sites.restore_share("b", backup)
+    sites.down.clear()
     sites.write_letters()
     sites.become("b")
     apply_rule()
