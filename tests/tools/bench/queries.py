@@ -410,9 +410,10 @@ def ready_deletions(connection: Connection) -> int:
 
 
 def pass_deadlines(connection: Connection) -> None:
-    """Make a vertex's reshares and their sessions older than the default time for votes."""
+    """Make a vertex's reshares, their sessions and their plans older than the default time for votes."""
     week = "interval '7 days 1 minute'"
     connection.execute(f"UPDATE keys_protocolsession SET created_at = created_at - {week} WHERE finished_at IS NULL")
+    connection.execute(f"UPDATE peers_plan SET deadline = deadline - {week}, due_at = now() WHERE ended_at IS NULL")
     connection.execute(f"UPDATE reshare_reshare SET began_at = began_at - {week}, hello_at = hello_at - {week}")
 
 
