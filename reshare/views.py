@@ -290,7 +290,7 @@ class OverrideView(OperatorDecision):
     @refuses(*_OF_A_VOTE)
     @extend_schema(request=OverrideSerializer, parameters=[NAME], responses={200: ReshareAnswer})
     def post(self, request: Request, name: str) -> Response:
-        """Allow an abort or a discard although too few old holders have proved their shares.
+        """Allow an abort or a discard without proved old shares.
 
         This can lose the key. It binds only this vertex, and covers all keys of a move. It ends after a day, at a
         restart, when a holder that it names is back, or when another is lost or silent. If two operators must decide,

@@ -1,6 +1,7 @@
 """The outages of other vertices. A waiver or an override covers one of them, and any signed report ends it."""
 
 from collections.abc import Collection, Iterable
+from uuid import uuid5
 
 from django.db.models import F, Q
 
@@ -9,7 +10,6 @@ from audit.models import Decision
 from keys.models import Receipt as StoredReceipt
 from keys.receipts.signed import PROMISED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
-from mpc.hashing import TH
 from mpc.identity import encode_keygen_id
 from reshare.models import MovedKey, Reshare, ResponseCount
 
@@ -44,7 +44,7 @@ def _name_in_move(gid: bytes, party: bytes) -> str | None:
     """Return a name for an old holder's vertex in all keys of its move. A joiner has no receipt of an absent one."""
     moved = MovedKey.objects.filter(attempts__gid=gid).order_by("-id").values_list("move", "facts").first()
     name = moved and moved[1]["old"]["parties"].get(encode_keygen_id(party))
-    return TH("outage", moved[0].bytes, name.encode()).hex() if moved and name else None
+    return uuid5(moved[0], name).hex if moved and name else None
 
 
 def record_response(gid: bytes, party: bytes) -> None:

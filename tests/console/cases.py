@@ -178,6 +178,10 @@ def _vertex_found(key: KeyShare) -> Decision:
     return asked("vertex_found", lost.id)
 
 
+def _carry(key: KeyShare) -> Decision:
+    return asked("carry", reshare(changed(key, state="superseded"), state="committed", new_gid=b"\x33" * 32).id)
+
+
 def _discard(key: KeyShare) -> Decision:
     parked = new_key(gid=b"\x33" * 32, state="parked")
     override = {"at": timezone.now().isoformat(), "holders": []}  # which stands in for the votes
@@ -241,7 +245,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "move": lambda key: move([changed(key, policy=policy("Limits"))]),
     "backups_destroyed": _backups_destroyed,
     "supersede": lambda key: asked("supersede", reshare(key).id),
-    "carry": lambda key: asked("carry", reshare(key, state="committed").id),
+    "carry": _carry,
     "agree": lambda key: asked("agree", reshare(key, conflicts=[[IDS["b"], "A", "B"]]).id),
     "discard": _discard,
     "waive": _waive,

@@ -33,7 +33,7 @@ def ids(names):
 def seen(state="voting", *, b="proved", d="proved", **changes):
     def holder(name, status):
         proved = ShareHolder(
-            name.encode() * 32, name == "a", HolderStatus.PROVED, False, *[None] * 3, *[False] * 3, None
+            name.encode() * 32, name == "a", HolderStatus.PROVED, False, *[None] * 4, *[False] * 2, None
         )
         return replace(proved, **STATUSES[status])
 
@@ -68,6 +68,8 @@ PHASE_CASES = [
     (Phase.STOPPED, seen(brake="stopped", d="silent", **CONFIRMED_HERE), "a", "this stopped vertex"),
     (Phase.PAUSED, seen(brake="paused", **CONFIRMED_HERE), "a", "paused"),
     (Phase.OUTBID, seen(is_outbid=True, **CONFIRMED_HERE), "", "can no longer vote"),
+    (Phase.CHECKING_OLD, seen(held="rejection"), "", "has checked the old shares"),
+    (Phase.OLD_HOLDER_SILENT, seen(awaited=seen(b="silent").holders[1:2]), "b", "once b has proved the old share"),
     (Phase.REJECTION_HELD, seen(held="rejection", holds_abort=True), "", "doesn't vote to abort"),
     (Phase.DEADLOCKED, seen(against="a", recorded_lost="b"), "b", "can't complete without b"),
     (Phase.DISPUTED, seen("committed", is_disputed=True), "", "Receipts conflict"),
@@ -135,7 +137,7 @@ def test_effect_of_each_vote(observation, confirming, rejecting):
 
 
 def test_consequence_names_the_shares_that_will_be_erased():
-    last = "Yours is the last confirmation. The old shares of a, b and c will be erased."
+    last = "Yours is the last confirmation. The old shares of a, b and c will be erased once the new ones are proved."
     assert words(seen(confirmed="c")).effects[Action.CONFIRM] == last
     assert "old shares of a and b will" in words(seen(confirmed="b", untold="c")).effects[Action.CONFIRM]
     assert "as soon as b or c confirms too" in words(seen()).effects[Action.CONFIRM]

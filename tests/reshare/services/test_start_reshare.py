@@ -209,7 +209,7 @@ class TestOrders:
         attempt = Attempt().run_until_stored()
         attempt.confirm("a")
         assert error_of(lambda: attempt.confirm("a")) == "already_voted"
-        vertex.run()
+        attempt.settle()
         assert error_of(lambda: attempt.abort("a")) == "already_voted"
         attempt.abort("b")
         assert error_of(lambda: attempt.abort("b")) == "already_voted"
