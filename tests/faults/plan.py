@@ -246,7 +246,7 @@ _FIXED: tuple[tuple[str, Role, Shape], ...] = (
     ("after erased: erase", _R, GROW),
     ("before database: activate", _J, SHRINK),
     ("before receipt: COMPLETED", _J, SAME),
-    ("after journal: abort", _R, SAME),
+    ("after journal: abort|abort following", _R, SAME),
     ("before keygen STORED", _R, SAME),
 )
 
