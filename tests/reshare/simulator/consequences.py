@@ -211,7 +211,9 @@ def _resumes(after):
 
 
 def _destroys_new_share(after):
-    if after.can_prove_old:
+    """With too few votes, the page relies on an override, which ends if another holder turns out to be silent."""
+    old = after.world.truth.generation(after.attempt.gid)
+    if after.can_prove_old and after.attempt.count("ABORTED") >= old[0].threshold:
         own = [share for share in after.world.truth.new_shares(after.promise.rid) if share.party == after.promise.party]
         yield "the new share was destroyed", all(share.is_destroyed for share in own)
 

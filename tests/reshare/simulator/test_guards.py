@@ -155,6 +155,46 @@ ABORTING = {
         come_back at=a
         expect aborted=abc new=ad
     """,
+    "a_passed_deadline_voids_earlier_answers": f"""{TWO}
+        wait seconds=604750
+        delay at=b messages=outgoing
+        reject at=a
+        lose_disk at=b
+        wait seconds=60
+        deliver at=b
+        expect aborted=-
+    """,
+    "an_ordered_discard_needs_as_many_votes_as_the_old_threshold": """
+        create_keys holders=abc
+        reshare to=ad deletions=3
+        go_offline at=c
+        approve at=b what=deletion
+        reject at=a
+        approve at=d what=override
+        approve at=d what=discard
+        wait seconds=20
+        expect aborted=a new=ad
+    """,
+    "a_restored_share_does_not_follow_an_abort": """
+        create_keys holders=abc
+        back_up_shares at=c
+        reshare to=ad
+        restore_shares at=c
+        reject at=ab
+        carry_file at=a to=c
+        expect aborted=ab
+        approve at=c what=agree
+        expect aborted=abc
+    """,
+    "an_old_holder_stays_in_the_room_for_a_parked_share": """
+        create_keys holders=ab strangers=abcd
+        reshare to=ad
+        go_offline at=d
+        reject at=ab
+        wait seconds=70
+        come_back at=d
+        expect new=-
+    """,
     "a_deleted_share_is_not_proved": f"""{TWO}
         go_offline at=d
         reject at=ab
@@ -214,7 +254,46 @@ ABORTING = {
         expect_page at=d shows=old_shares_lost
     """,
 }
-HISTORIES = ERASING | ABORTING
+
+# The guards of a vote to abort an attempt whose protocol has failed. A dealer's first step is its promise, and a
+# joiner's is to seal its share or to journal its failure.
+FAILING = {
+    "a_signed_failure_permits_a_vote_without_the_old_quorum": """
+        create_keys holders=ab
+        crash at=b after=1
+        reshare to=bd
+        wait seconds=130
+        expect aborted=a
+    """,
+    "a_dealer_that_failed_before_dealing_votes_without_the_old_quorum": """
+        create_keys holders=ab
+        crash at=b after=1
+        crash at=d after=1
+        delay at=d messages=outgoing
+        reshare to=bd
+        stop at=a
+        deliver at=d
+        expect aborted=a
+    """,
+    "a_dealer_that_failed_after_dealing_waits_for_the_old_quorum": """
+        create_keys holders=ab
+        crash at=b after=1
+        crash at=d after=1
+        reshare to=bd
+        wait seconds=130
+        expect aborted=-
+    """,
+    "a_holder_that_knows_no_attempt_proves_its_old_share": """
+        create_keys holders=abc
+        crash at=d after=1
+        reshare to=ad absent=c
+        lose_disk at=b
+        wait seconds=130
+        wait seconds=70
+        expect aborted=a
+    """,
+}
+HISTORIES = ERASING | ABORTING | FAILING
 
 
 @pytest.mark.parametrize("name", HISTORIES)
