@@ -1,14 +1,14 @@
 """Changes of API users and their API keys. A new token is returned once, and only its hash is stored."""
 
 import secrets
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
 from django.conf import settings
 from django.db import transaction
-from django.db.models import Exists, OuterRef, Q
+from django.db.models import Q
 from django.db.models.functions import Collate
 from django.utils import timezone
 from vertex_input.characters import name_fault, plain_spaces
@@ -19,7 +19,7 @@ from audit.services import DecisionKind, OperatorAnswer, Question
 from keys import clock
 from keys.accounts.queries import lock_api_keys_of
 from keys.accounts.tokens import token_digest
-from keys.models import ApiKey, ApiUser, KeyShare, Operator, ProtocolSession
+from keys.models import ApiKey, ApiUser, KeyShare, Operator
 from keys.policies.waiting import end_sessions_of_token
 from keys.validation.name_forms import insert_named
 from vertex.errors import ApiError, get_or_refuse
@@ -28,12 +28,6 @@ from vertex.locks import locked_fairly
 MADE_WITH = "key:"  # prefix of `ApiKey.issued_to` if the key was made with another API key
 MAX_OWN_KEYS = 1000  # maximum number of API keys that a user has made, including revoked ones until they are deleted
 _GONE = (KeyShare.State.ERASED, KeyShare.State.DISCARDED)
-_PROMISES: list[Callable[[ApiUser], bool]] = []
-
-
-def register_promise(gets_keys: Callable[[ApiUser], bool]) -> None:
-    """Add a function that returns whether a user can get a key without a further decision."""
-    _PROMISES.append(gets_keys)
 
 
 def api_keys_issued(user: ApiUser) -> dict[str, str]:
@@ -78,14 +72,14 @@ def user_without_key(*, name: str, actor: str) -> ApiUser:
 
 
 class NewApiKey(DecisionKind):
-    """The decision to make another API key for a user who has key shares.
+    """The decision to make another API key for a user.
 
-    Two people decide, because the holder of the new API key can sign with these shares.
+    Two people decide even if the user has no shares yet, because the API key also signs with those that it gets later.
     """
 
     name = "api_key"
     title = "Make an API key for this user"
-    meaning = "The requester is shown the API key once, and can then sign with this user's keys."
+    meaning = "The requester is shown the API key once, and can then sign with all keys that this user has or gets."
     done = "The requester can now create the API key by repeating the same request or console action."
 
     def question(self, subject: str, arguments: Mapping[str, Any]) -> Question:
@@ -97,19 +91,20 @@ class NewApiKey(DecisionKind):
 
 
 def api_key_propose(*, user_id: UUID, actor: str, caller: str = "") -> None:
-    """Propose an API key if two people must decide about it. Raise ApiError until the second one has approved it.
+    """Propose an API key. Raise ApiError until a second operator has approved it.
 
     Call this before `api_key_create`, in a transaction of its own, so that a roll-back can't delete the proposal.
     `caller` is the public part of the token that makes the call, or empty at the console.
     """
     with transaction.atomic():
-        if not _holds_shares(_locked(user_id)) or _valid_decision(user_id, actor, caller) is not None:
+        _locked(user_id)
+        if _valid_decision(user_id, actor, caller) is not None:
             return
         waiting = audit.open_proposal(kind=NewApiKey.name, subject=str(user_id))
         if waiting is None or (waiting.asked_by, waiting.arguments.get("caller", "")) != (actor, caller):
             waiting = _decide(user_id, actor, caller)
     if waiting.state == Decision.State.PROPOSED:
-        text = f"this user owns keys, so another operator must approve decision {waiting.id}; then retry the request"
+        text = f"another operator must approve decision {waiting.id}; then retry the request"
         raise ApiError("policy_validation_failed", text, decision_id=waiting.id)
 
 
@@ -120,7 +115,7 @@ def api_key_create(
     """Make another API key for a user. Return (key, token).
 
     If the user makes the call with an API key (`caller`), the new key expires no later than that key. Anybody else
-    needs a decision of two people if the user has key shares.
+    needs a decision of two people.
     """
     lock_api_keys_of(user_id)  # so that `caller` can't be revoked meanwhile
     user, issued_to = _locked(user_id), actor
@@ -135,10 +130,10 @@ def api_key_create(
         maker = get_or_refuse(valid, "access_denied", "the API key used for this request was revoked", public_id=caller)
         expires_at = min((end for end in (expires_at, maker.expires_at) if end is not None), default=None)
         issued_to = MADE_WITH + caller
-    elif _holds_shares(user):
+    else:
         decision = _valid_decision(user_id, actor, caller) or _decide(user_id, actor, caller)
         if not audit.use_decision(decision, actor=actor):
-            raise ApiError("policy_validation_failed", "this user owns keys, so another operator must approve")
+            raise ApiError("policy_validation_failed", "another operator must approve this API key")
     key, token = _issue(user=user, expires_at=expires_at, issued_to=issued_to)
     data = {"api_key": key.public_id, "expires_at": expires_at.isoformat() if expires_at else None}
     audit.record(action="api_key.created", actor=actor, subject=str(user.id), data=data)
@@ -148,15 +143,6 @@ def api_key_create(
 def _locked(user_id: UUID) -> ApiUser:
     users = ApiUser.objects.select_for_update(of=("self",)).select_related("owner")
     return get_or_refuse(users, "user_id_not_exists", "there is no such user", id=user_id)
-
-
-def _holds_shares(user: ApiUser) -> bool:
-    """Return whether the user has a key share, or a protocol is making one, or operators have approved that it does."""
-    generating = Exists(ProtocolSession.objects.filter(share=OuterRef("pk"), finished_at=None))
-    held = user.shares.exclude(state__in=_GONE).filter(~Q(state=KeyShare.State.CREATED) | generating)
-    approved = Decision.objects.filter(kind__in=("new_key", "move"), state=Decision.State.TAKEN, user_id=user.id)
-    recent = approved.filter(created_at__gt=clock.now() - 2 * audit.PROPOSAL_LIFE, statement__has_key="terms")
-    return held.exists() or recent.exists() or any(gets_keys(user) for gets_keys in _PROMISES)
 
 
 def _decide(user_id: UUID, actor: str, caller: str) -> Decision:

@@ -93,14 +93,13 @@ def _bind_signals() -> None:
 def _bind_questions() -> None:
     """Register the functions from which a lower layer gets facts, names and warnings."""
     from audit import names, peer_names, prospects, selectors
-    from keys import users
     from keys.names import generation_names
     from keys.names import names as key_names
     from keys.policies import callers, changes, statements
     from peers import as_callers, revived
     from peers.kits import custodians
     from peers.names import PeerDirectory
-    from peers.plans import progress, standing, terms
+    from peers.plans import progress, terms
     from peers.selectors import subject_names
     from reshare.history.event_search import events_of_attempt
     from reshare.ledger.prospects import of_calls, of_deletions, of_moves
@@ -110,7 +109,6 @@ def _bind_questions() -> None:
     from wallets.ethereum.payments import approvals, states
     from wallets.history.notes import has_other_version
 
-    users.register_promise(standing.gets_keys)
     changes.register_promise(terms.awaited_keys)
     callers.register(as_callers.lock_named)
     peer_names.register(PeerDirectory())

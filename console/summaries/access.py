@@ -9,7 +9,7 @@ from console.toolkit.wording.summaries import Case, Summary
 
 
 def api_key_summary(case: Case) -> Summary:
-    """Return the summary of the decision to make another API key for a user that has keys."""
+    """Return the summary of the decision to make another API key for a user."""
     user, keys = bold(case.statement["user"]), counted(case.statement["keys"], "key")
     wish = format_html("create an API key for the API user {}, which owns {}", user, keys)
     return Summary(wish, "One operator can revoke it, but signatures it has already obtained remain valid.")

@@ -67,8 +67,8 @@ class GenerateApiKey(AdminView):
     @refuses("user_id_not_exists", "policy_validation_failed")
     @extend_schema(parameters=[GenerateKeySerializer, IDEMPOTENCY_KEY], responses=IssuedKeyAnswer)
     def get(self, request: Request) -> Response:
-        """Create another API key for a user. It is shown only once. If the user has key shares, another
-        operator must approve. Then retry with the same `Idempotency-Key`."""
+        """Create another API key for a user. It is shown only once. Another operator must approve. Then retry with the
+        same `Idempotency-Key`."""
         fields = valid(GenerateKeySerializer, request.query_params.dict())
         user_id, life = fields["user_id"], fields.get("expires_in")
         caller = principal_in(request)

@@ -132,6 +132,10 @@ class Offer:
         advice = "Choose a policy of this vertex, and don't take the rules that are passed on"
         whys = {why for rule in rules.values() if (why := why_unusable(rule))}
         found = [f"this vertex can't use a rule that is passed on: {why}. {advice}" for why in sorted(whys)[:5]]
+        # One person can create a user with a peer's name, and keep its first API key.
+        if self.terms.user_id is None and self.owner is not None and api_keys_issued(self.owner):
+            text = f"user_id: the API user {self.owner.name} has API keys, so it isn't the owner by default"
+            found.append(f"{text}. Choose it or another user as the owner")
         if self.terms.callers and not all({*self.terms.callers} <= {*self._effective(group)} for group in self._groups):
             text = "callers: no rule would judge what they have signed"
             found.append(f"{text}. Choose a policy with such a rule, or set callers_sign_anything")

@@ -13,7 +13,6 @@ from django.db.models.functions import Now
 
 from audit import services as audit
 from audit.services.people import PROPOSE, check_permission
-from keys.models import ApiUser
 from peers.models import Plan, StandingApproval
 from peers.plans.members import Members
 from peers.plans.state import PlanState
@@ -61,12 +60,6 @@ def use_standing(state: PlanState) -> bool:
     data = {"id": str(row.id)}
     audit.record(action="standing_approval.used", actor=state.plan.asked_by, subject=str(state.plan.id), data=data)
     return True
-
-
-def gets_keys(user: ApiUser) -> bool:
-    """Return whether a standing approval gives this user keys, or has approved one that is not made yet."""
-    approved = Plan.objects.filter(owner=user, ended_at=None, asked_by__startswith="peer:")
-    return user.standing_approvals.exists() or approved.exists()
 
 
 def is_in_force(row: StandingApproval) -> bool:

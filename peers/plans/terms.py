@@ -25,7 +25,8 @@ MAX_KEYS_A_DAY = 1_000_000
 class Terms(msgspec.Struct, frozen=True, omit_defaults=True):
     """The choices of this vertex's operators. None stands for the default.
 
-    * `user_id`: the owner. By default the user with the initiator's name, which is created if there is none.
+    * `user_id`: the owner. By default the user with the initiator's name, which is created if there is none. If that
+      user has API keys, operators must choose an owner.
     * `policy_id`: a policy of this vertex.
     * `take_rules`: whether the keys get the rules that the other vertices pass on. By default only without a policy.
     * `callers`: by default those of the policy, or else `Access.default_callers`, wherever the grant would count.

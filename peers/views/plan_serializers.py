@@ -239,7 +239,7 @@ class ApproveSerializer(ConfirmationSerializer):
     user_id = StrictUUIDField(
         required=False,
         help_text="ID of the API user that will own the new shares. Defaults to the user named after the initiator, "
-        "which is created without an API key if necessary.",
+        "which is created without an API key if necessary. Required if that user has API keys.",
     )
     policy_id = StrictUUIDField(
         required=False, help_text="ID of a policy for the new shares. It is copied if the callers or rules differ."

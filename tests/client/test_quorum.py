@@ -258,3 +258,10 @@ def test_key_is_found_although_a_vertex_does_not_answer() -> None:
         cluster.run(lambda quorum: quorum.keys())
     with pytest.raises(QuorumError, match="unreachable"):
         Cluster(b={"/keys": httpx.ConnectError("gone")}).run(lambda quorum: quorum.find(PUBLIC))
+
+
+def test_user_whose_first_api_key_was_lost_is_created_again():
+    created = [ok({"user_id": "lost"}), ok({"user_id": "new", "api_key": "key"})]
+    cluster = Cluster(a={"/admin/create-user": created, "/admin/delete-user": {}})
+    made = cluster.run(lambda quorum: quorum.create_users("treasury")).all("create-user")["a"]
+    assert (made.user_id, made.api_key) == ("new", "key")

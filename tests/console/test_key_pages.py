@@ -73,7 +73,8 @@ def test_keys_of_a_user_are_made_and_revoked() -> None:
     run_action(client, ApiKey, "revoke", ApiKey.objects.get(public_id=token.split("_")[0]))
     assert principal_of(token) is None
     assert principal_of(first) is not None
-    assert [event.action for event in Event.objects.order_by("seq")][1:] == ["api_key.created", "api_key.revoked"]
+    actions = [event.action for event in Event.objects.order_by("seq")]
+    assert actions[1:] == ["decision.taken", "decision.used", "api_key.created", "api_key.revoked"]
 
 
 def test_only_users_without_shares_are_deleted() -> None:

@@ -187,3 +187,12 @@ def test_deletion_waits_for_a_revocation_that_has_not_locked_its_rows_yet(transa
         assert ApiKey.objects.filter(pk=old.pk).exists()
     deletion.result()
     assert not ApiKey.objects.filter(pk=old.pk).exists()
+
+
+def test_nobody_alone_gets_an_api_key_for_a_user_that_has_no_keys_yet(admin, alice, new_operator, settings):
+    settings.VERTEX_TWO_PERSON = True
+    _, operator = new_operator("olga", "operator")
+    for caller in (admin, operator, operator):
+        response = caller.call(f"GET /admin/generate-api-key?user_id={alice.user.id}")
+        assert error_of(response) == (400, "policy_validation_failed")
+    assert alice.user.api_keys.count() == 1

@@ -35,6 +35,7 @@ from keys.exports import backup, whole_key
 from keys.keygen import create
 from keys.keygen import handler as keygen
 from keys.models import (
+    ApiKey,
     ConsoleSession,
     KeyShare,
     Operation,
@@ -116,7 +117,8 @@ def operation(**arguments: Any) -> Operation:
 
 def api_key_created() -> Act:
     someone = new_user()
-    return lambda: users.api_key_create(user_id=someone.id, actor="admin")
+    caller = ApiKey.objects.create(user=someone, public_id="0" * 16, digest=bytes(32)).public_id
+    return lambda: users.api_key_create(user_id=someone.id, actor=f"user:{someone.id}", caller=caller)
 
 
 def operator_token_created() -> Act:

@@ -169,7 +169,7 @@ class TermsForm(RequestForm):
 
     def default_owner(self, initiator: str) -> str | None:
         """Return the words for the owner if none is chosen, or None if the operator must choose one."""
-        return f"the API user {initiator}, created if necessary"
+        return f"the API user {initiator}, if it has no API keys"
 
     def clean(self) -> None:
         given = self.cleaned_data

@@ -1,17 +1,11 @@
 """Tests that what operators read about a plan's terms is what happens."""
 
-from datetime import timedelta
-
 import pytest
 from coincurve import PrivateKey
-from django.db.models import F
 from msgspec.structs import replace
 
-from audit import services as audit
-from audit.models import Decision
 from keys import users
 from keys.models import ApiKey, ApiUser, KeyShare, Rule
-from peers.models import Plan
 from peers.plans import requests
 from peers.plans.content import KeyInPlan
 from peers.plans.decisions import NewKey, terms_set
@@ -47,15 +41,16 @@ def test_owner_that_another_plan_has_created_voids_no_answer(scene):
     assert scene.approve(second).state == "taken"
 
 
-def test_owner_of_an_old_standing_approval_gets_no_api_key_from_the_admin_token(scene, settings):
-    plan = scene.waiting("key", "joining", passed_on=JUDGING)
-    terms_set(subject=str(plan.id), actor="admin", keys_a_day=1)
+@pytest.mark.parametrize("kind", ["key", "move"])
+def test_user_with_an_api_key_becomes_the_owner_only_if_operators_choose_it(scene, kind):
+    planted, _ = users.user_create(name="b", owner=None, actor="admin")
+    plan = scene.waiting(kind, "joining", passed_on=JUDGING)
+    with pytest.raises(ApiError, match="b has API keys"):
+        scene.approve(plan)
+    assert not KeyShare.objects.exists()
+    terms_set(subject=str(plan.id), actor="admin", user_id=planted.id)
     scene.approve(plan)
-    Plan.objects.all().delete()
-    Decision.objects.update(created_at=F("created_at") - 2 * audit.PROPOSAL_LIFE - timedelta(days=1))
-    settings.VERTEX_TWO_PERSON = True
-    with pytest.raises(ApiError, match="operator"):
-        users.api_key_create(user_id=ApiUser.objects.get(name="b").id, actor="admin")
+    assert KeyShare.objects.get().user == planted
 
 
 def test_callers_and_waiver_of_the_owners_policy_are_shown_and_cannot_be_denied(scene):

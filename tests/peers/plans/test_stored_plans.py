@@ -4,8 +4,7 @@ import pytest
 
 from audit import services as audit
 from audit.models import Decision
-from keys import users
-from keys.models import KeyShare
+from keys.models import ApiUser, KeyShare
 from peers.models import Plan
 from tests.peers.plans.scene import JUDGING
 
@@ -29,7 +28,7 @@ SHOWN = {
 def test_both_operators_must_approve_the_present_facts(scene, settings, new_operator, kind, callers):
     for name in ("olga", "paul"):
         new_operator(name, "approver")
-    users.user_create(name="b", owner=None, actor="admin")  # with an API key, which the stored decision doesn't show
+    ApiUser.objects.create(name="b", owner=new_operator("pia", "operator")[0])  # the stored decision doesn't show pia
     plan = scene.waiting(kind, "joining", passed_on=JUDGING)
     settings.VERTEX_TWO_PERSON = True
     stored = scene.approve(plan, "operator:olga")
@@ -43,6 +42,6 @@ def test_both_operators_must_approve_the_present_facts(scene, settings, new_oper
     scene.step(plan)
     new = scene.approve(plan, "operator:paul")
     assert (Decision.objects.get(id=stored.id).state, new.state) == ("void", "proposed")
-    assert (new.statement["terms"]["callers"], "api_keys_of_owner" in new.statement["terms"]) == (callers, True)
+    assert (new.statement["terms"]["callers"], "operator_of_owner" in new.statement["terms"]) == (callers, True)
     assert scene.approve(plan, "operator:olga").state == "taken"
     assert sorted(KeyShare.objects.get(planned__plan=plan).policy.callers) == callers

@@ -25,7 +25,8 @@ T = TypeVar("T")
 class Terms(TypedDict, total=False):
     """The terms on which a vertex takes a share of a new key, or of a key whose quorum it joins. None is the default.
 
-    * `user_id`: the key's owner at this vertex. By default a user that is named after the initiator.
+    * `user_id`: the key's owner at this vertex. By default a user that is named after the initiator, unless it
+      has API keys.
     * `policy_id`: a policy of this vertex for the key.
     * `take_rules`: take the rules that the other parties pass on. By default True, unless there is a `policy_id`.
     * `callers`: the peers that may ask for signatures, or `[]` for none. By default the key's other parties, if a rule
