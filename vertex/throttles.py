@@ -1,18 +1,21 @@
 """Limits on the rate of calls, counted in Redis for all `web` processes together.
 
 A rate is a bucket of `count` calls that refills evenly within `seconds`. Redis stores only the time at which the bucket
-will be full again (GCRA). If Redis is down, calls are not limited, because throttles only protect availability.
+will be full again (GCRA). If Redis is down, calls are not limited, because throttles only protect availability. The
+limits on passwords protect accounts, so they hold even then.
 
 Failed guesses never block a valid token, so nobody can lock out its owner. Unthrottled guessing is acceptable against
 256-bit API keys. We count in a Lua script because DRF's throttles lose counts between processes.
 """
 
 import math
-from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
-from functools import lru_cache
+from functools import lru_cache, partial
 from ipaddress import IPv6Address, ip_address
+from threading import Lock
 from typing import Any
 
 import redis
@@ -30,6 +33,11 @@ logger = structlog.get_logger(__name__)
 KNOWN = f"vertex_known_{settings.COOKIE_SUFFIX}"
 KNOWN_FOR = 365 * 86_400
 TIMEOUT = 0.25  # maximum number of seconds to wait for Redis, because throttles must not delay calls
+_PASSWORD_TIMEOUT = 5.0  # longer, because a timeout refuses the password
+_KNOWN_BROWSER = "password:browser:"
+# The wrong passwords from each known browser that Redis could not count.
+_uncounted: Counter[str] = Counter()
+_uncounted_lock = Lock()
 # A Lua script that takes calls from a bucket and returns 0. If the bucket has too few calls, the script takes none and
 # returns the microseconds to wait.
 # KEYS: the bucket. ARGV: microseconds to refill one call, calls in a full bucket, calls to take (0: only check).
@@ -58,18 +66,19 @@ def take_calls(bucket: str, rate: Rate, *, calls: int = 1) -> float:
 
     `calls=0` returns the seconds until the next call is possible.
     """
-    return _run(_TAKE, bucket, rate, calls)
+    return _run(_TAKE, bucket, rate, calls) or 0.0
 
 
-def _run(script: str, bucket: str, rate: Rate, calls: int = 1) -> float:
+def _run(script: str, bucket: str, rate: Rate, calls: int = 1, timeout: float = TIMEOUT) -> float | None:
+    """Return the script's result in seconds, or None if Redis is unavailable."""
     arguments = [1e6 * rate.seconds / rate.count, rate.count, calls]
     # The rate is part of the name, so that a changed rate applies at once.
     name = f"{settings.VERTEX_NAME}:rate:{rate.count}/{rate.seconds}:{bucket}"
     try:
-        return int(redis_commands.send(("EVAL", script, 1, name, *arguments), timeout=TIMEOUT)[0]) / 1e6
+        return int(redis_commands.send(("EVAL", script, 1, name, *arguments), timeout=timeout)[0]) / 1e6
     except redis.RedisError:
         logger.exception("throttle_unavailable")
-        return 0.0
+        return None
 
 
 class TokenThrottle(BaseThrottle):
@@ -117,12 +126,12 @@ def provider_wait(request: HttpRequest) -> int:
 
 
 class TooManyPasswords(Exception):
-    """A password may not be checked now. The message tells the operator how long to wait."""
+    """A password may not be checked now. The message tells the operator when to try again."""
 
-    def __init__(self, seconds: float) -> None:
-        whole = math.ceil(seconds)
-        wait = f"{math.ceil(whole / 60)} minutes" if whole > 90 else f"{max(whole, 2)} seconds"
-        super().__init__(f"There were too many wrong passwords. Try again in {wait}.")
+
+def _wait_text(seconds: float) -> str:
+    whole = math.ceil(seconds)
+    return f"{math.ceil(whole / 60)} minutes" if whole > 90 else f"{max(whole, 2)} seconds"
 
 
 @dataclass(slots=True)
@@ -138,18 +147,38 @@ def password_attempt(request: HttpRequest, username: str) -> Iterator[PasswordAt
 
     The attempt is counted first and refunded afterwards, so that parallel requests can't exceed the limit.
     """
-    attempt, counted = PasswordAttempt(), []
-    try:
+    attempt = PasswordAttempt()
+    with ExitStack() as refunds:
         for bucket, rate in _password_limits(request, username):
-            if wait := take_calls(bucket, rate):
-                attempt.is_wrong = False
-                raise TooManyPasswords(wait)
-            counted.append((bucket, rate))
+            refunds.callback(_count_password(bucket, rate))
+        counted = refunds.pop_all()
+    try:
         yield attempt
     finally:
         if not attempt.is_wrong:
-            for bucket, rate in counted:
-                _run(_REFUND, bucket, rate)
+            counted.close()
+
+
+def _count_password(bucket: str, rate: Rate) -> Callable[[], object]:
+    """Count a password against one limit, and return the function that refunds it. Raise TooManyPasswords.
+
+    While Redis is down, each process counts for the known browsers, so that operators can still reach the console.
+    """
+    wait = _run(_TAKE, bucket, rate, timeout=_PASSWORD_TIMEOUT)
+    if wait:
+        raise TooManyPasswords(f"There were too many wrong passwords. Try again in {_wait_text(wait)}.")
+    if wait is not None:
+        return partial(_run, _REFUND, bucket, rate)
+    with _uncounted_lock:
+        if not bucket.startswith(_KNOWN_BROWSER) or _uncounted[bucket] >= rate.count:
+            raise TooManyPasswords("Passwords can't be checked while Redis is unavailable. Try again when it is back.")
+        _uncounted[bucket] += 1
+    return partial(_refund_uncounted, bucket)
+
+
+def _refund_uncounted(bucket: str) -> None:
+    with _uncounted_lock:
+        _uncounted[bucket] -= 1
 
 
 def _password_limits(request: HttpRequest, username: str) -> list[tuple[str, Rate]]:
@@ -158,7 +187,7 @@ def _password_limits(request: HttpRequest, username: str) -> list[tuple[str, Rat
         return []
     browser, name = _known(request)
     if browser and name == username:
-        return [(f"password:browser:{browser}", limit)]
+        return [(_KNOWN_BROWSER + browser, limit)]
     by_address = [(f"sign-in:{address_of(request)}", settings.VERTEX_GUESS_RATE)] if settings.VERTEX_GUESS_RATE else []
     return [*by_address, (f"password:name:{username[:150]}", limit)]
 

@@ -6,8 +6,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from typing import Any
 from unittest.mock import Mock
+from uuid import uuid4
 
 import pytest
+from django.http import HttpResponse
 from django.test import RequestFactory
 from rest_framework.request import Request
 
@@ -153,6 +155,21 @@ def test_passwords_that_are_still_being_checked_count_as_wrong(settings: Any) ->
                 running.enter_context(password_attempt(request, "olga")).is_wrong = False
             with pytest.raises(TooManyPasswords, match="30 minutes"), password_attempt(request, "olga"):
                 pass
+
+
+def test_without_redis_only_a_known_browser_may_try_passwords_and_only_within_the_limit(settings):
+    settings.VERTEX_PASSWORD_RATE, settings.REDIS_URL = Rate(2, 3600), "unix:///nonexistent"
+    unknown, known, response = RequestFactory().get("/"), RequestFactory().get("/"), HttpResponse()
+    response.set_signed_cookie(throttles.KNOWN, f"{uuid4().hex}/olga", salt=throttles.KNOWN)
+    known.COOKIES[throttles.KNOWN] = response.cookies[throttles.KNOWN].value
+    for request, name in ((unknown, "olga"), (known, "paul")):
+        with pytest.raises(TooManyPasswords, match="Redis"), password_attempt(request, name):
+            pass
+    for is_wrong in (False, False, False, True, True):
+        with password_attempt(known, "olga") as attempt:
+            attempt.is_wrong = is_wrong
+    with pytest.raises(TooManyPasswords, match="Redis"), password_attempt(known, "olga"):
+        pass
 
 
 def test_limit_is_refilled_evenly(settings: Any) -> None:
