@@ -16,6 +16,7 @@ from cluster.process import StartError
 from cluster.relay import Relay
 from cluster.server_programs import server_programs
 from cluster.vertex import Vertex
+from server.settings.kinds import RELAY_LABEL
 
 TLS_PORT, POSTGRES_PORT = 8443, 5432
 DATABASE_NAME, DATABASE_ADDRESS = "database.test", "10.99.0.2"
@@ -81,7 +82,10 @@ class DistantCluster(Cluster):
                 self.add_proxy(relay)
         default, *further = (f"{relay.name}.test:{TLS_PORT}" for relay in self.relays)
         keys = [f"{name}={relay.api_key}" for name, relay in zip(further, self.relays[1:], strict=True)]
-        trusted = "".join(self._certificate(relay).read_text() for relay in self.relays)
+        trusted = "".join(
+            f"{RELAY_LABEL}{relay.name}.test:{TLS_PORT}\n{self._certificate(relay).read_text()}"
+            for relay in self.relays
+        )
         return super()._settings() | {
             "VERTEX_RELAY_URL": f"https://{default}",
             "VERTEX_RELAY_ALLOWED": ",".join(keys),

@@ -78,6 +78,17 @@ def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
         if is_exposed(address) and not value(insecure):
             yield names, f"{nodes} would reach the node of chain {chain} on another host without TLS: use https://"
 
+    relay, further = "VERTEX_RELAY_URL", "VERTEX_RELAY_ALLOWED"
+    for name in (relay, "VERTEX_PUBLIC_URL", "VERTEX_OIDC_URL"):
+        if value(name) and is_exposed(env(name)) and not value(insecure):
+            yield (name, insecure), f"{name} would let credentials travel between hosts without TLS: use https://"
+    scheme = value(relay, "").partition(":")[0]
+    if any(is_exposed(f"{scheme}://{host}") for host in value(further, {})) and not value(insecure):
+        yield (
+            (further, relay, insecure),
+            f"{further} would send an API key to another host without TLS, because {relay} has none: use https://",
+        )
+
     siem, header = "VERTEX_SIEM_URL", "VERTEX_SIEM_HEADER"
     if value(siem) and is_exposed(env(siem)) and not value(insecure):
         yield (siem, insecure), f"{siem} would send events to another host without TLS: use https://"

@@ -86,13 +86,14 @@ def client(timeout: float | None) -> httpx.AsyncClient:
 def relay_authorities(url: str) -> str:
     """Return the certificates (PEM) of the authorities for a relay: the usual ones and `VERTEX_RELAY_CA`.
 
-    Leave out those that are labelled as another relay's, whose operator could otherwise pose as this one.
+    Leave out another relay's, whose operator could otherwise pose as this one. Unlabelled ones are the default relay's.
     """
     usual = Path(os.environ.get("SSL_CERT_FILE") or certifi.where()).read_text("ascii", "ignore")
     if not settings.VERTEX_RELAY_CA:
         return usual
-    of_all, by_relay = certificates_by_relay(certificates(Path(settings.VERTEX_RELAY_CA)))
-    return f"{usual}\n{of_all}{by_relay.get(relay_name(url), '')}"
+    unlabelled, by_relay = certificates_by_relay(certificates(Path(settings.VERTEX_RELAY_CA)))
+    is_default = relay_name(url) == relay_name(settings.VERTEX_RELAY_URL)
+    return f"{usual}\n{unlabelled if is_default else ''}{by_relay.get(relay_name(url), '')}"
 
 
 @cache

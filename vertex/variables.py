@@ -100,7 +100,7 @@ SETTINGS = {
     "VERTEX_PROXIES": Setting(Whole(0, 100), 0),
     #: A PEM file with the proxy's certificate, whose expiry `/metrics` reports. Only `web` needs it.
     "VERTEX_CERTIFICATE": optional(authority_file),
-    #: The URL of the default relay.
+    #: The URL of the default relay. `http://` is only for loopback.
     "VERTEX_RELAY_URL": Setting(addresses.http_url, "http://127.0.0.1:8900"),
     #: This vertex's API key at the default relay.
     "VERTEX_RELAY_API_KEY": _CREDENTIAL,
@@ -108,9 +108,9 @@ SETTINGS = {
     #: default relay. The vertex fails over to them, and a request can select one.
     "VERTEX_RELAY_ALLOWED": optional(addresses.keys_by_host, {}, secret=True),
     #: A PEM file with relay certificates or their CA certificates. Certificates after a `# relay HOST[:PORT]` line
-    #: apply only to that relay, and those before the first such line apply to all. The standard CAs are also trusted,
-    #: unless `SSL_CERT_FILE` replaces them. `SSL_CERT_DIR` is ignored. On Python 3.13 and later, a CA certificate needs
-    #: the `keyUsage` extension.
+    #: apply only to that relay, and those before the first such line only to the default relay. The standard CAs
+    #: are also trusted, unless `SSL_CERT_FILE` replaces them. `SSL_CERT_DIR` is ignored. On Python 3.13 and later, a CA
+    #: certificate needs the `keyUsage` extension.
     "VERTEX_RELAY_CA": optional(certificate_file),
     #: Hosts allowed to receive webhooks and chat messages.
     "VERTEX_WEBHOOK_HOSTS": optional(addresses.hosts, []),

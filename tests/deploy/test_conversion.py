@@ -103,7 +103,7 @@ def test_operators_proxy_finds_the_same_ports(tmp_path: Path) -> None:
 def test_changes_of_the_operator_are_carried_over_or_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     edits = {
         "services:\n": "name: bank\nservices:\n  proxy: { image: caddy }\n",
-        SHARED: f'  VERTEX_RELAY_ALLOWED: "relay:8900,b.test=key"\n{SHARED}',
+        SHARED: f'  VERTEX_RELAY_ALLOWED: "relay.example.org,b.test=key"\n{SHARED}',
         "  VERTEX_NAME:": "  VERTEX_MAX_PARTIES: 7\n  VERTEX_BACKUP: off\n  VERTEX_NAME:",
         "      VERTEX_KEYSTORE: /keystore": "      VERTEX_KEYSTORE: /keystore\n      VERTEX_PKCS11_PIN: it's$$",
         '"postgres:/var': '"${DISK}/data:/var',

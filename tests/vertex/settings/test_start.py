@@ -1,6 +1,7 @@
 """Tests of the start of a vertex and a relay with settings as people write them."""
 
 import os
+import re
 import subprocess
 import sys
 
@@ -182,7 +183,31 @@ def test_relays_certificate_from_windows_is_trusted(tmp_path, settings, encoding
     certificate, _ = self_signed("relay.test", 1)
     (tmp_path / "ca").write_text(certificate.replace("\n", "\r\n\r\n"), encoding)
     settings.VERTEX_RELAY_CA = load(VERTEX_RELAY_CA=str(tmp_path / "ca"))["VERTEX_RELAY_CA"]
-    assert outbound.relay_authorities.__wrapped__("https://relay.example").endswith(certificate)
+    assert outbound.relay_authorities.__wrapped__(settings.VERTEX_RELAY_URL).endswith(certificate)
+
+
+def test_certificate_without_a_label_is_trusted_only_for_the_default_relay(tmp_path, settings):
+    certificate, _ = self_signed("first.test", 1)
+    (tmp_path / "ca").write_text(certificate)
+    settings.VERTEX_RELAY_URL, settings.VERTEX_RELAY_CA = "https://First.test:443/", str(tmp_path / "ca")
+    trusted = [outbound.relay_authorities.__wrapped__(f"https://{name}.test") for name in ("first", "second")]
+    assert [certificate in each for each in trusted] == [True, False]
+
+
+@pytest.mark.parametrize(
+    ("name", "form"),
+    [
+        ("VERTEX_RELAY_URL", "http://{}:8900"),
+        ("VERTEX_PUBLIC_URL", "http://{}"),
+        ("VERTEX_OIDC_URL", "http://{}/realm"),
+        ("VERTEX_RELAY_ALLOWED", "{}:8901=key"),  # it takes the scheme of the default relay
+    ],
+)
+def test_credentials_go_without_tls_only_to_this_machine_or_with_insecure_http(name, form):
+    load(VERTEX_OIDC_CLIENT="vertex", **{name: form.format("localhost")})
+    remote = {"VERTEX_OIDC_CLIENT": "vertex", name: form.format("remote.test")}
+    load(VERTEX_INSECURE_HTTP="1", **remote)
+    assert re.search(f"{name} would .* without TLS", refusal(**remote))
 
 
 def test_error_about_a_settings_file_names_the_line_but_not_the_path(tmp_path):
