@@ -46,7 +46,7 @@ def _parser(prog: str) -> ArgumentParser:
         return command
 
     subparser = add("new", key_files.new, "Create a key for a custodian or a recovering machine.", _own_key)
-    subparser.add_argument("--no-passphrase", action="store_true", help="don't prompt for a passphrase")
+    subparser.add_argument("--no-passphrase", action="store_true", help="store the key unencrypted")
     subparser = add("encrypt", key_files.encrypt, "Write a copy of a key, protected by a new passphrase.", _own_key)
     subparser.add_argument("--out", **_FILE, required=True, help="new file for the key")
     subparser.add_argument(

@@ -23,7 +23,8 @@ def new(options: Namespace) -> Iterator[str]:
     check_new(options.key)
     if options.no_passphrase and options.passphrase_file:
         raise InputError("use either --passphrase-file or --no-passphrase, not both")
-    passphrase = None if options.no_passphrase else passphrases.choose(options.passphrase_file)
+    remedy = "--passphrase-file or --no-passphrase"
+    passphrase = None if options.no_passphrase else passphrases.choose(options.passphrase_file, remedy)
     key = X25519PrivateKey.generate()
     write_new(options.key, secret_text(key, passphrase))
     yield from _described(key)
@@ -33,10 +34,7 @@ def encrypt(options: Namespace) -> Iterator[str]:
     """Write a copy of a key with a new passphrase."""
     check_new(options.out)
     key = read_key(options.key, options.passphrase_file)
-    if (passphrase := passphrases.choose(options.new_passphrase_file, required=True)) is None:
-        raise InputError(
-            "a passphrase is required: use --new-passphrase-file, or run this in a terminal without redirection"
-        )
+    passphrase = passphrases.choose(options.new_passphrase_file, "--new-passphrase-file")
     write_new(options.out, secret_text(key, passphrase))
     yield f"Wrote {options.out}. Test it with a drill, then destroy {options.key} and its copies."
 

@@ -26,30 +26,24 @@ _LENGTH = 1 + _SALT + 48 + _CHECKSUM
 _NONCE = bytes(12)  # each salt gives a new key
 
 
-def choose(file: Path | None, *, required: bool = False) -> Secret | None:
-    """Return the passphrase for a new key: that in a file, one typed at a terminal, or None. Raises InputError."""
+def choose(file: Path | None, remedy: str) -> Secret:
+    """Return the passphrase for a new key: that in a file, or else one typed at a terminal.
+
+    Raises InputError. `remedy` names the options with which the command needs no typed passphrase.
+    """
     if file is not None:
         passphrase = _in_file(file)
         _reject_control_characters(passphrase.reveal(), f"remove it from {file}")
         return passphrase
-    if reason := _why_not_to_ask():
-        if not required:
-            sys.stderr.write(
-                f"Not prompting for a passphrase, because {reason}. To add one, use `vertex kit encrypt`.\n"
-            )
-        return None
-    typed = _ask(f"New passphrase, without which the key is lost{'' if required else ' (empty for none)'}: ")
+    if not (sys.stdin and sys.stdin.isatty() and sys.stdout.isatty()):  # a script must not wait for an answer
+        raise InputError(f"a passphrase is required: run this in a terminal without redirection, or use {remedy}")
+    typed = _ask("New passphrase, without which the key is lost: ")
     _reject_control_characters(typed, "check Num Lock, and type it again without Tab, Esc or arrow keys")
     if _ask("Confirm passphrase: ") != typed:
         raise InputError("the passphrases don't match, so nothing was written: run the command again")
-    if typed:
-        return Secret(typed)
-    if required:
-        raise InputError("the passphrase is empty, so nothing was written: run the command again and enter one")
-    sys.stderr.write(
-        "Warning: this key has no passphrase, so anyone with a copy of the file can use it. See `vertex kit encrypt`.\n"
-    )
-    return None
+    if not typed:
+        raise InputError(f"the passphrase is empty, so nothing was written: enter one, or use {remedy}")
+    return Secret(typed)
 
 
 def _reject_control_characters(passphrase: bytes, advice: str) -> None:
@@ -57,12 +51,6 @@ def _reject_control_characters(passphrase: bytes, advice: str) -> None:
     if any(unicodedata.category(character) == "Cc" for character in passphrase.decode()):
         fault = "contains a control character, which you may be unable to type in a recovery"
         raise InputError(f"the new passphrase {fault}, so nothing was written: {advice}")
-
-
-def _why_not_to_ask() -> str:
-    if not (sys.stdin and sys.stdin.isatty()):
-        return "there is no terminal"
-    return "" if sys.stdout.isatty() else "the output is redirected"  # a script must not wait for an answer
 
 
 def encrypt(secret: bytes, passphrase: Secret) -> bytes:

@@ -154,7 +154,7 @@ REFUSED = {
     "damaged key": ("show --key bad", "is damaged", block(SECRET_KEY, changed(*blocks_at(MACHINE, SECRET_KEY), 5))),
     "two keys": ("show --key bad", "several secret keys", MACHINE.read_text() * 2),
     "existing key": ("new --key machine.txt", "File exists", ""),
-    "standard output": ("new --key -", "never written to standard output", ""),
+    "standard output": ("new --key - --no-passphrase", "never written to standard output", ""),
     "piece as challenge": ("answer bad --key machine.txt", "the challenge is damaged", block(CHALLENGE, SEALED)),
     "no fingerprint": (f"{OPEN} --to {to()[1]} --out out", "--fingerprint are required", ""),
     "short fingerprint": (f"{OPEN} {TO.replace(THIRD, THIRD[:9])} --out out", "eight groups", ""),
@@ -185,7 +185,9 @@ def test_refusal_names_the_cause_and_changes_no_file(name):
     assert contents(Path()) == before
 
 
-@pytest.mark.parametrize(("line", "room"), [("new --key out", 0), (f"recover all {RECOVER} --piece two", 9)])
+@pytest.mark.parametrize(
+    ("line", "room"), [("new --key out --no-passphrase", 0), (f"recover all {RECOVER} --piece two", 9)]
+)
 def test_full_disk_leaves_no_file(line, room, monkeypatch):
     ok(f"open all --key custodian-2.txt {TO} --out two")
     left = iter(range(room))
@@ -201,7 +203,7 @@ def test_full_disk_leaves_no_file(line, room, monkeypatch):
 
 def test_disk_without_modes_takes_sealed_pieces_but_no_secret(monkeypatch):
     monkeypatch.setattr(os, "fstat", lambda _: os.stat_result((0o100755, *[0] * 9)))
-    assert "mode 0600" in refusal("new", "--key", "out")
+    assert "mode 0600" in refusal("new", "--key", "out", "--no-passphrase")
     assert "Take out to" in ok(f"{OPEN} {TO} --out out")
 
 

@@ -9,7 +9,7 @@ import pytest
 
 from mpc.secret import Secret
 from tests.mpc.pairs import flip
-from tests.vertex.kits.offline import CORPUS, CUSTODIANS, PASSWORD, attempt, frozen, refusal, run
+from tests.vertex.kits.offline import CORPUS, CUSTODIANS, PASSWORD, frozen, refusal, run
 from vertex.kits import passphrases
 from vertex.kits.files import SECRET_KEY, block, blocks_at
 
@@ -62,7 +62,7 @@ def test_new_key_gets_the_passphrase_that_is_typed_twice(tmp_path):
     plain = ("--key", tmp_path / "plain")
     assert at_terminal("new", *plain, "--no-passphrase", typed=[]) == (0, run("show", *plain))
     status, said = at_terminal("new", "--key", tmp_path / "script", typed=[], redirected=True)
-    assert (status, said.startswith("Not prompting")) == (0, True)
+    assert (status, "--no-passphrase" in said, (tmp_path / "script").exists()) == (1, True, False)
 
 
 def test_existing_key_gets_a_passphrase(tmp_path):
@@ -73,12 +73,10 @@ def test_existing_key_gets_a_passphrase(tmp_path):
     assert run("show", "--key", copy, "--passphrase-file", passphrase) == run("show", "--key", CUSTODIANS[0])
 
 
-def test_empty_passphrase_is_warned_of_or_refused(tmp_path):
-    key = ("--key", tmp_path / "key")
-    status, said = at_terminal("new", *key, typed=["", ""])
-    assert (status, "has no passphrase" in said) == (0, True)
-    status, said = at_terminal("encrypt", *key, "--out", tmp_path / "copy", typed=["", ""])
-    assert (status, "the passphrase is empty" in said) == (1, True)
+def test_empty_passphrase_is_refused(tmp_path):
+    for command in (("new", "--key"), ("encrypt", "--key", CUSTODIANS[0], "--out")):
+        status, said = at_terminal(*command, tmp_path / "key", typed=["", ""])
+        assert (status, "the passphrase is empty" in said, list(tmp_path.iterdir())) == (1, True, [])
 
 
 def test_wrong_passphrase_is_asked_for_again(monkeypatch):
@@ -87,10 +85,9 @@ def test_wrong_passphrase_is_asked_for_again(monkeypatch):
     assert run("show", "--key", ENCRYPTED) == run("show", "--key", CUSTODIANS[0])
 
 
-def test_new_key_without_a_terminal_comes_with_a_warning(tmp_path):
-    code, printed, warning = attempt("new", "--key", tmp_path / "key")
-    assert (code, printed) == (0, run("show", "--key", tmp_path / "key"))
-    assert warning.startswith("Not prompting")
+def test_new_key_without_a_terminal_needs_a_choice_about_its_passphrase(tmp_path):
+    assert "--passphrase-file or --no-passphrase" in refusal("new", "--key", tmp_path / "key")
+    assert list(tmp_path.iterdir()) == []
 
 
 def test_encrypting_without_a_terminal_names_only_the_remedy(tmp_path):

@@ -20,9 +20,10 @@ CUSTODIANS = ("ann", "bob", "eve")
 class CountingReader(Reader):
     commands = 0
 
-    def run(self, *arguments, **options):
+    def run(self, at, command, **options):
         self.commands += 1
-        return super().run(*arguments, **options)
+        without_terminal = command.replace("vertex kit new", "vertex kit new --no-passphrase")
+        return super().run(at, without_terminal, **options)
 
 
 def approve_everywhere(reader):
