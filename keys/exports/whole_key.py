@@ -116,9 +116,16 @@ class ExportHandler(OneShotHandler):
         answer: dict[str, Any] = {}
         if result is not None and session.operation_id:
             public, chain_code = bytes.fromhex(_params(session)["answer_to"]), session.share.chain_code or b""
-            secret = {"private_key": result.reveal().hex(), "chain_code": chain_code.hex()}
             scheme = session.share.scheme
-            secret |= {"scheme": scheme, "public_key": public_key_hex(scheme, session.share.public_key) or ""}
+            public_key = public_key_hex(scheme, session.share.public_key) or ""
+            # An import would take a bare Ed25519 scalar for a seed, and create another key.
+            private_key = result.reveal().hex() + (public_key if scheme == "ed25519" else "")
+            secret = {
+                "private_key": private_key,
+                "chain_code": chain_code.hex(),
+                "scheme": scheme,
+                "public_key": public_key,
+            }
             answer = answers.seal_answer(session.operation_id, secret, public=public)
         with transaction.atomic():
             lease.update(state=ProtocolSession.State.DONE, finished_at=timezone.now(), lease_until=None)

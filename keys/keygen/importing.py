@@ -6,7 +6,7 @@ The importer keeps the private key, sealed to the workers' key pair, until its o
 import os
 from contextlib import suppress
 from datetime import timedelta
-from typing import ClassVar, NotRequired, cast
+from typing import ClassVar, NotRequired, cast, get_args
 
 from keys.calls.sealed_secrets import open_in_worker, seal_to_workers
 from keys.keygen.handler import KeygenHandler, KeygenParams
@@ -94,9 +94,21 @@ def _other_format(scheme: str, private_key: bytes, used: KeyFormat, expected: by
     return ""
 
 
+def _scalar_of_pair(private_key: bytes, public_key: bytes) -> Secret:
+    for key_format in get_args(KeyFormat):
+        if _has_public_key("ed25519", scalar := scalar_of("ed25519", private_key, key_format), public_key):
+            return scalar
+    raise Malformed("the second half of these 64 bytes is not the public key of the first: copy them again")
+
+
 def parse_private_key(scheme: str, given: bytes, key_format: KeyFormat) -> Secret:
-    """Return the scalar of a private key that a caller sent. Raise ApiError if the private key is invalid."""
+    """Return the scalar of a private key that a caller sent. Raise ApiError if the private key is invalid.
+
+    An Ed25519 key may be followed by its public key, which then determines its format.
+    """
     try:
+        if scheme == "ed25519" and len(given) > _SCALAR:
+            return _scalar_of_pair(given[:_SCALAR], given[_SCALAR:])
         return scalar_of(scheme, given, key_format)
     except Malformed as error:
         raise ApiError("bad_request_params", f"private_key: {error}") from error

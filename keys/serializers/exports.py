@@ -14,9 +14,8 @@ from keys.validation.unknown_fields import RequestSerializer, UnsupportedField
 from mpc.secret import Secret
 
 _BASE58 = "[1-9A-HJ-NP-Za-km-z]"
-_KEY_PAIR = "a Solana key pair, whose first 32 bytes are the seed"
+_KEY_PAIR = "a Solana key pair"
 _FORMS = {
-    r"(0[xX])?[0-9a-fA-F]{128}": _KEY_PAIR,
     r"(0[xX])?[0-9a-fA-F]*": "hex of the wrong length",
     rf"([a-z0-9-]+:)?[5KL9c]{_BASE58}{{50,51}}": "a key in WIF",
     rf"[a-zA-Z]prv{_BASE58}{{100,112}}": "an extended key (xprv)",
@@ -24,19 +23,20 @@ _FORMS = {
     r"([a-z]+\s+){11,23}[a-z]+": "a seed phrase, from which the wallet must first derive the key",
 }
 _WANTED = (
-    "Send 32 bytes as 64 hex digits. `vertex-client import` converts WIF, xprv and Solana key pairs (see its --help)."
+    "Send an export's `private_key` unchanged, or 32 bytes as 64 hex digits. `vertex-client import` converts WIF, xprv "
+    "and Solana key pairs (see its --help)."
 )
 
 
 class PrivateKeyField(HexField):
-    """A private key of 32 bytes, in hex. Refusals name the forms that wallets export, and repeat no part of it."""
+    """A private key or key pair in hex. Refusals name the forms that wallets export, and repeat no part of it."""
 
     def __init__(self, **kwargs: Any) -> None:
-        super().__init__(max_bytes=32, **kwargs)
+        super().__init__(max_bytes=64, **kwargs)
 
     def to_internal_value(self, text: Any) -> bytes:
         try:
-            if len(key := super().to_internal_value(text)) == 32:
+            if len(key := super().to_internal_value(text)) in (32, 64):
                 return key
         except serializers.ValidationError:
             pass  # its message names a character of the key
@@ -95,13 +95,15 @@ class ImporterSerializer(ImportSerializer):
         )
     }
 
-    private_key = PrivateKeyField(help_text="The private key: 32 bytes in hex.")
+    private_key = PrivateKeyField(
+        help_text="The private key: 32 bytes in hex. An Ed25519 key may be followed by its public key, as in an export."
+    )
     key_format = StrictChoiceField(
         choices=["seed", "scalar"],
         required=False,
         default="seed",
-        help_text="Whether an Ed25519 `private_key` is a `seed`, as in most wallets, or a little-endian `scalar`, as "
-        "in an export.",
+        help_text="Whether an Ed25519 `private_key` of 32 bytes is a `seed`, as in most wallets, or a little-endian "
+        "`scalar`.",
     )
     chain_code = HexField(
         max_bytes=32,
@@ -125,7 +127,8 @@ class ExportAnswer(serializers.Serializer[Any]):
 
     private_key = serializers.CharField(
         required=False,
-        help_text="The private key: 32 bytes in hex. For Ed25519 it is a little-endian scalar, not a seed.",
+        help_text="The private key: 32 bytes in hex. For Ed25519, 64 bytes: a little-endian scalar (not a seed), "
+        "followed by the public key.",
     )
     chain_code = serializers.CharField(
         required=False, help_text="The chain code for deriving child keys: 32 bytes in hex."

@@ -89,8 +89,8 @@ class KeyImporter(Import):
 
         The request returns once the key is `active`.
 
-        The key has 32 bytes. For Ed25519 it is a seed, unless `key_format` is `scalar`. Send `expected_pubkey`, because
-        a wrong format gives another valid key.
+        Send an export's `private_key` unchanged. A wallet's key has 32 bytes, which for Ed25519 are a seed unless
+        `key_format` is `scalar`.
         """
         return self.take_part(request, ImporterSerializer)
 

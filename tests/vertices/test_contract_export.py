@@ -53,7 +53,7 @@ def scalar_of(seed: bytes) -> int:
 
 def is_the_same(scheme: str, secret: bytes, exported: bytes) -> bool:
     if scheme == "ed25519":
-        return int.from_bytes(exported, "little") == scalar_of(secret)
+        return int.from_bytes(exported[:32], "little") == scalar_of(secret)
     return public_of(scheme, exported) == public_of(scheme, secret)
 
 

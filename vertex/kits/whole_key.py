@@ -48,9 +48,10 @@ class WholeKey(Confidential):
 
     def reveal_json(self) -> str:
         """Return the secret text of `key.json`."""
-        fields = {"scheme": self.scheme, "public_key": self.name, "private_key": self.secret.reveal().hex()}
-        form = {"key_format": "scalar"} if self.scheme == "ed25519" else {}
-        return json.dumps(fields | form | {"chain_code": self.chain_code.hex()}, indent=2)
+        # An import would take a bare Ed25519 scalar for a seed, and create another key.
+        private_key = self.secret.reveal().hex() + (self.name if self.scheme == "ed25519" else "")
+        fields = {"scheme": self.scheme, "public_key": self.name, "private_key": private_key}
+        return json.dumps(fields | {"chain_code": self.chain_code.hex()}, indent=2)
 
 
 def read_whole_key(path: Path, scheme: str | None) -> WholeKey:
@@ -61,6 +62,8 @@ def read_whole_key(path: Path, scheme: str | None) -> WholeKey:
             f"{path} does not begin with a JSON object: use a recovered key.json or a saved export response"
         )
     fields = {name: value for name, value in parse_json(text, str(path)).items() if value is not None}
+    if isinstance(pair := fields.get("private_key"), str) and len(pair) == 128:  # an Ed25519 scalar and its public key
+        fields |= {"private_key": pair[:64], "public_key": pair[64:].lower()}
     for name in ("private_key", "chain_code"):
         if not isinstance(fields.get(name), str) or not re.fullmatch("[0-9a-fA-F]{64}", fields[name]):
             raise InputError(

@@ -9,9 +9,11 @@ from audit.models import Event
 from keys.calls import answers
 from keys.calls.sealed_secrets import AnswerKey
 from keys.exports import whole_key
+from keys.keygen.importing import parse_private_key
 from keys.models import Erasure, KeyShare, Operation, ShareExport
 from keys.shares.permissions import require
 from keystore import keystore
+from mpc.schemes import group_of
 from tests.life import Party, Vertex
 from tests.reshare.requests import refresh_request, request_fields
 from vertex.errors import ApiError
@@ -48,6 +50,9 @@ def test_recipient_gets_the_key_and_exported_shares_stop_signing(vertex: Vertex,
     secret = bytes.fromhex(answer["private_key"])
     assert answer["chain_code"] == bytes(a.share.chain_code).hex()
     assert (answer["scheme"], answer["public_key"][-64:]) == (scheme, bytes(a.share.public_key).hex()[-64:])
+    imported = parse_private_key(scheme, secret, "seed").reveal()  # the default of an import
+    group = group_of(scheme)
+    assert group.base_mul(group.decode_scalar(imported)).to_bytes() == bytes(b.share.public_key)
     if scheme != "ed25519":
         assert PublicKey.from_secret(secret).format() == bytes(b.share.public_key or b"")
     for party in (b, c):

@@ -52,7 +52,11 @@ def test_importer_with_another_public_key_is_refused_before_anything_starts(alic
     assert call("ed25519", **as_scalar, expected_pubkey=AS_SCALAR).status_code == 202
     assert call("ecdsa", **secp256k1, expected_pubkey=PUBLIC).status_code == 202
     assert call("bip340", **secp256k1, expected_pubkey=PUBLIC[2:]).status_code == 202
-    assert started.call_count == 4
+    for public_key in (AS_SEED, AS_SCALAR):
+        assert call("ed25519", private_key=PRIVATE.hex() + public_key, expected_pubkey=public_key).status_code == 202
+    assert "second half" in call("ed25519", private_key=PRIVATE.hex() + PUBLIC[2:]).json()["err_msg"]
+    assert "must have 32 bytes" in call("ecdsa", private_key=PRIVATE.hex() + AS_SCALAR).json()["err_msg"]
+    assert started.call_count == 6
 
 
 def test_importer_may_name_only_itself_as_the_importer(alice, started):
@@ -92,7 +96,6 @@ def test_holder_of_a_share_is_refused_if_it_states_another_key_or_quorum(alice, 
 WALLET_FORMS = [
     ("K" + "w" * 51, "WIF"),
     ("xprv" + "w" * 107, "an extended key (xprv)"),
-    ("7c" * 64, "Solana key pair"),
     ("w" * 88, "Solana key pair"),
     ([124] * 64, "Solana key pair"),
     (" ".join(["wwww"] * 12), "a seed phrase"),

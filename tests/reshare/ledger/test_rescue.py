@@ -77,7 +77,7 @@ def recorded():
 def assert_recovers(sites, rows, files):
     share, recovered = row_at(sites, rows, "a").new_share, recover_key(sites, files)
     group = SCHEMES[share.scheme].group
-    secret = group.decode_scalar(bytes.fromhex(recovered["private_key"]))
+    secret = group.decode_scalar(bytes.fromhex(recovered["private_key"])[:32])
     assert group.base_mul(secret).to_bytes() == bytes(share.public_key)
     assert recovered["chain_code"] == bytes(share.chain_code).hex()
 

@@ -129,7 +129,7 @@ def _rescue(world, key, public_key):
     for gid, threshold in {share.gid: share.threshold for share in shares}.items():
         files = [file for (of, _), file in world.machines.rescued.items() if of == gid]
         if len(files) >= threshold:
-            secret = bytes.fromhex(recover_key(world.sites, files[:threshold])["private_key"])
+            secret = bytes.fromhex(recover_key(world.sites, files[:threshold])["private_key"])[:32]
             group = group_of("ecdsa" if any(share.pair_files for share in shares) else "ed25519")
             return truth.generation(gid) if group.base_mul(group.decode_scalar(secret)).to_bytes() == public_key else []
     return []

@@ -60,6 +60,7 @@ def test_files_have_the_addresses_of_a_vertex(export, settings, scheme, network)
 @pytest.mark.parametrize("scheme", SCHEMES)
 def test_client_imports_a_recovered_key_and_an_export_with_the_chain_code(export, scheme):
     text = (converted(export, scheme) / "key.json").read_text()
+    assert read_wallet_key(json.loads(text)["private_key"], scheme).public_key == frozen(scheme).name
     for key in (read_wallet_key(text), read_wallet_key(json.dumps(ANSWER), scheme)):
         assert (key.scheme, key.public_key, key.chain_code.reveal()) == (scheme, frozen(scheme).name, CHAIN_CODE.hex())
         assert key.key_format == ("scalar" if scheme == "ed25519" else None)

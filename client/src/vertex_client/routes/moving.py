@@ -50,9 +50,9 @@ class MovingRoutes:
         expected_pubkey: str | None = None,
         relay_address: str | None = None,
     ) -> Call[None]:
-        """Split a private key (32 bytes, hex) into shares for all parties.
+        """Split a private key (32 bytes in hex, or as exported) into shares for all parties.
 
-        `key_format` is for Ed25519 only, by default `seed`. `chain_code` (32 bytes, hex) is random by default.
+        `key_format` is for 32 bytes of Ed25519, by default `seed`. `chain_code` (32 bytes, hex) is random by default.
         The call fails if the public key is not `expected_pubkey`."""
         body = without_none(
             key_id=key_id,

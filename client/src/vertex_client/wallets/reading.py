@@ -59,7 +59,7 @@ def read_wallet_key(text: str, scheme: Scheme | None = None, key_format: KeyForm
     """Read a private key as a wallet exports it. Raises ValueError, and ImportError without the extra `import`.
 
     `scheme` is needed where the form leaves it open: for hex, a compressed WIF, and an xprv or tprv. `key_format` is
-    needed for 32 bytes of Ed25519: wallets export a `seed`, and a vertex exports a `scalar`.
+    needed for 32 bytes of Ed25519, which are a wallet's `seed` or a vertex's `scalar`.
     """
     if scheme not in (*SCHEMES, None) or key_format not in ("seed", "scalar", None):
         raise InputError(f"scheme must be one of {', '.join(SCHEMES)}, and key_format must be seed or scalar")
@@ -106,6 +106,8 @@ def _recognised(text: str, scheme: Scheme | None, key_format: KeyFormat | None) 
 def _of_vertex(fields: dict[str, Any], scheme: Scheme | None) -> WalletKey:
     """Read the answer of a vertex's export, or the `key.json` of `vertex kit`. Scheme and public key may be absent."""
     fields = {name: value for name, value in fields.items() if value is not None}
+    if isinstance(pair := fields.get("private_key"), str) and len(pair) == 2 * PAIR:  # an Ed25519 scalar and its key
+        fields |= {"private_key": pair[:PAIR], "public_key": pair[PAIR:].lower()}
     for name in ("private_key", "chain_code"):
         if not isinstance(fields.get(name), str) or not re.fullmatch("[0-9a-fA-F]{64}", fields[name]):
             raise InputError(f"this JSON object needs 64 hex digits as {name}: copy it again, or give {FORMS}")
@@ -130,8 +132,10 @@ def _of_bytes(data: bytes, form: str, scheme: Scheme | None, key_format: KeyForm
     if len(data) == PAIR:
         key = _ed25519(data[:KEY], f"Solana key pair, {form}", "seed")
         if key.public_key != data[KEY:].hex():
+            key = _ed25519(data[:KEY], f"Vertex export, {form}", "scalar")
+        if key.public_key != data[KEY:].hex():
             raise InputError(
-                "these 64 bytes are not a Solana key pair, "
+                "these 64 bytes are not a Solana key pair or a Vertex export, "
                 "because the second half is not the public key of the first: copy it again. "
                 "A wallet's master seed can't be imported"
             )
