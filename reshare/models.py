@@ -144,6 +144,7 @@ class Reshare(models.Model):
     conflicts = models.JSONField(default=list)
     # The keygen ids of the parties with a receipt that their vertex has not signed.
     unsigned = models.JSONField(default=list, db_default=[])
+    awaits_agreement = models.BooleanField(default=False, db_default=False)  # a step depends on such a receipt
     alarms = models.JSONField(default=list)  # problems that an operator must look at now (reshare.engine.alarms)
     # The holders' steps that already have an audit event (reshare.history.events).
     logged_steps = models.JSONField(default=list, db_default=[])

@@ -1,7 +1,8 @@
 """The vertex's own signature in each receipt of its parties.
 
 A backup contains a party's identity key, but not that of its vertex. So this signature tells the vertex's receipts from
-those of a backup's reader. It never decides whether a receipt counts, because all vertices must count the same ones.
+those of a backup's reader. It never decides whether a receipt counts, because all vertices must count the same ones,
+but a step that depends on a receipt without it waits for operators (`reshare.engine.unsigned_receipts`).
 """
 
 from functools import lru_cache

@@ -27,7 +27,7 @@ from reshare.engine.proof_exchange import exchange_proofs
 from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
-from reshare.engine.unsigned_receipts import new_holders_vertices
+from reshare.engine.unsigned_receipts import new_holders_vertices, rests_on_unsigned
 from reshare.evidence import acceptor_record, certificates
 from reshare.rule.steps import Database, Journal, Send
 from reshare.rule.table import EnabledTransition, enabled
@@ -141,7 +141,8 @@ def _perform(kind: type, runners: list[tuple[_KeyProgress, StepRunner]]) -> None
 def _next(snapshot: Snapshot, done: Set[Any], results: Results) -> EnabledTransition | None:
     """Return the next move that `advance` must make, or None if no permitted move is left."""
     moves = (move for move in enabled(snapshot.view) if _key(move) not in done)
-    return next((move for move in moves if _has_share_to_store(move, snapshot, results)), None)
+    possible = (move for move in moves if _has_share_to_store(move, snapshot, results))
+    return next((move for move in possible if not rests_on_unsigned(move, snapshot)), None)
 
 
 def _key(move: EnabledTransition) -> tuple[str, bytes, Any, Any]:

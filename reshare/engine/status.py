@@ -14,7 +14,7 @@ from reshare.engine.holdings import awaits_failures, has_parked_shares, update_h
 from reshare.engine.losses import Losses, losses_of, report_change
 from reshare.engine.snapshot import Snapshot
 from reshare.engine.suspension import update_suspension
-from reshare.engine.unsigned_receipts import expected_in, unsigned_parties
+from reshare.engine.unsigned_receipts import awaits_agreement, expected_in, unsigned_parties
 from reshare.history.events import record_steps, unlogged_steps
 from reshare.models import Reshare
 from reshare.orders import attempt_orders, moves
@@ -156,6 +156,8 @@ def update_status(snapshot: Snapshot) -> list[Reshare]:
         signers = expected_in(row, snapshot)
         if (unsigned := unsigned_parties(row, snapshot, signers)) != row.unsigned:
             row.unsigned = changes["unsigned"] = unsigned
+        if (bool(unsigned) and awaits_agreement(snapshot)) != row.awaits_agreement:
+            changes["awaits_agreement"] = not row.awaits_agreement
         alarms = alarms_of(row, attempt, state, snapshot, is_lost=losses.is_final)
         if alarms != row.alarms:
             changes["alarms"] = alarms

@@ -3,11 +3,14 @@
 A vertex is known to make it if it has signed its party's STORED for the old generation. Otherwise, the party's first
 receipt about the attempt decides. Both precede all its other receipts, so an upgrade raises no alarm.
 
-A forged receipt still counts for the commit rule. If a vertex could veto it, peers would count different receipts and
-might disagree about the outcome.
+Such a receipt may come from the reader of a backup. It still counts for the commit rule, because if a vertex could veto
+it, peers would count different receipts and might disagree about the outcome. But a step that depends on it waits until
+operators agree. That only delays a step which the rule permits, so the rule's invariants still hold.
 """
 
 from collections.abc import Collection, Container, Mapping
+from dataclasses import replace
+from datetime import datetime
 from functools import lru_cache
 from uuid import UUID
 
@@ -21,17 +24,48 @@ from keys.receipts.storage_proofs import is_keygen_receipt
 from mpc.identity import encode_keygen_id
 from reshare.engine import queries
 from reshare.engine.snapshot import Snapshot
+from reshare.evidence.counting import converted
 from reshare.models import Reshare
 from reshare.orders import sharing_orders
+from reshare.rule import facts
+from reshare.rule.table import EnabledTransition, enabled
+
+REPLACED = "replaced"  # the expected signer of a party whose vertex's card was replaced. No digits equal this
+# The transitions that only protect the old share, or keep the deletion table, and so may rest on any receipt.
+_CAUTIOUS = frozenset({"adopt", "retire", "book"})
 
 
 def unsigned_parties(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> list[str]:
     """Return the keygen ids of the parties with such receipts, except those about which operators have decided."""
-    about = [receipt for receipt in snapshot.signed if receipt.subject == row.rid]
-    strange = {receipt.party for receipt in unsigned_among(about, expected)}
-    if not strange:
-        return []
-    return sorted(set(map(encode_keygen_id, strange)) - sharing_orders.agreed_unsigned(row))
+    return sorted({encode_keygen_id(receipt.party) for receipt in _doubted(row, snapshot, expected)})
+
+
+def _doubted(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> list[Receipt]:
+    """Return such receipts about an attempt, or about one without a row, unless operators have accepted them."""
+    about = [
+        each for each in snapshot.signed if each.subject == row.rid or (each.k and each.subject not in snapshot.rows)
+    ]
+    strange = unsigned_among(about, expected)
+    agreed = sharing_orders.agreed_unsigned(row) if strange else set()
+    return [receipt for receipt in strange if encode_keygen_id(receipt.party) not in agreed]
+
+
+def rests_on_unsigned(move: EnabledTransition, snapshot: Snapshot) -> bool:
+    """Return whether a permitted move must wait for operators, because its guard fails without the doubted receipts."""
+    if move.transition.name in _CAUTIOUS:
+        return False
+    doubted = [each for row in snapshot.rows.values() for each in _doubted(row, snapshot, expected_in(row, snapshot))]
+    if not doubted:
+        return False
+    vouched = {converted(receipt) for receipt in snapshot.signed if receipt not in doubted}
+    left = snapshot.view.receipts & vouched
+    view = replace(snapshot.view, receipts=left, facts=facts.read(snapshot.view.attempts, left))
+    return not move.transition.when(view, move.attempt, move.ballot)
+
+
+def awaits_agreement(snapshot: Snapshot) -> bool:
+    """Return whether a step waits only because it rests on such receipts."""
+    return any(rests_on_unsigned(move, snapshot) for move in enabled(snapshot.view))
 
 
 def unsigned_among(signed: Collection[Receipt], expected: Mapping[bytes, str]) -> list[Receipt]:
@@ -60,7 +94,8 @@ def expected_signers(
     """Return the digits of the vertex that must sign each party's receipts about an attempt, where that is known.
 
     `signed` are the receipts about the old generation, and `rids` all attempts to replace it. To save a query, pass
-    the STORED receipts of the reshare that made this generation as `making`.
+    the STORED receipts of the reshare that made this generation as `making`. A card that was replaced before the
+    attempt began is `REPLACED`, because it may have been stolen.
     """
     known = first_signers(receipt for receipt in signed if receipt.subject == row.rid and _opens_attempt(receipt))
     known |= first_signers(receipt for receipt in signed if is_keygen_receipt(receipt) and receipt.subject not in rids)
@@ -73,7 +108,14 @@ def expected_signers(
         for rid in Reshare.objects.filter(new_gid=row.gid).values_list("rid", flat=True)[:1]:
             earlier = receipts.find(bytes(rid or b""))
             known |= first_signers(receipt for _, receipt in earlier if receipt.kind == receipts.STORED)
-    return known
+    replaced = _replaced_cards(row.id, row.began_at) if known and row.began_at is not None else ()
+    return {party: REPLACED if signer in replaced else signer for party, signer in known.items()}
+
+
+@lru_cache(maxsize=4096)
+def _replaced_cards(attempt: UUID, began_at: datetime) -> frozenset[str]:
+    """Return the digits of the cards that were replaced before an attempt began. Cached, because that can't change."""
+    return frozenset(card.digits for card in peer_names.former_cards() if card.replaced_by and card.ended_at < began_at)
 
 
 def new_holders_vertices(snapshot: Snapshot) -> dict[bytes, str]:

@@ -60,8 +60,8 @@ def agree(
 ) -> None:
     """Store the operators' decision to go on although `parties` equivocate or the keystore was restored.
 
-    It also ends the alarm about `unsigned` parties (keygen ids). An earlier agreement about these shares keeps what it
-    says about such parties and about a restore.
+    It also accepts the receipts of `unsigned` parties (keygen ids). An earlier agreement about these shares keeps what
+    it says about such parties and about a restore.
     """
     earlier = SharingOrder.objects.select_for_update().filter(identity=identity, gid=gid, kind=Kind.AGREE).first()
     before = earlier.about if earlier is not None else {}

@@ -70,6 +70,7 @@ def _observe(account: Account) -> Observation:
         confirmed=signers(CONFIRMED),
         against=signers(ABORTED),
         erased=[party for party in signers(DELETED) if party not in _disputed(account)],
+        awaits_agreement=row.awaits_agreement,
         is_written_off=row.lost_at is not None,
         keeps_old_share=row.old_share is not None and row.old_share.state in KeyShare.SIGNING,
     )

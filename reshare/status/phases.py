@@ -146,7 +146,7 @@ PHASES = {
     Phase.DISPUTED: PhaseWords(
         "held",
         "bad",
-        "Receipts conflict or this keystore was restored, so this vertex takes no further step by itself.",
+        "Receipts may be forged or this keystore was restored, so this vertex takes no further step by itself.",
         "Find the cause before you go forward.",
         is_patient=False,
     ),

@@ -91,6 +91,7 @@ class Observation:
     deadline: datetime | None = None  # at which this party would vote to abort
     is_outbid: bool = False
     is_disputed: bool = False
+    awaits_agreement: bool = False  # the next step rests on unsigned receipts, as the state itself may
     is_short: bool = False  # too few old shares are left to sign
     holds_abort: bool = False  # because of known losses
     awaited: Sequence[ShareHolder] = ()  # the silent old holders whose proofs an abort or a discard needs
@@ -222,6 +223,8 @@ def situation(seen: Observation) -> Situation:
 
 
 def _wait(seen: Observation) -> Wait:
+    if seen.awaits_agreement:
+        return Wait(Phase.DISPUTED)
     if seen.is_written_off:
         return Wait(Phase.WRITTEN_OFF)
     if seen.state in _ENDS:
