@@ -20,6 +20,7 @@ from console.pages.people import ApiKeyAdmin, ApiUserAdmin, OperatorAdmin
 from console.pages.plans import PlanAdmin
 from console.pages.policies import PolicyAdmin
 from console.pages.recipients import RecipientAdmin
+from console.pages.reshare_approvals import ReshareApprovalPage
 from console.pages.reshares import ReshareAdmin
 from console.pages.rules import RuleAdmin
 from console.pages.sessions import ProtocolSessionAdmin
@@ -29,6 +30,7 @@ from console.pages.terms import TermsPage
 from console.pages.webhooks import WebhookDeliveryAdmin, WebhookEndpointAdmin
 from console.summaries import register_summarisers
 from keys.exports.backup_decision import ShareBackup
+from keys.policies.call_decisions import ReshareKey
 from peers.kits.decision import MakeKit
 from peers.plans.decisions import NewKey, PlannedMove
 from reshare.orders.backups_decision import BackupsDestroyed
@@ -65,7 +67,7 @@ PAGES.update({NewKey.name: TermsPage, PlannedMove.name: TermsPage, MakeKit.name:
 PAGES.update(
     {DeleteShare.name: DeletionPage, DeleteShares.name: BulkDeletionPage, BackupsDestroyed.name: OldBackupsPage}
 )
-PAGES[Rescue.name] = RescuePage
+PAGES.update({Rescue.name: RescuePage, ReshareKey.name: ReshareApprovalPage})
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

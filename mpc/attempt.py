@@ -22,7 +22,7 @@ from mpc.hashing import TH
 from mpc.hello import config_hash, hello_session, merge_fields, session_id
 from mpc.params import READABLE, RESHARE_PROTOCOLS, VERSION
 from mpc.protocol import Checkpoint
-from mpc.quorums import DEALS, ReshareConfig, deletions_range, description_in, verify_description
+from mpc.quorums import DEALS, ReshareConfig, deletions_range, description_in, proves_old_share, verify_description
 from mpc.schemes import group_of, scheme_of
 from mpc.shares import check_quorum
 from mpc.sharing import interpolate, lagrange, ranks
@@ -40,7 +40,8 @@ class HelloComplete(Checkpoint):
     then passes back the party's signed PROMISED receipt: the promise no longer to take part in earlier attempts. For
     any other party it passes back ``b""``.
 
-    ``hellos``: all signed hellos, which prove to other parties that the attempt exists.
+    ``hellos``: all signed hellos, which prove to other parties that the attempt exists. ``unproved``: the result of
+    `unproved_parties` at a dealer. If there are any, the driver must not promise, and the protocol aborts.
     """
 
     rid: bytes
@@ -55,6 +56,7 @@ class HelloComplete(Checkpoint):
     hellos: bytes
     old: Description
     fields: ReshareFields
+    unproved: tuple[bytes, ...] = ()
 
     @property
     def gid(self) -> bytes:
@@ -222,6 +224,22 @@ def _check_description(old: Description) -> dict[bytes, Point]:
         return {party: group.decode(point) for party, point in zip(old.identities, old.public_shares, strict=True)}
     except (ValueError, Malformed) as error:
         raise Abort(f"the old quorum: {error}") from error
+
+
+def unproved_parties(
+    me: bytes, config: ReshareConfig, complete: HelloComplete, hellos: Mapping[bytes, Hello]
+) -> tuple[bytes, ...]:
+    """Return the other dealers and remaining parties whose hellos don't prove their old shares.
+
+    An identity key alone must not obtain sub-shares, because it is in every old backup of its party. With the
+    sub-shares for enough seats, one reader also learns a dealer's share, even if the attempt then fails.
+    """
+    remaining = set(complete.old_identities).intersection(complete.new_identities) - config.excused
+    return tuple(
+        party
+        for party in sorted(remaining.union(complete.dealers) - {me})
+        if not proves_old_share(party, hellos[party], complete.old, config.room)
+    )
 
 
 def check_expectations(config: ReshareConfig, complete: HelloComplete, hellos: Mapping[bytes, Hello]) -> None:

@@ -45,7 +45,8 @@ def _challenge(group: Group, commitment: Point, statement: Point, context: tuple
 def prove_share(group: Group, secret: int, identity: bytes, digest: bytes, draw: Draw) -> bytes:
     """Return a proof that this party knows its key share. Other parties verify the proof.
 
-    ``digest`` (32 B): the digest of the key generation or reshare in which the party got the share.
+    ``digest`` (32 B): the digest of the key generation or reshare in which the party got the share, or a tagged hash
+    of another occasion.
     """
     return prove(group, secret, group.base_mul(secret), _share_context(identity, digest), draw, "proof/share")
 
@@ -53,7 +54,7 @@ def prove_share(group: Group, secret: int, identity: bytes, digest: bytes, draw:
 def verify_share(group: Group, public_share: Point, identity: bytes, digest: bytes, proof: bytes) -> bool:
     """Return whether ``proof`` proves that the party ``identity`` knows its key share.
 
-    ``digest`` (32 B): the digest of the key generation or reshare in which the party got the share.
+    ``digest`` is as in `prove_share`.
     """
     return verify(group, public_share, _share_context(identity, digest), proof)
 

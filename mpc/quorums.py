@@ -10,8 +10,10 @@ from dataclasses import dataclass, field
 from typing import Literal
 
 from mpc.errors import Malformed
+from mpc.hashing import TH
 from mpc.identity import Identity, verify
 from mpc.params import RESHARE_PROTOCOL
+from mpc.proofs import prove_share, verify_share
 from mpc.schemes import group_of
 from mpc.shares import Share, check_quorum
 from mpc.wire import (
@@ -52,6 +54,7 @@ class ReshareConfig:
     * ``expected_pubkey``, ``old_threshold``: the old quorum's public key and threshold, as a joining party expects them
     * ``rules``: the policies that a dealer sends to every joining party, at most 65,536 bytes
     * ``kits``: the encoded certificates of all recovery kits of the key that this party knows
+    * ``excused``: the remaining parties to which this party deals although they don't prove their old shares
     """
 
     room: str
@@ -71,6 +74,7 @@ class ReshareConfig:
     old_quorum: Description | None = field(default=None)
     rules: bytes = b""
     kits: tuple[bytes, ...] = ()
+    excused: frozenset[bytes] = frozenset()
 
     def __post_init__(self) -> None:
         group_of(self.scheme)
@@ -106,10 +110,18 @@ class ReshareConfig:
         return quorum
 
 
-def make_hello(me: Identity, config: ReshareConfig, old: Description | None, nonce: bytes, ephemeral: bytes) -> Hello:
+def make_hello(
+    me: Identity,
+    config: ReshareConfig,
+    old: Description | None,
+    nonce: bytes,
+    ephemeral: bytes,
+    share: Share | None = None,
+) -> Hello:
     """Return this party's hello for a reshare. An old party also signs the description of the old quorum in it.
 
-    An old party always states how many shares must be deleted, so that no joining party can choose this number.
+    An old party always states how many shares must be deleted, so that no joining party can choose this number. A
+    dealer proves its old ``share``.
     """
     d = config.d
     if d is None and old is not None:
@@ -134,9 +146,28 @@ def make_hello(me: Identity, config: ReshareConfig, old: Description | None, non
         highest_k=config.highest_k,
         receipts=config.receipts,
         description=me.sign("description", encode(old)) if old else b"",
+        proof=_prove_old_share(share, config.room, nonce, ephemeral) if share else b"",
     )
     role = config.role + (DEALS if config.deals else "")
     return Hello(RESHARE_PROTOCOL, nonce, ephemeral, role, encode(fields), encode(extra))
+
+
+def _prove_old_share(share: Share, room: str, nonce: bytes, ephemeral: bytes) -> bytes:
+    """Return the proof for a hello. The hello's nonce hedges the proof's, which also hashes share and context."""
+    context = _proof_context(share.gid, room, nonce, ephemeral)
+    return prove_share(group_of(share.scheme), share.scalar, share.identity, context, lambda label, size: nonce)
+
+
+def proves_old_share(sender: bytes, hello: Hello, old: Description, room: str) -> bool:
+    """Return whether an old party's hello proves that the owner of its ephemeral key knows that party's share."""
+    group = group_of(old.scheme)
+    public_share = group.decode(old.public_shares[old.identities.index(sender)])
+    context = _proof_context(old.gid, room, hello.nonce, hello.ephemeral)
+    return verify_share(group, public_share, sender, context, decode(ReshareExtra, hello.extra).proof)
+
+
+def _proof_context(gid: bytes, room: str, nonce: bytes, ephemeral: bytes) -> bytes:
+    return TH("hello/share", gid, room.encode(), nonce, ephemeral)
 
 
 def verify_description(sender: bytes, hello: Hello) -> Description | None:

@@ -3,7 +3,7 @@
 See cryptography.md, section 10, and lifecycle.md, step 1. Dealers are the old parties that deal sub-shares.
 The set-up prepares oblivious transfers between two parties. Only ECDSA needs it, so other schemes skip rounds 3 and 4.
 
-    0   hello       all: parameters and fresh keys
+    0   hello       all: parameters and fresh keys; dealers: proof of the old share
     1   broadcast   dealers: commitment to a polynomial, PROMISED receipt; all: the key's recovery kits
     2   broadcast   dealers: opening of the commitment; all: hash of round 1's broadcasts (echo)
         private     dealers to new parties: sub-share and chain code; new parties to each other: key for the set-up
@@ -21,12 +21,19 @@ from __future__ import annotations
 
 import hmac
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
-from mpc.attempt import HelloComplete, check_expectations, complete_hellos, expected_constant_terms, verify_hellos
+from mpc.attempt import (
+    HelloComplete,
+    check_expectations,
+    complete_hellos,
+    expected_constant_terms,
+    unproved_parties,
+    verify_hellos,
+)
 from mpc.channel import Session
 from mpc.dealing import Dealing, check_deals, mask_chain_code
-from mpc.errors import Malformed
+from mpc.errors import Abort, Malformed
 from mpc.findings import Findings
 from mpc.group import Point
 from mpc.hashing import TH
@@ -105,20 +112,25 @@ def reshare(me: Identity, config: ReshareConfig, old: Share | None, rng: Rng) ->
     old_quorum = config.description(me.public, old)
     if old is not None:
         rng.absorb(old.secret.reveal())
+    dealt = old if config.deals else None
     hello_round = yield from exchange_hellos(
         me,
-        lambda nonce, ephemeral: make_hello(me, config, old_quorum, nonce, ephemeral),
+        lambda nonce, ephemeral: make_hello(me, config, old_quorum, nonce, ephemeral, dealt),
         hello_session(config.room, 0),
         config.size,
         rng,
         lambda sender, hello: accepts_hello(config, old_quorum, sender, hello),
     )
     complete = complete_hellos(hello_round.hellos, hello_round.bodies)
+    if config.deals:
+        complete = replace(complete, unproved=unproved_parties(me.public, config, complete, hello_round.hellos))
     receipt: bytes = yield complete
+    if complete.unproved:
+        raise Abort("a party of the old quorum has not proved its share")
     # Check the old quorum only after the driver has stored the attempt, so that this party can sign a FAILED receipt if
     # the check fails.
     check_expectations(config, complete, hello_round.hellos)
-    party = _Party(hello_round, complete, old if config.deals else None, config.rules, rng)
+    party = _Party(hello_round, complete, dealt, config.rules, rng)
     return (yield from party.run(receipt, config.kits))
 
 

@@ -75,6 +75,8 @@ def encode(message: msgspec.Struct) -> bytes:
     """Return the only valid encoding of a message."""
     if isinstance(message, Promise) and not message.kits:
         return msgspec.msgpack.encode((message.commitment, message.receipt))
+    if isinstance(message, ReshareExtra) and not message.proof:
+        return msgspec.msgpack.encode((message.highest_k, message.receipts, message.description))
     return msgspec.msgpack.encode(message)
 
 
@@ -180,12 +182,14 @@ class Description(Message):
 class ReshareExtra(Message):
     """The part of a reshare's hello that may differ between parties.
 
-    ``description``: the sender's signature of the old quorum's `Description`, b"" from a joining party.
+    ``description``: the sender's signature of the old quorum's `Description`, b"" from a joining party. ``proof``: a
+    dealer's proof that it knows its old share. It is not encoded if it is empty.
     """
 
     highest_k: Annotated[int, Meta(ge=0, le=MAX_K)]
     receipts: Annotated[tuple[Receipt, ...], Meta(max_length=MAX_RECEIPTS)]
     description: Annotated[bytes, Meta(max_length=64)]
+    proof: Annotated[bytes, Meta(max_length=65)] = b""
 
 
 class Hello(Message):

@@ -102,7 +102,7 @@ def _bind_questions() -> None:
     from peers.plans import progress, terms
     from peers.selectors import subject_names
     from reshare.history.event_search import events_of_attempt
-    from reshare.ledger.prospects import of_calls, of_deletions, of_moves
+    from reshare.ledger.prospects import of_calls, of_deletions, of_moves, of_reshare_calls
     from reshare.ledger.selectors import names as holding_names
     from reshare.selectors import names as reshare_names
     from reshare.services import move_keys
@@ -128,7 +128,7 @@ def _bind_questions() -> None:
 
     prospects.register("deletion", of_deletions)
     prospects.register("move", of_moves)
-    prospects.register("reshare", of_calls)
+    prospects.register("reshare", of_reshare_calls)
     prospects.register("delete", of_calls)
 
 

@@ -20,6 +20,7 @@ def _routes(scheme: str) -> list[object]:
 urlpatterns = [
     *(route for scheme in SCHEMES for route in _routes(scheme.value)),
     path("keys/<str:key_id>/agree", restoring_views.AgreeToShare.as_view()),
+    path("keys/<str:key_id>/approve-reshare", views.ApproveReshare.as_view()),
     path("keys/<str:key_id>/ledger", ledger.KeyLedgerView.as_view()),
     path("keys/<str:key_id>/ledger/receipts", ledger.KeyReceiptsFile.as_view()),
     path("ledger", ledger.Ledger.as_view()),

@@ -13,9 +13,10 @@ from audit import services as audit
 from audit.models import Deletion
 from keys.models import Operation
 from keys.receipts.receipts import Bundle
-from keys.selectors import share_id_of
+from keys.selectors import share_id_of, share_seen_by
 from keys.serializers.answers import KeyIdAnswer, ReceiptsAnswer, ReceivedAnswer
 from keys.serializers.calls import ReceiptsSerializer
+from keys.serializers.decisions import DecisionDetailAnswer
 from keys.serializers.people import DecisionSerializer
 from keys.sessions.rooms import Room
 from keys.sessions.services import session_cancel
@@ -33,7 +34,7 @@ from keys.views.base import (
     parse_key_id,
     perform_call,
 )
-from keys.views.decisions import check_exports_destroyed
+from keys.views.decisions import check_exports_destroyed, decision_answer
 from reshare import selectors
 from reshare.models import Reshare
 from reshare.orders import attempt_orders
@@ -46,8 +47,9 @@ from reshare.serializers.progress import (
     VoteSerializer,
     WaiverSerializer,
 )
-from reshare.serializers.start import JoiningSerializer, ReshareSerializer
+from reshare.serializers.start import JoiningSerializer, ReshareApprovalSerializer, ReshareSerializer
 from reshare.services import delete_share
+from reshare.services.approve_reshare import approve_reshare
 from reshare.services.receive_receipts import bundle_of, receive
 from reshare.services.start_reshare import Role, start_reshare
 from vertex.errors import ApiError
@@ -91,6 +93,9 @@ class ExistingPartyView(ReshareCall):
         """Take part in a reshare as a remaining party.
 
         The response's `key_id` is that of the new share.
+
+        Unless the key's policies allow `reshare`, operators must first approve the new quorum. Until then, the response
+        is `policy_validation_failed` with a `decision_id`, and all parties must repeat their requests in a new room.
 
         The old share signs until it is superseded or erased.
 
@@ -140,7 +145,7 @@ class DepartingPartyView(ReshareCall):
 
         The response's `key_id` is that of the old share.
 
-        The party deals this share and votes on its deletion.
+        The party deals this share and votes on its deletion. It needs the same approval as a remaining party.
         """
         fields = valid(ReshareSerializer, request.data)
         reshare = ReshareSerializer.to_request(fields, Role.DEPARTING)
@@ -151,6 +156,31 @@ class DepartingPartyView(ReshareCall):
 
         response = perform_call(request, action=f"{self.scheme}.leave", start=start, cancel=session_cancel)
         return with_reshare_link(response)
+
+
+class ApproveReshare(OperatorDecision):
+    """POST /keys/{key_id}/approve-reshare"""
+
+    @refuses(
+        "key_id_not_exists",
+        "bad_n_and_t_params",
+        "policy_validation_failed",
+        "reshare_conflict",
+        *possible_errors("reshare"),
+    )
+    @extend_schema(request=ReshareApprovalSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request, key_id: str) -> Response:
+        """Approve a key's new quorum in advance.
+
+        The key's user can then call `existing-party` or `departing-party` with exactly this quorum, in any room. The
+        approval lasts seven days, until this vertex deals, or until the share is refreshed. It doesn't confirm the
+        deletion of the old share. If two operators must decide, this call only proposes it.
+        """
+        fields = valid(ReshareApprovalSerializer, request.data)
+        share = share_seen_by(principal_in(request), key_id=parse_key_id(key_id))
+        answer = operator_answer(request, fields)
+        decision = approve_reshare(share.id, fields["keygen_ids"], fields["new_threshold"], answer)
+        return Response(decision_answer(request, decision))
 
 
 class Delete(UserView):

@@ -51,9 +51,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
             "DELETE /api-keys/{api_key}",
         ),
         "",
-    )
-    # Operators must decide about these calls if the key's policy restricts signatures and doesn't allow reshares.
-    | dict.fromkeys(("POST /{scheme}/reshare/existing-party", "POST /{scheme}/reshare/departing-party"), "reshare"),
+    ),
     Decider.USER_OR_OPERATOR: dict.fromkeys(
         (
             "POST /create-room",
@@ -110,6 +108,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /custodians": "custodian",
         "POST /peers/{name}/resume": "resume_peer",
         "POST /keys/{key_id}/agree": "let_act",
+        "POST /keys/{key_id}/approve-reshare": "reshare",
         "POST /keys/{key_id}/backup": "share_backup",
         "POST /keys/{key_id}/lift-bans": "lift_bans",
         "POST /ledger/{holding_id}/destroyed": "copies_destroyed",
@@ -134,6 +133,8 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /moves": "move",
         "POST /kits": "kit",
         "POST /{scheme}/reshare": "move",
+        "POST /{scheme}/reshare/existing-party": "reshare",
+        "POST /{scheme}/reshare/departing-party": "reshare",
     },
 }
 

@@ -39,7 +39,8 @@ class Decision(models.Model):
     ::
 
         proposed -> taken (approved) -> used (by the approved API call)
-           |
+           |           |
+           |           +-> rejected (the approval of a reshare was revoked)
            +-> rejected | void (the facts have changed) | expired
     """
 

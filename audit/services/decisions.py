@@ -258,6 +258,16 @@ def reject(*, kind: str, subject: str, answer: OperatorAnswer) -> Decision | Non
     return decision
 
 
+def revoke(approval: Decision, answer: OperatorAnswer) -> None:
+    """Turn an unused approval into a rejection, in the caller's transaction. Raise `already_voted` if it was used."""
+    decision = Decision.objects.select_for_update().filter(id=approval.id, state=State.TAKEN).first()
+    if decision is None:
+        raise ApiError("already_voted", "this approval has just been used, so it can no longer be revoked")
+    _end(decision, State.REJECTED, answer)
+    decision.save()
+    _record("decision.rejected", decision, answer.actor, answer.proof)
+
+
 def withdraw(decision_ids: Collection[UUID], *, asked_by: str) -> int:
     """Mark those of these decisions as void that this actor asked for and that are still proposed. Return their number.
 

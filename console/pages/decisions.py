@@ -49,7 +49,7 @@ from console.toolkit.wording.decision_notes import (
 from console.toolkit.wording.events import actor_name
 from console.toolkit.wording.labels import Text, badge
 from console.toolkit.wording.summaries import Case, DecisionTexts, readings_of
-from keys.policies.call_decisions import PassCall
+from keys.policies.call_decisions import PassCall, is_revocable
 from reshare.orders.bulk_decision import DeleteShares
 from vertex.errors import ApiError
 
@@ -311,7 +311,8 @@ class DecisionAdmin(ExportingAdmin):
             raise PermissionDenied
         if not isinstance(decision, Decision) or decision.kind not in DECISION_KINDS:
             raise Http404
-        if decision.state == State.PROPOSED or (decision.kind, decision.state) == (DeleteShares.name, State.TAKEN):
+        may_reject = (decision.kind, decision.state) == (DeleteShares.name, State.TAKEN) or is_revocable(decision)
+        if decision.state == State.PROPOSED or may_reject:
             return HttpResponseRedirect(decision_url(decision.kind, decision.subject))
         return self._page(request, None, decision)
 

@@ -19,6 +19,7 @@ from audit.names import uuids_in
 from audit.searching import spellings, whole_pattern
 from audit.services.people import PROPOSE
 from console.pages import key_page, requests
+from console.pages.reshare_approvals import approve_in_advance
 from console.toolkit.forms.decision import actor_of
 from console.toolkit.lists.admins import GrowingAdmin, rows_of_attempt
 from console.toolkit.wording.labels import badge, short
@@ -61,6 +62,7 @@ class KeyShareAdmin(GrowingAdmin):
         view = self.admin_site.admin_view
         return [
             path("<uuid:key_id>/quorum/", view(self.quorum_view), name="keys_keyshare_quorum"),
+            path("<uuid:key_id>/approve-reshare/", view(self.approval_view), name="keys_keyshare_approve_reshare"),
             path("<uuid:key_id>/refresh/", view(self.refresh_view), name="keys_keyshare_refresh"),
             path("<uuid:key_id>/kit/", view(self.kit_view), name="keys_keyshare_kit"),
             path("kit/", view(self.kit_view), name="keys_keyshare_kit"),
@@ -78,6 +80,10 @@ class KeyShareAdmin(GrowingAdmin):
     def quorum_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
         """Show the form that asks for a key's new quorum."""
         return requests.change_quorum(self, request, key_id)
+
+    def approval_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
+        """Show the form that approves a reshare in a room in advance."""
+        return approve_in_advance(self, request, key_id)
 
     def refresh_view(self, request: HttpRequest, key_id: UUID) -> HttpResponse:
         """Show the page that asks for new shares of a key."""

@@ -5,20 +5,23 @@ confirmed and agree with the key's rules. A statement's `transaction` says "ETH"
 its `effects`.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
+from uuid import UUID
 
 from django.utils import timezone
 from django.utils.html import format_html
 
 from audit.names import uuids_in
-from audit.risks import danger
+from audit.peer_names import suspended_peers
+from audit.risks import caution, danger
 from console.pages.payments import load_vocabularies, signature_summary
 from console.summaries.quorum_risks import party_warnings
-from console.summaries.words import key_text
-from console.toolkit.wording.labels import Fact, all_quoted, facts
+from console.summaries.words import key_text, policies_text
+from console.toolkit.wording.day_totals import Policies, totals_of_move
+from console.toolkit.wording.labels import Change, Fact, all_quoted, facts
 from console.toolkit.wording.parties import (
     change_of,
     keygen_ids,
@@ -31,6 +34,7 @@ from console.toolkit.wording.parties import (
 )
 from console.toolkit.wording.summaries import Case, Summary
 from keys.models import KeyShare
+from reshare.orders.moves import own_facts
 from reshare.status.risks import ROLES, Attendance, PartyChange, risks_of
 
 _ABOUT_THE_QUORUM = ("reshare", "delete")
@@ -42,7 +46,7 @@ def load_calls(cases: Sequence[Case]) -> dict[str, Any]:
 
 
 def _load_quorums(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
-    """Return the quorum of the key of each call whose summary needs it."""
+    """Return the quorum of the key of each call whose summary needs it, and an open reshare's present policies."""
     wanted = [case for case in cases if case.statement.get("action") in _ABOUT_THE_QUORUM]
     keys = {case.subject: case.statement.get("key_id", "") for case in wanted}
     rows = KeyShare.objects.filter(id__in=uuids_in(keys.values())).values_list("id", "threshold", "parties")
@@ -51,6 +55,11 @@ def _load_quorums(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
         for key, threshold, parties in rows
         if parties
     }
+    if asked := [keys[case.subject] for case in wanted if case.is_open and case.statement["action"] == "reshare"]:
+        suspended = suspended_peers()
+        for key, present in own_facts(map(UUID, uuids_in(asked))).items():
+            if str(key) in quorums:
+                quorums[str(key)] |= {"policies": present["policies"], "suspended": suspended}
     return {subject: quorums[key] for subject, key in keys.items() if key in quorums}
 
 
@@ -94,27 +103,37 @@ def _refresh(case: Case) -> Summary:
 
 
 def _reshare(case: Case) -> Summary:
-    request, names = case.statement["request"], case.names
+    request, names, loaded = case.statement["request"], case.names, case.loaded or {}
     new, threshold = request["keygen_ids"], request["new_threshold"]
-    new_quorum = quorum_text(threshold, [name_of(party, names) for party in new])
+    role = ROLES.get(request.get("role"), "stays")
     # The key with which a vertex joins has no old quorum. Its parties, once it has some, are the new ones.
-    old = case.loaded["parties"] if case.loaded is not None and request.get("role") != "joining" else []
-    changes = []
+    old = loaded.get("parties", []) if role != "joins" else []
+    asked = PartyChange(old, loaded["threshold"] if old else 0, new, threshold)
     if old:
-        change = change_of(old, new, (case.loaded["threshold"], threshold), names)
-        changes.append(quorum_change(old, new, (case.loaded["threshold"], threshold), names))
+        change = change_of(old, new, (asked.old_threshold, threshold), names)
     else:
-        change = format_html("the new quorum is {}", new_quorum)
-    asked = PartyChange(old, case.loaded["threshold"] if old else 0, new, threshold)
-    risks, role = risks_of(asked, Attendance(), names, stored=new), ROLES.get(request.get("role"), "stays")
+        change = format_html("the new quorum is {}", quorum_text(threshold, [name_of(party, names) for party in new]))
+    risks = risks_of(asked, Attendance(loaded.get("suspended", ())), names, stored=new)
+    warnings, policies = list(party_warnings(risks, role, names)), loaded.get("policies") if case.is_open else None
+    if policies == [] and role != "leaves":
+        warnings.append(caution("No rule limits what is signed with this key.", "Attach a policy afterwards."))
     return Summary(
         format_html("change the quorum of {}: {}", key_text(case), change),
         "Once a share has been sent, it can't be taken back.",
-        list(party_warnings(risks, role, names)),
-        changes=changes,
+        warnings,
+        [("policies", policies_text(policies))] if policies else [],
+        changes=_reshare_changes(asked, policies or [], names) if old else (),
         ids=party_ids([*old, *new], names),
         replaces=["keygen_ids", "new_threshold", "role"],
     )
+
+
+def _reshare_changes(asked: PartyChange, policies: Policies, names: Mapping[str, str]) -> Iterator[Change]:
+    old, old_threshold, new, new_threshold, _ = asked
+    yield quorum_change(old, new, (old_threshold, new_threshold), names)
+    that_day = len({*old, *new}), min(old_threshold, new_threshold)
+    before, afterwards = (len(old), old_threshold), (len(new), new_threshold)
+    yield from totals_of_move(policies, keys=1, before=before, that_day=that_day, afterwards=afterwards)
 
 
 def _export(case: Case) -> Summary:

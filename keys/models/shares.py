@@ -170,6 +170,11 @@ class KeyShare(models.Model):
         return self.suspended == self.MISSING and self.state in self.LIVING
 
     @property
+    def can_deal(self) -> bool:
+        """True if this share still exists and signs, so that a reshare can make new shares from it."""
+        return self.state in self.SIGNING and not self.is_missing
+
+    @property
     def title(self) -> str:
         """The key's name, or its scheme and date if the user gave no name."""
         return self.name or key_title(self.scheme, self.created_at)

@@ -64,18 +64,23 @@ def find_approval(call: GuardedCall, rule: Rule | None = None) -> Decision:
     """
     last = _last(call, rule)
     if last is not None and last.state == State.PROPOSED:
-        # Programs that use `/approvals` read the id from the text about a rule.
-        waits = (
-            f"it waits for an operator's approval {last.id}; repeat the call once that is given"
-            if rule is not None
-            else f"the call waits for operators, decision {last.id}: repeat it once they have approved"
-        )
-        raise NotApproved(f"{waits}, in a new room if it uses one", last.id, waits=True)
+        raise NotApproved(_advice_while_waiting(call, rule, last.id), last.id, waits=True)
     if last is None or not is_in_force(last):
         raise NotApproved("an operator must approve" if rule is not None else "two operators must approve")
     if last.state == State.REJECTED:
         raise Rejected(last.id)
     return last
+
+
+def _advice_while_waiting(call: GuardedCall, rule: Rule | None, decision: UUID) -> str:
+    if rule is not None:  # programs that use `/approvals` read the id from this text
+        waits = f"it waits for an operator's approval {decision}; repeat the call once that is given"
+    elif call.action == "reshare":
+        waits = f"this vertex's operators must first approve the new quorum, decision {decision}"
+        return f"{waits}. Once they have, all parties must repeat their requests in a new room"
+    else:
+        waits = f"the call waits for operators, decision {decision}: repeat it once they have approved"
+    return f"{waits}, in a new room if it uses one"
 
 
 def request_approval(call: GuardedCall, rule: Rule | None = None, *, instead_of: Sequence[Rule] = ()) -> None:
@@ -139,12 +144,13 @@ def use_approval(call: GuardedCall, rule: Rule | None = None) -> Decision:
 
 def arguments_of(call: GuardedCall, rule: Rule | None, instead_of: Sequence[Rule] = ()) -> dict[str, Any]:
     """Return the arguments of the decision about a call. `rule_id` and `room` are only for `/approvals`."""
+    approved = call if rule is not None else call.for_two_operators
     arguments: dict[str, Any] = {
         "key_id": str(call.share.id),
         "action": call.action,
-        "request": call.without_room,
+        "request": approved.without_room,
         "rule": rule.name if rule is not None else None,
-        "api_key": call.api_key if rule is None else "",
+        "api_key": approved.api_key if rule is None else "",
         **call.origin,
     }
     if call.signed_by:
@@ -160,6 +166,7 @@ def subject_of(call: GuardedCall, rule: Rule | None, share_id: UUID | None = Non
 
     With `share_id`, return the subject of a stored decision that names one share instead of the key.
     """
+    call = call if rule is not None else call.for_two_operators
     digest = call.digest if share_id is None else call.digest_about(share_id)
     by = rule.id.bytes if rule is not None else call.api_key.encode()
     return TH("asked", by, digest, *(name.encode() for name in call.origin.values())).hex()

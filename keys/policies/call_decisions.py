@@ -6,8 +6,9 @@ from uuid import UUID
 
 from audit import services as audit
 from audit.models import Decision
-from audit.services import DecisionKind, Question
+from audit.services import DecisionKind, OperatorAnswer, Question
 from keys.models import ApiKey, KeyShare
+from keys.policies.approval_life import is_in_force
 from keys.policies.as_approval import call_facts
 from keys.policies.statements import statement_of
 from keys.shares.generations import present_share
@@ -87,13 +88,33 @@ class BackUpShare(_Call):
 
 
 class ReshareKey(_Call):
+    """The decision that this vertex may deal a share to a new quorum. One operator can revoke it until it is used."""
+
     name = "reshare"
     title = "Change this key's quorum"
     meaning = (
-        "The new holders receive their shares before any old share is deleted. This vertex's signing rules don't "
-        "apply to them, so approve only if you know every holder."
+        "The key's API user can then reshare it to exactly this quorum, once, within seven days. You confirm the "
+        "deletion of the old share separately, but rejecting that takes no new share back. Approve only if each "
+        "joining company has confirmed its keygen id to you."
     )
-    done = "The reshare may begin."
+    done = "The reshare is approved. All parties can now send their requests, in a new room."
+
+    def may_reject(self, subject: str) -> bool:
+        return self.unused_approval(subject) is not None
+
+    def reject(self, subject: str, answer: OperatorAnswer) -> None:
+        if (approval := self.unused_approval(subject)) is not None:
+            audit.revoke(approval, answer)
+
+    def unused_approval(self, subject: str) -> Decision | None:
+        """Return the approval with which this vertex could deal now, or None."""
+        last = audit.last_decision(kind=self.name, subject=subject)
+        return last if last is not None and last.state == Decision.State.TAKEN and is_in_force(last) else None
+
+
+def is_revocable(decision: Decision) -> bool:
+    """Return whether a decision is an approval that one operator can still take back."""
+    return decision.kind == ReshareKey.name and ReshareKey().unused_approval(decision.subject) == decision
 
 
 class DeleteActiveShare(_Call):

@@ -1,8 +1,8 @@
 """Checks of a call against policies: when the call is made, and again when it takes effect.
 
 All rules of the key's policy and of its user's default policy must pass. Counts and approvals are used up only in the
-transaction in which the call takes effect. A repeated signature uses up nothing, but all other checks apply to it.
-A peer's call also needs the grant `callers`, which is checked first.
+transaction in which the call takes effect, or when a reshare deals. A repeated signature uses up nothing, but all other
+checks apply to it. A peer's call also needs the grant `callers`, which is checked first.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -27,6 +27,7 @@ from keys.policies.external import NoServerApproval, ServerBusy, ask_server
 from keys.policies.request import Action, GuardedCall
 from keys.policies.rule_kind import SharedReason
 from keys.policies.signed_by import SignedBy, mark_unsigned, with_signers
+from keys.sessions.faults import AWAITS_OPERATORS
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 
@@ -45,8 +46,8 @@ class Binding(NamedTuple):
 class Permit:
     """A record of the checks that a call has passed so far.
 
-    ``operators``: whether two operators must approve the call. ``decided``: whether they have already done so, in a
-    decision about many keys. ``approved_until`` maps a rule's id to the time (Unix seconds) at which the approval of
+    ``operators``: whether two operators must approve the call. ``decided``: whether no further approval is needed,
+    as in an approved move. ``approved_until`` maps a rule's id to the time (Unix seconds) at which the approval of
     the rule's server expires. ``servers``: whether rule servers must approve it.
     """
 
@@ -75,7 +76,8 @@ class Permit:
 class Denied(ApiError):
     """The error for a call that a policy refuses.
 
-    ``waits``: whether the decision `decision_id` is open, so that operators can still let the call pass.
+    ``waits``: whether the decision `decision_id` is open, so that operators can still let the call pass. `cause` is
+    what the other parties in the call's room learn.
     """
 
     def __init__(
@@ -91,6 +93,7 @@ class Denied(ApiError):
         text = f"rule {rule.name}: {reason}" if rule is not None else reason
         super().__init__("policy_validation_failed", text, code=code, decision_id=decision)
         self._call, self._rule, self.reason, self.waits = call, rule, str(reason), waits
+        self.cause = AWAITS_OPERATORS if waits and call.action == "reshare" else self.err_type
         self.shared_cause = reason.cause if isinstance(reason, SharedReason) else ""
         mark_unsigned(self, [self.shared_cause])
 
@@ -146,7 +149,7 @@ def policy_check(
     Must not run inside a transaction.
 
     ``operators``: whether two operators must approve the call even if no rule requires it. ``decided``: whether
-    operators have approved this call in a decision about many keys. ``api_key``: the public part of the only API key
+    the call needs no further approval, as in an approved move. ``api_key``: the public part of the only API key
     that may repeat the approved call, or empty for any key of the user. ``planned``: the parts of limits that earlier
     requests of the same batch will use up. This call's parts are added to it. ``peer``, ``not_after`` and
     ``asker``: see `GuardedCall`.
@@ -158,7 +161,7 @@ def policy_check(
         call = _with_signers(call, bindings)
         _check_rules(call, bindings)
         planned = Planned() if planned is None else planned
-        operators = operators or _needs_operators(call, bindings)
+        operators = operators or (not decided and _needs_operators(call))
         usages = _usages(call, bindings)
         counts.inherit_marks(usages)
         with _limits_deny():
@@ -186,7 +189,7 @@ def check_again(permit: Permit) -> list[Binding]:
     with denials_recorded():
         _check_peers([permit.call], bindings)
         _check_rules(permit.call, bindings)
-        if _needs_operators(permit.call, bindings) and not (permit.operators or permit.decided):
+        if not (permit.operators or permit.decided) and _needs_operators(permit.call):
             raise Denied(
                 permit.call,
                 None,
@@ -216,7 +219,7 @@ def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]
     """Check calls about one key for the last time, and use up the counts and approvals that they need.
 
     Call this in the transaction in which the calls take effect. If this raises Denied, roll the transaction back.
-    `check_dealing` counts the reshares that have an `asker`. Return the used approvals with their calls.
+    A reshare uses up its counts and its operators' approval later. Return the used approvals with their calls.
     """
     bindings = _bindings(permits[0].call.share, lock=True)
     _check_peers((permit.call for permit in permits), bindings)
@@ -226,7 +229,7 @@ def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]
     usages: list[Usage] = []
     for_two: list[GuardedCall] = []
     for permit in permits:
-        operators = permit.operators or _needs_operators(permit.call, bindings)
+        operators = permit.operators or (not permit.decided and _needs_operators(permit.call))
         replaced = operators or permit.decided  # the decision of two operators replaces the approvals of rules
         usages += [
             usage for usage in _usages(permit.call, bindings) if not (replaced and isinstance(usage.claim, Approval))
@@ -245,23 +248,39 @@ def use_permits(permits: Sequence[Permit]) -> list[tuple[GuardedCall, Decision]]
                     approvals.check_not_rejected(usage.call, usage.rule)
     for call in for_two:
         with _operators_deny(call, None):
-            used.append((call, approvals.use_approval(call)))
+            if call.action == "reshare":
+                approvals.find_approval(call)
+            else:
+                used.append((call, approvals.use_approval(call)))
     return used
 
 
 def check_dealing(permit: Permit, session_id: UUID) -> None:
     """Check a reshare again before its session deals. Raise Denied if it is refused. Must not run inside a transaction.
 
-    A call with an `asker` counts only now, so that a room to which a party never comes costs nothing.
+    A reshare, and a refresh with an `asker`, count only now, so that a room to which a party never comes costs nothing.
     """
     usages = filter(_counts_when_dealing, _usages(permit.call, check_again(permit)))
+    if permit.operators and not permit.decided:
+        with denials_recorded(), _operators_deny(permit.call, None):
+            approvals.find_approval(permit.call)
     if counted := [replace(usage, session=session_id) for usage in usages]:
         with denials_recorded(), _limits_deny(), transaction.atomic():
             counts.use_up(counted)
 
 
+def use_dealing_approval(permit: Permit) -> Permit:
+    """Use up the operators' approval of a reshare that is about to deal. Raise Denied if it is gone.
+
+    Store the returned permit in the same transaction, so that a replay of the session needs no second approval.
+    """
+    with _operators_deny(permit.call, None):
+        approvals.use_approval(permit.call)
+    return replace(permit, decided=True)
+
+
 def _counts_when_dealing(usage: Usage) -> bool:
-    return usage.call.counts_apart and not isinstance(usage.claim, Approval)
+    return (usage.call.counts_apart or usage.call.action == "reshare") and not isinstance(usage.claim, Approval)
 
 
 def explain(*, share: KeyShare, action: Action, fields: Mapping[str, Any]) -> list[tuple[Policy, Rule, str | None]]:
@@ -344,14 +363,20 @@ def _escapes_rule(call: GuardedCall, binding: Binding) -> bool:
     Return False if the policy explicitly allows such calls.
     """
     policy, rule, _ = binding
-    if rule.kind == Rule.EXTERNAL or call.action not in Policy.GRANTED or call.action in policy.allows:
+    if call.action not in Policy.GRANTED or call.action in policy.allows:
         return False
     return KINDS[rule.kind].binds_signatures(call, rule.parameters)
 
 
-def _needs_operators(call: GuardedCall, bindings: Iterable[Binding]) -> bool:
-    """Return whether the call is a reshare after which the new quorum could sign without one of these rules."""
-    return call.action == "reshare" and any(_escapes_rule(call, binding) for binding in bindings)
+def _needs_operators(call: GuardedCall) -> bool:
+    """Return whether the call is a reshare that the key's policies don't explicitly allow, or the key has none.
+
+    Operators must approve it first, because nothing takes a share back once it is dealt.
+    """
+    if call.action != "reshare":
+        return False
+    share = call.share
+    return bool(share.received_policies) or not queries.all_allow(call.action, share.policy_id, share.user_id)
 
 
 def _check_server_approvals(permit: Permit, bindings: Iterable[Binding]) -> None:
@@ -413,9 +438,8 @@ def _reason_now(call: GuardedCall, binding: Binding) -> str | None:
     try:
         if (reason := _refusal(call, binding)) is not None:
             return str(reason)
-        if _escapes_rule(call, binding):
-            free = f"the rule would not apply to the new quorum, and policy {policy.name} doesn't allow that"
-            return f"two operators must approve: {free}"
+        if call.action == "reshare" and call.action not in policy.allows:
+            return f"two operators must approve, because policy {policy.name} doesn't list reshare in `allows`"
         if rule.kind == Rule.EXTERNAL:
             ask_server(rule, call, dry_run=True)
             return None

@@ -79,6 +79,13 @@ def rules_of_policies(policy_id: UUID | None, user_id: UUID) -> list[tuple[Polic
     return fetch(query, [policy_id, user_id], policy=Policy, rule=Rule)
 
 
+def all_allow(action: str, policy_id: UUID | None, user_id: UUID) -> bool:
+    """Return whether there is this policy or a default policy of the user, and each of them allows an action."""
+    query = f"SELECT bool_and(allows @> %s::jsonb) FROM keys_policy AS policy WHERE {_BOTH}"  # noqa: S608 - a constant
+    [(is_allowed,)] = fetch(query, [json.dumps([action]), policy_id, user_id])
+    return bool(is_allowed)
+
+
 def has_waiver_for(peer: str, policy_id: UUID | None, user_id: UUID) -> bool:
     """Return whether this policy or the user's default policy has the peer among its callers, and has the waiver."""
     query = """

@@ -1,7 +1,7 @@
 """The data of a call that the rules of policies check."""
 
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 from typing import Any, Literal, get_args
 from uuid import UUID
@@ -22,6 +22,7 @@ Action = Literal["sign", "reshare", "refresh", "export", "backup", "delete"]
 ACTIONS: tuple[Action, ...] = get_args(Action)
 # Fields that say where the parties meet, not what the call does.
 _PLACE = frozenset({"room_uuid", "relay_address"})
+_QUORUM_CHANGE = ("key_id", "role", "keygen_ids", "new_threshold")  # the fields of a reshare that operators approve
 
 
 def plain(value: Any) -> Any:
@@ -115,6 +116,16 @@ class GuardedCall:
     def room(self) -> dict[str, Any]:
         """The fields of the request that name its room and relay."""
         return {name: value for name, value in self.request.items() if name in _PLACE}
+
+    @property
+    def for_two_operators(self) -> "GuardedCall":
+        """The part of the call that two operators approve.
+
+        For a reshare, that is only the share and the new quorum, so that they can approve it before anybody calls.
+        """
+        if self.action != "reshare":
+            return self
+        return replace(self, request={name: self.request[name] for name in _QUORUM_CHANGE}, api_key="")
 
     @cached_property
     def digest(self) -> bytes:

@@ -10,6 +10,7 @@ from vertex.errors import ApiError
 # The causes that the other parties learn if this party has given up waiting for them, or was late itself.
 TIMED_OUT, TOO_LATE = "timed_out", "too_late"
 CANCELLED = "cancelled"  # by this party's user or operator, before the room was full
+AWAITS_OPERATORS = "approval_required"  # this party's operators have not approved the reshare yet
 # The cause of a signature that has failed because a signer's hello doesn't offer the corrected multiplication.
 OLD_MULTIPLICATION = "old_multiplication_upgrade_all_signers"
 OLD_MULTIPLICATION_EXPLAINED = "a signer offers only the old multiplication protocol, and its vertex must upgrade"
@@ -18,6 +19,7 @@ OTHER_ROOM_SIZE = "room_size_differs"
 PARTIES_DO_NOT_FIT = "parties_do_not_fit_room_size"
 KEY_NOT_LISTED = "key_id_not_in_keygen_ids"
 LEAVER_LISTED = "departing_party_in_keygen_ids"
+SIGNS_ALONE = "one_vertex_would_sign_alone"
 MISMATCHES_EXPLAINED = {
     OTHER_ROOM_SIZE: "it specified a different room_size",
     PARTIES_DO_NOT_FIT: "the number of parties in its request doesn't match the room size",
@@ -26,6 +28,7 @@ MISMATCHES_EXPLAINED = {
         "the room size"
     ),
     LEAVER_LISTED: "it lists itself in keygen_ids, but a departing party can't be in the new quorum",
+    SIGNS_ALONE: "one vertex would hold enough of the new shares to sign alone",
 }
 CORRECT_THE_CALLS = "Check key_id, the keygen ids and room_size at all parties, and retry in a new room"
 

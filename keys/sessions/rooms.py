@@ -13,6 +13,7 @@ from django.db import connection
 from keys import clock
 from keys.models import KeyShare, ProtocolSession
 from keys.sessions.faults import (
+    AWAITS_OPERATORS,
     CANCELLED,
     CORRECT_THE_CALLS,
     MISMATCHES_EXPLAINED,
@@ -100,6 +101,9 @@ def refused_error(err_type: str, party: str | None = None) -> PartyRefused:
     text = f"another party refused the request for this room ({err_type[:40]}){named}"
     if err_type == CANCELLED:
         text = f"another party cancelled its request for this room{named}; nothing was changed"
+    elif err_type == AWAITS_OPERATORS:
+        text = f"another party is waiting for its operators to approve this reshare{named}; nothing was changed"
+        text += ". Once they have approved, all parties must repeat their requests in a new room"
     elif err_type == OLD_MULTIPLICATION:
         text += f"; {OLD_MULTIPLICATION_EXPLAINED}"
     elif err_type in MISMATCHES_EXPLAINED:

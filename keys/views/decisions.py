@@ -21,6 +21,7 @@ from keys.effects import effects_to_sign
 from keys.models import KeyShare, Stop
 from keys.names import add_party_names
 from keys.policies.as_approval import approval_of, approvals
+from keys.policies.call_decisions import is_revocable
 from keys.safeguards import lost_periods, stopping
 from keys.selectors import fields_of, seen_by
 from keys.serializers.decisions import (
@@ -177,8 +178,14 @@ class Reject(OperatorDecision):
     @refuses("not_found", "already_voted", "policy_validation_failed")
     @extend_schema(request=DecisionSerializer, responses={200: DecisionDetailAnswer})
     def post(self, request: Request, decision_id: str) -> Response:
-        """Reject a request or a proposal. One operator suffices. The same call is then refused for a while."""
-        fields, decision = valid(DecisionSerializer, request.data), open_decision(request, decision_id)
+        """Reject a request or a proposal.
+
+        One operator suffices. The same call is then refused for a while. This also revokes the approval of a reshare
+        that has not been used yet.
+        """
+        fields, decision = valid(DecisionSerializer, request.data), _found(request, decision_id)
+        if not is_revocable(decision):
+            decision = open_decision(request, decision_id)
         audit.reject(kind=decision.kind, subject=decision.subject, answer=operator_answer(request, fields))
         decision.refresh_from_db()
         return Response(decision_answer(request, decision))

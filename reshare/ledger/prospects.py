@@ -105,7 +105,7 @@ def _absent(old: Mapping[str, Any], statement: Mapping[str, Any]) -> frozenset[s
 
 
 def of_calls(statements: Statements) -> dict[str, list[Risk]]:
-    """Return the kits' warnings for each call that reshares a key in a room, or deletes a share."""
+    """Return the kits' warnings for each call that deletes a share or reshares a key in a room."""
     shares = shares_with_kits().filter(
         id__in=uuids_in([statement.get("key_id", "") for statement in statements.values()])
     )
@@ -119,6 +119,18 @@ def of_calls(statements: Statements) -> dict[str, list[Risk]]:
             quorum = {"parties": asked["keygen_ids"], "threshold": asked["new_threshold"]}
             found[subject] = [kit.warning() for kit in risks(kits[public_keys[statement["key_id"]]], quorum)]
     return found
+
+
+def of_reshare_calls(statements: Statements) -> dict[str, list[Risk]]:
+    """Return the warnings for each reshare in a room. Nobody knows yet which of the leaving holders will take part."""
+    keys = {subject: statement.get("key_id", "") for subject, statement in statements.items()}
+    shares = KeyShare.objects.filter(id__in=uuids_in(keys.values())).exclude(gid=None)
+    old = {str(key): (bytes(gid).hex(), t) for key, gid, t in shares.values_list("id", "gid", "threshold") if gid and t}
+    kits = of_calls(statements)
+    changes = [
+        _Change(subject, *old[key], frozenset(), kits.get(subject, [])) for subject, key in keys.items() if key in old
+    ]
+    return _warnings(changes, silent="")
 
 
 def _warnings(changes: list[_Change], *, silent: str) -> dict[str, list[Risk]]:

@@ -14,6 +14,7 @@ from audit.services import DeleteShare, OperatorAnswer
 from keys.models import KeyShare
 from keys.sessions.cancelling import may_cancel
 from keys.shares.permissions import require
+from mpc.identity import decode_keygen_id
 from reshare import webhook_events
 from reshare.models import MovedKey, Reshare
 from reshare.orders import queries
@@ -25,15 +26,18 @@ from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
 
 State = Reshare.State
+WITHOUT_SHARE = "without_share"  # an entry of the statement and of the order to supersede, with keygen ids
 
 
-def add_order(row: Reshare, kind: OrderKind, *, actor: str, reason: str, is_automatic: bool = False) -> None:
+def add_order(
+    row: Reshare, kind: OrderKind, *, actor: str, reason: str, is_automatic: bool = False, **details: Any
+) -> None:
     """Add an order to an attempt's row, which the caller must have locked in its transaction.
 
     An order that operators give again replaces the earlier one, so that it needs new proofs too.
     """
     if not (is_automatic and kind in row.orders):
-        order = {"actor": actor, "at": timezone.now().isoformat(), "reason": reason}
+        order = {"actor": actor, "at": timezone.now().isoformat(), "reason": reason, **details}
         row.orders |= {str(kind): {**order, "automatic": True} if is_automatic else order}
         queries.store_orders_later(row)
     wake_worker(row)
@@ -173,6 +177,13 @@ def may_supersede(share: KeyShare) -> bool:
     """
     orders = list(_open_attempts(share).values_list("orders", flat=True))
     return bool(orders) and all(str(OrderKind.SUPERSEDE) in kinds for kinds in orders)
+
+
+def excused_from_proof(share: KeyShare) -> list[str]:
+    """Return the old parties (hex) without a share that operators saw when they ordered to supersede an attempt."""
+    ordered = _open_attempts(share).values_list("orders", flat=True)
+    named = {party for orders in ordered for party in orders.get(OrderKind.SUPERSEDE, {}).get(WITHOUT_SHARE, ())}
+    return sorted(decode_keygen_id(party).hex() for party in named)
 
 
 def _open_attempts(share: KeyShare) -> QuerySet[Reshare]:

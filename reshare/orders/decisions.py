@@ -1,9 +1,9 @@
 """Decisions of operators about a reshare attempt. Each is stored as an order.
 
-* `supersede` lets another reshare replace a hung attempt.
+* `supersede` lets another reshare replace a hung attempt, and deal to the holders whose old shares are gone.
 * `carry` proposes a hung attempt again, under a higher ballot.
 * `agree` lets this party go on after a party has signed contradicting receipts, or after this keystore was restored.
-  It also ends the alarm about receipts that their vertex has not signed.
+  It also accepts the receipts that their vertex has not signed.
 * `discard` destroys the new share of an aborted attempt.
 * `waive` lets the vote and the erasure go ahead without the proofs of some new holders. It is stored in `waivers`.
 * `override` lets this party give up the new shares although the old ones are not proved. It is stored in
@@ -26,7 +26,7 @@ from mpc.identity import decode_keygen_id
 from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
 from reshare.orders import moves, overrides, queries, sharing_orders, waivers
-from reshare.orders.attempt_orders import add_order
+from reshare.orders.attempt_orders import WITHOUT_SHARE, add_order
 from reshare.orders.wake import wake_worker
 from reshare.possession.old_quorum import OldQuorum, old_quorum_now
 from reshare.possession.outages import WAIVE
@@ -90,6 +90,23 @@ class Supersede(AttemptDecisionKind):
             return "bad_request_params", "too few old shares are left for another reshare"
         return None
 
+    def carry_out(self, decision: Decision) -> None:
+        named = {WITHOUT_SHARE: decision.statement[WITHOUT_SHARE]} if WITHOUT_SHARE in decision.statement else {}
+        row = _locked(decision.subject)
+        add_order(row, self.order, actor=decision.decided_by or "", reason=decision.reason, **named)
+
+    def is_ordered(self, row: Reshare) -> bool:
+        """Return False if another holder has lost its share since the order, so that operators can renew it."""
+        order = row.orders.get(self.order)
+        if order is None or row.state not in Reshare.OPEN:
+            return order is not None
+        return set(_without_share(row)) <= set(order.get(WITHOUT_SHARE, ()))
+
+
+def _without_share(row: Reshare) -> list[str]:
+    """Return the keygen ids of the old holders that can't prove a share in another reshare."""
+    return sorted(holder.keygen_id for holder in old_quorum_now(row).losses) if row.state in Reshare.OPEN else []
+
 
 class Carry(AttemptDecisionKind):
     name = "carry"
@@ -133,9 +150,9 @@ class Agree(AttemptDecisionKind):
     title = "Go forward nevertheless"
     meaning = (
         "This accepts the receipts that this page warns about and clears their alarm. After conflicting receipts or a "
-        "keystore restore, the vertex doesn't erase, activate or destroy anything automatically until you agree. If "
-        "more holders are dishonest than this reshare can tolerate, continuing could leave two quorums that can both "
-        "sign."
+        "keystore restore, the vertex doesn't erase, activate or destroy anything automatically until you agree. Nor "
+        "does it act on a receipt that the holder's vertex has not signed. If more holders are dishonest than this "
+        "reshare can tolerate, continuing could leave two quorums that can both sign."
     )
     order = OrderKind.AGREE
 
@@ -297,6 +314,7 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
     if name == Override.name:
         losses = overrides.describe_doubts(row)
         return {"decision": name, "reshare": str(row.id), "rid": row.attempt, "losses": losses}
+    without_share = _without_share(row) if name == Supersede.name else []
     return {
         "decision": name,
         "reshare": str(row.id),
@@ -308,6 +326,7 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
         "two_faces": equivocating_parties(row) if name == "agree" else [],
         "restored": suspended(row) if name == "agree" else False,
         **({"unsigned": row.unsigned} if name == "agree" and row.unsigned else {}),
+        **({WITHOUT_SHARE: without_share} if without_share else {}),
     }
 
 

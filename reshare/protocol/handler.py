@@ -17,7 +17,7 @@ from audit import services as audit
 from keys.calls import operations
 from keys.calls.caller import check_caller
 from keys.models import KeyShare, ProtocolSession
-from keys.policies.check import Permit, check_dealing
+from keys.policies.check import Permit, check_dealing, denials_recorded, use_dealing_approval
 from keys.policies.content import encode_rules
 from keys.receipts import receipts
 from keys.sessions.faults import WaitEnded
@@ -45,6 +45,7 @@ from reshare.evidence.counting import attempt_of
 from reshare.history.events import quorums_of
 from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
+from reshare.orders.attempt_orders import excused_from_proof
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
 from reshare.possession import messages
@@ -52,6 +53,7 @@ from reshare.possession.status import FRESH
 from reshare.possession.topics import topics_of
 from reshare.protocol import kits, mismatches, queries
 from reshare.protocol.hello import completion_receipts, highest_k, old_quorum_of
+from reshare.protocol.recipients import check_recipients
 from reshare.rule.types import Kind
 from reshare.signals import batch_finished
 from vertex.errors import ApiError
@@ -70,12 +72,11 @@ class ReshareHandler(ReplayedHandler):
 
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[ReshareResult]:
         row = _known_row(session)
-        identity, old = row.identity, row.old_share
-        may_deal = old is not None and old.state in KeyShare.SIGNING and not old.is_missing
+        identity, old, params = row.identity, row.old_share, reshare_params(session)
+        may_deal = old is not None and old.can_deal and not params.get("only_receives")
         known = old_quorum_of(old) if old is not None and not may_deal else None
         if old is not None and not may_deal and known is None:
             raise Abort(f"this party's old share is {old.state}, and no record of its quorum remains")
-        params = reshare_params(session)
         expected = params.get("expected_pubkey")
         config = ReshareConfig(
             room=session.room,
@@ -95,6 +96,7 @@ class ReshareHandler(ReplayedHandler):
             old_quorum=known,
             rules=params.get("rules", "").encode(),  # a stored session may lack them
             kits=kits.named_by(session),
+            excused=frozenset(map(bytes.fromhex, params.get("excused", ()))),
         )
         return reshare(identity_open(identity), config, share_open(old) if old is not None and may_deal else None, rng)
 
@@ -115,6 +117,8 @@ class ReshareHandler(ReplayedHandler):
             "rules": encode_rules(row.old_share).decode() if row.old_share is not None else "",
             **kits.kit_params(row),
         }
+        if row.old_share is not None and row.old_share.state == KeyShare.State.RETIRING:
+            params["excused"] = excused_from_proof(row.old_share)
         return True
 
     def expects(self, session: ProtocolSession, share: KeyShare) -> bool:
@@ -132,7 +136,7 @@ class ReshareHandler(ReplayedHandler):
         if isinstance(checkpoint, HelloComplete):
             return self._promise_to_deal(session, lease, checkpoint)
         if isinstance(checkpoint, Promises):
-            return self._keep_promises(session, checkpoint)
+            return self._keep_promises(session, lease, checkpoint)
         return super().checkpoint(session, lease, checkpoint)
 
     def _promise_to_deal(self, session: ProtocolSession, lease: Lease, hello: HelloComplete) -> bytes:
@@ -142,6 +146,8 @@ class ReshareHandler(ReplayedHandler):
         """
         row = session.reshare
         try:
+            if row.run != Run.THROUGH:
+                check_recipients(hello)
             _check_may_deal(session)
         except ApiError:
             # The other parties have all hellos too, and need the votes of old parties to abort the attempt.
@@ -189,7 +195,7 @@ class ReshareHandler(ReplayedHandler):
                 names = peer_names.holders_of(peer_names.keygen_ids_in(data))
                 audit.record_each(action="reshare.began", actor="system", subject=str(row.id), data=[data], names=names)
 
-    def _keep_promises(self, session: ProtocolSession, promises: Promises) -> None:
+    def _keep_promises(self, session: ProtocolSession, lease: Lease, promises: Promises) -> None:
         row = session.reshare
         ballot = (bytes(row.rid or b""), bytes(row.gid or b""), row.k, "dealing")
         verified = {}
@@ -204,6 +210,7 @@ class ReshareHandler(ReplayedHandler):
         together(commit_all, partial(_store_promises, row, verified))
         kits.accept_kits(session, promises.kits)
         _check_may_deal(session)
+        _use_approval(session, lease)
 
     def finish(self, session: ProtocolSession, lease: Lease, result: ReshareResult) -> None:
         row = session.reshare
@@ -387,6 +394,17 @@ def _check_may_deal(session: ProtocolSession) -> None:
         )
     if (permit := reshare_params(session).get("permit")) is not None:  # policies are not asked if this party joins
         check_dealing(Permit.from_data(session.share, permit), session.id)
+
+
+def _use_approval(session: ProtocolSession, lease: Lease) -> None:
+    """Use up the operators' approval if this reshare needs one, because its next message has the sub-shares."""
+    stored = reshare_params(session).get("permit")
+    if stored is None or not (permit := Permit.from_data(session.share, stored)).operators or permit.decided:
+        return
+    with denials_recorded(), transaction.atomic(), audit.recorded_last():
+        params = session.params | {"permit": use_dealing_approval(permit).to_data()}
+        lease.update(params=params)
+    session.params = params
 
 
 def _check_bans(row: Reshare) -> None:

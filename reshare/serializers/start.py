@@ -1,4 +1,4 @@
-"""Requests that start a reshare or a refresh in a room."""
+"""Requests that start a reshare or a refresh in a room, and the approval of such a reshare."""
 
 from typing import Any
 
@@ -6,6 +6,7 @@ from django.conf import settings
 from drf_spectacular.utils import extend_schema_field, extend_schema_serializer
 
 from keys.serializers import help_texts
+from keys.serializers.people import DecisionSerializer
 from keys.serializers.rooms import NO_POLICY, ExpectedKeyMixin, IdListField, IdListMixin, QuorumField, RoomSerializer
 from keys.validation.fields import (
     HexField,
@@ -63,6 +64,15 @@ class JoiningSerializer(ReshareSerializer):
         max_length=MAX_RECEIPTS,
         help_text="The ids of all recovery kits of the key, unless operators have approved its move here.",
     )
+
+
+class ReshareApprovalSerializer(DecisionSerializer):
+    """An operator's approval of a key's new quorum."""
+
+    keygen_ids = IdListField(
+        help_text="Keygen IDs of the whole new quorum. Include this vertex's own, unless it is leaving."
+    )
+    new_threshold = QuorumField(help_text=help_texts.NEW_THRESHOLD)
 
 
 _THRESHOLDS, _PARTIES = ("threshold", "new_threshold"), ("keygen_ids", "others_keygen_ids")

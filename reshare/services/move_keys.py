@@ -33,11 +33,13 @@ from reshare.orders.kits import NAMED_BY_DEALERS, kit_facts, verified_kits
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
 from reshare.services import queries
+from reshare.status.quorum_risks import Holder, Quorum, newly_signing_alone
 from vertex.errors import ApiError
 
 MAX_KEYS = 1_000  # maximum number of keys in one move
 MAX_WAITING = 100  # maximum number of moves of one user that wait for operators
 UNSIGNED = "a vertex without a party list"  # the old quorum's vertex that takes no part in the move
+_OTHER_USER = " (another user)"
 Stage = Literal["refused", "waiting", "moving", "stored", "committed", "moved", "failed"]
 _STAGES: dict[str, Stage] = {
     Reshare.State.WAITING: "moving",
@@ -92,7 +94,7 @@ def move_request(*, user: ApiUser, keys: Sequence[WantedKey], party_lists: Seque
     vertices = _vertices([*received, *(party_list for party_list in own_lists if party_list.user == user.name)])
     names = {party: party_list.vertex for party_list in received for party in party_list.parties}
     for party_list in own_lists:  # operators must notice another user, whose name the caller must not learn
-        label = party_list.vertex if party_list.user == user.name else f"{party_list.vertex} (another user)"
+        label = party_list.vertex if party_list.user == user.name else party_list.vertex + _OTHER_USER
         names |= dict.fromkeys(party_list.parties, label)
     own = own_facts(shares)
     joining = [key for key in keys if shares[key["key_id"]].gid is None]
@@ -228,7 +230,23 @@ def _problem(share: KeyShare, facts: Mapping[str, Any]) -> str:
         return f"public_key has the wrong length for the {share.scheme} scheme"
     if keygen_id(share) not in old["parties"] | new["parties"]:
         return "this vertex is in neither quorum"
-    return "" if 2 <= new["threshold"] <= len(new["parties"]) else "new_threshold is out of range for the new quorum"
+    if not 2 <= new["threshold"] <= len(new["parties"]):
+        return "new_threshold is out of range for the new quorum"
+    return _lone_signer(old, new)
+
+
+def _lone_signer(old: Mapping[str, Any], new: Mapping[str, Any]) -> str:
+    """Return the reason if the party lists show that one vertex would newly sign alone, or empty text."""
+
+    def quorum(facts: Mapping[str, Any]) -> Quorum:
+        vertices = {party: name.removesuffix(_OTHER_USER) for party, name in facts["parties"].items()}
+        holders = [Holder(party, party if name == UNSIGNED else name) for party, name in vertices.items()]
+        return Quorum(holders, facts["threshold"])
+
+    for risk in newly_signing_alone(quorum(old), quorum(new)):
+        vertex = new["parties"][risk.holders[0]].removesuffix(_OTHER_USER)
+        return f"the vertex {vertex} would get {risk.number} shares, and could then sign alone"
+    return ""
 
 
 def _too_large(facts: Mapping[str, Any], rules: RepeatedRules) -> str:

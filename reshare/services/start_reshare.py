@@ -28,6 +28,7 @@ from reshare.orders.attempt_orders import has_open_attempt, may_supersede, polic
 from reshare.orders.kits import refuse_risks
 from reshare.orders.moves import approved_key
 from reshare.params import ReshareParams
+from reshare.protocol.recipients import refuse_lone_signer
 from reshare.services import queries
 from vertex.errors import ApiError
 
@@ -151,13 +152,18 @@ def _new_quorum(party: Participant, request: ReshareRequest) -> list[bytes]:
             raise CallMismatch("bad_request_params", f"{text}. {advice}", PARTIES_DO_NOT_FIT)
         return [bytes.fromhex(each) for each in party.share.parties]
     own, is_departing = bytes(party.share.identity.public), request.role == Role.DEPARTING
-    parties, limit = party_list(request.keygen_ids, own=None if is_departing else own), settings.VERTEX_MAX_PARTIES
-    if not 2 <= request.new_threshold <= len(parties) <= limit:
-        text = "new_threshold must be between 2 and the number of new parties"
-        raise ApiError("bad_n_and_t_params", f"there must be 2 to {limit} new parties, and {text}")
+    parties = party_list(request.keygen_ids, own=None if is_departing else own)
+    check_quorum_size(len(parties), request.new_threshold)
     if is_departing and own in parties:
         raise CallMismatch("bad_request_params", "a departing party can't be in the new quorum", LEAVER_LISTED)
     return parties
+
+
+def check_quorum_size(parties: int, threshold: int) -> None:
+    """Raise ApiError unless a new quorum can have this number of parties and this threshold."""
+    if not 2 <= threshold <= parties <= (limit := settings.VERTEX_MAX_PARTIES):
+        text = "new_threshold must be between 2 and the number of new parties"
+        raise ApiError("bad_n_and_t_params", f"there must be 2 to {limit} new parties, and {text}")
 
 
 def _build_reshare(party: Participant, request: ReshareRequest) -> Reshare:
@@ -167,6 +173,8 @@ def _build_reshare(party: Participant, request: ReshareRequest) -> Reshare:
     if request.role != Role.DEPARTING:
         bans.refuse_banned(share, parties)
     new_parties = [each.hex() for each in parties]
+    if not is_joining:  # a joining party learns the old quorum from the hellos
+        refuse_lone_signer(share.parties, share.threshold or 0, new_parties, request.new_threshold)
     moved = approved_key(share, new_parties, request.new_threshold, refresh=request.is_refresh)
     if request.move_id is not None and (moved is None or moved.move_id != request.move_id):
         raise ApiError("reshare_conflict", "the operators' approval of this quorum change does not cover this reshare")
@@ -199,7 +207,7 @@ def _check_policies(party: Participant, request: ReshareRequest, reshare: Reshar
         share=party.share,
         action="refresh" if request.is_refresh else "reshare",
         fields=fields,
-        decided=reshare.moved is not None,
+        decided=reshare.moved is not None or not party.share.can_deal,
         api_key=party.operation.token if party.operation is not None else "",
         asker=party.requested_by,
     )
@@ -223,6 +231,8 @@ def _session_spec(party: Participant, request: ReshareRequest, reshare: Reshare,
         params["old_threshold"] = request.old_threshold
         params["expected_pubkey"] = request.expected_pubkey.hex() if request.expected_pubkey is not None else None
         params["accepted_kits"] = [kit.hex() for kit in request.kits]
+    elif not share.can_deal:
+        params["only_receives"] = True
     if request.is_refresh:
         params["refresh"] = True
     if party.requested_by:

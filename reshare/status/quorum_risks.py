@@ -1,7 +1,7 @@
 """The risks of changing a key's quorum: one assessment for rooms and for requests through one vertex.
 
-A request through one vertex is refused for the kinds in `REFUSED`. Rooms accept them, because programs may rely on
-that, so the deletion's page shows each as a danger. This module does no I/O.
+A request through one vertex is refused for the kinds in `REFUSED`. In rooms, operators see each as a danger before they
+approve, and only `newly_signing_alone` is refused. This module does no I/O.
 """
 
 from collections import defaultdict
@@ -164,6 +164,14 @@ def assess(old: Quorum, new: Quorum, deletions_required: int = 0) -> list[Quorum
     if old.holders:
         risks += [*_of_absence(old, new, deletions_required), *_of_thresholds(old, new)]
     return sorted(risks, key=lambda risk: list(RiskKind).index(risk.kind))
+
+
+def newly_signing_alone(old: Quorum, new: Quorum) -> list[QuorumRisk]:
+    """Return a risk for each vertex that could sign alone with the new shares, but can't with the old ones."""
+    vertices = {holder.id: holder.vertex for holder in (*old.holders, *new.holders)}
+    already = {vertices[ids[0]] for ids in _several_at_one_vertex(old) if len(ids) >= old.threshold}
+    alone = (risk for risk in _of_shares(old, new) if risk.kind == RiskKind.SIGNS_ALONE)
+    return [risk for risk in alone if vertices[risk.holders[0]] not in already]
 
 
 def _of_shares(old: Quorum, new: Quorum) -> Iterator[QuorumRisk]:

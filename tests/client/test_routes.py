@@ -35,6 +35,11 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     "rename_key": (Vertex.rename_key("K", "Cold wallet"), "POST /keys/K/name", {"name": "Cold wallet"}),
     "register_account": (Vertex.register_account("K", [0, 7]), "POST /keys/K/accounts", {"derivation_path": [0, 7]}),
     "accounts": (Vertex.accounts("K", limit=5, after="3"), "GET /keys/K/accounts?limit=5&after=3", None),
+    "approve_reshare": (
+        Vertex.approve_reshare("K", keygen_ids=["A", "B"], new_threshold=2),
+        "POST /keys/K/approve-reshare",
+        {"keygen_ids": ["A", "B"], "new_threshold": 2},
+    ),
     "lift_bans": (Vertex.lift_bans("K", reason="mended"), "POST /keys/K/lift-bans", {"reason": "mended"}),
     "key_receipts": (Vertex.key_receipts("K"), "GET /keys/K/receipts", None),
     "send_key_receipts": (

@@ -3,19 +3,42 @@
 from functools import partial
 from typing import Any
 
+from django.test import override_settings
+
+from audit import services as audit
+from audit.models import Decision
+from audit.services import OperatorAnswer
 from keys.sessions.rooms import Room
 from keys.sessions.start import Participant
 from reshare.models import Reshare
 from reshare.services.start_reshare import RefreshRequest, ReshareRequest, Role, start_refresh, start_reshare
 from tests.life import Party, Vertex
 from tests.reshare.attempts import old_share, public
+from vertex.errors import ApiError
 
 
-def _reshare_request(role, *, user, key_id, scheme, room, operation, **request):
-    return start_reshare(Participant(user, key_id, scheme, room, operation), ReshareRequest(role=role, **request))
+def _reshare_request(role, *, user, key_id, scheme, room, operation, approved=True, **fields):
+    party, request = Participant(user, key_id, scheme, room, operation), ReshareRequest(role=role, **fields)
+    return start_approved(party, request) if approved else start_reshare(party, request)
 
 
-# These take the result of `request_fields`, and the fields of a `ReshareRequest`.
+def start_approved(party, request):
+    """Start a reshare. If it waits for its operators' approval, give that, and repeat the request."""
+    try:
+        return start_reshare(party, request)
+    except ApiError as error:
+        waiting = Decision.objects.filter(id=error.decision_id, kind="reshare", state="proposed").first()
+        if waiting is None:
+            raise
+    with override_settings(VERTEX_TWO_PERSON=False):
+        audit.decide(
+            kind="reshare", subject=waiting.subject, arguments=waiting.arguments, answer=OperatorAnswer("admin")
+        )
+    return start_reshare(party, request)
+
+
+# These take the result of `request_fields`, and the fields of a `ReshareRequest`. Operators approve the new quorum
+# when they are asked, unless `approved` is False.
 existing_request = partial(_reshare_request, Role.EXISTING)
 joining_request = partial(_reshare_request, Role.JOINING)
 departing_request = partial(_reshare_request, Role.DEPARTING)

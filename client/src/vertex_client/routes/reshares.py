@@ -5,6 +5,7 @@ from typing import Any, Literal, NotRequired, TypedDict, Unpack
 
 from vertex_client import arguments
 from vertex_client.answers import (
+    Decision,
     KeyId,
     Move,
     MoveLine,
@@ -61,10 +62,28 @@ class ReshareRoutes:
     """Routes for reshares. `reshare_id` is a reshare's id at this vertex, or its `rid`, which all vertices share."""
 
     @Route
+    def approve_reshare(
+        self,
+        key_id: str,
+        *,
+        keygen_ids: Sequence[str],
+        new_threshold: int,
+        reason: str | None = None,
+        statement_hash: str | None = None,
+    ) -> Call[Decision]:
+        """Approve a key's new quorum before its user requests the reshare in a room (admin).
+
+        `keygen_ids` is the whole new quorum. If two operators must decide, this only proposes it."""
+        quorum = {"keygen_ids": arguments.listed("keygen_ids", keygen_ids), "new_threshold": new_threshold}
+        body = without_none(**quorum, reason=reason, statement_hash=statement_hash)
+        return Call("POST", path("keys", key_id, "approve-reshare"), read(Decision), body, as_admin=True)
+
+    @Route
     def reshare_existing(self, scheme: Scheme, key_id: str, **part: Unpack[Participation]) -> Call[KeyId]:
         """Take part in a reshare as a party that stays in the quorum. Returns the id of the new share.
 
-        The new share can't sign until the reshare is complete."""
+        Operators must have approved the new quorum, unless the key's policies allow reshares. The new share can't sign
+        until the reshare is complete."""
         return _take_part(scheme, "existing-party", key_id, **part)
 
     @Route

@@ -1,0 +1,50 @@
+"""Checks of who receives the new shares. They precede the dealing, because nothing takes a dealt share back.
+
+The operators' approval of the new quorum is checked with the key's policies (`keys.policies.check`).
+"""
+
+from collections.abc import Collection, Sequence
+
+from django.conf import settings
+
+from audit import peer_names
+from keys.sessions.faults import SIGNS_ALONE, CallMismatch
+from mpc.attempt import HelloComplete
+from mpc.identity import encode_keygen_id
+from reshare.status.quorum_risks import Holder, Quorum, newly_signing_alone
+from vertex.errors import ApiError
+
+
+def refuse_lone_signer(old: Sequence[str], old_threshold: int, new: Sequence[str], new_threshold: int) -> None:
+    """Raise ApiError if one vertex would newly hold enough shares to sign. Parties are identities (hex).
+
+    This knows only this vertex's parties, and those that its peers have proved. Nobody can waive it.
+    """
+    if set(new) <= set(old) and new_threshold >= old_threshold:
+        return
+    known = {party: peer or settings.VERTEX_NAME for party, peer in peer_names.holders_of({*old, *new}).items()}
+
+    def quorum(parties: Sequence[str], threshold: int) -> Quorum:
+        return Quorum([Holder(party, known.get(party, party)) for party in parties], threshold)
+
+    for risk in newly_signing_alone(quorum(old, old_threshold), quorum(new, new_threshold)):
+        text = f"the vertex {known[risk.holders[0]]} would get {risk.number} shares, and could then sign alone"
+        raise CallMismatch("bad_request_params", f"{text}: give it fewer shares, or raise the threshold", SIGNS_ALONE)
+
+
+def check_recipients(hello: HelloComplete) -> None:
+    """Raise ApiError if this party must not take part with the parties whose hellos it has received."""
+    if hello.unproved:
+        raise _unproved(hello.unproved)
+    old, new = ([party.hex() for party in parties] for parties in (hello.old_identities, hello.new_identities))
+    refuse_lone_signer(old, hello.old_t, new, hello.new_t)
+
+
+def _unproved(parties: Collection[bytes]) -> ApiError:
+    names = ", ".join(sorted(map(encode_keygen_id, parties)))
+    text = (
+        f"this vertex has not dealt, because {names} did not prove its old share. Someone may be using an old backup "
+        "of that party, so ask its operators. A holder that has lost its share must call create, and join as a new "
+        "party. If an earlier reshare hangs, operators can instead supersede it on a page that names that holder"
+    )
+    return ApiError("reshare_conflict", text)
