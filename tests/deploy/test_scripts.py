@@ -64,6 +64,12 @@ def test_files_belong_to_the_caller(run, engine, info, is_rootless):
     assert (program, words[words.index("--user") + 1]) == (engine, user)
 
 
+@pytest.mark.parametrize("engine", ["docker", "podman"])
+@pytest.mark.parametrize("line", ["vertex init", "vertex-client keys"])
+def test_output_reaches_no_log(run, engine, line):
+    assert " --log-driver none " in run(line, RUNNING=engine).stdout
+
+
 def test_client_uses_the_directorys_configuration_unless_a_variable_names_a_vertex(run):
     assert "--env VERTEX_CLIENT_CONFIG " in run("vertex-client keys").stdout
     words = run("vertex-client keys", VERTEX_CLIENT_URL="https://a.test", VERTEX_CLIENT_TOKEN="secret").stdout.split()
