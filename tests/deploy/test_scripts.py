@@ -12,7 +12,7 @@ ENGINE = """#!/bin/sh
 case $1 in
     info) echo "$INFO"; test "$(basename "$0")" = "$RUNNING" ;;
     image) test "$3" = vertex ;;
-    *) echo "$(basename "$0") $*" ;;
+    *) echo "$(basename "$0") $*"; cat ;;
 esac
 """
 
@@ -26,8 +26,8 @@ def run(tmp_path):
         (tmp_path / "bin" / name).chmod(0o755)
     defaults = {"PATH": f"{PACKAGES}/deploy/bin:{tmp_path}/bin:{os.defpath}", "RUNNING": "docker"}
 
-    def run(line, **variables):
-        how = {"cwd": tmp_path, "env": defaults | variables, "stdin": subprocess.DEVNULL}
+    def run(line, stdin=subprocess.DEVNULL, **variables):
+        how = {"cwd": tmp_path, "env": defaults | variables, "stdin": stdin}
         return subprocess.run(["sh", "-c", line], capture_output=True, text=True, check=False, **how)
 
     return run
@@ -68,6 +68,16 @@ def test_files_belong_to_the_caller(run, engine, info, is_rootless):
 @pytest.mark.parametrize("line", ["vertex init", "vertex-client keys"])
 def test_output_reaches_no_log(run, engine, line):
     assert " --log-driver none " in run(line, RUNNING=engine).stdout
+
+
+@pytest.mark.parametrize("line", ["vertex-client import", "vertex ensure_operators"])
+def test_command_with_redirected_output_reads_a_pipe_but_not_the_terminal(run, line):
+    keyboard, terminal = os.openpty()
+    with open(keyboard, "wb", buffering=0) as typed, open(terminal, "rb"):
+        typed.write(b"secret\n\x04\x04")
+        done = run(f"touch vertex.env; {line}", stdin=terminal)
+    assert (done.returncode, "secret" in done.stdout) == (0, False)
+    assert run(f"echo secret | {line}").stdout.endswith("secret\n")
 
 
 def test_client_uses_the_directorys_configuration_unless_a_variable_names_a_vertex(run):

@@ -74,6 +74,8 @@ def _is_terminal() -> bool:
 def _secret(file: str | None, *, piped: bool) -> str:
     if piped:
         data = b"" if sys.stdin is None else sys.stdin.buffer.read(MAX_EXPORT + 1)
+        if not data:
+            raise InputError("no private key was given: use --file, or type it in a terminal without redirection")
         if len(data) > MAX_EXPORT:
             raise InputError(f"standard input is larger than the limit of {MAX_EXPORT:,} bytes")
         return decode(data, "standard input")
