@@ -54,11 +54,16 @@ def check_is_below(directory: Path) -> None:
 
 
 def check_new(directory: Path) -> None:
-    """Raise InvalidAnswer if the directory contains files, or if it isn't below the working directory.
+    """Raise InvalidAnswer if the directory contains files, is in a package, or isn't below the working directory.
 
     Existing files may contain secrets that are in use.
     """
     check_is_below(directory)
+    if any((parent / "__init__.py").exists() for parent in directory.resolve().parents):
+        raise InvalidAnswer(
+            f"{directory} is inside a Python package, where a build could pack its secrets: choose a directory outside "
+            "the checkout"
+        )
     if directory.exists() and (not directory.is_dir() or any(directory.iterdir())):
         raise InvalidAnswer(f"{directory} exists and is not empty: choose a new directory")
 

@@ -112,6 +112,13 @@ def test_services_have_limits_and_only_some_reach_the_databases(file: str) -> No
     assert "--maxmemory" in services["redis"]["command"]
 
 
+def test_directory_in_a_package_is_refused(tmp_path, access, capsys):
+    (tmp_path / "deploy").mkdir()
+    (tmp_path / "deploy/__init__.py").touch()
+    assert make_vertex(tmp_path / "deploy/sites/alpha", access) == 1
+    assert ("inside a Python package" in capsys.readouterr().err, (tmp_path / "deploy/sites").exists()) == (True, False)
+
+
 def test_other_users_of_the_host_can_not_open_the_directory(tmp_path: Path, access: Path) -> None:
     make_vertex(tmp_path / "alpha", access)
     assert stat.S_IMODE((tmp_path / "alpha").stat().st_mode) == 0o700

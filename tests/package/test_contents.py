@@ -8,6 +8,7 @@ import subprocess
 import sys
 import tarfile
 import tomllib
+from fnmatch import fnmatch
 from hashlib import sha256
 from importlib.metadata import Distribution, packages_distributions
 from itertools import chain
@@ -19,6 +20,7 @@ from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
 
+from deploy.init import main as init
 from tests.package.wheel import CHECKOUT, build
 from vertex.version import VERSION
 
@@ -127,11 +129,34 @@ def test_packages_whose_internals_are_used_allow_only_tested_minor_versions(decl
         assert list(declared[name].specifier.filter(untested, prereleases=True)) == [], name
 
 
-def test_wheel_is_the_same_from_another_directory_and_date(wheel: ZipFile, tmp_path: Path) -> None:
+def copy_checkout(into: Path) -> Path:
     listed = subprocess.check_output(["git", "ls-files", "-z", "-co", "--exclude-standard"], cwd=CHECKOUT, text=True)
     for name in filter(lambda name: (CHECKOUT / name).is_file(), listed.split("\0")):
-        (copy := tmp_path / "elsewhere" / name).parent.mkdir(parents=True, exist_ok=True)
+        (copy := into / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(CHECKOUT / name, copy, follow_symlinks=False)
         os.utime(copy, (1e9, 1e9), follow_symlinks=False)
-    again = build(tmp_path / "elsewhere", "wheel", tmp_path)
+    return into
+
+
+def test_wheel_is_the_same_from_another_directory_and_date(wheel: ZipFile, tmp_path: Path) -> None:
+    again = build(copy_checkout(tmp_path / "elsewhere"), "wheel", tmp_path)
     assert sha256(again.read_bytes()).hexdigest() == sha256(Path(wheel.filename).read_bytes()).hexdigest()
+
+
+def test_no_build_packs_the_secrets_of_an_installation_in_a_package(tmp_path, monkeypatch):
+    checkout = copy_checkout(tmp_path / "checkout")
+    monkeypatch.chdir(tmp_path)
+    assert init(["relay", "site/relay", "--url", "https://relay.test", "--vertex", "alpha"]) == 0
+    options = ["--url", "https://alpha.test", "--name", "alpha", "--operator", "ann ben"]
+    assert init(["vertex", "site/alpha", *options, "--relay", "site/relay/vertices/alpha.json"]) == 0
+    site = Path("site").rename(checkout / "deploy/site")
+    with (
+        tarfile.open(build(checkout, "sdist", tmp_path)) as sdist,
+        ZipFile(build(checkout, "wheel", tmp_path)) as wheel,
+    ):
+        packed = {Path(name).name for name in (*sdist.getnames(), *wheel.namelist()) if "deploy/site/" in name}
+    ignored = re.findall(r"(?m)^\*\*/(.+)", (checkout / ".dockerignore").read_text())
+    for file in filter(Path.is_file, site.rglob("*")):
+        if not any(fnmatch(part, pattern) for part in file.relative_to(site).parts for pattern in ignored):
+            packed.add(file.name)
+    assert packed <= {".gitignore", "backup.sh", "client.toml", "compose.yaml", "format", "proxy.cfg", "roles.sh"}
