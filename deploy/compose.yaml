@@ -6,6 +6,7 @@ x-service: &service
   cap_drop: [ALL]
   pids_limit: 1000
   mem_limit: 2g
+  memswap_limit: 2g # the same amount, so that no secret is swapped to disk
   logging: { driver: json-file, options: { max-size: 20m, max-file: "5" } }
 
 x-vertex: &vertex
@@ -58,6 +59,7 @@ services:
     command: [vertex, worker]
     pids_limit: 2000 # two workers overlap during a replacement
     mem_limit: 2560m
+    memswap_limit: 2560m
     sysctls: { net.ipv4.tcp_slow_start_after_idle: 0 } # keeps TCP's window open between signatures
     env_file: [vertex.env, worker.env]
     environment:
@@ -161,6 +163,7 @@ networks:
 
 volumes:
   backup:
-  keystore:
-  postgres:
+  # External, so that `docker compose down --volumes` can't delete the shares.
+  keystore: { external: true, name: "${COMPOSE_PROJECT_NAME}_keystore" }
+  postgres: { external: true, name: "${COMPOSE_PROJECT_NAME}_postgres" }
   redis:

@@ -11,6 +11,7 @@ from deploy import questions, vertex_relays
 from deploy.credentials import django_password, new_password, new_secret, postgres_password
 from deploy.directory import about_certificate, check_new, common_files, env_file, write
 from deploy.questions import InvalidAnswer, RelayAccess, ask, ask_yes_no, host_of
+from server.settings.env_files import read_env
 from server.settings.kinds import key_command
 
 CERTIFICATE_DAYS = 800  # some browsers refuse certificates with a longer life
@@ -97,6 +98,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
     files |= client_config(name=name, url=url)
     files |= vertex_relays.secrets_of(relays) | server_files(name=name, url=url, redis_password=new_secret())
     write(directory, files, COPIES)
+    project = read_env(files[".env"], ".env")["COMPOSE_PROJECT_NAME"]
     return [
         *vertex_relays.about_files(relays, name),
         f"{directory} is ready.",
@@ -108,7 +110,8 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         f"To email approvers, put the mail server's URL in {directory}/secrets/mail_url. See docs/run/console.md.",
         *about_certificate(directory, "the proxy and web"),
         *([_NEEDS_COMMAND] if command else []),
-        f"Next, start the vertex: cd {shlex.quote(str(directory))} && docker compose up -d",
+        f"Next, create its volumes: docker volume create {project}_keystore && docker volume create {project}_postgres",
+        f"Start the vertex: cd {shlex.quote(str(directory))} && docker compose up -d",
         "Then sign in to the console, and continue with docs/run/install.md#3-start-your-vertex",
     ]
 

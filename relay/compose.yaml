@@ -6,6 +6,7 @@ x-service: &service
   cap_drop: [ALL]
   pids_limit: 1000
   mem_limit: 2g
+  memswap_limit: 2g # the same amount, so that no secret is swapped to disk
   logging: { driver: json-file, options: { max-size: 20m, max-file: "5" } }
 
 services:

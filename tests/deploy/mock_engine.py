@@ -1,4 +1,4 @@
-"""A mock of the Docker Engine API, with the routes that Compose's `pull`, `up -d` and `rm` use. It runs nothing."""
+"""A mock of the Docker Engine API, with the routes of Compose's `pull`, `up`, `rm` and `down`. It runs nothing."""
 
 import json
 import re
@@ -33,6 +33,12 @@ class MockEngine(ThreadingHTTPServer):
         """Return the image id of each running service."""
         containers = self._objects["containers"].values()
         return {each["Labels"][SERVICE]: each["ImageID"] for each in containers if each["State"] == "running"}
+
+    def create_volume(self, name: str) -> None:
+        self._create("volumes", name, {"Labels": {}})
+
+    def volumes(self) -> set[str]:
+        return set(self._objects["volumes"])
 
     def respond(self, method: str, path: list[str], query: dict[str, str], body: Json) -> object:
         """Return the body of the response. Raise KeyError for an unknown object or route."""

@@ -19,6 +19,7 @@ from tests.deploy.programs import COMPOSE
 pytestmark = pytest.mark.long
 
 SERVERS = {"postgres": "postgres:18", "backup": "postgres:18", "redis": "redis:8", "proxy": "haproxy:3.2"}
+VOLUMES = {"vertex-alpha_keystore", "vertex-alpha_postgres"}
 PROCESSES = {"web", "worker", "listen"}
 
 
@@ -36,6 +37,8 @@ def engine():
     with MockEngine() as engine:
         engine.images[IMAGE] = new_image()
         publish_servers(engine)
+        for volume in (*VOLUMES, "first_keystore", "first_postgres"):
+            engine.create_volume(volume)
         Thread(target=engine.serve_forever, args=[0.01], daemon=True).start()
         yield engine
         engine.shutdown()
@@ -98,6 +101,12 @@ def test_documented_update_works_with_the_first_releases_relay_in_the_override_f
     assert init(["update", "first"]) == 0
     as_written_by_0_4_0(directory / "compose.override.yaml")
     assert services_updated_by(documented_update("vertex"), engine, directory) == {"postgres", "backup", "redis"}
+
+
+def test_down_keeps_the_keystore_and_the_database(engine):
+    run(engine, "vertex", "docker compose up -d && docker compose down --volumes")
+    assert engine.running() == {}
+    assert {volume for volume in engine.volumes() if volume.startswith("vertex-alpha")} == VOLUMES
 
 
 def test_documented_update_restarts_our_processes_from_a_rebuilt_image(engine):

@@ -104,7 +104,7 @@ def test_services_have_limits_and_only_some_reach_the_databases(file: str) -> No
     services = compose["services"]
     for name, service in services.items():
         assert service["cap_drop"] == ["ALL"], name
-        assert service["mem_limit"], name
+        assert service["memswap_limit"] == service["mem_limit"], name
         assert service["pids_limit"], name
     assert compose["networks"]["servers"]["internal"]
     assert all(services[name]["networks"] == ["servers"] for name in {"postgres", "redis"} & services.keys())
@@ -137,7 +137,8 @@ def test_passwords_are_printed_once_and_stored_nowhere(
 
 def test_output_ends_with_the_next_steps(tmp_path: Path, access: Path, capsys: pytest.CaptureFixture[str]) -> None:
     make_vertex(tmp_path / "alpha", access)
-    *_, start, then = capsys.readouterr().out.splitlines()
+    *_, volumes, start, then = capsys.readouterr().out.splitlines()
+    assert f"\n{volumes.partition(': ')[2]}\n" in (CHECKOUT / "docs/run/install.md").read_text()
     assert start.endswith("alpha && docker compose up -d")
     assert "docs/run/install.md#" in then
 

@@ -74,6 +74,8 @@ def database(image: None, tmp_path: Path) -> Iterator[Database]:
     call(*init, "vertex", "lost", "--name", "lost", "--url", url, "--relay", "relay/vertices/lost.json", *people)
     installation = Installation(tmp_path / "lost")
     try:
+        for volume in installation.external_volumes:
+            call("volume", "create", volume)
         installation.compose("up", "--detach", "postgres", "backup")
         yield Database(installation)
     finally:

@@ -19,6 +19,7 @@ def test_runbook_restores_the_database_after_its_whole_volume_is_deleted(compani
     call("kill", postgres)
     call("rm", "--force", postgres)
     call("volume", "rm", volume)
+    call("volume", "create", volume)
 
     [runbook] = [block for block in blocks_of("run/recovery.md") if "--rm restore" in block]
     *restore, doctor = runbook.splitlines()

@@ -54,9 +54,8 @@ def directory(
         Shell(directory, "relay").run(adapted(guide.start_relay, relay))
         for port, name in enumerate(names, relay_port + 1):
             shutil.copy(directory / f"relay/vertices/{name}.json", directory)
-            init, start = adapted(
-                guide.start_vertex, {"alpha.example.org": f"localhost:{port}", "alpha": name}
-            ).splitlines()
+            own = {"alpha.example.org": f"localhost:{port}", "alpha_": f"alpha-{port}_", "alpha": name}
+            init, start = adapted(guide.start_vertex, own).split("\n", 1)
             shell = Shell(directory, name)
             (directory / f"{name}.txt").write_text(shell.run(init))
             with (directory / name / "vertex.env").open("a") as file:

@@ -46,6 +46,15 @@ class Installation:
         printed = self.directory.with_suffix(".txt").read_text()
         return dict(re.findall(r"^  (\S+)  (\S+)$", printed, re.MULTILINE))
 
+    @property
+    def project(self) -> str:
+        [project] = re.findall("COMPOSE_PROJECT_NAME='(.*)'", (self.directory / ".env").read_text()) or [self.name]
+        return str(project)
+
+    @property
+    def external_volumes(self) -> list[str]:
+        return [f"{self.project}_keystore", f"{self.project}_postgres"]
+
     def secret(self, name: str) -> str:
         return (self.directory / "secrets" / name).read_text().strip()
 
@@ -56,8 +65,7 @@ class Installation:
 
     def containers(self, service: str = "", *, stopped_too: bool = False) -> list[str]:
         """Return the ids of the containers of this service. Without a service, return those of all services."""
-        [project] = re.findall("COMPOSE_PROJECT_NAME='(.*)'", (self.directory / ".env").read_text()) or [self.name]
-        labels = {"project": project} | ({"service": service} if service else {})
+        labels = {"project": self.project} | ({"service": service} if service else {})
         filters = [f"--filter=label=com.docker.compose.{name}={value}" for name, value in labels.items()]
         return call("ps", "--quiet", "--no-trunc", *filters, *(["--all"] if stopped_too else [])).split()
 
@@ -120,5 +128,6 @@ class Installation:
             options = ["--time=0", "--depend", "--ignore"] if engine() == "podman" else []
             call("rm", "--force", *options, *self.containers(stopped_too=True))
             compose(self.directory, "down", "--volumes")
+            call("volume", "rm", "--force", *self.external_volumes)
         except EngineError as error:
             print(error)
