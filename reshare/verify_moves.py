@@ -55,7 +55,9 @@ def check(
     if page is not None:
         _write_page(report, page)
     faults = [] if report.is_final else [f"the proof is incomplete: {report.verdict}"]
-    if report.is_refused:
+    if not known:
+        faults.append("no company was verified: get each company's card from that company, and add --cards FILE")
+    elif report.is_refused:
         faults.append(
             f"your cards don't prove who is behind {', '.join(report.unproven[:10])}: see the report for details"
         )
@@ -65,8 +67,6 @@ def check(
         raise Failed(f"{report.verdict}. Losses are not proven by any signature", 4)
     if report.only_kits_stand:
         raise Failed("the old shares are erased, but the custodians of a recovery kit can still recover a key", 3)
-    if not cards:
-        yield from ("", "No company was verified. Get each company's card from that company, and add --cards FILE.")
 
 
 def _write_page(report: Report, path: Path) -> None:

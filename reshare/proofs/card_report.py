@@ -46,9 +46,11 @@ class CardReport:
                 self._unbound.update(() if vertices[party] else [name])
         self.unproven = sorted(unproven)
         self.origin = _origin(cards, source)
-        self.refusal = self._refusal() if unproven and cards and source == "reader" else ""
+        self.refusal = self._refusal() if (unproven or not cards) and source == "reader" else ""
 
     def _refusal(self) -> str:
+        if not self._cards:
+            return "NOT verified: you gave no cards"
         if self._unbound or not self._missing.keys() <= self._former.keys():
             return "NOT verified: some parties match none of your cards"
         needed = [f"{claimed(self._former[digits][0].name)} ({digits})" for digits in sorted(self._missing)]

@@ -17,8 +17,9 @@ def with_format(name, file):
 
 def test_proof_is_verified_with_and_without_the_number(tmp_path, capsys):
     for file in (STORED, with_format("vertex-moves/1", tmp_path / "proof")):
-        call_command("verify_moves", file)
-        assert capsys.readouterr().out.startswith("1 of 1 keys have moved")
+        with pytest.raises(CommandError, match=r"^no company was verified"):
+            call_command("verify_moves", file)
+        assert "If the parties are real, 1 of 1 keys have moved" in capsys.readouterr().out
 
 
 def test_proof_of_a_newer_format_is_not_called_wrong(tmp_path):

@@ -14,6 +14,7 @@ from tests.saved import pipe_in, saved_forms, unreadable_files
 CHECKOUT = Path(__file__).resolve().parents[2]
 PROOF = STORED.read_text()
 CHANGED = PROOF.replace('"threshold": 2', '"threshold": 3')
+SOUND = "only the cards are missing"
 
 
 @pytest.fixture
@@ -25,15 +26,17 @@ def run(capsys, tmp_path):
         try:
             call_command("verify_moves", proof)
         except CommandError as error:
-            return error.returncode, capsys.readouterr().out + str(error)
-        return 0, capsys.readouterr().out
+            # No vertex has signed this proof, so it has no cards. Its best result is that only they are missing.
+            code = SOUND if str(error).startswith("no company was verified") else error.returncode
+            return code, capsys.readouterr().out + str(error)
+        pytest.fail("a proof passed without cards")
 
     return verify
 
 
 def test_saved_proof_gives_the_same_result_and_a_change_is_still_detected(run, monkeypatch):
     clean = run(STORED)
-    assert clean[0] == 0
+    assert clean[0] == SOUND
     for form, data in saved_forms(PROOF).items():
         assert run(data) == clean, form
         pipe_in(monkeypatch, data)
@@ -81,11 +84,12 @@ def test_repeated_move_hides_no_key_that_operators_were_not_shown(run):
 
 def test_unsigned_text_adds_no_line_to_the_result(run):
     code, printed = run(PROOF.replace('"decided_by": "admin"', f'"decided_by": {json.dumps("a" + chr(10))}').encode())
-    assert (code, r"one operator (a\n) approved" in printed) == (0, True)
+    assert (code, r"one operator (a\n) approved" in printed) == (SOUND, True)
 
 
 def test_proof_is_checked_without_settings_and_django():
     code = "import runpy, sys; sys.modules['django'] = None; runpy.run_module('reshare.verify_moves', None, '__main__')"
     command = [sys.executable, "-c", code, STORED, "--no-color", "-v", "0"]
     done = subprocess.run(command, cwd=CHECKOUT, env={}, capture_output=True, text=True)
-    assert (done.returncode, done.stderr, done.stdout[:22]) == (0, "", "1 of 1 keys have moved")
+    assert (done.returncode, "no company was verified" in done.stderr) == (1, True)
+    assert "If the parties are real, 1 of 1 keys have moved" in done.stdout

@@ -62,20 +62,20 @@ class Installation(Cluster):
         }
         self._run(self.old.command("manage.py", "migrate", "--no-input", "--skip-checks"), base_env() | settings)
 
-    def manage(self, name, *arguments, as_owner=False):
+    def manage(self, name, *arguments, as_owner=False, status=0):
         """Run `manage.py` at a vertex, with the code that the vertex runs. Return the standard output."""
         vertex = self.vertex(name)
         command = python if vertex.upgraded else self.old.command
         owner = {"DATABASE_URL": self.owner_url(name), "VERTEX_DB_POOL": "0"} if as_owner else {}
-        return self._run(command("manage.py", *arguments), vertex.worker_env | owner)
+        return self._run(command("manage.py", *arguments), vertex.worker_env | owner, status)
 
-    def _run(self, command, env):
+    def _run(self, command, env, status=0):
         ended = subprocess.run(
             command, env=env, cwd=CHECKOUT, capture_output=True, text=True, timeout=MIGRATE_TIMEOUT, check=False
         )
         with (self.run_dir / "commands.log").open("a") as log:
             print("$", *command, "\n" + ended.stdout + ended.stderr, file=log)
-        assert ended.returncode == 0, f"exit status {ended.returncode}: {(ended.stdout + ended.stderr)[-400:]}"
+        assert ended.returncode == status, f"exit status {ended.returncode}: {(ended.stdout + ended.stderr)[-400:]}"
         return ended.stdout
 
     def upgrade_relay(self):

@@ -89,8 +89,10 @@ class Ledgers:
             same(list(map(len, decisions)), [0, 1] if asks_later else [0, 0])
         with self.check("the release's proofs verify, with the same findings"):
             for file, status in (("old-key.jsonl", 0), ("old-all.jsonl", 1)):
-                verdict = self._verify(file, self.installation.old.command)
-                same((verdict[0], self._verify(file, python)), (status, verdict))
+                old_status, verdict = self._verify(file, self.installation.old.command)
+                new_status, findings = self._verify(file, python)
+                same((old_status, new_status), (status, 1))  # without cards, only the old release returns 0
+                contains(findings, verdict.partition("\n")[0])
         with self.check("the release's file of receipts is accepted"):
             contains(self.receipts["entries"][0], "receipts")
             for name in "ab":
@@ -155,6 +157,6 @@ class Ledgers:
         return self._run(command("-m", "reshare.verify_moves", self.folder / file))
 
     def _run(self, command):
-        """Return a command's exit status and first line."""
+        """Return a command's exit status and output."""
         ended = subprocess.run(command, env=base_env(), cwd=CHECKOUT, capture_output=True, text=True, check=False)
-        return ended.returncode, (ended.stdout or ended.stderr).partition("\n")[0]
+        return ended.returncode, ended.stdout or ended.stderr

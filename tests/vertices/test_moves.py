@@ -60,7 +60,7 @@ def test_keys_move_with_one_decision_at_each_vertex(cluster: Cluster, quorum: Qu
     environment = os.environ | {"HOME": str(tmp_path)}
     subprocess.run([sys.executable, "-m", "vertex_client", *words], env=environment, cwd=CHECKOUT, check=True)
     checked = verify_offline(written)
-    assert re.search(r"^(\d+) of \1 keys have moved, and all their old shares are erased", checked.stdout, re.M)
+    assert re.search(r"real, (\d+) of \1 keys have moved, and all their old shares are erased", checked.stdout)
     assert "the admin token approved the reshare" in checked.stdout
     lines = written.read_text().splitlines()
     assert json.loads(lines[0])["format"] == "vertex-moves/1"

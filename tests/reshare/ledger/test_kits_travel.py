@@ -82,11 +82,12 @@ def test_joiner_that_names_the_kit_joins_and_its_proof_cannot_leave_the_kit_out(
         ([own[:-1] + bytes([own[-1] ^ 1])], 1, "certificate was modified"),
         ([certificate(other_kit())], 1, "kit belongs to another key"),
     ]
+    (cards := tmp_path / "cards").write_text("\n".join(keys.card(name) for name, keys in sites.cards.items()))
     for listed, status, text in cases:
         (file := tmp_path / "proof").write_text(
             proof.replace(f'["{own.hex()}"]', json.dumps([x.hex() for x in listed]))
         )
-        assert verify_moves.main([str(file)]) == status
+        assert verify_moves.main([str(file), "--cards", str(cards)]) == status
         assert text in "".join(capsys.readouterr())
 
 

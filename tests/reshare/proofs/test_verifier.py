@@ -53,8 +53,16 @@ def test_stored_proof_is_verified_without_django(tmp_path):
 def test_names_come_from_cards_and_never_from_the_file(run):
     renamed = PROOF.replace(':"c"', ':"bank] [x"')
     assert run(renamed) == run()
-    code, printed = run(renamed, cards=())
-    assert (code, "Left: [bank) (x]. Joined: [d]." in printed, "No company was verified" in printed) == (0, True, True)
+    assert "Left: [bank) (x]. Joined: [d]." in run(renamed, cards=())[1]
+
+
+def test_verdict_claims_no_success_without_cards(run):
+    code, printed = run(cards=())
+    assert (code, printed.splitlines()[0], "add --cards FILE" in printed) == (
+        1,
+        "NOT verified: you gave no cards",
+        True,
+    )
 
 
 def test_verdict_claims_no_success_if_a_card_is_missing(run, tmp_path):
@@ -86,7 +94,7 @@ def test_replaced_card_is_named_and_must_come_from_the_reader(run, tmp_path):
 
 def test_page_says_whose_cards_were_used(run, tmp_path):
     for name, cards in {"none provided": (), "those passed to": [CARDS]}.items():
-        assert run(cards=cards, options=["--page", str(tmp_path / name)])[0] == 0
+        assert run(cards=cards, options=["--page", str(tmp_path / name)])[0] == (0 if cards else 1)
         assert f"Cards: {name}" in (tmp_path / name).read_text()
 
 

@@ -212,5 +212,5 @@ def test_each_vertex_proves_the_move_that_the_leaver_had_rejected(users: Users, 
     with Vertex(users["a"].url, users.api_keys["a"]) as vertex:
         assert command(vertex, "proof", str(tmp_path / "first")).exit_code == 0
     for printed in (ran.stdout, verify_offline(tmp_path / "first").stdout):
-        assert printed.startswith("1 of 1 keys have moved, and all their old shares are erased")
+        assert "1 of 1 keys have moved, and all their old shares are erased" in printed
         assert re.search(f"{rejected.id}.*: NOT carried out\n.* rejected", printed)
