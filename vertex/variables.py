@@ -123,7 +123,8 @@ SETTINGS = {
     #: never shown. `http://` is only for loopback.
     "VERTEX_ETHEREUM_NODES": optional(chain_settings.nodes_by_chain, {}, secret=True),
     #: The maximum fee when the node chooses the gas limit or price, in the chain's coin, `gwei` or `wei`. A fee set by
-    #: the caller is limited to this amount or one coin, whichever is higher.
+    #: the caller is limited to this amount or one coin, whichever is higher. It is also the `max_fee` of a stored
+    #: or received `ethereum` rule that has none.
     "VERTEX_ETHEREUM_MAX_FEE": optional(chain_settings.fee, chain_settings.COIN // 20),
     #: The Bitcoin network for which addresses and extended keys are encoded.
     "VERTEX_BITCOIN_NETWORK": optional(_BITCOIN_NETWORKS, "main"),

@@ -55,7 +55,7 @@ def check_server(*, url: str, pubkey: str, jwt_alg: str) -> None:
 def built_in_rule_add(*, name: str, kind: str, parameters: dict[str, Any], actor: str) -> Rule:
     """Add a rule of a built-in kind. Raise `bad_request_params` if its parameters are wrong."""
     checked = KINDS[kind].validated(parameters)
-    if (mistake := KINDS[kind].mistake(checked)) is not None:
+    if (mistake := KINDS[kind].mistake(checked) or KINDS[kind].missing_limit(checked)) is not None:
         raise ApiError("bad_request_params", mistake)
     return rule_store(name, kind, checked, actor)
 

@@ -1,7 +1,10 @@
 """The rule `ethereum`, which judges the fields of a transaction and doesn't read its data."""
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Any
+
+from django.conf import settings
 
 from keys.policies.claims import DAY, Claim, Count, Limit
 from keys.policies.fields import MAX_LIST, AddressField, WeiField
@@ -33,6 +36,12 @@ class EthereumRule(BuiltIn):
             return (
                 "recipients: An empty list would reject every transaction. To allow all recipients, omit the parameter."
             )
+        return None
+
+    def missing_limit(self, parameters: dict[str, Any]) -> str | None:
+        for name in ("max_fee", "max_value_per_day"):
+            if name not in parameters:
+                return f"{name}: It is required, because fees could otherwise drain the account. Give it in wei."
         return None
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
@@ -80,8 +89,13 @@ def _against(transaction: Transaction, parameters: dict[str, Any], call: Guarded
     if "max_value" in parameters and transaction.cost > int(parameters["max_value"]):
         above = _above(transaction.cost, int(parameters["max_value"]), transaction.chain_id)
         yield f"value plus maximum fee is {above}"
-    if "max_fee" in parameters and transaction.max_fee > int(parameters["max_fee"]):
-        yield f"the fee could reach {_above(transaction.max_fee, int(parameters['max_fee']), transaction.chain_id)}"
+    if transaction.max_fee > (most := highest_fee(parameters)):
+        yield f"the fee could reach {_above(transaction.max_fee, most, transaction.chain_id)}"
+
+
+def highest_fee(parameters: Mapping[str, Any]) -> int:
+    """Return the limit of one transaction's fee, in wei. A stored or received rule may have none of its own."""
+    return int(parameters.get("max_fee", settings.VERTEX_ETHEREUM_MAX_FEE))
 
 
 def _is_cancellation(transaction: Transaction, call: GuardedCall) -> bool:

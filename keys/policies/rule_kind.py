@@ -82,6 +82,10 @@ class BuiltIn:
         """
         return None
 
+    def missing_limit(self, parameters: dict[str, Any]) -> str | None:
+        """Return the limit without which fees could drain an account, or None. Only new rules must have it."""
+        return None
+
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         """Return the reason why the rule refuses a call, or None if the call passes."""
         return None

@@ -55,7 +55,7 @@ class PolicyWalk(Walk):
             page.click("text=Preview the rule")
             expect(page.locator(".vx-error")).to_have_count(2)
             self._look(page, "transfers-errors")
-            page.get_by_label("No limit for a day's fees").check()
+            page.get_by_label("Most fees in a day").fill("0.1 ETH")
             page.get_by_label("Most for one payment").fill("12,500 USDC")
             page.keyboard.press("Enter")
             expect(page.locator(".vx-preview")).to_contain_text("twelve thousand five hundred")

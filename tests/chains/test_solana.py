@@ -105,7 +105,8 @@ def test_hvac_pays_as_in_the_guide_up_to_the_daily_limit(payer: Payer) -> None:
     assert guides.run_until_refused("solana", HVAC, payer.project) == f"the recipient has {SOL} lamports"
 
 
-def test_rule_of_the_guide_lets_the_key_sign_a_text(payer: Payer) -> None:
+def test_rule_that_allows_texts_lets_the_key_sign_one(payer: Payer) -> None:
+    payer.key.set_rule(**RULE, texts="readable")
     body = {"input": b64encode(b"Hello").decode()}
     signature = payer.key.post(f"/wallets/transit/v1/transit/sign/{payer.address}", body).json()["data"]["signature"]
     assert Signature(b64decode(signature.removeprefix("vault:v1:"))).verify(samples.key(payer.address), b"Hello")

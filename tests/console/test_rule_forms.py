@@ -22,7 +22,7 @@ from tests.keys.policies.called import new_peers
 pytestmark = [pytest.mark.long, pytest.mark.usefixtures("operators")]
 Fields = dict[str, Any]
 SIGN = {"actions": ["sign"]}
-LIMITS = {"max_value": "0.1", "max_value_per_day": "0.66", "no_max_fee": "on"}
+LIMITS = {"max_value": "0.1", "max_value_per_day": "0.66", "max_fee": "0.01"}
 # For each kind: what an operator types, and the parameters that are stored.
 TYPED: dict[str, tuple[Fields, Fields]] = {
     "ethereum": (
@@ -37,6 +37,7 @@ TYPED: dict[str, tuple[Fields, Fields]] = {
         | {
             "max_value": str(10**17),
             "max_value_per_day": str(66 * 10**16),
+            "max_fee": str(10**16),
             "calldata": False,
             "contract_creation": False,
         },
@@ -71,12 +72,12 @@ MISTAKES: list[tuple[str, Fields, str, str]] = [
     ("ethereum", {"max_value": "5 gwei"}, "max_value", "unit ETH"),
     ("ethereum", {"max_value": str(10**18)}, "max_value", "looks like wei"),
     ("ethereum", {"max_value": f"0.{'1' * 19}"}, "max_value", "at most 18 digits"),
-    ("ethereum", {"max_value_per_day": " "}, "max_value_per_day", "or tick “No limit for a day”"),
-    ("ethereum", {"no_max_fee": ""}, "max_fee", "Enter an amount"),
-    ("ethereum", {"max_fee": "1"}, "max_fee", "Choose one"),
-    ("ethereum", {"max_fee": "0.2", "no_max_fee": ""}, "max_fee", "limit for one transaction"),
-    ("ethereum", {"max_fee": "0.7", "no_max_fee": "", "max_value": "1"}, "max_fee", "limit for a day"),
-    ("ethereum", {"max_fee": "30", "no_max_fee": ""}, "max_fee", "gas price in gwei"),
+    ("ethereum", {"max_value_per_day": " "}, "max_value_per_day", "fees could drain"),
+    ("ethereum", {"max_fee": ""}, "max_fee", "Enter an amount"),
+    ("ethereum", {"no_max_value": "on"}, "max_value", "Choose one"),
+    ("ethereum", {"max_fee": "0.2"}, "max_fee", "limit for one transaction"),
+    ("ethereum", {"max_fee": "0.7", "max_value": "1"}, "max_fee", "limit for a day"),
+    ("ethereum", {"max_fee": "30"}, "max_fee", "gas price in gwei"),
     ("ethereum", {"recipients": " ,"}, "recipients", "at least one address"),
     (
         "ethereum",
@@ -147,12 +148,12 @@ def test_operator_writes_a_rule_of_each_kind(client: Client) -> None:
 def test_amounts_are_exact(client: Client) -> None:
     amounts = {"0": 0, ".5": 5 * 10**17, "1.1 eth": 11 * 10**17, f"123456789.{'0' * 17}1": 123456789 * 10**18 + 1}
     for text, wei in amounts.items():
-        write(client, "ethereum", name=text, max_value=text)
+        write(client, "ethereum", name=text, max_value=text, max_fee="0")
         assert Rule.objects.get(name=text).parameters["max_value"] == str(wei)
 
 
 def test_fee_may_equal_a_limit(client: Client) -> None:
-    write(client, "ethereum", max_fee="0.1", no_max_fee="")
+    write(client, "ethereum", max_fee="0.1")
     assert Rule.objects.get().parameters["max_fee"] == str(10**17)
 
 

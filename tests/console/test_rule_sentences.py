@@ -42,7 +42,7 @@ VARIED: dict[str, tuple[dict[str, Any], dict[str, Any]]] = {
             "calls": [{"chain": 1, "contract": ADDRESS, "selector": "0x12345678"}],
             "typed_data": [{"chain": 1, "type": "Mail"}],
             "deploys": [f"0x{'ab' * 32}"],
-            "texts": "none",
+            "texts": "readable",
             "durable_nonces": True,
         },
     ),

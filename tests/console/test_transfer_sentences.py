@@ -31,10 +31,11 @@ STATED: dict[str, tuple[Fields, list[str]]] = {
             "fee of a transaction on Ethereum (chain 1) may be at most 0.002 ETH.",
             f"only to this address: Payroll ({PAYROLL})",
             "It refuses other contract calls, other typed data and new contracts.",
-            "Human-readable text may",
+            "No text may be signed.",
             "Exports and backups could bypass",
         ],
     ),
+    "readable texts": ({"texts": "readable"}, ["Human-readable text may"]),
     "token without limits or fees": (
         {"assets": [TOKEN]},
         ["no limit per payment; no daily limit; no payment needs an approval", "No transaction is signed for"],

@@ -28,7 +28,8 @@ TYPED: Fields = {
     "name": "Payouts",
     "max_amount_bitcoin": "0.5 BTC",
     f"max_amount_{KEY}": "12,500 USDC",
-    **{f"no_{name}_{key}": "on" for key in ("bitcoin", KEY) for name in ("max_per_day", "approve_above")},
+    **dict.fromkeys(("no_approve_above_bitcoin", f"no_approve_above_{KEY}", f"no_max_per_day_{KEY}"), "on"),
+    "max_per_day_bitcoin": "1 BTC",
     "max_fee_bitcoin": "5000 sat",
     "max_fee_solana": "0.003",
     "fees_per_day_solana": "50000000 lamports",
@@ -109,7 +110,11 @@ def test_operator_writes_a_rule_in_btc_sol_and_tokens(page: Page) -> None:
     assert stored() == validated_parameters(
         "transfers",
         {
-            "assets": [BTC | {"max_amount": "50000000", "max_fee": "5000"}, SPL | {"max_amount": "12500000000"}, fees],
+            "assets": [
+                BTC | {"max_amount": "50000000", "max_per_day": "100000000", "max_fee": "5000"},
+                SPL | {"max_amount": "12500000000"},
+                fees,
+            ],
             "recipients": [bitcoin.BOB, BOB],
             "calls": [{"chain": "solana", "contract": PROGRAM, "selector": "0x01"}],
             "durable_nonces": True,

@@ -31,7 +31,7 @@ TYPED = {
     DAILY: "50 000",
     ABOVE: "5000.00",
     "max_fee_1": "0.002 ETH",
-    "no_fees_per_day_1": "on",
+    "fees_per_day_1": "0.1",
     "named": [PAYROLL],
 }
 # What differs from `TYPED`, the only field with an error, and a part of that error.
@@ -45,8 +45,8 @@ MISTAKES: list[tuple[Fields, str, str]] = [
     ({ABOVE: "12,500"}, ABOVE, "reach approval"),
     ({"max_fee_1": ""}, "max_fee_1", "maximum fee"),
     ({"max_fee_1": "2000000000000000"}, "max_fee_1", "looks like wei"),
-    ({"no_fees_per_day_1": []}, "fees_per_day_1", "Enter an amount"),
-    ({"no_fees_per_day_1": [], "fees_per_day_1": "0.001"}, "max_fee_1", "daily limit"),
+    ({"fees_per_day_1": ""}, "fees_per_day_1", "Enter an amount"),
+    ({"fees_per_day_1": "0.001"}, "max_fee_1", "daily limit"),
     ({"named": []}, "to", "Choose a recipient"),
     ({"to": "any"}, "to", "remove the recipients"),
     ({"named": [SAFE]}, "named", "only for chain 8453"),
@@ -125,7 +125,9 @@ def test_operator_sees_what_the_amounts_mean_and_then_stores_the_rule() -> None:
     assert f"only to this address: Payroll {PAYROLL}" in shown
     assert not Rule.objects.exists()
     assert "at most 12,500 USDC per payment" in visible(page.client.get(page.store().answer.url))
-    assert policy.rules.get().parameters == validated_parameters("transfers", PAYOUTS)
+    token, fees = PAYOUTS["assets"]
+    written = PAYOUTS | {"assets": [token, fees | {"max_per_day": str(10**17)}]}
+    assert policy.rules.get().parameters == validated_parameters("transfers", written)
 
 
 @pytest.mark.parametrize(("fee", "is_warned"), [("30 gwei", True), ("2100 gwei", False), ("0", False)])
@@ -145,7 +147,7 @@ def test_every_parameter_can_be_written() -> None:
     page = with_usdc().send({"new_asset": "1"}).send({"new_chain": "777", "new_contract": OTHER, "new_decimals": "0"})
     ticks = {f"no_{name}_{key}": "on" for key in page.values["assets"] for name in ("max_per_day", "approve_above")}
     limits = {f"max_amount_{key}": "7" for key in page.values["assets"]}
-    fees = {"max_fee_1": "2,000,000 gwei", "max_fee_777": "5 wei", "fees_per_day_777": "1"}
+    fees = {"max_fee_1": "2,000,000 gwei", "max_fee_777": "5 wei", "fees_per_day_777": "1", "max_per_day_1": "9"}
     rest = {"name": "all", "recipients": f"payroll\r\n{OTHER.lower()}", "own_accounts": "on", "texts": "none"}
     rare = {"calls": f"1 {SAFE} 0x12345678", "typed_data": f"Mail\nOrder chain=1 contract={SAFE} domain=A B"}
     page.send(ticks | limits | fees | rest | rare | {"deploys": f"0x{'ab' * 32}", "daily_limit_of": "policy"}).store()
@@ -154,7 +156,7 @@ def test_every_parameter_can_be_written() -> None:
         {
             "assets": [
                 {"chain": 1, "contract": USDC, "decimals": 6, "max_amount": "7000000"},
-                {"chain": 1, "max_amount": str(7 * 10**18), "max_fee": str(2 * 10**15)},
+                {"chain": 1, "max_amount": str(7 * 10**18), "max_per_day": str(9 * 10**18), "max_fee": str(2 * 10**15)},
                 {"chain": 777, "contract": OTHER, "decimals": 0, "max_amount": "7"},
                 {"chain": 777, "max_amount": "0", "max_fee": "5", "max_per_day": str(10**18)},
             ],
@@ -202,7 +204,7 @@ def test_taken_name_is_refused_and_loses_no_input() -> None:
 
 def test_adding_and_removing_an_asset_keeps_the_other_input_and_stores_nothing() -> None:
     page = with_usdc().send(TYPED).store({"new_asset": "1"})
-    assert (page.values["assets"], page.errors, page.values["no_max_per_day_1"]) == ([KEY, "1"], {}, [])
+    assert (page.values["assets"], page.errors, page.values["no_max_amount_1"]) == ([KEY, "1"], {}, [])
     page.send({"remove": "1"})
     assert (page.values["assets"], page.values[ONCE], page.digest) == ([KEY], ["12,500 USDC"], "")
     assert not Rule.objects.exists()

@@ -13,7 +13,8 @@ from transactions.ethereum import checksum_address
 
 def ether(**limits: int) -> dict[str, Any]:
     """Return the chain's own coin as an asset of the rule `transfers`, with limits such as `max_amount`."""
-    return {"chain": CHAIN_ID} | {name: str(wei) for name, wei in ({"max_fee": ETHER // 20} | limits).items()}
+    limits = {"max_fee": ETHER // 20, "max_per_day": 10**6 * ETHER} | limits
+    return {"chain": CHAIN_ID} | {name: str(wei) for name, wei in limits.items()}
 
 
 def dollars(token: str, **limits: int) -> dict[str, Any]:

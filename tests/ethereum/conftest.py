@@ -79,12 +79,12 @@ def cluster(node_url: str, tmp_path_factory: pytest.TempPathFactory) -> Iterator
 def new_account(cluster: Cluster, chain: Chain, token: str) -> NewAccount:
     """A function that returns a new 2-of-3 key of a, b and c, with 100 ETH and 100,000 dollars of the token.
 
-    Its arguments are the parameters of the rule `transfers` at each vertex. By default both assets have no limit.
+    Its arguments are the parameters of the rule `transfers` at each vertex. By default no test reaches a limit.
     """
 
     def made(**transfers: Any) -> Account:
         account = Account.generate(cluster)
-        account.set_rule(**{"assets": [ether(), dollars(token)]} | transfers)
+        account.set_rule(**{"assets": [ether(), dollars(token)], "texts": "readable"} | transfers)
         chain.fund(account.address)
         chain.fund(account.address, 100_000 * DOLLAR, token)
         return account

@@ -50,7 +50,9 @@ class Programs:
 
     def __init__(self, cluster, chain):
         self.account, self.named = Account.generate(cluster), HeldKey.generate(cluster, "ed25519")
-        self.account.set_rule(assets=[ether(approve_above=APPROVE_ABOVE), {"chain": "bitcoin", "max_fee": "1000"}])
+        self.account.set_rule(
+            assets=[ether(approve_above=APPROVE_ABOVE), {"chain": "bitcoin", "max_fee": "1000", "max_per_day": "1000"}]
+        )
         for share in self.named.shares.values():
             allow(share, ["a"], {"message_prefix": {"prefixes": ["00"]}})
         self.named.ask(f"POST /keys/{self.named.shares['a'].key_id}/name", {"name": "payroll"})

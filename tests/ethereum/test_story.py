@@ -80,7 +80,7 @@ def deployed(cluster: Cluster, chain: Chain, programs: Installed, tmp_path_facto
     assert chain.nonce(account.address) == 1
 
     limits = {"approve_above": APPROVE_ABOVE, "max_amount": MAX_AMOUNT, "max_per_day": 10 * MAX_AMOUNT}
-    account.set_rule(assets=[ether(max_per_day=ETHER), dollars(token, **limits)])
+    account.set_rule(assets=[ether(max_per_day=ETHER), dollars(token, **limits)], texts="readable")
     return Scene(account, chain, project, token, account.address, new_address())
 
 

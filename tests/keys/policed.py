@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from django.db import transaction
@@ -32,7 +33,9 @@ def key(alice: Api) -> KeyShare:
 
 
 def rule(kind: str, name: str | None = None, **parameters: Any) -> Rule:
-    return editing.built_in_rule_add(name=name or kind, kind=kind, parameters=parameters, actor="admin")
+    """Add a rule. Like a stored or received one, it may lack the limits on fees."""
+    with patch.object(KINDS[kind], "missing_limit", return_value=None):
+        return editing.built_in_rule_add(name=name or kind, kind=kind, parameters=parameters, actor="admin")
 
 
 def validated_parameters(kind: str, parameters: Fields) -> Fields:

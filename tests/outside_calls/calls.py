@@ -23,7 +23,10 @@ MESSAGE = transfer(ETHER, chain_id=1).encode()
 PATIENCE = 300  # simulated seconds after which a run counts as hung
 REPETITIONS = 5
 _RATE = {"rate": {"calls": 100, "seconds": 30 * 86_400}}
-_RULES = {"ed25519": _RATE, "ecdsa": _RATE | {"ethereum": {"chain_ids": [1], "max_value_per_day": str(10 * ETHER)}}}
+_RULES = {
+    "ed25519": _RATE,
+    "ecdsa": _RATE | {"ethereum": {"chain_ids": [1], "max_fee": str(ETHER), "max_value_per_day": str(10 * ETHER)}},
+}
 _OPEN = """SELECT 'session ' || kind || ' ' || state FROM keys_protocolsession WHERE finished_at IS NULL
            UNION ALL SELECT 'operation ' || action FROM keys_operation WHERE state = 'pending'
            UNION ALL SELECT 'request ' || history::text FROM peers_signingrequest

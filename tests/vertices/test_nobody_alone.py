@@ -191,7 +191,8 @@ def test_limit_on_signatures_also_prevents_the_export_of_the_key(cluster: Cluste
     parties = [new_party(vertex.url, vertex.admin_token) for vertex in cluster.vertices[:2]]
     keygen(parties, 2)
     for party in parties:
-        rule = {"name": party.key_id, "kind": "ethereum", "parameters": {"chain_ids": [1], "max_value": "0"}}
+        nothing = {"chain_ids": [1], "max_value": "0", "max_fee": "0", "max_value_per_day": "0"}
+        rule = {"name": party.key_id, "kind": "ethereum", "parameters": nothing}
         rules = [party.admin.ok(f"{POLICIES}/add-built-in-rule", rule)["rule_id"]]
         policy = party.admin.ok(f"{POLICIES}/create-policy", {"name": party.key_id, "rules": rules})
         party.admin.ok(f"{POLICIES}/attach-policy-to-key", {"key_id": party.key_id, **policy})
@@ -304,7 +305,7 @@ def transfer(ether: float) -> bytes:
 
 def protect(vertex: Vertex, key_id: str) -> None:
     rules = {
-        "ethereum": {"chain_ids": [1], "max_value_per_day": str(ETHER * 2 // 3)},
+        "ethereum": {"chain_ids": [1], "max_fee": str(ETHER), "max_value_per_day": str(ETHER * 2 // 3)},
         "operator_approval": {"actions": ["sign"], "above": str(ETHER // 2)},
     }
     made = [vertex.add_built_in_rule(name=f"{kind} {key_id}", kind=kind, parameters=rules[kind]) for kind in rules]

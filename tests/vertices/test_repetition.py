@@ -24,7 +24,7 @@ def test_payment_that_may_be_signed_is_repeated_within_limit_rate_and_approval(
     a, b, c = parties = new_parties(3)
     keygen(parties, 2)
     rules = [
-        add_built_in_rule(a.admin, "ethereum", chain_ids=[1], max_value_per_day=str(ETHER)),
+        add_built_in_rule(a.admin, "ethereum", chain_ids=[1], max_fee=str(ETHER), max_value_per_day=str(ETHER)),
         add_built_in_rule(a.admin, "rate", calls=1, seconds=366 * 86_400),
         add_built_in_rule(a.admin, "operator_approval"),
     ]

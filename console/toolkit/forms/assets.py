@@ -172,7 +172,8 @@ class AssetsForm(RuleForm):
         for name, (label, tick) in _LIMITS.items():
             fees = "It includes the fees." if name == "max_per_day" and not asset.contract else ""
             self.fields[f"{name}_{key}"] = Amount(f"{label}, in {asset.unit}", fees, asset=asset)
-            self.fields[f"no_{name}_{key}"] = Tick(tick)
+            if not fees:
+                self.fields[f"no_{name}_{key}"] = Tick(tick)
         return AmountGroup(asset.title, asset, {name: f"{name}_{key}" for name in _LIMITS}, key)
 
     def _fees_of(self, chain: ChainId) -> AmountGroup:
@@ -182,12 +183,11 @@ class AssetsForm(RuleForm):
         if str(chain) not in self._chosen:
             names["max_per_day"] = f"fees_per_day_{chain}"
             self.fields[names["max_per_day"]] = Amount(f"Most fees in a day, in {coin.unit}", asset=coin)
-            self.fields[f"no_{names['max_per_day']}"] = Tick("No limit for a day's fees")
         return AmountGroup(f"Fees on {chain_name(chain)}", coin, names)
 
     def _amounts(self, group: AmountGroup) -> dict[str, str]:
         for name in group.names.values():
-            if f"no_{name}" in self.fields:
+            if name != group.names.get("max_fee"):
                 self.check_limit(name)
             elif name in self.cleaned_data and self.cleaned_data[name] is None:
                 example = hints_of(group.asset.chain).usual_fee

@@ -37,9 +37,12 @@ class RuleForm(ServiceForm):
                 self.add_error(name, forms.ValidationError(list(_texts(errors, self._parameters[name]))))
 
     def check_limit(self, name: str) -> None:
-        """Add an error unless a limit has either an amount or a tick in the field `no_<name>`."""
+        """Add an error unless a limit has either an amount or, if it is optional, a tick in the field `no_<name>`."""
         given = self.cleaned_data
-        if name in given and (given[name] is None) != given[f"no_{name}"]:
+        if f"no_{name}" not in self.fields:
+            if name in given and given[name] is None:
+                self.add_error(name, "Enter an amount. Without this limit, fees could drain the account.")
+        elif name in given and (given[name] is None) != given[f"no_{name}"]:
             tick = f"“{self.fields[f'no_{name}'].label}”"
             both = f"You entered an amount and ticked {tick}. Choose one."
             self.add_error(name, both if given[f"no_{name}"] else f"Enter an amount, or tick {tick}.")

@@ -66,9 +66,7 @@ class EthereumForm(RuleForm):
         "It includes the maximum fees. Each vertex counts only what it signs, so to limit a 2-of-3 key to 1 ETH a "
         "day, set 0.66 at each vertex.",
     )
-    no_max_value_per_day = Tick("No limit for a day")
     max_fee = Amount("Highest fee of one transaction, in ETH")
-    no_max_fee = Tick("No limit for the fee alone")
     calldata = Tick("Transactions may carry data", "They can then call contracts, and move tokens in any amount.")
     contract_creation = Tick("Transactions may create contracts")
 

@@ -90,8 +90,8 @@ class TransfersForm(AssetsForm):
     texts = _choice(
         "Texts that may be signed",
         {
-            "readable": "Those that a person can read, such as a website's sign-in",
             "none": "None",
+            "readable": "Those that a person can read, such as a website's sign-in",
             "any": "Any bytes, which can move a Safe's funds",
         },
     )

@@ -5,6 +5,7 @@ from typing import Any, Self
 
 from keys.models import Rule
 from keys.policies.counts import ONCE_WITHIN
+from keys.policies.ethereum import highest_fee
 from keys.policies.request import ACTIONS
 from keys.policies.windows import WEEKDAYS
 from transactions.chains import ETHEREUM, amount, chain_name
@@ -115,9 +116,9 @@ def _ethereum(parameters: Parameters) -> Iterator[str]:
 
 
 def _limits(parameters: Parameters, chains: Sequence[int]) -> Iterator[str]:
-    once, daily, fee = (
+    once, daily = (
         amount(int(parameters[name]), chains) if name in parameters else None
-        for name in ("max_value", "max_value_per_day", "max_fee")
+        for name in ("max_value", "max_value_per_day")
     )
     if once is not None:
         yield f"One transaction may send at most {once}, including its maximum fee."
@@ -127,8 +128,7 @@ def _limits(parameters: Parameters, chains: Sequence[int]) -> Iterator[str]:
         yield f"{limit} A vertex counts only what it signs. {ONCE} counts once."
     if once is None and daily is None:
         yield "This rule doesn't limit the amount."
-    if fee is not None:
-        yield f"The maximum fee per transaction is {fee}."
+    yield f"The maximum fee per transaction is {amount(highest_fee(parameters), chains)}."
 
 
 def _time_window(parameters: Parameters) -> Iterator[str]:

@@ -42,7 +42,7 @@ def transfer_sentences(parameters: Parameters, book: Book) -> Iterator[str]:
         yield f"Days are UTC days. A vertex counts only what it signs. {ONCE} counts once."
     for family in families:
         yield from family.other_sentences(parameters, book)
-    passing = {family.texts(parameters.get("texts", "readable")) for family in families}
+    passing = {family.texts(parameters.get("texts", "none")) for family in families}
     yield _TEXTS[min(passing, key=("any", "readable", "none").index)]
 
 

@@ -142,7 +142,7 @@ class TransfersParameters(RuleParameters):
     calls = StrictListField(child=_Call(), max_length=MAX_LIST, required=False)
     typed_data = StrictListField(child=_TypedData(), max_length=MAX_LIST, required=False)
     deploys = StrictListField(child=FixedHexField(length=32), max_length=MAX_LIST, required=False)
-    texts = StrictChoiceField(("readable", "none", "any"), default="readable")
+    texts = StrictChoiceField(("none", "readable", "any"), default="none")
     durable_nonces = StrictBooleanField(required=False)
 
     def check_names(self, data: Mapping[str, Any]) -> None:

@@ -12,6 +12,7 @@ from keys.policies.rule_kind import BuiltIn
 from keys.policies.transfers.judging import Judgement
 from keys.policies.transfers.parameters import TransfersParameters
 from transactions.addresses import family_of_address
+from transactions.chains import chain_name
 from transactions.effects import Unreadable
 
 
@@ -23,6 +24,15 @@ class Transfers(BuiltIn):
 
     def mistake(self, parameters: dict[str, Any]) -> str | None:
         return next(mistakes(Allowed.of(parameters)), None)
+
+    def missing_limit(self, parameters: dict[str, Any]) -> str | None:
+        for asset in map(Asset.of, parameters["assets"]):
+            if not asset.contract and asset.max_per_day is None:
+                return (
+                    f"assets: The coin of {chain_name(asset.chain)} needs `max_per_day`, because repeated fees could "
+                    "otherwise drain the account."
+                )
+        return None
 
     def refusal(self, call: GuardedCall, parameters: dict[str, Any], now: datetime) -> str | None:
         if call.action != "sign":

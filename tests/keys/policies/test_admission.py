@@ -11,7 +11,8 @@ from audit.models import Event
 from keys.models import KeyShare, Operation, Policy, Rule
 from keys.policies.content import encode_rules
 from tests.api import Api
-from tests.keys.policies.written import accepted, new_policy, new_rule, paying, refused, stored_policy
+from tests.keys import policed
+from tests.keys.policies.written import accepted, new_policy, paying, refused, stored_policy
 
 pytestmark = pytest.mark.django_db
 LIMIT = "the limit of 65,536 bytes"
@@ -19,12 +20,16 @@ Written = tuple[str, dict[str, Any]]
 ETHEREUM: Written = ("ethereum", {"chain_ids": [1]})
 
 
+def stored_rule(kind: str, **parameters: Any) -> str:
+    return str(policed.rule(kind, f"r{Rule.objects.count()}", **parameters).id)
+
+
 def hashes(*names: str) -> Written:
-    return "hash_algorithms", {"algorithms": names}
+    return "hash_algorithms", {"algorithms": list(names)}
 
 
 def prefixes(*digits: str) -> Written:
-    return "message_prefix", {"prefixes": digits}
+    return "message_prefix", {"prefixes": list(digits)}
 
 
 def window(begin: str, end: str, **more: Any) -> Written:
@@ -32,7 +37,7 @@ def window(begin: str, end: str, **more: Any) -> Written:
 
 
 def test_every_change_that_would_exceed_the_size_limit_is_refused(admin: Api, key: KeyShare) -> None:
-    one, other = (new_rule(admin, "ethereum", **paying(800, first)) for first in (0, 1))
+    one, other = (stored_rule("ethereum", **paying(800, first)) for first in (0, 1))
     assert LIMIT in refused(admin, "create-policy", name="both", rules=[one, other])
     first, second, empty = new_policy(admin, one), new_policy(admin, other), new_policy(admin)
     assert LIMIT in refused(admin, "add-rule-to-policy", policy_id=first, rule_id=other)
@@ -48,7 +53,7 @@ def test_every_change_that_would_exceed_the_size_limit_is_refused(admin: Api, ke
 
 
 def test_policy_of_exactly_the_limit_is_logged_and_travels(admin: Api, key: KeyShare) -> None:
-    rules = [new_rule(admin, "ethereum", **paying(count)) for count in (1000, 514)]
+    rules = [stored_rule("ethereum", **paying(count)) for count in (1000, 514)]
     contents = [{"name": rule.name, "kind": rule.kind, "parameters": rule.parameters} for rule in Rule.objects.all()]
     room = 65_536 - len(json.dumps([{"name": "", "rules": contents}], separators=(",", ":")))
     assert "65,537 bytes" in refused(admin, "create-policy", name="x" * (room + 1), rules=rules)
@@ -64,9 +69,7 @@ def test_stored_policy_above_the_limit_can_be_attached_and_tightened(admin: Api,
     policy = str(stored_policy("large", paying(800), paying(800, 800)).id)
     key.policy_id = policy
     key.save()
-    accepted(
-        admin, "add-rule-to-policy", policy_id=policy, rule_id=new_rule(admin, "allowed_actions", actions=["delete"])
-    )
+    accepted(admin, "add-rule-to-policy", policy_id=policy, rule_id=stored_rule("allowed_actions", actions=["delete"]))
     smaller = str(stored_policy("also large", paying(800), paying(800, 1)).id)
     accepted(admin, "attach-policy-to-key", policy_id=smaller, key_id=str(key.id))
     accepted(admin, "set-default-user-policy", policy_id=smaller, user_id=str(key.user_id))
@@ -94,7 +97,7 @@ def test_policy_is_refused_if_and_only_if_its_rules_contradict_each_other(admin:
         ([ETHEREUM, ("allowed_actions", {"actions": ["refresh"]})], None),
     ]
     for number, (written, reason) in enumerate(cases):
-        rules = [new_rule(admin, kind, **parameters) for kind, parameters in written]
+        rules = [stored_rule(kind, **parameters) for kind, parameters in written]
         if reason is None:
             accepted(admin, "create-policy", name=str(number), rules=rules)
         else:
@@ -104,7 +107,7 @@ def test_policy_is_refused_if_and_only_if_its_rules_contradict_each_other(admin:
 @pytest.mark.parametrize("scheme", ["ed25519", "bip340"])
 def test_ethereum_rule_reaches_no_key_of_another_scheme(admin: Api, alice: Api, key: KeyShare, scheme: str) -> None:
     KeyShare.objects.update(scheme=scheme)
-    rule = new_rule(admin, "ethereum", chain_ids=[1])
+    rule = stored_rule("ethereum", chain_ids=[1])
     policy, empty = new_policy(admin, rule), new_policy(admin)
     of_key, of_user = {"key_id": str(key.id)}, {"user_id": str(key.user_id)}
     cause = f"key {key.id} could never sign: only ecdsa"

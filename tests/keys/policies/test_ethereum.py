@@ -105,6 +105,7 @@ RULES: dict[str, tuple[dict[str, Any], bytes, str | None]] = {
     "highest value with fee": ({"max_value": str(ETHER + FEE)}, dynamic(), None),
     "value with fee too high": ({"max_value": str(ETHER + FEE - 1)}, dynamic(), "value"),
     "fee above the highest value": ({"max_value": str(ETHER)}, dynamic(value=0, fee=2**256 - 1), "fee"),
+    "fee of 1,000 ETH without max_fee": ({}, dynamic(value=0, fee=1000 * ETHER // 21_000), "fee could reach"),
     "highest fee": ({"max_fee": str(FEE)}, dynamic(), None),
     "fee too high": ({"max_fee": str(FEE - 1)}, dynamic(), "fee"),
     "fee of more than 256 bits": ({"max_fee": "1"}, dynamic(fee=2**256 - 1, gas=2**256 - 1), "fee"),

@@ -24,7 +24,14 @@ VALID: dict[str, dict[str, Any]] = {
     "allowed_actions": {"actions": ["sign", "refresh"]},
     "hash_algorithms": {"algorithms": ["keccak256"]},
     "message_prefix": {"prefixes": ["0x00ff"]},
-    "ethereum": {"chain_ids": [1], "recipients": [CHECKSUMMED], "max_value": "10", "max_fee": "1", "calldata": True},
+    "ethereum": {
+        "chain_ids": [1],
+        "recipients": [CHECKSUMMED],
+        "max_value": "10",
+        "max_fee": "1",
+        "calldata": True,
+        "max_value_per_day": "20",
+    },
     "time_window": {"weekdays": ["monday"], "begin": "22:00", "end": "06:00", "timezone": "Europe/Berlin"},
     "rate": {"calls": 1, "seconds": 60, "actions": ["sign"]},
     "operator_approval": {"above": "5", "actions": ["sign"]},
@@ -103,7 +110,7 @@ def meaning(name: str, value: Any) -> Any:
             typed = each.strip()[-40:]
             assert typed in (CHECKSUMMED[2:], typed.lower(), typed.upper())
         return digits
-    if name in ("max_value", "max_fee", "above"):
+    if name in ("max_value", "max_value_per_day", "max_fee", "above"):
         assert re.fullmatch("[0-9]+", word(value))
         return str(int(value))
     if name in ("chain_ids", "calls", "seconds"):

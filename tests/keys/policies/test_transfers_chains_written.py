@@ -81,7 +81,7 @@ def test_rule_for_all_chains_has_one_stored_form() -> None:
         "calls": [CALL | {"selector": "0xab"}, call],
         "own_accounts": False,
         "daily_limit_of": "key",
-        "texts": "readable",
+        "texts": "none",
     }
     assert (RULE.validated(stored), RULE.mistake(stored)) == (stored, None)
 

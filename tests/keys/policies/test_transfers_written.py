@@ -73,15 +73,16 @@ def test_new_rule_is_refused_with_its_fault(name: str) -> None:
 @pytest.mark.django_db
 def test_rule_is_stored_in_one_form_that_other_parties_accept(admin: Api) -> None:
     typed = {"recipients": [CHECKSUMMED.lower()[2:]], "calls": [CALL | {"selector": "ABCDEF01"}]}
-    new_rule(admin, "transfers", assets=[COIN, TOKEN | {"contract": USDC.lower(), "max_amount": "007"}], **typed)
+    coin = COIN | {"max_per_day": "9"}
+    new_rule(admin, "transfers", assets=[coin, TOKEN | {"contract": USDC.lower(), "max_amount": "007"}], **typed)
     stored = Rule.objects.get().parameters
     assert stored == {
-        "assets": [COIN | {"decimals": 18}, TOKEN | {"max_amount": "7"}],
+        "assets": [coin | {"decimals": 18}, TOKEN | {"max_amount": "7"}],
         "recipients": [CHECKSUMMED],
         "calls": [CALL | {"selector": "0xabcdef01"}],
         "own_accounts": False,
         "daily_limit_of": "key",
-        "texts": "readable",
+        "texts": "none",
     }
     assert RULE.validated(stored) == stored
 
@@ -89,7 +90,8 @@ def test_rule_is_stored_in_one_form_that_other_parties_accept(admin: Api) -> Non
 def test_example_of_the_manual_is_a_valid_rule() -> None:
     manual = (Path(__file__).parents[3] / "docs/use/policies.md").read_text()
     [example] = re.findall(r'```json\n(\{"assets".*?)```', manual, re.DOTALL)
-    assert RULE.mistake(RULE.validated(json.loads(example))) is None
+    parameters = RULE.validated(json.loads(example))
+    assert (RULE.mistake(parameters), RULE.missing_limit(parameters)) == (None, None)
 
 
 def transfers(*assets: Fields, texts: str = "none") -> tuple[str, Fields]:

@@ -14,7 +14,7 @@ from tests.keys.policies.test_policies import PEM
 from tests.keys.policies.written import CHECKSUMMED, accepted, new_policy, new_rule, refused
 
 pytestmark = pytest.mark.django_db
-CHAIN = {"chain_ids": [1]}
+CHAIN = {"chain_ids": [1], "max_fee": "1", "max_value_per_day": "9"}
 
 
 def test_misplaced_fields_are_refused_with_the_right_place(admin: Api, key: KeyShare) -> None:
@@ -58,6 +58,10 @@ def test_ambiguous_parameters_are_refused_with_the_cause(admin: Api) -> None:
         ("ethereum", CHAIN | {"recipients": [CHECKSUMMED.replace("aA", "aa")]}, "EIP-55"),
         ("ethereum", CHAIN | {"recipients": []}, "empty list"),
         ("ethereum", CHAIN | {"recipients": ["?"] * 1001}, "at most 1000 items"),
+        ("ethereum", {"chain_ids": [1], "max_value_per_day": "9"}, "max_fee: It is required"),
+        ("ethereum", {"chain_ids": [1], "max_fee": "1"}, "max_value_per_day: It is required"),
+        ("transfers", {"assets": [{"chain": 1, "max_fee": "1", "max_amount": "0"}]}, "needs `max_per_day`"),
+        ("transfers", {"assets": [{"chain": "bitcoin", "max_fee": "1"}]}, "needs `max_per_day`"),
         ("time_window", {"weekdays": ["mon"]}, "one of monday, tuesday"),
         ("time_window", {"weekdays": ["monday"] * 1001}, "at most 1000 items"),
         ("time_window", {"begin": "09:00", "end": "5:00"}, "24-hour clock"),

@@ -8,7 +8,8 @@ from coincurve import PublicKey
 from cluster.transfers import ETHER, GWEI, RECIPIENT, transfer
 from transactions.ethereum import keccak256
 
-RULES: dict[str, Any] = {"ethereum": {"chain_ids": [1], "recipients": ["0x" + RECIPIENT.hex()]}}
+LIMITS = {"max_fee": str(ETHER), "max_value_per_day": str(10**9 * ETHER)}
+RULES: dict[str, Any] = {"ethereum": {"chain_ids": [1], "recipients": ["0x" + RECIPIENT.hex()], **LIMITS}}
 
 
 def payment(nonce: int) -> dict[str, str]:

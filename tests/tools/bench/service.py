@@ -16,7 +16,7 @@ from mpc.hashing import TH
 from mpc.identity import Identity
 from tests.tools.bench import cpu
 from tests.tools.bench.figures import Figure, say
-from tests.tools.bench.payments import payment
+from tests.tools.bench.payments import LIMITS, payment
 from tests.tools.bench.processes import descendants
 from tests.tools.bench.rest import Bench
 
@@ -26,7 +26,7 @@ ROUNDS, EACH = 15, 20
 IDLE = 2.0  # seconds in which the idle cluster is measured, three times
 RATIO_BAR, POLICY_BAR = 4.0, 4.5
 RULES: dict[str, dict[str, Any]] = {
-    "ethereum": {"chain_ids": [1], "recipients": ["0x" + "35" * 20]},
+    "ethereum": {"chain_ids": [1], "recipients": ["0x" + "35" * 20], **LIMITS},
     "rate": {"calls": 1_000_000, "seconds": 86_400},
     "time_window": {"begin": "00:00", "end": "23:59"},
 }

@@ -27,7 +27,9 @@ def fill(world):
     kept.day = _today()
     with world.check("a key may transfer 10 ether a day, and transfers 6"):
         kept.wallet = world.quorum.keygen("ecdsa", 2, ["a", "b"])
-        kept.limit = policy_with(world, "ethereum", {"chain_ids": [1], "max_value_per_day": str(10 * ETHER)})
+        kept.limit = policy_with(
+            world, "ethereum", {"chain_ids": [1], "max_fee": str(ETHER), "max_value_per_day": str(10 * ETHER)}
+        )
         world["a"].attach_policy_to_key(kept.limit, kept.wallet.at("a").key_id)
         _transfer(world, 6)
     with world.check("a user's default policy allows two signatures a day, and one is made"):

@@ -14,7 +14,11 @@ from tests.vertices.peers.wallets import Body, Wallet, outcomes
 pytestmark = pytest.mark.long
 
 ETHER, DAY = 10**18, 86_400
-LIMIT = {"chain_ids": [1], "max_value_per_day": str(21 * ETHER // 10)}  # two payments with their fees
+LIMIT = {
+    "chain_ids": [1],
+    "max_fee": str(ETHER),
+    "max_value_per_day": str(21 * ETHER // 10),
+}  # two payments with their fees
 ONCE = {"calls": 1, "seconds": 366 * DAY}
 NONCES = itertools.count()
 
