@@ -1,7 +1,7 @@
 # One vertex behind TLS, with its servers and its backup. `vertex init vertex DIRECTORY` writes this file into the
 # directory, with every file that it names (docs/run/install.md). Add further settings to vertex.env and worker.env.
 x-service: &service
-  restart: unless-stopped
+  restart: always # after a reboot, Podman before 5.8 starts only containers with this policy
   security_opt: ["no-new-privileges:true"]
   cap_drop: [ALL]
   pids_limit: 1000
@@ -37,7 +37,7 @@ x-after-migration: &after-migration
 services:
   proxy:
     <<: *service
-    image: ${PROXY_IMAGE:-haproxy:3.2}
+    image: ${PROXY_IMAGE:-docker.io/library/haproxy:3.2}
     env_file: [proxy.env]
     ports: ["${HTTPS_PORT:-443}:8443"]
     volumes: ["./proxy.cfg:/usr/local/etc/haproxy/haproxy.cfg:ro"]
@@ -100,7 +100,7 @@ services:
 
   postgres:
     <<: *server
-    image: ${POSTGRES_IMAGE:-postgres:18}
+    image: ${POSTGRES_IMAGE:-docker.io/library/postgres:18}
     command: [postgres, -c, max_connections=200, -c, max_slot_wal_keep_size=10GB]
     env_file: [postgres.env]
     volumes: ["postgres:/var/lib/postgresql", "./roles.sh:/docker-entrypoint-initdb.d/roles.sh:ro"]
@@ -111,7 +111,7 @@ services:
   # Saves all changes at once, and a copy of the database once a day. `restore` below restores them.
   backup:
     <<: *server
-    image: ${POSTGRES_IMAGE:-postgres:18}
+    image: ${POSTGRES_IMAGE:-docker.io/library/postgres:18}
     entrypoint: [bash, /backup.sh]
     command: [keep]
     environment: { BACKUP_PLACE: "${BACKUP:-backup}" } # so that the vertex can advise another host
@@ -126,13 +126,13 @@ services:
     <<: *server
     restart: "no"
     profiles: [restore]
-    image: ${POSTGRES_IMAGE:-postgres:18}
+    image: ${POSTGRES_IMAGE:-docker.io/library/postgres:18}
     entrypoint: [bash, /backup.sh, restore]
     volumes: ["./backup.sh:/backup.sh:ro", "${BACKUP:-backup}:/backup", "postgres:/var/lib/postgresql"]
 
   redis:
     <<: *server
-    image: ${REDIS_IMAGE:-redis:8}
+    image: ${REDIS_IMAGE:-docker.io/library/redis:8}
     command: [redis-server, /etc/redis.conf, --maxmemory, 512mb]
     volumes: ["./redis.conf:/etc/redis.conf:ro", "redis:/data"]
     healthcheck: { test: [CMD-SHELL, "redis-cli ping | grep -q -e PONG -e NOAUTH"], interval: 2s, retries: 30 }

@@ -1,7 +1,7 @@
 # One relay behind TLS, for any number of vertices. `vertex init relay DIRECTORY` writes this file into the directory,
 # with every file that it names (docs/run/install.md). Set the limits of docs/reference/settings.md in relay.env.
 x-service: &service
-  restart: unless-stopped
+  restart: always # after a reboot, Podman before 5.8 starts only containers with this policy
   security_opt: ["no-new-privileges:true"]
   cap_drop: [ALL]
   pids_limit: 1000
@@ -12,7 +12,7 @@ x-service: &service
 services:
   proxy:
     <<: *service
-    image: ${PROXY_IMAGE:-haproxy:3.2}
+    image: ${PROXY_IMAGE:-docker.io/library/haproxy:3.2}
     env_file: [proxy.env]
     sysctls: { net.ipv4.tcp_slow_start_after_idle: 0 } # keeps TCP's window open between signatures
     ports: ["${HTTPS_PORT:-443}:8443"]
@@ -41,7 +41,7 @@ services:
     <<: *service
     cap_add: [CHOWN, DAC_OVERRIDE, FOWNER, SETGID, SETUID] # the image starts as root and changes to another user
     networks: [servers]
-    image: ${REDIS_IMAGE:-redis:8}
+    image: ${REDIS_IMAGE:-docker.io/library/redis:8}
     command: [redis-server, /etc/redis.conf, --maxmemory, 1gb]
     volumes: ["./redis.conf:/etc/redis.conf:ro"]
     healthcheck: { test: [CMD-SHELL, "redis-cli ping | grep -q -e PONG -e NOAUTH"], interval: 2s, retries: 30 }

@@ -50,7 +50,7 @@ class MockEngine(ThreadingHTTPServer):
                 self.images[image] = self.registry[image]
                 return {"status": "Downloaded newer image"}
             case "GET", ["images", *name, "json"]:
-                return {"Id": self.images["/".join(name)], "Config": {}, "Os": "linux", "Architecture": "amd64"}
+                return {"Id": self._image("/".join(name)), "Config": {}, "Os": "linux", "Architecture": "amd64"}
             case "POST", [kind, "create"]:
                 return self._create(kind, query.get("name") or body["Name"], body)
             case "GET", [kind] | [kind, "json"]:
@@ -65,6 +65,9 @@ class MockEngine(ThreadingHTTPServer):
                 return _act(self._objects["containers"][key], action, query)
         raise KeyError(path)
 
+    def _image(self, name: str) -> str:
+        return self.images[name.removeprefix("docker.io/library/")]
+
     def _create(self, kind: str, name: str, body: Json) -> Json:
         created = body | {"Id": name, "Name": name}
         if kind == "containers":
@@ -72,7 +75,7 @@ class MockEngine(ThreadingHTTPServer):
             created |= {
                 "Id": secrets.token_hex(32),
                 "Names": [f"/{name}"],
-                "ImageID": self.images[body["Image"]],
+                "ImageID": self._image(body["Image"]),
                 "State": "created",
                 "Config": body,
                 "NetworkSettings": {"Networks": networks},

@@ -112,6 +112,13 @@ def test_services_have_limits_and_only_some_reach_the_databases(file: str) -> No
     assert "--maxmemory" in services["redis"]["command"]
 
 
+@pytest.mark.parametrize("file", ["deploy/compose.yaml", "relay/compose.yaml"])
+def test_podman_finds_each_image_and_starts_each_server_after_a_reboot(file):
+    for name, service in yaml.safe_load((CHECKOUT / file).read_text())["services"].items():
+        assert re.search(r":-(vertex|docker\.io/library/.*)}", service["image"]), name
+        assert service["restart"] == "always" or name in ("migrate", "restore"), name
+
+
 def test_directory_in_a_package_is_refused(tmp_path, access, capsys):
     (tmp_path / "deploy").mkdir()
     (tmp_path / "deploy/__init__.py").touch()

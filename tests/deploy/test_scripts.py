@@ -80,6 +80,10 @@ def test_command_with_redirected_output_reads_a_pipe_but_not_the_terminal(run, l
     assert run(f"echo secret | {line}").stdout.endswith("secret\n")
 
 
+def test_selinux_lets_a_command_read_the_directory(run):
+    assert " --security-opt label=disable " in run("vertex init", RUNNING="podman").stdout
+
+
 def test_client_uses_the_directorys_configuration_unless_a_variable_names_a_vertex(run):
     assert "--env VERTEX_CLIENT_CONFIG " in run("vertex-client keys").stdout
     words = run("vertex-client keys", VERTEX_CLIENT_URL="https://a.test", VERTEX_CLIENT_TOKEN="secret").stdout.split()
