@@ -29,6 +29,7 @@ from server.tuning import tune_process
 from vertex import liveness, metrics, probe, shutdown
 from vertex.celery import holds_shares
 from vertex.outages import despite_outages
+from vertex.postgres import migration_guard
 from vertex.postgres.pool import Pool
 
 log = structlog.get_logger()
@@ -39,9 +40,10 @@ worker_shutting_down.connect(shutdown.begin)
 def _worker_init(**kwargs: Any) -> None:
     """Check the arithmetic, and that the keystore can be used and belongs to this database. Otherwise end the worker.
 
-    Wait while PostgreSQL or Redis is down.
+    Wait while PostgreSQL or Redis is down, or migrations are unapplied.
     """
     tune_process()
+    migration_guard.require()
     if not holds_shares():
         keep_closed()  # nothing would replace this worker after an erasure, so no share may ever enter its memory
         return

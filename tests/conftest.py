@@ -28,7 +28,7 @@ from tests.skips import (  # noqa: F401
     pytest_sessionfinish,
     pytest_unconfigure,
 )
-from vertex.postgres import rows
+from vertex.postgres import migration_guard, rows
 
 DATABASE = pytest.StashKey[str]()  # the name of the test database
 APPEND_ONLY = ("audit_event", "audit_audithead")  # these tables refuse DELETE
@@ -118,3 +118,10 @@ def pytest_configure() -> None:
 
 def pytest_collection_finish() -> None:
     keep_loaded_objects()
+
+
+@pytest.fixture(autouse=True)
+def _forget_required_migrations() -> Iterator[None]:
+    """Undo what a test has required by starting a worker or `listen` in this process."""
+    yield
+    migration_guard._is_due.clear()

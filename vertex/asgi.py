@@ -20,6 +20,7 @@ from vertex.wsgi import application as django  # this sets Django up, which the 
 from vertex import contacts, door, metrics
 from vertex.errors import CONSOLE
 from vertex.link import LINK, WatchedLink
+from vertex.postgres import migration_guard
 from vertex.requests import DROPPED_HEADERS
 
 Scope = MutableMapping[str, Any]
@@ -38,6 +39,7 @@ _console_threads = ThreadPoolExecutor(32, thread_name_prefix="console")
 
 def start() -> Callable[[Scope, Receive, Send], Awaitable[None]]:
     """Begin to share this process's counts and contacts with the other processes, and return the application."""
+    migration_guard.require()
     metrics.counts.start("web")
     contacts.start("web")
     return application

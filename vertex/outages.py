@@ -10,6 +10,7 @@ import structlog
 from django.db import InterfaceError, OperationalError, ProgrammingError, connection
 from kombu import exceptions as kombu_exceptions
 
+from vertex.postgres.migration_guard import UNAPPLIED
 from vertex.postgres.pool import Busy
 
 log = structlog.get_logger()
@@ -27,6 +28,8 @@ def cause_of_outage(exc: BaseException | None) -> str:
     match exc:
         case Busy() | OperationalError(__cause__=Busy()):
             return "this vertex is busy: its database connection pool is exhausted"
+        case OperationalError() | psycopg.OperationalError() if UNAPPLIED in str(exc):
+            return UNAPPLIED
         case OperationalError() | psycopg.OperationalError() if "authentication failed" in str(exc):
             return "this vertex's database has refused its password"
         case OperationalError() | InterfaceError() | psycopg.OperationalError():

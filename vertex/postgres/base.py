@@ -13,7 +13,7 @@ from typing import Any
 from django.db.backends.base.base import NO_DB_ALIAS
 from django.db.backends.postgresql import base
 
-from vertex.postgres import prepared
+from vertex.postgres import migration_guard, prepared
 from vertex.postgres.pool import Connection, Pool
 
 pool_of = cache(Pool)  # returns the same pool for the same size
@@ -39,7 +39,9 @@ class DatabaseWrapper(base.DatabaseWrapper):
         return pool_of(size) if size and self.alias != NO_DB_ALIAS else None
 
     def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
-        return prepared.Connection.connect(**conn_params)
+        made = prepared.Connection.connect(**conn_params)
+        migration_guard.check(made)
+        return made
 
     def libpq_parameters(self) -> dict[str, Any]:
         """Return the parameters for a connection outside Django and the pool."""

@@ -6,6 +6,7 @@ from typing import Any
 from django.core.management.base import BaseCommand
 
 from node import listen, startup
+from vertex.postgres import migration_guard
 
 
 class Command(BaseCommand):
@@ -15,5 +16,6 @@ class Command(BaseCommand):
     def handle(self, *args: Any, **options: Any) -> None:
         # Without a handler, the first process of a container ignores SIGTERM.
         signal.signal(signal.SIGTERM, listen.terminate)
+        migration_guard.require()
         startup.mark_when_started()
         listen.run()
