@@ -1,6 +1,6 @@
 # The image for all processes of a vertex (deploy/compose.yaml), for the relay (relay/compose.yaml), and for `vertex init`.
 # Its context is a checkout, or the folder with a wheel that `vertex image` writes.
-# To build the same image again later, pin this by its digest.
+# To use the same Python and C library again later, pin this by its digest. Debian's tpm2-tools are not pinned.
 ARG BASE_IMAGE=python:3.12-slim
 FROM $BASE_IMAGE AS dependencies
 COPY requirements.lock .

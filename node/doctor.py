@@ -29,6 +29,7 @@ from keystore.master_keys import has_master_key, has_other_master_key
 from keystore.vault import VaultKeystore
 from node import arithmetic_check, queries, relay_check, server_checks
 from node.clock_check import has_unread_clocks, read_offsets, wrong_clocks
+from node.code_hash import code_hash
 from node.copies_check import wrong_copies
 from node.remaining_steps import remaining_steps
 from node.server_checks import has_servers, nodes_without_finality, refused_certificates, wrong_nodes
@@ -366,6 +367,7 @@ CHECKS: dict[str, Callable[[], Iterator[Fault]]] = {
     "peers": _peers,
     "multiplication": _multiplication,
     "libraries": _libraries,
+    "code": lambda: iter(()),  # only another company can tell whether its hash is right
     "keystore": _keystore,
     "setup": _setup,
 }
@@ -390,6 +392,7 @@ ADVICE: dict[str, Callable[[], str]] = {
     "erasures": _erasures_advice,
     "messages": server_checks.message_advice,
     "peers": _peers_advice,
+    "code": lambda: f"Vertex {VERSION}, with the hash {code_hash()}",
     "keystore": _keystore_advice,
     "setup": _setup_advice,
 }

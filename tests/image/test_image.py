@@ -1,21 +1,18 @@
 """Tests of the image, and of the containers that a company runs from it."""
 
 import json
-from hashlib import sha256
-from pathlib import Path
 
 import httpx
 import pytest
 from coincurve import PublicKey
 
-from tests.image.engine import CHECKOUT, as_docker, call, inspect, run
+from tests.image.engine import call, inspect
 from tests.image.installation import Installation, until_holds
-from tests.tutorial import blocks_of
 from tests.vertices.outside import keygen, new_party, sign
 from vertex.version import VERSION
 
 IMAGE = "vertex"
-PACKAGED = ("deploy/context/", "vertex_client/", "vertex_input/")  # these have other paths in a checkout
+
 PROCESSES = ("web", "worker", "listen")
 
 
@@ -40,15 +37,10 @@ def test_image_runs_the_installed_package_under_both_names_of_the_command() -> N
     assert "site-packages" in module
 
 
-@pytest.mark.usefixtures("image")
-def test_documented_comparison_covers_the_code_and_the_lock_but_not_the_installation(tmp_path: Path) -> None:
-    [command] = [block for block in blocks_of("run/upgrade.md") if "sha256sum" in block]
-    listed = run("sh", "-c", command.replace(" | sha256sum", ""), env=as_docker(tmp_path))
-    files = {line.partition(",")[0] for line in listed.splitlines()}
-    assert {"mpc/sign.py", "deploy/context/requirements.lock"} <= files
-    assert [name for name in files if not (CHECKOUT / name).exists() and not name.startswith(PACKAGED)] == []
-    hashed = listed.replace("\n", "\r\n").encode()  # RECORD is a CSV file, whose line ends `run` has translated
-    assert run("sh", "-c", command, env=as_docker(tmp_path)).split()[0] == sha256(hashed).hexdigest()
+def test_companies_with_one_image_have_the_same_code_hash(companies: list[Installation]) -> None:
+    script = "from node.code_hash import code_hash; print(code_hash())"
+    [printed] = {call("exec", each.containers("worker")[0], "python", "-c", script) for each in companies}
+    assert len(printed.split()) == 8
 
 
 def test_each_process_is_ready_and_has_only_the_secrets_that_it_needs(companies: list[Installation]) -> None:
