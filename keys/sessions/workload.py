@@ -9,7 +9,7 @@ import threading
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
-from typing import Any
+from typing import Any, cast
 from uuid import UUID
 
 import structlog
@@ -19,6 +19,7 @@ from django.db import DEFAULT_DB_ALIAS, connections
 
 from keys.sessions import queries
 from keys.sessions.lease import Lease
+from vertex.postgres.base import DatabaseWrapper
 
 log = structlog.get_logger()
 BEATS = 5  # heartbeats in the time of one lease
@@ -67,8 +68,8 @@ def _beat() -> None:
 
     The pool is exhausted just when the heartbeat is needed, so it has its own connection until the worker is idle.
     """
-    connection = connections[DEFAULT_DB_ALIAS] = connections[DEFAULT_DB_ALIAS].copy()
-    connection.settings_dict["OPTIONS"]["pool"] = 0
+    connection = cast("DatabaseWrapper", connections[DEFAULT_DB_ALIAS])
+    connection.bypass_pool()
     while True:
         time.sleep(settings.VERTEX_LEASE / BEATS)
         try:

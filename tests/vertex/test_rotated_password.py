@@ -1,11 +1,13 @@
 """Tests that a running process follows a password rotation in `DATABASE_URL_FILE`."""
 
 from contextlib import closing
+from unittest.mock import Mock
 
 import pytest
 from django.conf import settings
 from django.db import OperationalError, connections
 
+from keys.sessions import workload
 from tests.vertex.servers import application_role, using_database, with_password
 from vertex import queries
 from vertex.locks import ProcessLock
@@ -48,6 +50,23 @@ def test_watch_for_silent_connections_logs_in_with_the_new_password(rotate, file
         file.write_text(with_password(file.read_text(), "new"))
         with closing(watch.connect_briefly(server)) as connection:
             assert connection.info.password == "new"
+
+
+def test_heartbeat_keeps_the_new_password(rotate, file, monkeypatch):
+    rotate("new")
+    file.write_text(with_password(file.read_text(), "new"))
+    renewals = []
+
+    def renew():
+        queries.ping()
+        file.unlink(missing_ok=True)
+        renewals.append("done")
+
+    monkeypatch.setattr(workload, "time", Mock(sleep=Mock(side_effect=[None, None, SystemExit])))
+    monkeypatch.setattr(workload, "renew_leases", renew)
+    with pytest.raises(SystemExit):
+        workload._beat()
+    assert renewals == ["done", "done"]
 
 
 def test_wrong_password_in_the_file_does_not_replace_one_that_works(rotate, file):

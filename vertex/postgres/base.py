@@ -38,6 +38,11 @@ class DatabaseWrapper(base.DatabaseWrapper):
         size = self.settings_dict["OPTIONS"].get("pool")
         return pool_of(size) if size and self.alias != NO_DB_ALIAS else None
 
+    def bypass_pool(self) -> None:
+        """Give this thread connections of its own from now on. It still follows a rotated login."""
+        self.close()
+        self._pool = None
+
     def get_new_connection(self, conn_params: dict[str, Any]) -> Connection:
         made = prepared.Connection.connect(**conn_params)
         migration_guard.check(made)
