@@ -1,7 +1,7 @@
 """The chains' native libraries, which are loaded at their first use.
 
-A worker holds the shares, so it shouldn't run the code of a chain that it never signs for. The modules that use
-solders import it in their functions.
+A worker holds the shares, so it shouldn't run the code of a chain that it never signs for. Reach solders' submodules
+through `solders` below: two threads that import different ones before their package can deadlock.
 """
 
 from importlib import import_module
@@ -21,3 +21,4 @@ class _LazyModule:
 
 
 wally = _LazyModule(MODULES["Bitcoin"])
+solders = _LazyModule(MODULES["Solana"])

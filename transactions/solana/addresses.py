@@ -5,6 +5,7 @@ from contextlib import suppress
 from functools import lru_cache
 
 from transactions.effects import Unreadable
+from transactions.libraries import solders
 
 ADDRESS = 32  # bytes
 _TEXT = re.compile("[1-9A-HJ-NP-Za-km-z]{32,44}")
@@ -12,20 +13,16 @@ _TEXT = re.compile("[1-9A-HJ-NP-Za-km-z]{32,44}")
 
 def address_of(public_key: bytes) -> str:
     """Return the address of an Ed25519 key (32 bytes). Raise Unreadable for another length."""
-    from solders.pubkey import Pubkey
-
     if len(public_key) != ADDRESS:
         raise Unreadable(f"the public key has {len(public_key)} bytes, but a Solana public key must have {ADDRESS}")
-    return str(Pubkey(bytes(public_key)))
+    return str(solders.pubkey.Pubkey(bytes(public_key)))
 
 
 def parse_address(text: object) -> bytes:
     """Return the 32 bytes of an address. Raise Unreadable for anything else."""
-    from solders.pubkey import Pubkey
-
     if isinstance(text, str) and _TEXT.fullmatch(text):
         with suppress(ValueError):
-            return bytes(Pubkey.from_string(text))
+            return bytes(solders.pubkey.Pubkey.from_string(text))
     raise Unreadable(f"a Solana address must be {ADDRESS} bytes in base58")
 
 
@@ -37,7 +34,7 @@ def canonical_address(text: object) -> str:
 @lru_cache(maxsize=16384)  # because a rule compares a transfer with the token account of each of its recipients
 def token_account(owner: str, mint: str, program: str) -> str:
     """Return the associated token account of an owner, for a mint of this token program. Raise only Unreadable."""
-    from solders.pubkey import Pubkey
-    from solders.token.associated import get_associated_token_address
+    keys = [solders.pubkey.Pubkey(parse_address(each)) for each in (owner, mint, program)]
+    from solders.token.associated import get_associated_token_address  # the package, loaded above, doesn't import it
 
-    return str(get_associated_token_address(*(Pubkey(parse_address(each)) for each in (owner, mint, program))))
+    return str(get_associated_token_address(*keys))

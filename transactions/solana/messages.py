@@ -9,6 +9,7 @@ from contextlib import contextmanager
 from typing import TYPE_CHECKING, NamedTuple
 
 from transactions.effects import Unreadable
+from transactions.libraries import solders
 from transactions.solana.programs import KNOWN_PROGRAMS
 
 if TYPE_CHECKING:
@@ -59,15 +60,11 @@ class Message(NamedTuple):
 
 def transaction_id(raw: bytes, signer: str, signature: bytes) -> str:
     """Return a transaction's id, which is its fee payer's signature (64 bytes). Empty text for any other signer."""
-    from solders.signature import Signature
-
-    return str(Signature(signature)) if decode(raw).signers[0] == signer else ""
+    return str(solders.signature.Signature(signature)) if decode(raw).signers[0] == signer else ""
 
 
 def decode(raw: bytes) -> Message:
     """Return the message of a transaction, from the bytes that are signed. Raise only Unreadable."""
-    from solders.message import MessageV1
-
     message = _sanitized(raw)
     keys = [str(key) for key in message.account_keys]
     if len(set(keys)) < len(keys):
@@ -80,24 +77,20 @@ def decode(raw: bytes) -> Message:
         Instruction(number, keys[each.program_id_index], tuple(map(listed.get, each.accounts)), each.data)
         for number, each in enumerate(compiled, 1)
     )
-    priority_fee = message.config.priority_fee if isinstance(message, MessageV1) else None
+    priority_fee = message.config.priority_fee if isinstance(message, solders.message.MessageV1) else None
     return Message(tuple(keys[: message.header.num_required_signatures]), instructions, priority_fee or 0)
 
 
 def _sanitized(raw: bytes) -> "VersionedMessage":
-    from solders.message import from_bytes_versioned, to_bytes_versioned
-    from solders.signature import Signature
-    from solders.transaction import VersionedTransaction
-
     with _refused_as("the message is neither a Solana transaction (legacy, v0 or v1) nor a readable text"):
-        message = from_bytes_versioned(raw)
-        encoded = to_bytes_versioned(message)
+        message: VersionedMessage = solders.message.from_bytes_versioned(raw)
+        encoded = solders.message.to_bytes_versioned(message)
     if not raw.startswith(encoded):
         raise Unreadable("the transaction's message has an unknown field or an unusual form")
     if len(raw) > len(encoded):
         raise Unreadable("the transaction's message is followed by other bytes: send it alone, without signatures")
-    signatures = [Signature.default()] * message.header.num_required_signatures
-    size = len(raw) + Signature.LENGTH * len(signatures)
+    signatures = [solders.signature.Signature.default()] * message.header.num_required_signatures
+    size = len(raw) + solders.signature.Signature.LENGTH * len(signatures)
     # Before format v1 the signatures are preceded by their number.
     size, limit = (size, _MAX_SIZE_V1) if raw[0] == _V1 else (size + 1, _MAX_SIZE)
     if size > limit:
@@ -105,7 +98,7 @@ def _sanitized(raw: bytes) -> "VersionedMessage":
             f"the transaction has {size:,} bytes including signatures, but its format allows only {limit:,}"
         )
     with _refused_as("the transaction's header, indices or configuration are invalid"):
-        VersionedTransaction.populate(message, signatures).sanitize()
+        solders.transaction.VersionedTransaction.populate(message, signatures).sanitize()
     return message
 
 
