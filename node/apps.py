@@ -1,6 +1,9 @@
 """The table of calls that go upwards. Each line names a place in a lower layer, and the code that answers there."""
 
+from typing import Any
+
 from django.apps import AppConfig
+from django.core import checks
 
 from server.tuning import keep_loaded_objects
 
@@ -14,7 +17,16 @@ class NodeConfig(AppConfig):
         _bind_signals()
         _bind_questions()
         _bind_decisions()
+        checks.register(_check_console, checks.Tags.admin)
         keep_loaded_objects()  # the bindings have imported most modules
+
+
+def _check_console(**_: Any) -> list[checks.CheckMessage]:
+    """Load the console's pages and check them. Django's own check may run before the URLs have loaded any."""
+    from django.contrib import admin
+
+    admin.autodiscover()
+    return admin.site.check(None)
 
 
 def _bind_sessions() -> None:
