@@ -9,6 +9,7 @@ from deploy.directory import PACKAGES
 from vertex.command import STANDALONE
 
 ENGINE = """#!/bin/sh
+case "$NO_WORKER $*" in 1*" exec "*) exit 1 ;; esac
 case $1 in
     info) echo "$INFO"; test "$(basename "$0")" = "$RUNNING" ;;
     image) test "$3" = vertex ;;
@@ -45,8 +46,10 @@ def test_standalone_command_runs_in_the_image_or_names_its_replacement(run, comm
 
 
 @pytest.mark.parametrize(("engine", "compose"), [("docker", "docker compose"), ("podman", "podman-compose")])
-def test_other_commands_run_in_the_worker(run, engine, compose):
+def test_other_commands_run_in_the_worker_or_else_in_a_new_one(run, engine, compose):
     assert run("touch vertex.env; vertex doctor", RUNNING=engine).stdout == f"{compose} exec -T worker vertex doctor\n"
+    without_worker = run("vertex stop", RUNNING=engine, NO_WORKER="1")
+    assert without_worker.stdout == f"{compose} run --rm --no-deps -T worker vertex stop\n"
 
 
 @pytest.mark.parametrize(
