@@ -36,7 +36,7 @@ keepAlive: 0
 
 podLabels: {}
 podAnnotations: {}
-serviceAnnotations: {} # such as cloud.google.com/backend-config, which raises the timeout of GKE's Ingress
+serviceAnnotations: {} # for your ingress controller or load balancer, which must not retry requests
 
 # Only what is listed here may connect. Peers and rules are those of a NetworkPolicy.
 networkPolicy:

@@ -95,7 +95,7 @@ keepAlive: 0
 
 podLabels: {}
 podAnnotations: {}
-serviceAnnotations: {} # such as cloud.google.com/backend-config, which raises the timeout of GKE's Ingress
+serviceAnnotations: {} # for your ingress controller or load balancer, which must not retry requests
 
 # true: no process or migration runs. Pause before an upgrade, because the old release must not use the migrated tables.
 paused: false
