@@ -14,6 +14,7 @@ COPY . .
 RUN if [ -e pyproject.toml ]; then /tools/bin/hatchling build --target wheel --directory .; fi \
     && /venv/bin/pip install --no-cache-dir --no-index --no-compile ./*.whl \
     && /tools/bin/cyclonedx-py environment --output-file sbom.json /venv/bin/python \
+    && /venv/bin/python -m deploy.sbom sbom.json \
     && mkdir /app && chmod 0755 manage.py && chmod 0644 LICENSE requirements.lock \
     && mv ./*.whl sbom.json manage.py LICENSE requirements.lock /app
 

@@ -24,7 +24,7 @@ def test_image_has_licence_version_and_list_of_its_packages() -> None:
     assert "Apache License" in call("run", "--rm", IMAGE, "cat", "LICENSE")
     listed = {each["name"].lower() for each in json.loads(call("run", "--rm", IMAGE, "cat", "sbom.json"))["components"]}
     installed = json.loads(call("run", "--rm", IMAGE, "python", "-m", "pip", "list", "--format", "json"))
-    assert {each["name"].lower() for each in installed} - {"pip"} <= listed
+    assert {each["name"].lower() for each in installed} - {"pip"} | {"libcurl", "openssl"} <= listed
 
 
 @pytest.mark.usefixtures("image")
