@@ -1,5 +1,6 @@
 """The values of `err_code` that the client acts on."""
 
+APPROVAL_REQUIRED = "approval_required"
 CANCELLED = "cancelled"
 DONE_ELSEWHERE = "done_elsewhere"
 IN_PROGRESS = "in_progress"

@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
+from vertex_client._error_codes import APPROVAL_REQUIRED
 from vertex_client.answers.common import PeerOutcome
 
 UNREACHABLE = "unreachable"
@@ -109,6 +110,17 @@ class QuorumError(Exception):
     def err_types(self) -> dict[str, str]:
         """The `err_type` of each failure, by the vertex's name."""
         return {name: error.err_type for name, error in self.failures.items()}
+
+    @property
+    def decisions(self) -> dict[str, str]:
+        """The id of each decision that operators must approve before a retry, by the vertex's name."""
+        return awaited_decisions(self.failures)
+
+
+def awaited_decisions(failures: Mapping[str, VertexError]) -> dict[str, str]:
+    """Return the ids of the open decisions that these failures name. A rejected decision is not among them."""
+    waiting = {name: error for name, error in failures.items() if error.err_code == APPROVAL_REQUIRED}
+    return {name: error.decision_id for name, error in waiting.items() if error.decision_id}
 
 
 class Unanswered(QuorumError, ValueError):

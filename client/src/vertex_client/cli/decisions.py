@@ -145,11 +145,11 @@ def approve(
 def reject(
     context: typer.Context, decision: DecisionId, reason: Reason = None, at: AtOne = None, yes: Yes = False
 ) -> None:
-    """Reject a decision. One operator is enough."""
+    """Reject a decision, or revoke the unused approval of a reshare. One operator is enough."""
     session: Session = context.obj
     with vertex_at(session, at, STEPS) as vertex:
         if not yes:
-            _show_open(vertex, decision)
+            _show_open(vertex, decision, may_revoke=True)
             typer.confirm("Reject it?", abort=True, err=True)
         _print_answer(session, vertex.reject(typed_id("a decision", decision), reason=reason))
 
@@ -183,10 +183,11 @@ def _read(vertex: Vertex, typed: str) -> Decision:
     return vertex.send(replace(Vertex.decision(typed_id("a decision", typed)), as_admin=True))
 
 
-def _show_open(vertex: Vertex, typed: str) -> Decision:
+def _show_open(vertex: Vertex, typed: str, *, may_revoke: bool = False) -> Decision:
     """Show a decision on standard error, and return it. Raise VertexError if it has ended."""
     decision = _read(vertex, typed)
-    if decision.state != "proposed":
+    is_revocable = (decision.kind, decision.state) == ("reshare", "taken")
+    if decision.state != "proposed" and not (may_revoke and is_revocable):
         raise VertexError("already_voted", f"this decision is already {decision.state}")
     typer.echo(_statement_text(decision), err=True)
     return decision

@@ -22,6 +22,7 @@ from vertex_client.errors import (
     MoveRejected,
     QuorumError,
     VertexError,
+    awaited_decisions,
 )
 from vertex_client.exchange import REDIRECTS, log
 
@@ -284,5 +285,16 @@ def _next_steps(failures: Mapping[str, VertexError]) -> Iterator[str]:
         yield _SIGN_REQUEST
     if err_codes & {codes.REQUEST_SIGNATURES_REQUIRED, codes.SIGNED_REQUESTS_UNSUPPORTED}:  # no approval would help
         err_types.pop("policy_validation_failed", None)
+    yield from _approval_steps(failures)
     advised = [error for error in unadvised if error.err_type in err_types]
     yield from dict.fromkeys(_proxy_step(error) or NEXT_STEPS[error.err_type] for error in advised)
+
+
+def _approval_steps(failures: Mapping[str, VertexError]) -> Iterator[str]:
+    """Yield whose operators must approve a call to several vertices, and how."""
+    if (command := running.get()) is None:
+        return
+    for name, decision_id in awaited_decisions(failures).items():
+        if name:
+            approve = command.command_line("decisions", "approve", decision_id, at=name)
+            yield f"the operators of {name} must approve, in their console or with: {approve}"

@@ -86,6 +86,9 @@ def reshare(
     kit: Annotated[
         list[str] | None, typer.Option(help="Let vertices join even though this recovery kit stays valid (repeatable)")
     ] = None,
+    approve: Annotated[
+        bool, typer.Option("--approve", help="In a room, first approve the new quorum at each old holder (admin)")
+    ] = False,
     callers: ProposedCallers = None,
     reason: RequestReason = None,
     through: Through = None,
@@ -105,6 +108,10 @@ def reshare(
                 raise ValueError(
                     "--kit needs a room. In a reshare through one vertex, operators accept the kits: remove the option"
                 )
+            if approve:
+                raise ValueError(
+                    "--approve needs a room. Through one vertex, operators approve after the request: remove the option"
+                )
             plans.reshare(
                 plans.Request(session, one, idempotency_key, watch, timeout, callers, reason),
                 one,
@@ -114,18 +121,15 @@ def reshare(
             )
             return
         refuse_without_through(
-            "a reshare", {"--idempotency-key": idempotency_key, "--callers": callers, "--reason": reason}
+            "a reshare",
+            {"--idempotency-key": idempotency_key, "--callers": callers, "--reason": None if approve else reason},
         )
-        key = quorum.find(public_key)
-        moved = quorum.reshare(
-            key,
-            split_names(quorum, to),
-            threshold,
-            absent=split_names(quorum, absent) if absent else (),
-            deletions_required=deletions,
-            kits=[typed_id("a kit", each) for each in kit or ()],
-        )
-        if not set(key.unanswered) <= set(split_names(quorum, absent) if absent else ()):
+        key, kits = quorum.find(public_key), [typed_id("a kit", each) for each in kit or ()]
+        new, away = split_names(quorum, to), split_names(quorum, absent) if absent else ()
+        if approve:
+            quorum.approve_reshare(key, new, threshold, absent=away, reason=reason).all("approval")
+        moved = quorum.reshare(key, new, threshold, absent=away, deletions_required=deletions, kits=kits)
+        if not set(key.unanswered) <= set(away):
             session.warn_of_missing_parties(key)
         _follow(session, quorum, moved, watch, timeout)
 

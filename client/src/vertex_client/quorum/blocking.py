@@ -106,6 +106,7 @@ class Quorum:
     batch_sign = _waits(AsyncQuorum.batch_sign)
     derive = _waits(AsyncQuorum.derive)
     refresh = _waits(AsyncQuorum.refresh)
+    approve_reshare = _waits(AsyncQuorum.approve_reshare)
     reshare = _waits(AsyncQuorum.reshare)
     keys_at = _waits(AsyncQuorum.keys_at)
     move = _iterates(AsyncQuorum.move)

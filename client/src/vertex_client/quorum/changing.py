@@ -10,7 +10,7 @@ from typing import Any
 
 from vertex_client import arguments
 from vertex_client._effects import after_change, tracking
-from vertex_client.answers import KeyId, NewKey, Received, Reshare, ReshareLine
+from vertex_client.answers import Decision, KeyId, NewKey, Received, Reshare, ReshareLine
 from vertex_client.errors import Unanswered, VertexError
 from vertex_client.quorum.keys import Key, Reshared, Share
 from vertex_client.quorum.members import Members, new_room
@@ -21,6 +21,11 @@ from vertex_client.vertex import AsyncVertex
 FINISHED = ENDED | {"clean"}
 POLL = 0.5  # seconds between two requests for a reshare's state
 PATIENCE = 10.0  # seconds to wait until a vertex knows that all new shares are stored
+
+
+def _refuse_absent_members(to: Collection[str], absent: Collection[str]) -> None:
+    if missing := sorted(set(absent) & set(to)):
+        raise ValueError(f"{', '.join(missing)} can't be absent and in the new quorum: remove it from one of the lists")
 
 
 class Changing(Members):
@@ -39,6 +44,22 @@ class Changing(Members):
         shares = [Share(name, made[name].key_id, key.at(name).keygen_id, "quarantined") for name in key.names]
         return await self._reshared(key, shares, key.threshold)
 
+    async def approve_reshare(
+        self, key: Key, to: Sequence[str], threshold: int, *, absent: Collection[str] = (), reason: str | None = None
+    ) -> Answers[Decision]:
+        """Approve a `reshare` with these arguments at each old holder that will take part (admin).
+
+        Where two operators must decide, this only proposes it. Repeating the call changes nothing."""
+        to, absent = self._new_quorum(key, to, absent)
+        joined = await self._joining(key, [name for name in to if name not in key.names])
+        ids = [joined[name].keygen_id if name in joined else key.at(name).keygen_id for name in to]
+
+        def call(name: str, vertex: AsyncVertex) -> Coroutine[Any, Any, Decision]:
+            return vertex.approve_reshare(key.at(name).key_id, keygen_ids=ids, new_threshold=threshold, reason=reason)
+
+        with tracking(None):
+            return await self.call_each([name for name in key.names if name not in absent], call)
+
     async def reshare(
         self,
         key: Key,
@@ -54,14 +75,22 @@ class Changing(Members):
         All other vertices leave the quorum. They must take part in the reshare too, except those in `absent`.
         A vertex joins only if `kits` has the id of each recovery kit of the key.
 
-        Raises QuorumError if operators must approve the reshare first. Repeat the call after their approval."""
+        Unless the key's policies allow reshares, each old holder's operators must approve first. Until they have, this
+        raises a QuorumError with their `decisions`. Repeat the call afterwards: joining vertices keep their keygen ids.
+        """
+        to, absent = self._new_quorum(key, to, absent)
+        shares = await self._store_shares(key, to, threshold, absent, deletions_required, kits=kits)
+        return await self._reshared(key, shares, threshold)
+
+    def _new_quorum(self, key: Key, to: Sequence[str], absent: Collection[str]) -> tuple[list[str], list[str]]:
+        """Return the names in `to` and in `absent`. Raise ValueError if no reshare could have them."""
         to, absent = arguments.names(to, self.vertices), arguments.names(absent, self.vertices)
         if twice := [name for name in to if to.count(name) > 1]:
             raise ValueError(f"the new quorum lists {arguments.shown(twice[0])} twice: list each vertex once")
         if failed := {name: error for name, error in key.failures.items() if name in to}:
             raise Unanswered("finding the shares of the new quorum", failed)
-        shares = await self._store_shares(key, to, threshold, absent, deletions_required, kits=kits)
-        return await self._reshared(key, shares, threshold)
+        _refuse_absent_members(to, absent)
+        return to, absent
 
     async def _store_shares(
         self,
@@ -77,10 +106,7 @@ class Changing(Members):
 
         `joined` are the new parties by vertex. Without them, create new parties where they are missing.
         """
-        if missing := sorted(set(absent) & set(to)):
-            raise ValueError(
-                f"{', '.join(missing)} can't be absent and in the new quorum: remove it from one of the lists"
-            )
+        _refuse_absent_members(to, absent)
         staying = [name for name in to if name in key.names]
         leaving = [name for name in key.names if name not in to and name not in absent]
         if joined is None:
