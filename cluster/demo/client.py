@@ -5,7 +5,7 @@ from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 
-from vertex_client import Key, Quorum, QuorumError, Vertex
+from vertex_client import Key, Quorum, QuorumError, Reshared, Vertex
 from vertex_client.routes.signing import HashAlgo
 
 from cluster import vertex as processes
@@ -16,9 +16,9 @@ PATIENCE = 180.0  # seconds without progress after which a step counts as hung
 
 
 def user_at(vertex: processes.Vertex, name: str = "demo") -> Vertex:
-    """Create a user at a vertex and return a client with its API key."""
+    """Create a user at a vertex and return a client with its API key and the admin token."""
     with Vertex(vertex.url, admin_token=vertex.admin_token) as admin:
-        return Vertex(vertex.url, admin.create_user(name).api_key)
+        return Vertex(vertex.url, admin.create_user(name).api_key, vertex.admin_token)
 
 
 @contextmanager
@@ -41,6 +41,14 @@ def states(quorum: Quorum, key: Key) -> set[str]:
 def mixed_key(*parts: Key) -> Key:
     """Return a key made of shares from different generations."""
     return replace(parts[-1], shares=tuple(share for part in parts for share in part.shares))
+
+
+def approve_and_reshare(
+    quorum: Quorum, key: Key, to: Sequence[str], threshold: int, *, absent: Collection[str] = ()
+) -> Reshared:
+    """Approve a new quorum with the old holders' admin tokens, and deal its shares."""
+    quorum.approve_reshare(key, to, threshold, absent=absent, reason="the quorum changes").all("approval")
+    return quorum.reshare(key, to, threshold, absent=absent)
 
 
 def sign_refusals(

@@ -3,7 +3,7 @@
 from vertex_client.answers import Reshare
 
 from cluster.cluster import Cluster
-from cluster.demo.client import quorum_of, states, until
+from cluster.demo.client import approve_and_reshare, quorum_of, states, until
 from cluster.demo.console import Operator
 from cluster.demo.rooms import Wallet
 from cluster.demo.story import Story, check
@@ -16,7 +16,7 @@ def refused_erasure(story: Story, cluster: Cluster) -> None:
             wallet = Wallet(quorum, quorum.keygen("ecdsa", 2, ["a", "c"]))
             data_keys = cluster.vertex("d").keystore / "keys"
             earlier = set(data_keys.iterdir())
-            moved = quorum.reshare(wallet.key, ["a", "d"], 2)
+            moved = approve_and_reshare(quorum, wallet.key, ["a", "d"], 2)
 
             def view(name: str = "a") -> Reshare:
                 return quorum.vertices[name].reshare(moved.rid)

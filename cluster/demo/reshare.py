@@ -1,4 +1,4 @@
-"""The demo's opening: the REST calls of a reshare, the confirmations in the Django admin, and the audit trail.
+"""The demo's opening: the REST calls of a reshare, the decisions in the Django admin, and the audit trail.
 
 It follows docs/start/reshare.md.
 """
@@ -35,19 +35,25 @@ def reshare_and_confirm(story: Story, cluster: Cluster) -> None:
         account = Account(old["a"].public_key)
         show(f"public key {account.public_key}")
 
-    with story.step("C leaves and D joins: each company calls its own vertex") as show:
+    with story.step("An API key alone can't reshare: the old holders' operators approve the new quorum") as show:
         d = cluster.vertex("d")
         api_key = new_user(d)
         created = call(d, "GET /ecdsa/create?name=Reserve", token=api_key)
         callers = old | {"d": VertexShare(d, created["key_id"], account.public_key, api_key)}
         body = {"new_threshold": 2, "keygen_ids": [_key(callers[name])["keygen_id"] for name in NEW]}
+        for name in OLD:
+            refusal = _refusal(old[name], ROUTES[name], body | new_room(len(ROUTES)), "policy_validation_failed")
+            Operator(cluster.vertex(name)).approve_next(reason="D replaces C")
+            show(f"{refusal}, until its operator approves")
+
+    with story.step("C leaves and D joins: each company calls its own vertex") as show:
         responses = _call_together(callers, ROUTES, body)
         for name, response in responses.items():
             show(f"{name.upper()}: {ROUTES[name]} → {json.dumps(response)}")
         new = {name: replace(callers[name], key_id=responses[name]["key_id"]) for name in NEW}
 
     with story.step("The new shares can't sign while the deletions are pending") as show:
-        show(_refusal(account, new["d"], "reshare_not_complete"))
+        show(_refused_signature(account, new["d"], "reshare_not_complete"))
 
     with story.step("Two of the three old holders confirm the deletion in the Django admin") as show:
         operator = confirm(cluster.vertex("a"), _reshare(old["a"])["reshare_id"])
@@ -64,7 +70,7 @@ def reshare_and_confirm(story: Story, cluster: Cluster) -> None:
 
     with story.step("The new quorum signs an Ethereum transaction under the same public key") as show:
         until(lambda: _states(new) == {"active"}, "the new shares are active")
-        show(_refusal(account, old["c"], "share_erased"))
+        show(_refused_signature(account, old["c"], "share_erased"))
         signers = dict.fromkeys("ad", "POST /ecdsa/sign")
         signatures = _call_together(new, signers, _payment(account))
         show(f"{names_text(signers)} signed: {account.accept(signatures['d'])}")
@@ -87,15 +93,18 @@ def _payment(account: Account) -> dict[str, Any]:
     return {"msg": account.next().encode().hex(), "hash_algo": "keccak256"}
 
 
-def _refusal(account: Account, share: VertexShare, err_type: str) -> str:
-    """Check that a vertex refuses to sign with this share, and return a line about it."""
-    body = _payment(account) | new_room(2) | {"key_id": share.key_id}
+def _refused_signature(account: Account, share: VertexShare, err_type: str) -> str:
+    return _refusal(share, "POST /ecdsa/sign", _payment(account) | new_room(2), err_type)
+
+
+def _refusal(share: VertexShare, route: str, body: dict[str, Any], err_type: str) -> str:
+    """Check that a vertex refuses a request about this share, and return a line about it."""
     try:
-        call(share.vertex, "POST /ecdsa/sign", body, token=share.api_key)
+        call(share.vertex, route, body | {"key_id": share.key_id}, token=share.api_key)
     except Refused as error:
         check(error.err_type == err_type, f"expected {err_type}, got {error}")
-        return f"{share.vertex.name.upper()}: POST /ecdsa/sign → {error.err_type}"
-    raise RuntimeError(f"expected {err_type}, got a signature")
+        return f"{share.vertex.name.upper()}: {route} → {error.err_type}"
+    raise RuntimeError(f"expected {err_type}, but the request succeeded")
 
 
 def _timeline(operator: Operator, share: VertexShare) -> list[str]:

@@ -18,7 +18,17 @@ from vertex_client.quorum.moving import MoveProgress
 from cluster.cluster import CHECKOUT, Cluster
 from cluster.demo import copies, schnorr
 from cluster.demo.account import Account
-from cluster.demo.client import PATIENCE, mixed_key, names_text, quorum_of, sign_refusals, states, until, user_at
+from cluster.demo.client import (
+    PATIENCE,
+    approve_and_reshare,
+    mixed_key,
+    names_text,
+    quorum_of,
+    sign_refusals,
+    states,
+    until,
+    user_at,
+)
 from cluster.demo.console import Operator, confirm
 from cluster.demo.story import Story, check
 from cluster.process import Child, base_env, manage, spawn
@@ -100,7 +110,7 @@ def first_reshare(story: Story, cluster: Cluster, wallet: Wallet) -> None:
     """Run the change from 2-of-3 to 3-of-5: A and B stay, C leaves, D, E and F join."""
     quorum, public_key = wallet.quorum, wallet.key.public_key
     with story.step("Reshare 2-of-3 → 3-of-5: A, B stay, C leaves, D, E, F join") as show:
-        moved = quorum.reshare(wallet.key, ["a", "b", "d", "e", "f"], 3)
+        moved = approve_and_reshare(quorum, wallet.key, ["a", "b", "d", "e", "f"], 3)
         old, new, change = moved.old, moved.new, RunningReshare(cluster, quorum, moved.rid)
         check(states(quorum, new) == {"quarantined"}, "a new share is not quarantined")
         check(states(quorum, old) == {"retiring"}, "an old share is not retiring")
@@ -155,7 +165,7 @@ def lost_vertex(story: Story, cluster: Cluster, wallet: Wallet) -> None:
         show(wallet.pay(["d", "e", "f"]))
     with story.step("A, D, E, F reshare 3-of-5 → 3-of-5 to a new vertex G, without B") as show:
         quorum.add("g", user_at(cluster.add_vertex()))
-        moved = quorum.reshare(wallet.key, ["a", "d", "e", "f", "g"], 3, absent=["b"])
+        moved = approve_and_reshare(quorum, wallet.key, ["a", "d", "e", "f", "g"], 3, absent=["b"])
         rest, new, change = moved.old.only("adef"), moved.new, RunningReshare(cluster, quorum, moved.rid)
         check(states(quorum, new) == {"quarantined"}, "a new share is not quarantined")
         show("five new shares stored and quarantined, G's among them")

@@ -10,7 +10,7 @@ from vertex_client import Key, Quorum
 from vertex_client.answers import Scheme, SchnorrSignature
 
 from cluster.cluster import Cluster
-from cluster.demo.client import names_text, sign_refusals, states, until
+from cluster.demo.client import approve_and_reshare, names_text, sign_refusals, states, until
 from cluster.demo.console import confirm
 from cluster.demo.story import Story, check
 
@@ -69,7 +69,7 @@ def new_generations(story: Story, cluster: Cluster, quorum: Quorum, keys: Sequen
         refreshed.key = moved.new
         show(refreshed.sign(["b", "c"]))
 
-        replaced = quorum.reshare(reshared.key, ["a", "b", "d"], 2)
+        replaced = approve_and_reshare(quorum, reshared.key, ["a", "b", "d"], 2)
         for name in ("a", "b"):
             confirm(cluster.vertex(name), quorum.vertices[name].reshare(replaced.rid).reshare_id)
         until(lambda: states(quorum, replaced.new) == {"active"}, "the new shares are active")

@@ -126,7 +126,8 @@ def running_demo(run_dir: Path, option: str) -> Iterator[subprocess.Popen[str]]:
 def test_demo_changes_a_quorum_and_keeps_the_consoles_open(tmp_path: Path) -> None:
     with running_demo(tmp_path, "--keep") as process:
         printed = "".join(takewhile(lambda line: "Ctrl-C" not in line, process.stdout))
-        story = r'public key (\w{66}).*A: POST /ecdsa/reshare/existing-party → {"key_id".*reshare_not_complete'
+        story = r"public key (\w{66}).*A: POST /ecdsa/reshare/existing-party → policy_validation_failed"
+        story += r'.*A: POST /ecdsa/reshare/existing-party → {"key_id".*reshare_not_complete'
         story += r".*Django admin.*c leaves and d joins.*a .this vertex. confirmed.*c confirmed.*b erased its old share"
         story += r".*share_erased.*A, D signed.*is still \1"
         assert re.search(story + r"\nEvery step succeeded", printed, re.DOTALL), printed

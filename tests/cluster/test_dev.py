@@ -112,7 +112,7 @@ def test_cluster_reshares_reloads_and_keeps_its_keys(checkout):
     with running(checkout, "first", f"-m tests.tools.dev --port {port}") as dev:
         wait_for(dev, "Ready.")
         key = json.loads(run(checkout, [".dev/client", "--json", "keygen", "-t", "2", "a", "b", "c"]))["public_key"]
-        rid = run(checkout, [".dev/client", "reshare", key, "--to", "a", "b", "d", "-t", "2", "--no-watch"]).split()[-1]
+        rid = run(checkout, f".dev/client reshare {key} --to a b d -t 2 --approve --no-watch".split()).split()[-1]
         assert "name:   b" in run(checkout, [".dev/manage", "b", "card"], DATABASE_URL="another project's")
         assert "No migrations to apply" in run(checkout, [".dev/manage", "b", "migrate"])
 
