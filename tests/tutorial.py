@@ -60,8 +60,8 @@ class Shell:
 
 def follow_reshare_guide(shell: Shell, cluster: Cluster, confirm: Callable[[str], None]) -> list[str]:
     """Run the blocks of docs/start/reshare.md, and return their output. `confirm` gets the reshare's `rid`."""
-    api, generate, reshare, sign = (with_ports_of(cluster, block) for block in blocks_of("start/reshare.md"))
-    *outputs, variables = shell.run(f"set -a\n{api}\n{generate}", reshare, "export -p")
+    api, generate, approve, reshare, sign = (with_ports_of(cluster, block) for block in blocks_of("start/reshare.md"))
+    *outputs, variables = shell.run(f"set -a\n{api}\n{generate}", approve, reshare, "export -p")
     *_, newest = listed(cluster.vertex("a"), "/reshares")
     confirm(newest["rid"])
 

@@ -8,19 +8,27 @@ from cluster.vertex import Vertex
 from tests.vertices.outside import Party, reshare_of
 
 
-def signed_in(browser: Browser, vertex: Vertex, *, scripts: bool = True) -> Page:
+def signed_in(browser: Browser, vertex: Vertex, *, scripts: bool = True, approver: bool = False) -> Page:
     page = browser.new_page(viewport={"width": 1280, "height": 1000}, java_script_enabled=scripts)
     page.goto(f"{vertex.url}/console/")
-    sign_in(page, vertex)
+    sign_in(page, vertex, approver=approver)
     expect(page).to_have_url(f"{vertex.url}/console/")
     return page
 
 
-def sign_in(page: Page, vertex: Vertex) -> None:
+def sign_in(page: Page, vertex: Vertex, *, approver: bool = False) -> None:
     """Submit the sign-in form that the page shows."""
-    page.fill("input[name=username]", vertex.admin_user)
-    page.fill("input[name=password]", vertex.admin_password)
+    page.fill("input[name=username]", vertex.approver_user if approver else vertex.admin_user)
+    page.fill("input[name=password]", vertex.approver_password if approver else vertex.admin_password)
     page.click("button[type=submit]")
+
+
+def review_reshare(page: Page, joiner_id: str) -> None:
+    """Go from a key's page to the decision about adding a holder to it in a room."""
+    page.get_by_role("link", name="Approve a reshare").click()
+    field = page.get_by_label("Keygen ids of the new quorum")
+    field.fill(f"{field.input_value()}\n{joiner_id}")
+    page.get_by_role("button", name="Review").click()
 
 
 def open_deletion(page: Page, vertex: Vertex, reshare: dict[str, Any]) -> None:

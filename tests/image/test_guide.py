@@ -11,6 +11,7 @@ import pytest
 from coincurve import PublicKey
 from playwright.sync_api import Browser, Page, expect
 
+from tests.browser.console import review_reshare
 from tests.image.engine import EngineError
 from tests.image.guide import Shell, adapted, documented
 from tests.image.installation import Installation, until_holds
@@ -50,6 +51,12 @@ class Company:
         self.ann.click("text=Store the settings")
         self._approve()
 
+    def approve_reshare(self, joiner_id: str) -> None:
+        self.ann.goto("/console/keys/keyshare/")
+        self.ann.get_by_role("link", name="Rehearsal").first.click()
+        review_reshare(self.ann, joiner_id)
+        self._approve()
+
     def _approve(self) -> None:
         """Let both operators approve the decision that the first one has open."""
         _answer(self.ann, self._passwords["ann"])
@@ -73,6 +80,8 @@ def test_three_companies_go_from_nothing_to_a_verified_reshare(browser: Browser,
 
     sent = {each.name.upper(): each.run(GUIDE.look_up_id, KEY=key) for each in (alpha, beta)}
     sent |= {"GAMMA": gamma.run(GUIDE.create_id, KEY=key), "ROOM": str(uuid4())}
+    for company in (alpha, beta):
+        company.approve_reshare(sent["GAMMA"])
     for company, request in ((alpha, GUIDE.stay), (beta, GUIDE.stay), (gamma, GUIDE.join)):
         assert "operation_id" in json.loads(company.run(GUIDE.describe_quorum + request, **sent))
     for company in everyone:

@@ -57,7 +57,7 @@ def test_tutorial_replaces_c_by_d_and_verifies_the_report(cluster, example, tmp_
     assert "Left: c. Joined: d." in report
 
 
-def test_reshare_guide_reaches_the_timeline_with_four_blocks_and_two_confirmations(cluster, example, tmp_path):
+def test_reshare_guide_reaches_the_timeline_with_five_blocks_and_two_confirmations(cluster, example, tmp_path):
     packages.need("curl", "jq")
     shell = Shell(tmp_path, cluster, example)
 
@@ -65,8 +65,9 @@ def test_reshare_guide_reaches_the_timeline_with_four_blocks_and_two_confirmatio
         with Quorum(load(cluster=cluster.run_dir)) as quorum:
             quorum.confirm(rid, ["a", "c"], reason="c leaves").all("confirm")
 
-    public_key, reshared, finished = follow_reshare_guide(shell, cluster, confirm)
+    public_key, approved, reshared, finished = follow_reshare_guide(shell, cluster, confirm)
 
+    assert approved.split() == ["taken"] * 3
     *responses, refusal = map(json.loads, reshared.splitlines())
     assert [list(response) for response in responses] == [["key_id"]] * 4
     assert refusal["err_type"] == "reshare_not_complete"
