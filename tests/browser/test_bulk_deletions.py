@@ -19,7 +19,7 @@ from tests.audit.trail_checker import Export, check_trails
 from tests.browser.axe import violations
 from tests.browser.widths import misfits
 from tests.vertices.outside import Caller, Party, keygen, parallel_map, renewed, reshare_body, room, sign, until
-from tests.vertices.recovery.companies import Companies
+from tests.vertices.recovery.companies import POLICIES, Companies
 
 PICTURES = Path(folder) if (folder := os.environ.get("VERTEX_PICTURES")) else None
 PASSWORD = "a long and unusual password"
@@ -88,6 +88,11 @@ def companies(tmp_path):
         yield cluster
 
 
+def allow_reshares(people):
+    policy = people.call(f"{POLICIES}/create-policy", {"name": "Reshares", "allows": ["reshare"]})
+    people.call(f"{POLICIES}/set-default-user-policy", {"user_id": people.user_id, **policy})
+
+
 def reshare_new_key(users, name):
     """Generate a 2-of-3 key and reshare it. Return its `rid`, and the parties with their old and their new shares."""
     made = [user.ok(f"GET /ed25519/create?name={name}") for user in users]
@@ -113,6 +118,8 @@ def test_one_form_per_operator_confirms_all_keys_while_staff_come_and_go(browser
     staff = [{"username": name, "password": PASSWORD, "groups": ["operator", "approver"]} for name in ("eve", "max")]
     run(a, "ensure_operators", text=json.dumps(staff))
     users = [Caller(vertex.url, companies.people(vertex.name).api_key) for vertex in vertices]
+    for vertex in vertices:
+        allow_reshares(companies.people(vertex.name))
     names = ["Expiring", "Outvoted", *(f"Wallet-{each}" for each in range(number - 2))]
     with ThreadPoolExecutor(2) as pool:
         keys = dict(zip(names, pool.map(lambda name: reshare_new_key(users, name), names), strict=True))

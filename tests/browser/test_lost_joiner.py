@@ -18,7 +18,17 @@ from tests.browser.axe import violations
 from tests.browser.console import signed_in
 from tests.browser.test_votes import reshare_at
 from tests.browser.widths import misfits
-from tests.vertices.outside import keygen, new_party, parallel_map, renewed, reshare_body, room, sign, until
+from tests.vertices.outside import (
+    approve_reshare,
+    keygen,
+    new_party,
+    parallel_map,
+    renewed,
+    reshare_body,
+    room,
+    sign,
+    until,
+)
 
 PICTURES = Path(folder) if (folder := os.environ.get("VERTEX_PICTURES")) else None
 
@@ -29,6 +39,7 @@ def party_at(vertex):
 
 def replace_b(a, b, joiner):
     """Reshare a 2-of-2 key from a and b to a and the joiner, so that one confirmation erases both old shares."""
+    approve_reshare([a, b], [a, joiner], 2)
     name = room(a, 3)
 
     def call(party):

@@ -12,7 +12,7 @@ from cluster.peers import introduce
 from tests.browser.axe import violations
 from tests.browser.test_lost_joiner import PICTURES, decide, deletion_page, newest, old_states, party_at
 from tests.browser.widths import misfits
-from tests.vertices.outside import keygen, parallel_map, renewed, reshare_body, room, sign, until
+from tests.vertices.outside import keygen, reshared, sign, until
 
 
 @pytest.fixture
@@ -27,14 +27,8 @@ def cluster(tmp_path):
 
 
 def add_third_holder(a, b, joiner):
-    parties, name = [a, b, joiner], room(a, 3)
-
-    def call(party):
-        role = "new" if party is joiner else "existing"
-        return party.user.ok(f"POST /ecdsa/reshare/{role}-party", reshare_body(party, parties, 2, name))
-
-    new = renewed(parties, [response["key_id"] for response in parallel_map(parties, call)])
-    until(lambda: [newest(party)["stored"] for party in parties], [3] * 3)
+    new = reshared([a, b], 2, [joiner])
+    until(lambda: [newest(party)["stored"] for party in new], [3] * 3)
     return new
 
 

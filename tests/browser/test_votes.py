@@ -14,7 +14,17 @@ from tests.browser.axe import violations
 from tests.browser.console import signed_in
 from tests.browser.widths import misfits
 from tests.reshare.history.pages import counts
-from tests.vertices.outside import keygen, new_party, parallel_map, renewed, reshare_body, room, sign, until
+from tests.vertices.outside import (
+    approve_reshare,
+    keygen,
+    new_party,
+    parallel_map,
+    renewed,
+    reshare_body,
+    room,
+    sign,
+    until,
+)
 
 # The votes in their order, the final state, and the numbers of confirmations, votes against and erased shares.
 STORIES = {
@@ -40,6 +50,7 @@ def reshare_at(party):
 
 
 def replace_c_by_d(a, b, c, d, **fields):
+    approve_reshare([a, b, c], [a, b, d], 2)
     name = room(a, 4)
 
     def call(party):

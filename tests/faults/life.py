@@ -218,9 +218,18 @@ class Life:
         calls = [(member, role) for members, role in roles for member in members]
 
         def start(member: Member, role: str) -> tuple[Member, str]:
-            return member, self.begin(member, f"POST /ecdsa/reshare/{role}", body | {"key_id": member.key_id})
+            return member, self.ask_reshare(member, role, body)
 
         return self.world.together([lambda each=each: start(*each) for each in calls])
+
+    def ask_reshare(self, member: Member, role: str, body: dict[str, Any]) -> str:
+        """Request a reshare, which an old party's operator approves first. Return the id of the operation."""
+        if role != "new-party":
+            route = f"POST /keys/{member.key_id}/approve-reshare"
+            quorum = {"keygen_ids": body["keygen_ids"], "new_threshold": body["new_threshold"]}
+            if (answer := call(member.admin, route, quorum, patience=self.world.patience)).status != 200:
+                raise Refused(f"{member.vertex} {route}: {answer.status} {answer.body}")
+        return self.begin(member, f"POST /ecdsa/reshare/{role}", body | {"key_id": member.key_id})
 
     def refresh_begin(self) -> list[tuple[Member, str]]:
         room = self.world.room(self.members[0], len(self.members))

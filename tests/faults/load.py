@@ -86,12 +86,11 @@ class Load:
         for key in keys:
             member = key.members[0]
             body = {
-                "key_id": member.key_id,
                 "keygen_ids": [each.keygen_id for each in key.members],
                 "new_threshold": 2,
                 "room_uuid": self.world.room(member, 2),
             }
-            key.begin(member, "POST /ecdsa/reshare/existing-party", body)
+            key.ask_reshare(member, "existing-party", body)
         time.sleep(5)
         pid = self.world.cluster.vertex(here).children[WORKER].pid
         self._record("worker RSS", rss(pid) / 1e6, "MB", 300.0)

@@ -66,6 +66,9 @@ def target(cluster_servers: Servers, tmp_path_factory: pytest.TempPathFactory) -
 
         together("POST /ecdsa/keygen", active, num_parties=2, threshold=2)
         together("POST /ecdsa/keygen", moving, num_parties=2, threshold=2)
+        quorum = {"keygen_ids": [key["keygen_id"] for key in moving], "new_threshold": 2}
+        for key in moving:
+            admin.ok(f"POST /keys/{key['key_id']}/approve-reshare", quorum)
         together("POST /ecdsa/reshare/existing-party", moving, new_threshold=2)
         reshares = user.ok("GET /reshares")["results"]
         ids = [key["keygen_id"] for key in pair]

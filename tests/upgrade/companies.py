@@ -49,6 +49,12 @@ class Companies(Installation):
         else:
             peers.call(self.vertex(name), f"POST /decisions/{decision_id}/approve", {})
 
+    def approve_reshares(self):
+        """Approve the reshares in rooms that wait for the operators of an upgraded vertex."""
+        for vertex in self.vertices:
+            for decision in peers.listed(vertex, "/decisions?kind=reshare&state=proposed") if vertex.upgraded else ():
+                self.approve(vertex.name, decision["decision_id"])
+
     def open_decisions(self, name, kind, subject=None):
         """Return the ids of a vertex's open decisions of one kind, by default about any subject."""
         listed = peers.listed(self.vertex(name), "/decisions")

@@ -6,7 +6,8 @@ from tests.upgrade.checks import contains, same, until
 from tests.upgrade.operations import Operation
 from tests.upgrade.peers import PAIR
 from tests.upgrade.rooms import assert_replaced, begin, begin_reshare, confirm, new_key, reshare_with
-from tests.vertices.outside import parallel_map, renewed, reshared, room, sign, sign_body
+from tests.vertices.operators import approval_at
+from tests.vertices.outside import approve_reshare, parallel_map, renewed, reshared, room, sign, sign_body
 
 SCHEMES = ("ecdsa", "ed25519", "bip340")
 # The vertex that enters the room first, or gets the request, comes first.
@@ -38,6 +39,7 @@ class Mixed:
     def refuse_reshares(self):
         self.in_room, self.through_peers = new_key(self.installation, "ab"), self._key_of_peers("ab")
         with self.check("their reshare in a room is refused, and the caller at a learns that b must upgrade"):
+            approve_reshare(self.in_room, self.in_room, 2)
             name = room(self.in_room[0], 2)
             operations = [begin_reshare(party, self.in_room, name) for party in self.in_room]
             at_a, at_b = (operation.wait()["error"] for operation in operations)
@@ -61,7 +63,7 @@ class Mixed:
         """Reshare two 2-of-3 keys to the upgraded vertices a and c."""
         with self.check("b is left out of a room, and erases its share on the receipts"):
             a, _, c = old = self._key_of_peers("abc")
-            new = reshared([a, c], 2)
+            new = reshared([a, c], 2, approve=approval_at(self.installation))
             confirm(a, new[0])
             self._confirm_at_c(reshare_with(c, new[1])["reshare_id"])
             assert_replaced(old, new)

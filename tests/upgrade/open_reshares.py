@@ -4,7 +4,8 @@ import psycopg
 
 from cluster.vertex import WORKER
 from tests.upgrade.checks import same, until
-from tests.upgrade.rooms import assert_replaced, begin_reshare, confirm, new_key, new_shares, reshare_with
+from tests.upgrade.rooms import assert_replaced, begin_reshare, confirm, new_key, reshare_with
+from tests.vertices.operators import approval_at
 from tests.vertices.outside import key_state, reshare_of, reshared, room, sign, vote
 
 
@@ -60,16 +61,15 @@ class OpenReshares:
             with self.check("c joins the earlier abort, so the parked shares are destroyed, and the old ones sign"):
                 until(lambda: [key_state(party, party.key_id) for party in self.parked], ["discarded"] * 3)
                 sign(self.rejected[1:])
-        with self.check("c enters the room in which a has waited, and that reshare completes"):
+        with self.check("c enters the room in which a has waited, but a doesn't deal without its operators"):
+            approval_at(self.installation)(self.waiting[1:], self.waiting, 2)
             at_c = begin_reshare(self.waiting[1], self.waiting, self.room)
-            self._complete(self.waiting, new_shares(self.waiting, [self.waiting_at_a, at_c]))
-        with self.check("the reshare that had begun ends, and its key gets new shares in this attempt or the next"):
-            if {operation.wait()["state"] for operation in self.begun_at} == {"done"}:
-                self._complete(self.begun, new_shares(self.begun, self.begun_at))
-            else:
-                until(lambda: {reshare_of(party)["state"] for party in self.begun} - {"failed", "aborted"}, set())
-                sign(self.begun)
-                self._complete(self.begun, reshared(self.begun, 2))
+            same(self.waiting_at_a.wait()["error"]["err_code"], "approval_required")
+            same(at_c.wait()["state"], "failed")
+            self._repeat(self.waiting)
+        with self.check("the reshare that had begun without an approval fails, and the next attempt succeeds"):
+            same([operation.wait()["state"] for operation in self.begun_at], ["failed"] * 2)
+            self._repeat(self.begun)
 
     def _hold(self, party, new):
         """Age the receipts of the new shares, so that they don't count as proofs, and confirm."""
@@ -78,7 +78,11 @@ class OpenReshares:
         confirm(party, new)
         until(lambda: reshare_of(party)["held"], "confirmation")
 
-    def _complete(self, old, new):
+    def _repeat(self, old):
+        """Wait until a failed reshare has ended, and complete an approved one."""
+        until(lambda: {reshare_of(party)["state"] for party in old} - {"failed", "aborted"}, set())
+        sign(old)
+        new = reshared(old, 2, approve=approval_at(self.installation))
         confirm(old[0], new[0])
         assert_replaced(old, new)
 

@@ -2,7 +2,7 @@
 
 from tests.upgrade.checks import until
 from tests.upgrade.operations import Operation
-from tests.vertices.outside import keygen, new_party, renewed, reshare_body, sign
+from tests.vertices.outside import keygen, new_party, reshare_body, sign
 
 
 def new_key(installation, names, scheme="ed25519"):
@@ -18,11 +18,6 @@ def begin(party, route, body):
 
 def begin_reshare(party, quorum, room_uuid):
     return begin(party, "reshare/existing-party", reshare_body(party, quorum, 2, room_uuid))
-
-
-def new_shares(parties, operations):
-    """Wait for each party's request for a reshare, and return the parties with their new shares."""
-    return renewed(parties, [operation.result()["key_id"] for operation in operations])
 
 
 def reshare_with(party, new):

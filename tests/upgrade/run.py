@@ -7,6 +7,7 @@ work beside today's code, so it can be upgraded one vertex at a time instead.
 import json
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor, wait
 from functools import partial
 
 from cluster.process import base_env
@@ -31,7 +32,7 @@ class Program:
     """The program of `tests/upgrade/program`, with the client and the Python of a checkout."""
 
     def __init__(self, installation, checkout, dialect, folder):
-        self.python, self.folder = checkout.python, folder
+        self.installation, self.python, self.folder = installation, checkout.python, folder
         paths = checkout.source / "client" / "src", CHECKOUT, CHECKOUT / "client" / "src"
         self.env = base_env() | {"PYTHONPATH": ":".join(map(str, paths))}
         vertices = {vertex.name: [vertex.url, vertex.admin_token] for vertex in installation.vertices}
@@ -40,10 +41,19 @@ class Program:
         folder.mkdir(exist_ok=True)
 
     def run(self, *steps):
-        """Run steps of the program, such as `keys.fill`. They print their own checks."""
+        """Run steps of the program, such as `keys.fill`. They print their own checks.
+
+        Meanwhile, the operators of upgraded vertices approve its reshares.
+        """
         (self.folder / "setup.json").write_text(json.dumps(self.setup))
         command = [self.python, "-m", "tests.upgrade.program", *steps]
-        subprocess.run(command, env=self.env, cwd=self.folder, timeout=STAGE_TIMEOUT, check=True)
+        with ThreadPoolExecutor(1) as pool:
+            running = pool.submit(
+                subprocess.run, command, env=self.env, cwd=self.folder, timeout=STAGE_TIMEOUT, check=True
+            )
+            while wait([running], timeout=1).not_done:
+                self.installation.approve_reshares()
+        running.result()
 
 
 def upgrade_from(release, old, folder, check, *, one_by_one):

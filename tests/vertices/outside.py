@@ -187,9 +187,25 @@ def renewed(parties: list[Party], key_ids: list[str]) -> list[Party]:
     return [replace(party, key_id=key_id) for party, key_id in zip(parties, key_ids, strict=True)]
 
 
-def reshared(staying: list[Party], threshold: int, joining: Sequence[Party] = (), **more: Any) -> list[Party]:
-    """Reshare the key to these parties, and wait for their new shares. Return the parties with their new key ids."""
+def approve_reshare(old: Iterable[Party], new: Sequence[Party], threshold: int) -> None:
+    """Approve a new quorum with the admin token of each old party. Releases without the route need no approval."""
+    body = {"keygen_ids": [each.keygen_id for each in new], "new_threshold": threshold}
+    for party in old:
+        answer = party.admin.call(f"POST /keys/{party.key_id}/approve-reshare", body)
+        assert answer.status == 404 or answer.body.get("state") == "taken", answer.body
+
+
+def reshared(
+    staying: list[Party],
+    threshold: int,
+    joining: Sequence[Party] = (),
+    *,
+    approve: Callable[[list[Party], list[Party], int], None] = approve_reshare,
+    **more: Any,
+) -> list[Party]:
+    """Approve a quorum of these parties, and deal its shares. Return the parties with their new key ids."""
     quorum = [*staying, *joining]
+    approve(staying, quorum, threshold)
     name = room(quorum[0], len(quorum))
 
     def reshare(party: Party) -> Any:

@@ -107,6 +107,7 @@ def test_watch_ends_when_the_reshare_is_aborted(folder: Path) -> None:
     vertices = load(cluster=folder / ".cluster")
     with Quorum({name: vertices[name] for name in "abcd"}) as quorum:
         key = quorum.keygen("ed25519", 2, ["a", "b", "c"])
+        quorum.approve_reshare(key, ["a", "b", "d"], 2).all("approval")
         moved = quorum.reshare(key, ["a", "b", "d"], 2)
         assert isinstance(quorum.asynchronous, AsyncQuorum)
         quorum.abort(moved.rid, ["a", "b", "c"], reason="not wanted").all("abort")

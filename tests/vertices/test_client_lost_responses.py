@@ -155,7 +155,7 @@ def keys_in_rooms(site: Site) -> None:
 def reshares_in_rooms(site: Site) -> None:
     for verb, vote in (("confirm", "confirmed"), ("abort", "aborted")):
         key = site.new_key()[0].public_key
-        site.reshares_once(f"reshare {key} --to a b c -t 2", "/reshare/")
+        site.reshares_once(f"reshare {key} --to a b c -t 2 --approve", "/reshare/")
         [rid] = (str(each.rid) for each in site.a.reshares().results if each.public_key == key)
         until(lambda rid=rid: site.a.reshare(rid).stored, 3)
         assert site.lose(f"carry {rid}").exit_code == 0
@@ -167,7 +167,7 @@ def reshares_in_rooms(site: Site) -> None:
 
 def waivers(site: Site) -> None:
     key = site.new_key()[0].public_key
-    site.run(*f"reshare {key} --to a b c -t 2 --no-watch".split())
+    site.run(*f"reshare {key} --to a b c -t 2 --approve --no-watch".split())
     [rid] = (str(each.rid) for each in site.a.reshares().results if each.public_key == key)
     until(lambda: len(site.a.reshare(rid).party_names), 3)
     site.run("peers", "lost", "c", "--at", "a")

@@ -19,7 +19,8 @@ from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from cluster.cluster import Cluster
 from tests.vertices.contract import SCHEMES
-from tests.vertices.outside import Caller, Party, new_user, parallel_map, until
+from tests.vertices.outside import Answer, Caller, Party, new_user, parallel_map, until
+from tests.vertices.policies import create_policy, route
 
 JSON = {"content_type": "application/json"}
 NO_ROOM = "3b7c2a52-0d5c-4b5e-9a3c-6c8f5d1c2e11"
@@ -179,9 +180,20 @@ def rounds(client: Client) -> list[tuple[str, int]]:
     return [(each["state"], each["confirmed"]) for each in found]
 
 
-def operator_confirms(cluster: Cluster, name: str, client: Client) -> None:
-    vertex = cluster.vertex(name)
-    admin = Caller(vertex.url, vertex.admin_token)
+def admin_of(cluster: Cluster, client: Client) -> Caller:
+    [vertex] = [each for each in cluster.vertices if each.url == client.vertex.url]
+    return Caller(vertex.url, vertex.admin_token)
+
+
+def operators_approve(cluster: Cluster, old: list[Client], new: list[Client], threshold: int) -> None:
+    """Approve a new quorum in advance. The operators list its parties in another order than the clients."""
+    quorum = {"keygen_ids": [client.keygen_id for client in reversed(new)], "new_threshold": threshold}
+    for client in old:
+        assert admin_of(cluster, client).ok(f"POST /keys/{client.key_id}/approve-reshare", quorum)["state"] == "taken"
+
+
+def operator_confirms(cluster: Cluster, client: Client) -> None:
+    admin = admin_of(cluster, client)
     lines = client.vertex.ok("GET /reshares")["results"]
     [row] = [line["reshare_id"] for line in lines if line["old_key_id"] == client.key_id]
     until(lambda: admin.call(f"POST /reshares/{row}/confirm-deletion", {}).status, 200)
@@ -211,12 +223,14 @@ def whole_life(cluster: Cluster, scheme: str, *, leaving: bool) -> None:
     # All three parties have erased their old shares, and no operator had to confirm this.
     until(lambda: [rounds(client) for client in first], [[("clean", 3)]] * 3)
 
-    third = reshare(second[:2], clients_at(cluster, "de", scheme), second[2:] if leaving else [], 3)
+    joining, departing = clients_at(cluster, "de", scheme), second[2:] if leaving else []
+    operators_approve(cluster, [*second[:2], *departing], [*second[:2], *joining], 3)
+    third = reshare(second[:2], joining, departing, 3)
     verify(scheme, public, sign(second[:2]))
     assert third[0].vertex.refused(f"POST /{scheme}/sign", sign_body(third[0], NO_ROOM)) == "reshare_not_complete"
-    for client, vertex in zip(second[:2], "ab", strict=True):
+    for client in second[:2]:
         assert deleted(client) == (400, "deletion_not_ready")
-        operator_confirms(cluster, vertex, client)
+        operator_confirms(cluster, client)
     until_deleted(second[:2])
     until_active(third)
     verify(scheme, public, sign(third[1:]))
@@ -224,9 +238,49 @@ def whole_life(cluster: Cluster, scheme: str, *, leaving: bool) -> None:
     last = third[3]
     delete = f"DELETE /{scheme}/delete-key-share/{last.key_id}"
     waiting = last.vertex.call(delete, b"", **JSON).body["decision_id"]
-    vertex = cluster.vertex("e")
-    Caller(vertex.url, vertex.admin_token).ok(f"POST /decisions/{waiting}/approve", {})
+    admin_of(cluster, last).ok(f"POST /decisions/{waiting}/approve", {})
     assert deleted(last) == (200, ""), "an active share is deleted at once if operators approve"
+
+
+def test_client_reshares_without_any_operator_under_a_policy_that_allows_it(cluster: Cluster) -> None:
+    old, joining = clients_at(cluster, "ab", "ed25519"), clients_at(cluster, "c", "ed25519")
+    keygen(old, 2)
+    public = public_key(old[0])
+    for client in old:
+        admin = admin_of(cluster, client)
+        policy_id = create_policy(admin, allows=["reshare"], confirms_deletion=True)
+        admin.ok(route("attach-policy-to-key"), {"key_id": client.key_id, "policy_id": policy_id})
+    new = reshare(old[:1], joining, old[1:], 2)
+    until_deleted(old)
+    until_active(new)
+    verify("ed25519", public, sign(new))
+    assert [client.vertex.ok("GET /decisions?kind=reshare")["results"] for client in old] == [[], []]
+
+
+def test_reshare_without_an_approval_ends_everywhere_and_succeeds_later_with_the_same_ids(cluster: Cluster) -> None:
+    """Only A's operator has approved. The joiner C waits in the room when B is refused, and A comes afterwards."""
+    a, b, c = clients_at(cluster, "abc", "ed25519")
+    keygen([a, b], 2)
+    operators_approve(cluster, [a], [a, b, c], 2)
+    body = {"keygen_ids": [each.keygen_id for each in (a, b, c)], "new_threshold": 2, "room_uuid": create_room(a, 3)}
+
+    def request(client: Client, role: str, **headers: str) -> Answer:
+        return client.vertex.call(f"POST /ed25519/reshare/{role}", body | {"key_id": client.key_id}, **headers)
+
+    joining = f"GET {request(c, 'new-party', prefer='respond-async').headers['Location']}"
+    refused = request(b, "existing-party")
+    assert refused.error == (400, "policy_validation_failed")
+    assert (refused.body["err_code"], "in a new room" in refused.body["err_msg"]) == ("approval_required", True)
+    late = request(a, "existing-party").body
+    until(lambda: c.vertex.ok(joining)["state"], "failed")
+    for error in (late, c.vertex.ok(joining)["error"]):
+        assert error["err_type"] == "executor_result"
+        assert f"waiting for its operators to approve this reshare: {b.keygen_id}" in error["err_msg"]
+
+    admin_of(cluster, b).ok(f"POST /decisions/{refused.body['decision_id']}/approve", {})
+    new = reshare([a, b], [c], [], 2)
+    assert {public_key(client) for client in new} == {public_key(a)}
+    assert [each["state"] for each in a.vertex.ok("GET /decisions?kind=reshare")["results"]] == ["used"]
 
 
 ABC = b"abc"

@@ -7,6 +7,7 @@ import time
 from cluster.cluster import Cluster
 from tests.vertices.outside import (
     Party,
+    approve_reshare,
     key_state,
     keygen,
     parallel_map,
@@ -28,6 +29,7 @@ def operation(party: Party, path: str) -> str:
 
 def test_reshare_completes_although_workers_are_killed(cluster: Cluster, parties: list[Party]) -> None:
     public = keygen(parties, 2)
+    approve_reshare(parties, parties, 3)
     name = room(parties[0], 3)
     begun = parallel_map(
         parties,

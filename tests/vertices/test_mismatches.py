@@ -4,7 +4,7 @@ from uuid import uuid4
 
 import pytest
 
-from tests.vertices.outside import in_parallel, keygen, reshare_body, reshare_of, reshared, room, until
+from tests.vertices.outside import approve_reshare, in_parallel, keygen, reshare_body, reshare_of, reshared, room, until
 
 pytestmark = pytest.mark.long
 STAYS, LEAVES, JOINS = "existing-party", "departing-party", "new-party"
@@ -19,6 +19,7 @@ def test_stayer_that_names_its_other_key_blocks_neither_key(new_parties):
     (a, b, c, d), other = new_parties(4), new_parties(3)
     keygen([a, b, c], 2)
     keygen(other, 2)
+    approve_reshare([a, b, c], [a, b, d], 2)
 
     def replace_c(second):
         name, roles = room(a, 4), [(a, STAYS), (second, STAYS), (c, LEAVES), (d, JOINS)]
@@ -36,6 +37,7 @@ def test_joiner_with_an_unlisted_key_ends_early_and_late_calls(new_parties, size
     (a, b, c, d), unlisted = new_parties(4), new_parties(4)[3]
     keygen([a, b, c], 2)
     new, name = [a, b, d], str(uuid4()) if size else room(a, 3)
+    approve_reshare([a, b], new, 2)
     early, wrong = in_parallel(call(a, STAYS, new, name, **size), call(unlisted, JOINS, new, name, **size))
     body = reshare_body(b, new, 2, name) | size
     late = b.user.call(f"POST /ecdsa/reshare/{STAYS}", body, Idempotency_Key=name)
@@ -52,6 +54,7 @@ def test_reshare_can_be_retried_after_a_joiner_expected_another_key(new_parties)
     (a, b, c, d), fresh = new_parties(4), new_parties(4)[3]
     keygen([a, b, c], 2)
     new, name = [a, b, d], room(a, 3)
+    approve_reshare([a, b], new, 2)
     wrong = call(d, JOINS, new, name, expected_pubkey="02" + "11" * 32)
     for answer in in_parallel(call(a, STAYS, new, name), call(b, STAYS, new, name), wrong):
         assert "expected_pubkey" in answer.body["err_msg"]

@@ -15,6 +15,7 @@ from cluster import transfers
 from cluster.cluster import Cluster
 from cluster.demo.console import Operator
 from cluster.embedded import EmbeddedServers
+from tests.vertices.operators import approval_at
 from tests.vertices.outside import (
     Caller,
     Party,
@@ -168,7 +169,7 @@ def test_policy_attached_during_a_reshare_confirms_no_deletion(cluster: Cluster,
     """
     old = [new_party(vertex.url, vertex.admin_token, "ed25519") for vertex in cluster.vertices[:3]]
     keygen(old, 2)
-    reshared(old, 2)
+    reshared(old, 2, approve=approval_at(cluster))
     for party, vertex in zip(old, "abc", strict=True):
         policy = party.admin.ok(f"{POLICIES}/create-policy", {"name": party.key_id, "confirms_deletion": True})
         attach = {"key_id": party.key_id, "policy_id": policy["policy_id"]}
@@ -343,11 +344,10 @@ def test_hot_wallet_keeps_its_limits_after_a_quorum_change(cluster: Cluster, peo
             assert not pay(0.1, by), "after 0.75 ETH were spent, a and b allow only 0.016 ETH more"
         assert pay(0.016, "ac"), "refused payments must not count"
 
-        with pytest.raises(QuorumError, match="waits for operators") as refused:
+        with pytest.raises(QuorumError) as refused:
             quorum.reshare(key, ["a", "b", "d"], 2)
-        decisions = {name: each.decision_id for name, each in refused.value.failures.items() if each.decision_id}
-        assert decisions.keys() >= {"a", "b"}
-        for name, decision_id in decisions.items():
+        assert list(refused.value.decisions) == ["a", "b", "c"]
+        for name, decision_id in refused.value.decisions.items():
             people[name].operator.ok(f"POST /decisions/{decision_id}/approve", {})
             people[name].approve(decision_id)
         moved = quorum.reshare(key, ["a", "b", "d"], 2)

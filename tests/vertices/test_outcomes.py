@@ -8,6 +8,7 @@ import pytest
 
 from tests.vertices.outside import (
     Party,
+    approve_reshare,
     key_state,
     keygen,
     parallel_map,
@@ -37,6 +38,7 @@ def test_old_quorum_keeps_its_key_after_an_aborted_reshare(parties: list[Party])
     a, b, c = old
     public = keygen(old, 2)
     name, quorum = room(a, 4), [a, b, d]
+    approve_reshare(old, quorum, 2)
     roles = {a: "existing-party", b: "existing-party", c: "departing-party", d: "new-party"}
     answers = parallel_map(
         [a, b, c, d],

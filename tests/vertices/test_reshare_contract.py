@@ -7,8 +7,10 @@ import psycopg
 import pytest
 
 from cluster.cluster import Cluster
+from tests.vertices.operators import approval_at
 from tests.vertices.outside import (
     Party,
+    approve_reshare,
     in_parallel,
     keygen,
     new_party,
@@ -38,6 +40,7 @@ def test_reshare_fails_without_a_party_and_the_share_stays_active(owners: list[P
     run.
     """
     first = owners[0]
+    approve_reshare([first], owners, 3)
     body = reshare_body(first, owners, 3, room(first, 3))
     begun = first.user.call("POST /ecdsa/reshare/existing-party", body, prefer="respond-async, wait=3")
     assert begun.status == 202
@@ -165,7 +168,9 @@ def test_admin_token_can_not_decide_if_two_people_are_needed(cluster: Cluster) -
     vertices = [cluster.vertex(name) for name in "af"]
     old = in_parallel(*(lambda at=at: new_party(at.url, at.admin_token, "ed25519") for at in vertices))
     keygen(old, 2)
-    reshared(old, 2)
+    vertices[1].create_operators()
+    cluster.wait_ready()
+    reshared(old, 2, approve=approval_at(cluster))
     path = f"POST /reshares/{reshare_of(old[0])['rid']}"
     for word in ("confirm-deletion", "supersede"):
         until(lambda word=word: old[1].admin.refused(f"{path}/{word}", {}), "policy_validation_failed")

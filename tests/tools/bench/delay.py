@@ -109,8 +109,10 @@ class Requests:
         """Reshare a new key among its holders. Finish that afterwards, because open reshares poll the relay."""
         shares = make_key(self._vertices)
         ids = [call(each.vertex, f"GET /keys/{each.key_id}", token=each.api_key)["keygen_id"] for each in shares]
-        body = {"keygen_ids": ids, "new_threshold": 2, **new_room(PARTIES)}
-        yield partial(self._post_all, "/ecdsa/reshare/existing-party", shares, body)
+        quorum = {"keygen_ids": ids, "new_threshold": 2}
+        for share in shares:
+            call(share.vertex, f"POST /keys/{share.key_id}/approve-reshare", quorum)
+        yield partial(self._post_all, "/ecdsa/reshare/existing-party", shares, quorum | new_room(PARTIES))
         for share in shares[:2]:
             wait_until(partial(_confirm, share), "a confirmation", every=0.2)
         wait_until(lambda: all(_reshare_of(share)["clean"] for share in shares), "the end of a reshare", every=0.2)

@@ -102,12 +102,14 @@ class Bench:
     def reshare(self, old: list[Party], threshold: int = 3) -> tuple[float, list[Party]]:
         """Reshare a key of the first three vertices: two stay, one leaves, all others join.
 
-        The new shares can't sign yet.
+        The time excludes the operators' approvals. The new shares can't sign yet.
         """
         staying, leaving, joining = old[:2], old[2:], [user.create() for user in self._users[3:]]
         new = [*staying, *joining]
         roles = {"existing-party": staying, "new-party": joining, "departing-party": leaving}
-        body = {"keygen_ids": _ids(new), "new_threshold": threshold, **new_room(len(old) + len(joining))}
+        quorum = {"keygen_ids": _ids(new), "new_threshold": threshold}
+        self._together([partial(_approve, party, quorum) for party in old])
+        body = quorum | new_room(len(old) + len(joining))
         seconds, answers = self._together(
             [party.calls(f"/ecdsa/reshare/{role}", body) for role, parties in roles.items() for party in parties]
         )
@@ -154,6 +156,15 @@ class Bench:
 
 def _ids(parties: Sequence[Party]) -> list[str]:
     return [party.keygen_id for party in parties]
+
+
+def _approve(party: Party, quorum: Mapping[str, Any]) -> None:
+    """Approve a party's new quorum, unless its vertex runs a release that needs no approval and lacks the route."""
+    try:
+        party.at.admin.post(f"/keys/{party.key_id}/approve-reshare", quorum)
+    except Refused as refused:
+        if refused.err_type != "not_found":
+            raise
 
 
 def reshare_of(party: Party) -> str:

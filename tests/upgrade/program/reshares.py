@@ -35,7 +35,7 @@ def use(world):
         _assert_only_new_quorum_signs(world, kept.waiting)
     for scheme, key in kept.keys.items():
         with world.check(f"{scheme}: the release's key is reshared, and only its new quorum signs"):
-            reshared = world.quorum.reshare(key, ["b", "c"], 2)
+            reshared = world.reshare(key, ["b", "c"])
             _confirm(world, reshared, "ab")
             _wait_until_clean(world, reshared)
             _assert_only_new_quorum_signs(world, reshared)
@@ -43,7 +43,7 @@ def use(world):
 
 def _reshare(world, scheme):
     key = world.quorum.keygen(scheme, 2, ["a", "b", "c"])
-    return world.quorum.reshare(key, ["b", "c"], 2)
+    return world.reshare(key, ["b", "c"])
 
 
 def _confirm(world, reshared, at):

@@ -9,7 +9,7 @@ from coincurve import PublicKey, PublicKeyXOnly
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 from vertex_client import Quorum, QuorumError, Vertex
 
-from tests.upgrade.checks import Checks, same
+from tests.upgrade.checks import Checks, same, until
 from tests.upgrade.program import dialects
 
 
@@ -55,6 +55,17 @@ class World(ExitStack):
             same(error.answers, {})
             return error.failures
         raise AssertionError("the vertices have signed")
+
+    def reshare(self, key, to):
+        """Reshare a key with threshold 2. If operators must approve first, wait for them and repeat the call."""
+        try:
+            return self.quorum.reshare(key, to, 2)
+        except QuorumError as error:
+            asked = {name: getattr(failure, "decision_id", None) for name, failure in error.failures.items()}
+            if not any(asked.values()):
+                raise
+        until(lambda: {self[name].decision(each).state for name, each in asked.items() if each}, {"taken"})
+        return self.quorum.reshare(key, to, 2)
 
     def hand_over(self, name, text):
         """Write a file for the operators."""

@@ -35,6 +35,10 @@ await inRoom([a, b, c], (party, room) => {
 });
 const { public_key } = await keyOf(a);
 
+for (const { admin, key_id } of [a, b, c]) {
+  const body: Schemas["ReshareApprovalRequest"] = { keygen_ids: ids(a, b, d), new_threshold: 2 };
+  await ok(admin.POST("/keys/{key_id}/approve-reshare", { params: { path: { key_id } }, body }));
+}
 await inRoom([a, b, c, d], async (party, room) => {
   const role = party === d ? "new" : party === c ? "departing" : "existing";
   const body: Schemas["ReshareRequest"] = { ...room, keygen_ids: ids(a, b, d), new_threshold: 2, old_threshold: 2 };

@@ -20,7 +20,7 @@ from generated.api.ecdsa import (
     post_ecdsa_reshare_new_party,
     post_ecdsa_sign,
 )
-from generated.api.keys import get_keys_key_id
+from generated.api.keys import get_keys_key_id, post_keys_key_id_approve_reshare
 from generated.api.reshares import post_reshares_name_confirm_deletion
 from generated.api.wallets import post_wallets_ethereum_chain_id
 
@@ -64,6 +64,12 @@ def keygen(party: Party) -> None:
     expect(models.KeygenAnswer, post_ecdsa_keygen.sync(client=party.user, body=body))
 
 
+def approve(party: Party) -> None:
+    body = models.ReshareApprovalRequest(keygen_ids=[each.keygen_id for each in (a, b, d)], new_threshold=2)
+    response = post_keys_key_id_approve_reshare.sync(party.key_id, client=party.admin, body=body)
+    expect(models.DecisionDetailAnswer, response)
+
+
 def reshare(party: Party) -> None:
     ids = [each.keygen_id for each in (a, b, d)]
     body = models.ReshareRequest(
@@ -100,6 +106,7 @@ def sign(party: Party) -> str:
 with ThreadPoolExecutor(4) as pool:
     list(pool.map(keygen, (a, b, c)))
     public_key = key_of(a).public_key
+    list(pool.map(approve, (a, b, c)))
     list(pool.map(reshare, (a, b, c, d)))
     list(pool.map(confirm, (a, b)))
     while [key_of(party).state.value for party in (a, c, d)] != ["active", "erased", "active"]:
