@@ -66,10 +66,16 @@ def back_up_database(world, *, at):
 
 
 @action
-def restore_database(world, *, at):
+def restore_database(world, *, at, running=0):
+    """Put a vertex's last backup in place. With `running`, its workers go on until they notice, as in a failover."""
     if at in world.machines.backups and at not in world.truth.lost_disks:
         world.sites.load_database(at, world.machines.backups[at])
-        world.restart(at, is_restored=True)
+        if running and at in world.online:
+            world.truth.see_restore(at)
+            world.machines.tasks[at].clear()
+            world.machines.unnoticed.add(at)
+        else:
+            world.restart(at, is_restored=True)
 
 
 @action

@@ -9,16 +9,17 @@ import random
 from reshare.models import Reshare
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.simulator import operators, requests
-from tests.reshare.simulator.openings import REQUESTS, outage, random_request
+from tests.reshare.simulator.openings import REQUESTS, failover, outage, random_request
 from tests.reshare.simulator.steps import step
 from tests.reshare.simulator.temptations import Temptation
 
 WAITS = [3, 20, 20, 20, 70, 130, 130, 130, 1_800, 7_200, 2 * 86_400, 8 * 86_400, 40 * 86_400]
 # The weight with which a seed chooses each kind of fault.
 FAULTS = {"files": 6, "outages": 4, "databases": 4, "clocks": 2, "disks": 1.5, "crashes": 1.5, "messages": 1.5}
-FAULTS |= {"relays": 1.5, "keystores": 1, "deletions": 0.7, "false_records": 1}
+FAULTS |= {"relays": 1.5, "keystores": 1, "deletions": 1.5, "false_records": 1}
 # Most seeds enable these actions, because a history seldom reaches a state that offers them.
-RARE_OFFERS = ("waive", "override", "rescue", "discard", "carry", "agree", "let_act", "cancel_bulk_deletion")
+RARE_OFFERS = ("waive", "override", "rescue", "discard", "carry", "agree", "let_act", "lift_bans")
+RARE_OFFERS += ("cancel_move", "cancel_bulk_deletion")
 QUIET_STEPS = 3  # a history ends after so many steps without a share at stake
 
 
@@ -31,8 +32,9 @@ class Generator:
     def __init__(self, world, seed, earlier, *, is_trunk=False):
         draw = random.Random(f"{'trunk' if is_trunk else 'branch'} {seed}")
         self.world, self.draw, self.is_trunk = world, draw, is_trunk
-        self.length = draw.randint(1, 12) if is_trunk else draw.randint(4, 9)
+        self.length = draw.choice([0, 1, 2, 4, 8, 12]) if is_trunk else draw.randint(4, 9)
         self.is_tempting = not is_trunk and draw.random() < 0.6
+        self.is_curious = not is_trunk and draw.random() < 0.6  # it begins with a rare offer, if there is one
         kinds = draw.choices(list(FAULTS), list(FAULTS.values()), k=draw.choice([1, 2, 2, 3]))
         kinds += self._perhaps(0.6 if world.machines.exports else 0, "new_vertices")
         has_pairs = any(share.pair_files for share in world.truth.shares.values())
@@ -40,10 +42,11 @@ class Generator:
         self.weights |= {
             "time": draw.uniform(0.2, 1.5),
             "operators": draw.uniform(2, 5),
+            "rare_offers": draw.uniform(0.2, 1),
             "requests": draw.uniform(0, 0.4),
         }
         self.actions = {kind: draw.uniform(0.5, 2) for kind in operators.OFFERS if draw.random() < 0.3}
-        self.actions |= {kind: 8 for kind in RARE_OFFERS if draw.random() < 0.85}
+        self.actions |= {kind: 4 for kind in RARE_OFFERS if draw.random() < 0.7}
         self.actions |= {"deletion": draw.choice([0.02, 0.02, 0.5, 2, 3]), "start": 1, "move": 1}
         self.actions["reject"] = draw.choice([0.02, 1, 3])
         self.actions |= {kind: 0.4 for kind in ("look", "pass_receipts", "vertex_lost") if kind in self.actions}
@@ -67,6 +70,9 @@ class Generator:
 
     def __iter__(self):
         truth, quiet = self.world.truth, 0
+        for chosen in self._rare_offers() if self.is_curious else ():
+            yield chosen
+            self.moments.append(truth.time)
         if self.is_tempting and truth.attempts_of(key := self._key()):
             for chosen in Temptation(self.world, self.draw, key):
                 yield chosen
@@ -154,6 +160,16 @@ class Generator:
             blindly = step("approve", at=at, what="override", key=arguments.get("key", 1), blindly=1)
             yield from self._perhaps(0.15, step("wait", seconds=20), blindly)
 
+    def _rare_offers(self):
+        """Accept a rare offer at any vertex, because the busiest one is seldom the one that has it."""
+        world, wanted = self.world, [kind for kind in RARE_OFFERS if kind in self.actions]
+        offered = {}
+        for at in (name for name in self._holders() if name in world.online):
+            for kind, steps in operators.offers(world, at, wanted).items():
+                offered.setdefault(kind, []).extend(steps)
+        if offered:
+            yield self.draw.choice(offered[self.draw.choice(list(offered))])
+
     def _files(self):
         truth, draw = self.world.truth, self.draw
         if truth.damaged and draw.random() < self.repairs:
@@ -191,8 +207,10 @@ class Generator:
         draw, truth = self.draw, self.world.truth
         founders = [share.vertex for share in truth.shares.values() if share.rid is None]
         at = draw.choice(draw.choice([founders, founders, self._holders()]))
-        if draw.random() < 0.2:
+        if (chance := draw.random()) < 0.2:
             yield step("back_up_database", at=at)
+        elif chance < 0.4:
+            yield from failover(at, draw.choice([name for name in self._holders() if name != at] or [at]), self._key())
         else:
             yield step("restore_database", at=at)
             yield from self._perhaps(0.5, step("wait", seconds=draw.choice([20, 130])))
@@ -203,7 +221,11 @@ class Generator:
         yield from self._perhaps(0.1 if at in truth.restored else 1, step("restore_shares", at=at))
 
     def _deletions(self):
-        yield step("delete_share", at=self._one_of(self._holders(), self.victims), key=self._key())
+        """Delete a share that no open attempt holds on to, because its vertex would refuse that."""
+        truth, key = self.world.truth, self._key()
+        attempts = truth.attempts_of(key)
+        if all(each.is_aborted or truth.is_replaced(each.gid) for each in attempts):
+            yield step("delete_share", at=self._one_of(self._holders(), self.victims), key=key)
 
     def _false_records(self):
         """Record a holder as lost without asking it, which is how most false reports arise."""

@@ -10,7 +10,7 @@ from tests.reshare.ledger.sites import NAMES
 from tests.reshare.simulator import backups, faults, operators, requests  # noqa: F401 - they register the steps
 from tests.reshare.simulator.steps import step
 
-SEEDS_PER_OPENING, SEEDS_PER_TRUNK = 12, 6
+SEEDS_PER_OPENING, SEEDS_PER_TRUNK = 8, 4
 OLD_QUORUMS = [("ab", 2)] * 6 + [("abc", 2)] * 5 + [("abc", 3), ("aab", 2), ("abcd", 2), ("abcd", 3)]
 NEW_QUORUMS = [("ad", 2), ("bd", 2)] * 2 + [
     ("ab", 2),
@@ -19,7 +19,7 @@ NEW_QUORUMS = [("ad", 2), ("bd", 2)] * 2 + [
     ("abd", 2),
     ("abd", 3),
     ("bcd", 2),
-    ("add", 2),
+    ("add", 3),
 ]
 # Reshares with old holders outside the room, or a company that joins again: old quorum, new quorum and absent vertices.
 ABSENCES = [("abcd", 2, "ab", "cd")] * 3 + [("abc", 2, "abC", "c")] * 2 + [("abc", 2, "abC", ""), ("abc", 2, "ad", "c")]
@@ -29,29 +29,29 @@ REQUESTS = ("reshare", "reshare", "reshare", "move", "move", "move_through")
 
 def opening(seed, drops_reports=None):
     """Return a history's first steps. A quarter of the openings drop all reports, unless `drops_reports` decides."""
-    draw = random.Random(f"opening {seed // SEEDS_PER_OPENING}")
-    create, *steps = _keys_and_reshare(draw)
+    number = seed // SEEDS_PER_OPENING
+    draw = random.Random(f"opening {number}")
+    create, *steps = _KINDS[number % len(_KINDS)](draw, "ecdsa" if draw.random() < 0.1 else "ed25519")
     holders = dict(create.arguments)["holders"]
-    exports = [step("back_up_shares", at=draw.choice(holders))] if draw.random() < 0.2 else []
+    exports = [step("back_up_shares", at=draw.choice(holders))] if draw.random() < 0.15 else []
     is_dropping = draw.random() < 0.25 if drops_reports is None else drops_reports
     return [create, *exports, *([step("drop_reports")] if is_dropping else []), *steps]
 
 
-def _keys_and_reshare(draw):
+def _pending(draw, scheme):
+    """Return an opening that ends with a request of any kind, before anybody has voted."""
     (holders, threshold), way = draw.choice(OLD_QUORUMS), draw.choice(REQUESTS)
-    scheme = "ecdsa" if draw.random() < 0.15 else "ed25519"
-    if scheme == "ecdsa" and draw.random() < 0.5:
-        return _half_erased(draw)
-    if (chance := draw.random()) < 0.3:
-        return _with_absences(draw, scheme) if chance < 0.24 else _with_late_party(draw, holders, threshold, scheme)
     keys = draw.choice([1, 1, 1, 2] if way == "reshare" else [1, 2, 2, 3]) if scheme == "ed25519" else 1
     steps = [step("create_keys", holders=holders, threshold=threshold, scheme=scheme, keys=keys)]
-    if draw.random() < 0.06:
-        return steps  # so that faults can also hit the first reshare's protocol
     if way != "reshare":
         steps.append(step("set_places", at=NAMES, places=0))  # or the move would be complete at once
-    request = random_request(draw, way, holders, threshold, keys, NAMES)
-    return [*steps, request, *_head_start(draw, holders, threshold, **dict(request.arguments))]
+    return [*steps, random_request(draw, way, holders, threshold, keys, NAMES)]
+
+
+def _advanced(draw, scheme):
+    steps = _pending(draw, scheme)
+    created, asked = dict(steps[0].arguments), dict(steps[-1].arguments)
+    return [*steps, *_head_start(draw, created["holders"], created.get("threshold", 2), **asked)]
 
 
 def _with_absences(draw, scheme):
@@ -66,24 +66,83 @@ def _with_absences(draw, scheme):
     return [*steps, step("wait", seconds=draw.choice([20, 130]))]
 
 
-def _with_late_party(draw, holders, threshold, scheme):
-    to, new_threshold = draw.choice(NEW_QUORUMS)
+def _with_late_party(draw, scheme):
+    (holders, threshold), (to, new_threshold) = draw.choice(OLD_QUORUMS), draw.choice(NEW_QUORUMS)
     request = step("reshare", to=to, threshold=new_threshold, late=draw.choice(holders + to))
     return [step("create_keys", holders=holders, threshold=threshold, scheme=scheme), request]
 
 
-def _half_erased(draw):
-    """Return an opening in which only the new shares can save an ECDSA key, because pair states matter most then."""
-    to, threshold = draw.choice([quorum for quorum in NEW_QUORUMS if "c" not in quorum[0]])
+def _interrupted(draw, scheme):
+    """Return an opening in which a dealer dies after its promise, or is stopped before it. So the protocol fails."""
+    (holders, threshold), (to, new_threshold) = draw.choice(OLD_QUORUMS), draw.choice(NEW_QUORUMS)
+    request, dealer = step("reshare", to=to, threshold=new_threshold), draw.choice(holders)
+    if draw.random() < 0.7:
+        steps = [step("crash", at=dealer, after=draw.randint(1, 3)), request]
+    else:
+        slow = draw.choice([name for name in holders + to if name != dealer])
+        steps = [
+            step("delay", at=slow, messages="outgoing"),
+            request,
+            step("stop", at=dealer),
+            step("deliver", at=slow),
+        ]
+    if draw.random() < 0.5:  # it dies between its FAILED and the destruction of what it has
+        steps.append(step("crash", at=draw.choice([name for name in to if name != dealer]), after=1))
+    return [step("create_keys", holders=holders, threshold=threshold, scheme=scheme), *steps, step("wait", seconds=130)]
+
+
+def _half_erased(draw, scheme):
+    """Return an opening in which only the new shares can save the key. Pair states matter most then."""
+    to, threshold = draw.choice([quorum for quorum in NEW_QUORUMS if "c" not in quorum[0] and "d" in quorum[0]])
     first, second = draw.sample("ab", 2)
     return [
-        step("create_keys", holders="abc", scheme="ecdsa"),
+        step("create_keys", holders="abc", scheme=draw.choice([scheme, "ecdsa"])),
         step("lose_disk", at="c"),
         step("reshare", to=to, threshold=threshold),
         step("approve", at=first, what="deletion"),
         step("go_offline", at=first),
         step("approve", at=second, what="deletion"),
+        *draw.choice([[], [step("go_offline", at="d"), step("wait", seconds=130), step("come_back", at=first)]]),
     ]
+
+
+def _parked(draw, scheme):
+    """Return an opening that is aborted without one holder's vote, so that only operators can discard its shares."""
+    to, threshold = draw.choice(NEW_QUORUMS)
+    other, *voters = draw.sample("abc", 3)
+    return [
+        step("create_keys", holders="abc", scheme=scheme),
+        step("reshare", to=to, threshold=threshold),
+        draw.choice([step("approve", at=other, what="deletion"), step("go_offline", at=other)]),
+        step("reject", at="".join(voters)),
+    ]
+
+
+def _with_deleted_share(draw, scheme):
+    """Return an opening in which a user has deleted a share before the reshare, whose holder then votes by itself."""
+    to, threshold = draw.choice([quorum for quorum in NEW_QUORUMS if "c" not in quorum[0]])
+    return [
+        step("create_keys", holders="abc", scheme=scheme),
+        step("delete_share", at="c"),
+        step("reshare", to=to, threshold=threshold, absent="c"),
+        step("wait", seconds=70),
+    ]
+
+
+def _with_restore(draw, scheme):
+    """Return an opening in which a remaining holder loses its database, or all but the backup of its share."""
+    holders, at = draw.choice(["ab", "abc"]), draw.choice("ab")
+    to, threshold = draw.choice([quorum for quorum in NEW_QUORUMS if at in quorum[0]])
+    create = step("create_keys", holders=holders, scheme=scheme)
+    request = step("reshare", to=to, threshold=threshold)
+    if draw.random() < 0.5:
+        return [create, request, *failover(at, draw.choice([name for name in to if name != at]))]
+    return [create, step("back_up_shares", at=at), request, step("restore_shares", at=at), step("wait", seconds=70)]
+
+
+# Consecutive openings take these in turn. A run has so few openings that a random choice would leave kinds out.
+_KINDS = (_pending, _interrupted, _advanced, _half_erased, _with_absences, _pending, _parked, _with_restore)
+_KINDS += (_advanced, _with_deleted_share, _pending, _with_late_party, _with_absences)
 
 
 def _head_start(draw, holders, old_threshold, *, to, absent="", **_):
@@ -108,6 +167,11 @@ def outage(silent, asker, key=1):
     """Return the steps by which a vertex goes offline for long enough that another one's operators notice it."""
     look = step("look", at=asker, key=key)
     return [step("go_offline", at=silent), step("wait", seconds=130), look, step("wait", seconds=20)]
+
+
+def failover(at, informer, key=1):
+    """Return the steps by which receipts reach a vertex before it has noticed that its database is an older one."""
+    return [step("restore_database", at=at, running=1), step("pass_receipts", at=informer, to=at, key=key)]
 
 
 def random_request(draw, way, holders, old_threshold, keys, online):

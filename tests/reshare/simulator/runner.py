@@ -29,7 +29,7 @@ class Ending(Enum):
 
 def ending_of(seed):
     """Return the ending of a seed's history. Only a sample has one, because it costs more than the branch."""
-    return {0: Ending.FULL, 3: Ending.SIGNATURE}.get(seed % SEEDS_PER_TRUNK, Ending.NONE)
+    return {0: Ending.FULL, 3: Ending.SIGNATURE}.get(seed % 7, Ending.NONE)
 
 
 @dataclass

@@ -7,8 +7,8 @@ from reshare.status.phases import Effect
 from tests.reshare.simulator.runner import Ending, ending_of
 from tests.reshare.simulator.steps import parse
 
-# These share one trunk. Between them, they abort, discard and erase.
-SEEDS = [(14, 17), pytest.param(range(12, 24), marks=pytest.mark.long)]
+# Between them, these abort, discard and erase.
+SEEDS = [(25, 48), pytest.param((*range(24, 28), *range(48, 56)), marks=pytest.mark.long)]
 REPLAYED_SEED = 17
 
 
@@ -16,7 +16,7 @@ REPLAYED_SEED = 17
 def test_fixed_seeds_have_no_violation(simulator, seeds):
     violations = {seed: simulator.run_seed(seed).violations for seed in seeds}
     assert violations == {seed: {} for seed in seeds}
-    assert {"abort", "abort late", "discard unanimous", "erase"} <= simulator.world.transitions.keys()
+    assert {"abort", "discard parked", "erase"} <= simulator.world.transitions.keys()
 
 
 @pytest.mark.long

@@ -122,7 +122,7 @@ HISTORIES = {
     # Seed 306945682 on 0.7.0
     "a_pair_state_is_repaired_without_a_vertexs_damaged_party": """
         create_keys holders=abc scheme=ecdsa
-        reshare to=add
+        reshare to=abdd threshold=3
         approve at=a what=deletion
         go_offline at=a
         approve at=b what=deletion

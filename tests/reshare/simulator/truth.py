@@ -119,6 +119,11 @@ class Truth:
         else:
             self.excuses.append(excuse)
 
+    def see_restore(self, name):
+        """Record that a vertex was restored, which has lost its operators' orders."""
+        self.restored.add(name)
+        self.evidence.ordered = {place: time for place, time in self.evidence.ordered.items() if place[0] != name}
+
     def is_intact(self, share):
         return share.vertex not in self.lost_disks and share.is_readable and share.journal_file.exists()
 

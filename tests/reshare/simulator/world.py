@@ -73,6 +73,7 @@ class Machines:
     used: set = field(default_factory=set)  # the others have nothing to sweep
     offline: set = field(default_factory=set)
     crashed: set = field(default_factory=set)  # these must restart when they return
+    unnoticed: set = field(default_factory=set)  # `listen` has yet to notice that their databases were replaced
     locked_out: set = field(default_factory=set)  # these can't reach their keystores
     crash_in: dict = field(default_factory=dict)  # the steps of transitions until the crash
     offsets: dict = field(default_factory=lambda: dict.fromkeys(NAMES, 0.0))  # of the clocks, in seconds
@@ -327,6 +328,8 @@ class World:
     def wait(self, seconds):
         """Let time pass, and then let each vertex that is online sweep once."""
         self.truth.time += seconds
+        for name in sorted(self.machines.unnoticed.intersection(self.online)):
+            self.restart(name)
         for name in (name for name in self.online if name in self.machines.used):
             self.sweep(name, housekeeping=seconds >= 30)
         self.settle()
@@ -334,11 +337,9 @@ class World:
     def restart(self, name, *, is_restored=False):
         """Start a vertex's processes again. They have lost their tasks, and first compare database and keystore."""
         if is_restored:
-            self.truth.restored.add(name)
-            ordered = self.truth.evidence.ordered
-            self.truth.evidence.ordered = {place: time for place, time in ordered.items() if place[0] != name}
-        self.machines.crashed.discard(name)
-        self.machines.offline.discard(name)
+            self.truth.see_restore(name)
+        for vertices in (self.machines.crashed, self.machines.offline, self.machines.unnoticed):
+            vertices.discard(name)
         self.machines.tasks[name] = [(0, "reshare.reconcile", [])]
         self.enter(name)
         liveness.set_reconciled(False)
