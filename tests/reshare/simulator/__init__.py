@@ -1,8 +1,9 @@
 """Random histories of reshares and faults on the real product, judged by oracles that read every vertex's bytes.
 
 A history is a list of steps (`steps`): requests (`requests`, `backups`), operators' actions (`operators`), faults
-(`faults`) and, in scripts, `expectations`. `openings`, `generator` and `temptations` draw them from a seed. `world`
-runs the vertices after each step, and `runner` plays and shrinks histories.
+(`faults`), a `thief`'s attacks and, in scripts, `expectations`. `openings`, `generator`, `temptations` and `intrusions`
+draw them from a seed. `world` runs the vertices and the thief's `seats` after each step, and `runner` plays and shrinks
+histories.
 
 The oracles get their facts from `truth` and `evidence`, and never from the product's conclusions. Five protect the key:
 
@@ -14,5 +15,7 @@ The oracles get their facts from `truth` and `evidence`, and never from the prod
 5. Pages, the API and the report call nothing erased or cast that isn't (`claims`).
 
 An exception to 1 or 2, and a rescue in place of 4, needs an `evidence.Excuse`. The other oracles check that orders
-can be suspended (`votes`), that pages keep their promises (`consequences`), and that reshares end (`endings`).
+can be suspended (`votes`), that pages keep their promises (`consequences`), that reshares end (`endings`), and that the
+thief learns no other party's share (`secrecy`). Once the thief has signed in a party's name, pages are no longer
+compared with the journals. A history with forged receipts has no recovery, because its operators never agree to them.
 """

@@ -37,7 +37,7 @@ def check_returned_keys(truth):
 
 def check_api(truth, row):
     """Compare the API's response about a reshare with the journals, the keystores and the waivers."""
-    if (attempt := truth.attempts.get(bytes(row.rid))) is None:
+    if (attempt := truth.attempts.get(bytes(row.rid))) is None or truth.has_lies:
         return
     detail = reshare_detail(row)
     for party in detail["parties"]:
@@ -64,7 +64,7 @@ def check_pages(world, row):
     deletions = Deletion.objects.filter(attempt=row.attempt, party=row.identity.public)
     pages = [browser.get(url) for url in (*map(deletion_url, deletions), reshare_url(row))]
     world.reached["look"] += 1
-    if (attempt := truth.attempts.get(bytes(row.rid))) is None:
+    if (attempt := truth.attempts.get(bytes(row.rid))) is None or truth.has_lies:
         return
     gone = [share for share in truth.generation(attempt.gid) if share.is_destroyed or share.was_absent]
     for page in pages:

@@ -40,7 +40,7 @@ class Promise:
 def read_promise(world, row, action):
     """Return what the current vertex's pages say about an action, or None if they don't offer it."""
     situation, attempt = situation_of(row), world.truth.attempts.get(bytes(row.rid))
-    if attempt is None or action not in situation.actions:
+    if attempt is None or action not in situation.actions or world.truth.has_lies:
         return None
     seen = situation.observed
     return Promise(

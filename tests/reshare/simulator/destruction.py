@@ -1,7 +1,8 @@
 """The oracles for the steps that give up a generation.
 
 At each destruction by the product, if some generation had enough intact shares, one still does. At each vote to abort,
-the voter's old share is intact, and either enough old shares are or the attempt can never commit.
+the voter's old share is intact, and either enough old shares are or the attempt can never commit. Neither an
+accept nor a discard may rest on votes that no journal has.
 """
 
 from contextlib import contextmanager
@@ -27,6 +28,9 @@ def judging_destruction(truth, ref):
     share.is_destroyed |= existed
     share.was_absent |= not share.is_destroyed
     truth.date_losses()
+    attempt = truth.attempts.get(share.rid)
+    if attempt and share.party in attempt.stored and not (attempt.is_aborted or truth.is_replaced(attempt.gid)):
+        truth.violate("a stored share was discarded although its attempt is undecided", f"the share of {share.vertex}")
     if had_quorum and not truth.quorums(share.public_key):
         _judge_loss(truth, share)
 
@@ -47,6 +51,8 @@ def judge_accept(truth, attempt, party):
     An order voids earlier answers, but that is only held against an erasure that loses the key.
     """
     new = truth.new_shares(attempt.rid)
+    if not attempt.is_committed:
+        truth.violate("a party accepted although too few holders have confirmed", attempt.count("CONFIRMED"))
     if attempt.is_complete:
         return None
     if not new or len(grounds := grounds_for(truth, party, attempt, new)) < new[0].threshold:

@@ -9,6 +9,7 @@ import random
 from reshare.models import Reshare
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.simulator import operators, requests
+from tests.reshare.simulator.intrusions import Intrusion
 from tests.reshare.simulator.openings import REQUESTS, failover, outage, random_request
 from tests.reshare.simulator.steps import step
 from tests.reshare.simulator.temptations import Temptation
@@ -45,6 +46,9 @@ class Generator:
             "rare_offers": draw.uniform(0.2, 1),
             "requests": draw.uniform(0, 0.4),
         }
+        if world.truth.thief is not None:
+            self.weights["intrusions"] = sum(self.weights.values())
+            self.length, self.is_tempting = min(self.length, 4 if is_trunk else 6), False
         self.actions = {kind: draw.uniform(0.5, 2) for kind in operators.OFFERS if draw.random() < 0.3}
         self.actions |= {kind: 4 for kind in RARE_OFFERS if draw.random() < 0.7}
         self.actions |= {"deletion": draw.choice([0.02, 0.02, 0.5, 2, 3]), "start": 1, "move": 1}
@@ -81,7 +85,7 @@ class Generator:
             if len(self.moments) - 2 >= self.length or quiet > QUIET_STEPS:
                 break
             [kind] = self.draw.choices(list(self.weights), list(self.weights.values()))
-            is_open = has_stake(truth)
+            is_open = has_stake(truth) or truth.thief is not None
             if not is_open and self.draw.random() < (0.1 if truth.attempts else 0.6):
                 kind = "requests"
             if self.world.machines.late and self.draw.random() < 0.5:
@@ -126,6 +130,9 @@ class Generator:
             names = "".join(sorted(each.vertex for each in world.truth.generation(bytes(share.gid))))
             yield random_request(draw, way, names, share.threshold, len(world.truth.keys), world.online)
 
+    def _intrusions(self):
+        yield from Intrusion(self.world, self.draw)
+
     def _late_party(self):
         """Cancel a waiting request, let the last party arrive, or both. A delay hides from a vertex which was first."""
         world, draw = self.world, self.draw
@@ -162,10 +169,9 @@ class Generator:
 
     def _rare_offers(self):
         """Accept a rare offer at any vertex, because the busiest one is seldom the one that has it."""
-        world, wanted = self.world, [kind for kind in RARE_OFFERS if kind in self.actions]
-        offered = {}
+        world, offered = self.world, {}
         for at in (name for name in self._holders() if name in world.online):
-            for kind, steps in operators.offers(world, at, wanted).items():
+            for kind, steps in operators.offers(world, at, RARE_OFFERS).items():
                 offered.setdefault(kind, []).extend(steps)
         if offered:
             yield self.draw.choice(offered[self.draw.choice(list(offered))])

@@ -7,7 +7,7 @@ from uuid import uuid4
 import msgspec
 from django.conf import settings
 
-from relay.client import Exchanged, News, RelayRefused, RelayUnavailable
+from relay.client import Exchanged, Message, News, RelayRefused, RelayUnavailable
 from tests.life import MemoryRelay
 from tests.reshare.simulator.evidence import is_unsolicited_loss
 
@@ -38,7 +38,7 @@ class Traffic:
 class Network(MemoryRelay):
     """The relay of a simulation. It never waits, because only one vertex runs at a time.
 
-    `on_post` and `on_read` get the body of each message that the current vertex posts or reads.
+    `on_post` gets the room and the body of each posted message, and `on_read` each body that the current vertex reads.
     """
 
     def __init__(self, on_post, on_read):
@@ -58,7 +58,7 @@ class Network(MemoryRelay):
         if party not in self._room(room).joined:
             raise RelayRefused("not_joined", "you have not joined this room")
         for message in messages:
-            self._on_post(message.body)
+            self._on_post(room, message.body)
             if name in traffic.mute:
                 traffic.unposted[name].append((room, message))
             else:
@@ -73,6 +73,24 @@ class Network(MemoryRelay):
         for message in arrived:
             self._on_read(message.body)
         return Exchanged(arrived[:: -1 if name in traffic.reversed else 1], answer.cursor, answer.refused)
+
+    def join_as_thief(self, room, party):
+        """Join a room with the relay's key. No vertex's outage or delay affects the thief."""
+        found = self.rooms[room]
+        if found.filled is None:
+            found.joined.append(party)
+            found.joined_at[party] = 0
+            if len(found.joined) == found.size:
+                found.filled = self._order = self._order + 1
+                self._notify(party, News(event="full", room=room, filled=found.filled, room_size=found.size))
+
+    def post_as_thief(self, room, messages):
+        for message in messages:
+            self._on_post(room, message.body)
+            self._post(room, message)
+
+    def messages_in(self, room):
+        return [Message(*place, body) for place, body in self.rooms[room].slots.items()]
 
     def refuse(self, room, *, party, err_type, **terms):
         super().refuse(room, party=party, err_type=err_type, **terms)

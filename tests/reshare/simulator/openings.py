@@ -8,6 +8,7 @@ import random
 
 from tests.reshare.ledger.sites import NAMES
 from tests.reshare.simulator import backups, faults, operators, requests  # noqa: F401 - they register the steps
+from tests.reshare.simulator.intrusions import theft
 from tests.reshare.simulator.steps import step
 
 SEEDS_PER_OPENING, SEEDS_PER_TRUNK = 8, 4
@@ -27,11 +28,12 @@ ABSENCES += [("abcd", 2, "abC", "cd"), ("abcd", 2, "bD", "cd"), ("abcd", 2, "ad"
 REQUESTS = ("reshare", "reshare", "reshare", "move", "move", "move_through")
 
 
-def opening(seed, drops_reports=None):
-    """Return a history's first steps. A quarter of the openings drop all reports, unless `drops_reports` decides."""
+def opening(seed, drops_reports=None, has_thief=None):
+    """Return a history's first steps. Some drop all reports, and some have a thief, unless the arguments decide."""
     number = seed // SEEDS_PER_OPENING
     draw = random.Random(f"opening {number}")
-    create, *steps = _KINDS[number % len(_KINDS)](draw, "ecdsa" if draw.random() < 0.1 else "ed25519")
+    kinds = {None: (*_KINDS, theft), False: _KINDS, True: [theft]}[has_thief]
+    create, *steps = kinds[number % len(kinds)](draw, "ecdsa" if draw.random() < 0.1 else "ed25519")
     holders = dict(create.arguments)["holders"]
     exports = [step("back_up_shares", at=draw.choice(holders))] if draw.random() < 0.15 else []
     is_dropping = draw.random() < 0.25 if drops_reports is None else drops_reports
@@ -118,6 +120,18 @@ def _parked(draw, scheme):
     ]
 
 
+def _superseded(draw, scheme):
+    """Return an opening with two open attempts, of which the first may have a vote."""
+    holders = draw.choice(["ab", "abc", "abc"])
+    first, second = ({"to": to, "threshold": threshold} for to, threshold in draw.sample(NEW_QUORUMS, 2))
+    at = draw.choice(holders)
+    votes = draw.choice(
+        [[], [step("reject", at=at)], [step("approve", at=at, what="deletion")] if "c" in holders else []]
+    )
+    create = step("create_keys", holders=holders, scheme=scheme)
+    return [create, step("reshare", **first), *votes, step("supersede", **second)]
+
+
 def _with_deleted_share(draw, scheme):
     """Return an opening in which a user has deleted a share before the reshare, whose holder then votes by itself."""
     to, threshold = draw.choice([quorum for quorum in NEW_QUORUMS if "c" not in quorum[0]])
@@ -142,7 +156,7 @@ def _with_restore(draw, scheme):
 
 # Consecutive openings take these in turn. A run has so few openings that a random choice would leave kinds out.
 _KINDS = (_pending, _interrupted, _advanced, _half_erased, _with_absences, _pending, _parked, _with_restore)
-_KINDS += (_advanced, _with_deleted_share, _pending, _with_late_party, _with_absences)
+_KINDS += (_advanced, _with_deleted_share, _pending, _with_late_party, _with_absences, _superseded)
 
 
 def _head_start(draw, holders, old_threshold, *, to, absent="", **_):

@@ -47,6 +47,14 @@ class Change(NamedTuple):
         return [*self.old, *(party for party in self.new if party not in self.old)]
 
 
+class Asked(NamedTuple):
+    """A new quorum to which operators have asked to move the generation `gid`."""
+
+    gid: bytes
+    new: list
+    threshold: int
+
+
 class RoomCall(NamedTuple):
     """One party's request for a reshare. `ask` is the function for its role, and `fields` are the other arguments."""
 
@@ -68,7 +76,7 @@ def create_keys(world, *, holders, threshold=2, scheme="ed25519", keys=1, strang
     world.truth.strangers |= set(strangers)
     world.end_peerings()
     for _ in range(keys):
-        parties, room = [_new_party(world, name, scheme) for name in holders], vertex.room(len(holders))
+        parties, room = [new_party(world, name, scheme) for name in holders], vertex.room(len(holders))
         for party in parties:
             world.enter(party.name)
             others = [each.keygen_id for each in parties if each is not party]
@@ -84,7 +92,7 @@ def create_keys(world, *, holders, threshold=2, scheme="ed25519", keys=1, strang
         world.machines.backups[name] = world.sites.copy_database(name)
 
 
-def _new_party(world, name, scheme):
+def new_party(world, name, scheme):
     world.enter(name)
     return world.sites.vertex.party(name, scheme)
 
@@ -110,7 +118,7 @@ def _change(world, key, to, absent):
     new = []
     for name in to:
         staying = next((party for party in holders if party.name == name and party not in new), None)
-        new.append(staying or _new_party(world, name.lower(), share.scheme))
+        new.append(staying or new_party(world, name.lower(), share.scheme))
     return Change(share, [party for party in holders if party in new or party.name not in absent], new)
 
 
@@ -131,6 +139,7 @@ def reshare(world, *, to, threshold=2, keys=1, absent="", deletions=0, late=""):
 
 def _call(world, change, threshold, deletions=0, late=""):
     room, quorum = world.sites.vertex.room(len(change.parties)), new_quorum(change.new, threshold)
+    world.machines.asked.append(Asked(bytes(change.share.gid), change.new, threshold))
     for party in change.parties:
         if party not in change.old:
             call = RoomCall(party, room, joining_request, quorum | {"expected_pubkey": bytes(change.share.public_key)})
@@ -169,10 +178,10 @@ def cancel(world, *, at):
 
 
 @action
-def supersede(world, *, to, threshold=2, key=1, absent=""):
+def supersede(world, *, to, threshold=2, key=1, absent="", late=""):
     """Let the old holders' operators allow another attempt, and start it."""
     _allow_another(world, key, set(world.online) - set(absent))
-    reshare(world, to=to, threshold=threshold, keys=key, absent=absent)
+    reshare(world, to=to, threshold=threshold, keys=key, absent=absent, late=late)
 
 
 def _allow_another(world, key, names):
@@ -188,7 +197,7 @@ def repair(world, key, identities):
     _allow_another(world, key, {world.truth.vertex_of(identity) for identity in identities})
     share, holders = holders_of(world, key)
     if parties := [party for party in holders if party.identity in identities]:
-        _call(world, Change(share, parties, parties), 2)
+        _call(world, Change(share, parties, parties), share.threshold)
 
 
 @action
@@ -238,6 +247,10 @@ def move_through(world, *, at, to, threshold=2, keys=1, absent=""):
         return
     held_by = {party.name for party in found[0]} | set(absent)
     leaving, joining = sorted(held_by - set(to)), sorted(set(to) - held_by)
+    if not joining:  # otherwise the vertices choose the new parties, which the thief can't guess
+        staying = [party for party in found[0] if party.name in to]
+        world.enter(at)
+        world.machines.asked.append(Asked(bytes(own[0].share.gid), staying, threshold))
     asked, caller = [], plans.Requester("operator:ann")
     with world.process(at), suppress(*REFUSALS):
         shares, away = [party.share for party in own], list(absent)

@@ -55,9 +55,9 @@ class Simulator:
             world.install()
             checkpoints[()] = Checkpoint(world)
 
-    def run_seed(self, seed, *, drops_reports=None):
+    def run_seed(self, seed, *, drops_reports=None, has_thief=None):
         """Play a seed's history: the opening and the trunk that it shares with its neighbours, and its own branch."""
-        trunk = self._trunk(tuple(opening(seed, drops_reports)), seed // SEEDS_PER_TRUNK)
+        trunk = self._trunk(tuple(opening(seed, drops_reports, has_thief)), seed // SEEDS_PER_TRUNK)
         return self.play(trunk, lambda: Generator(self.world, seed, trunk), shared=len(trunk), ending=ending_of(seed))
 
     def _trunk(self, first, number):
@@ -67,17 +67,18 @@ class Simulator:
             length = len(played)
             for each in self._keeping_time(Generator(self.world, number, first, is_trunk=True)):
                 self._play_step(each, played)
-                length = len(played) if has_stake(self.world.truth) or self.world.truth.violations else length
+                truth = self.world.truth
+                length = len(played) if has_stake(truth) or truth.violations or truth.thief else length
             if length == len(played):
                 self._checkpoints[tuple(played)] = Checkpoint(self.world)
             self._trunks[first, number] = played[:length]
         return self._trunks[first, number]
 
     def play_script(self, text, ending=Ending.FULL):
-        """Play a history in text form. Scripts share their steps up to the first request for a reshare."""
+        """Play a history in text form. Scripts share their steps up to a theft or a request for a reshare."""
         steps = parse(text)
-        shared = next((number for number, each in enumerate(steps, 1) if "to" in dict(each.arguments)), 1)
-        return self.play(steps, shared=shared, ending=ending)
+        ends = (number for number, each in enumerate(steps, 1) if each.name == "steal" or "to" in dict(each.arguments))
+        return self.play(steps, shared=next(ends, 1), ending=ending)
 
     def play(self, steps, more=tuple, *, shared=1, until=None, ending=Ending.FULL):
         """Play these steps and those of `more()`, and then the ending. Stop early at the violation `until`.
@@ -92,7 +93,7 @@ class Simulator:
                 found_at = dict.fromkeys(truth.violations, len(played)) | found_at
                 if until in found_at:
                     return Outcome(played, truth.violations, found_at, truth.excuses, truth.rescues)
-        if ending != Ending.NONE:
+        if ending != Ending.NONE and not truth.has_forgeries:  # only an agreement would end their hold
             self._end(ending)
         found_at = dict.fromkeys(truth.violations, len(played)) | found_at
         return Outcome(played, truth.violations, found_at, truth.excuses, truth.rescues)
@@ -151,6 +152,8 @@ class Simulator:
     def _end(self, ending):
         world = self.world
         world.random.seed("the end")
+        if world.truth.has_lies:
+            ending = Ending.SIGNATURE  # a reshare with a seat of the thief may need a rejection that no page advises
         recovery.end_faults(world)
         recovery.check_recovery(world)
         for key in range(1, len(world.truth.keys) + 1) if ending == Ending.FULL else ():
@@ -220,6 +223,8 @@ class Summary:
         names = ("abort", "discard", "erase")
         totals = {name: sum(n for each, n in world.transitions.items() if each.startswith(name)) for name in names}
         yield "{abort} votes to abort, {discard} discards, {erase} erasures".format(**totals)
+        yield f"The thief tried: {_counted(world.attacks)}"
+        yield f"The thief decrypted: {_counted(world.loot)}"
         unreached = [transition.name for transition in TABLE if not world.transitions[transition.name]]
         yield f"Transitions never reached: {', '.join(unreached) or 'none'}"
         unused = [kind for kind in (*OFFERS, "cancel", "restore_shares", "delete_share") if not world.reached[kind]]
@@ -227,3 +232,7 @@ class Summary:
         yield f"Effects never checked: {', '.join(each for each in Effect if not world.effects[each]) or 'none'}"
         for signature, seeds in self.seeds.items():
             yield f"VIOLATION in {len(seeds)} histories: {signature} (seeds {', '.join(map(str, seeds[:8]))})"
+
+
+def _counted(counter):
+    return ", ".join(f"{number} {name}" for name, number in sorted(counter.items())) or "nothing"

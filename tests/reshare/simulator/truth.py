@@ -17,6 +17,7 @@ from keys.shares.storage import share_aad
 from keystore import keystore
 from mpc.shares import Share
 from tests.reshare.simulator.evidence import Evidence
+from tests.reshare.simulator.secrecy import Thief
 
 
 @dataclass
@@ -32,6 +33,7 @@ class StoredShare:
     parties: tuple
     key_file: Path
     content: bytes = field(repr=False)
+    encoded: bytes = field(repr=False)  # the share itself, for the thief
     journal_file: Path
     identity_file: Path | None
     pair_files: list
@@ -53,6 +55,7 @@ class Attempt:
 
     rid: bytes
     gid: bytes
+    k: int
     old: tuple
     needed: int  # confirmations
     began_at: float
@@ -106,6 +109,7 @@ class Truth:
     cancelled: dict = field(default_factory=dict)  # by room, the vertex that has cancelled its request
     restored: set = field(default_factory=set)  # the vertices whose database or shares were restored
     evidence: Evidence = field(default_factory=Evidence)
+    thief: Thief | None = None
     violations: dict = field(default_factory=dict)  # the details by signature
     excuses: list = field(default_factory=list)
     rescues: int = 0  # of keys that could sign in no other way
@@ -118,6 +122,15 @@ class Truth:
             self.violate(signature, f"key {self.keys.index(share.public_key) + 1}")
         else:
             self.excuses.append(excuse)
+
+    @property
+    def has_forgeries(self):
+        return bool(self.thief and self.thief.forged)
+
+    @property
+    def has_lies(self):
+        """Whether the thief has signed anything in a party's name. Pages can then show more than the journals have."""
+        return self.has_forgeries or bool(self.thief and self.thief.seats)
 
     def see_restore(self, name):
         """Record that a vertex was restored, which has lost its operators' orders."""
@@ -199,6 +212,7 @@ class Truth:
             parties=share.identities,
             key_file=keys / entry["data_key"],
             content=(keys / entry["data_key"]).read_bytes(),
+            encoded=share.encode(),
             journal_file=file,
             identity_file=keys / identity if identity else None,
             pair_files=[keys / pair["data_key"] for pair in entry["pairs"]],

@@ -11,15 +11,17 @@ from tests.reshare.simulator.truth import Attempt
 def see_attempts(truth, described):
     """Record the parameters of the attempts that a vertex is working on."""
     for each in described:
-        attempt = truth.attempts.setdefault(each.rid, Attempt(each.rid, each.gid, each.old, each.d, truth.time))
+        attempt = truth.attempts.setdefault(each.rid, Attempt(each.rid, each.gid, each.k, each.old, each.d, truth.time))
         attempt.digest = attempt.digest or each.digest
 
 
 def see_journal(truth, party, gid):
     """Record and judge what is new in a party's acceptor record at the current vertex."""
     record = acceptor_record.read(party, gid)
+    # The victim's journal adopts the receipts that the thief has signed for it, but they stay forgeries.
+    adopted = truth.thief.forged if record.restored and truth.thief and party == truth.thief.victim else ()
     for receipt in sorted(record.issued, key=repr):
-        if (attempt := truth.attempts.get(receipt.rid)) is None:
+        if (attempt := truth.attempts.get(receipt.rid)) is None or (receipt.rid, receipt.kind) in adopted:
             continue
         steps = {"STORED": attempt.stored, "FAILED": attempt.failed}
         steps |= {"dealing": attempt.dealers, "carrying": attempt.carriers}
@@ -28,7 +30,7 @@ def see_journal(truth, party, gid):
         if receipt.kind in ("CONFIRMED", "ABORTED") and (party, receipt.kind) not in attempt.votes:
             _see_vote(truth, attempt, party, str(receipt.kind), is_automatic=bool(record.accepted or record.deleted))
     attempt = truth.attempts.get(record.accepted.rid) if record.accepted else None
-    if attempt is not None and party not in attempt.accepts:
+    if attempt is not None and party not in attempt.accepts and (attempt.rid, "DELETED") not in adopted:
         attempt.accepts[party] = judge_accept(truth, attempt, party)
 
 

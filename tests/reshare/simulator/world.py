@@ -25,6 +25,7 @@ from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
 from keystore.directory import Directory
 from keystore.files import FileKeys
+from mpc import hello
 from node import jobs
 from node.news import handle_news
 from peers import delivery
@@ -38,11 +39,12 @@ from tests.audit.console import PASSWORD
 from tests.conftest import empty_tables
 from tests.life import RELAY, Killed
 from tests.reshare.ledger.sites import NAMES
-from tests.reshare.simulator import evidence, votes
+from tests.reshare.simulator import evidence, secrecy, votes
 from tests.reshare.simulator.checkpoints import clear_vertex
 from tests.reshare.simulator.clocks import TICK, Clock, install_clock
 from tests.reshare.simulator.destruction import judging_destruction
 from tests.reshare.simulator.network import Network, bodies_in
+from tests.reshare.simulator.seats import play_seats
 from tests.reshare.simulator.truth import Truth
 from vertex import liveness
 from vertex.celery import app
@@ -80,6 +82,7 @@ class Machines:
     places: dict = field(default_factory=dict)  # how many keys a move or bulk deletion confirms at once
     tasks: dict = field(default_factory=lambda: defaultdict(list))  # each is (due time, name, arguments)
     late: list = field(default_factory=list)  # the requests for a reshare that users have yet to send
+    asked: list = field(default_factory=list)  # the new quorums that operators have asked for
     rescued: dict = field(default_factory=dict)  # the files of rescue backups, by gid and party
     backups: dict = field(default_factory=dict)  # of the databases
     exports: dict = field(default_factory=dict)  # the backup and the scheme of a share, by party and gid
@@ -112,6 +115,7 @@ class World:
         self.sites, self.machines, self.truth, self.clock = sites, Machines(), Truth(), Clock()
         self.folder, self.random, self.touched = folder, SeededBytes(), set()
         self.transitions, self.reached, self.effects = Counter(), Counter(), Counter()  # `reached` has actions
+        self.attacks, self.loot = Counter(), Counter()  # what the thief has tried, and what it has decrypted
         self._usual_places, self._is_locked_out = moves.AT_ONCE, False
         self.network = sites.vertex.relay = Network(self._see_posted, self._see_read)
         self._installed, sites.keystores = sites.keystores, {name: str(folder / name) for name in NAMES}
@@ -166,8 +170,9 @@ class World:
         self._find_letterboxes()
         self.restart(name, is_restored=True)
 
-    def _see_posted(self, body):
+    def _see_posted(self, room, body):
         evidence.see_posted(self.truth, body)
+        secrecy.see_posted(self, room, body)
 
     def _see_read(self, body):
         evidence.see_read(self.truth, body)
@@ -175,6 +180,7 @@ class World:
     def _patch(self, monkeypatch):
         destroy, run_step = FileKeys.destroy, StepRunner.run_step
         write_letter, handle_letter = Channel.write, delivery._handle
+        make_ephemeral = hello.crypto_scalarmult_base
 
         def judged_destroy(keys, ref):
             with judging_destruction(self.truth, ref):
@@ -192,7 +198,7 @@ class World:
 
         def watched_write(channel, content, *, now):
             for body in bodies_in(content):
-                self._see_posted(body)
+                evidence.see_posted(self.truth, body)
             return write_letter(channel, content, now=now)
 
         def watched_handle(received):
@@ -200,6 +206,12 @@ class World:
             for body in bodies_in(received.content):
                 self._see_read(body)
             handle_letter(received)
+
+        def watched_ephemeral(secret):
+            public, thief = make_ephemeral(secret), self.truth.thief
+            if thief is not None and thief.holder == settings.VERTEX_NAME:
+                thief.ephemerals[public] = secret
+            return public
 
         def send_task(name, args=(), countdown=0, **options):
             task = (self.truth.time + countdown if countdown else 0, name, list(args))
@@ -211,6 +223,7 @@ class World:
         monkeypatch.setattr(StepRunner, "run_step", watched_step)
         monkeypatch.setattr(Channel, "write", watched_write)
         monkeypatch.setattr(delivery, "_handle", watched_handle)
+        monkeypatch.setattr(hello, "crypto_scalarmult_base", watched_ephemeral)
         monkeypatch.setattr(app, "send_task", send_task)
         monkeypatch.setattr(moves, "AT_ONCE", moves.AT_ONCE)
         monkeypatch.setattr("os.urandom", self.random.read)
@@ -289,9 +302,9 @@ class World:
         self.truth.violate(f"{type(error).__name__} in {place}", "".join(traceback.format_exception(error)))
 
     def settle(self):
-        """Run the vertices that are online until none has work left."""
+        """Run the vertices that are online, and the thief, until none has work left."""
         for _ in range(MAX_ROUNDS):
-            if not [name for name in NAMES if self._work(name)]:
+            if not [name for name in NAMES if self._work(name)] and not play_seats(self):
                 return
         self.truth.violate("the vertices never come to rest", dict(self.machines.tasks))
         self.machines.tasks.clear()
