@@ -9,6 +9,7 @@ because no digest reveals a receipt that is stored but not applied. That also sy
 joined twice, which a reshare couldn't do without risking a deadlock.
 """
 
+import math
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -20,7 +21,7 @@ from uuid import UUID, uuid4
 import msgspec
 from celery import shared_task
 from django.conf import settings
-from django.db.models import F, QuerySet
+from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Least, Now
 
 from audit.holdings import standing, take_due
@@ -46,7 +47,8 @@ from vertex.liveness import reconciled
 from vertex.scheduling import claim_due
 
 _AT_ONCE = 40  # holdings of one sweep
-_BEHIND = 5  # sessions with news, from which holdings wait
+_MANY, _REST, _LONGEST_REST = 10, 9, 120.0  # generations, a factor and seconds: see `backlog_task`
+_BEHIND = 4  # sessions with news, from which the comparisons of peers are ignored
 _LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
 _LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once more
 _LEFT_TO_ROOM = timedelta(minutes=10)  # how long a reshare counts as new
@@ -55,20 +57,44 @@ _A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a dig
 
 def sweep(*, has_peers: bool = True) -> None:
     """Have a worker check the holdings and kits that are due. Kits stay due until there is a peer."""
-    if _are_workers_behind():
+    if redis_commands.send(("EXISTS", _resting()))[0]:
         return
     holdings = take_due(_AT_ONCE, later=_being_reshared())
-    if due := sorted({*holdings, *(_take_due_kits(_AT_ONCE) if has_peers else ())}):
-        enqueue(ledger_task, [(str(key_id), gid.hex()) for key_id, gid in due])
+    due = sorted({*holdings, *(_take_due_kits(_AT_ONCE) if has_peers else ())})
+    generations = [(str(key_id), gid.hex()) for key_id, gid in due]
+    if len(generations) >= _MANY:
+        _rest(_LONGEST_REST)  # in case the task is lost
+        enqueue(backlog_task, generations)
+    elif generations:
+        enqueue(ledger_task, generations)
+
+
+@shared_task(name="peers.ledger_backlog")
+def backlog_task(generations: list[tuple[str, str]]) -> None:
+    """Compare many generations, and then let the sweep rest for a multiple of the time that this took.
+
+    When a large move's deadline passes, all its holdings fall due. Comparing them at full speed would keep slow workers
+    from the proofs that end them.
+    """
+    began = time.monotonic()
+    try:
+        ledger_task(generations)
+    finally:
+        _rest(min(_REST * (time.monotonic() - began), _LONGEST_REST))
+
+
+def _resting() -> str:
+    return f"{settings.VERTEX_NAME}:ledger:resting"
+
+
+def _rest(seconds: float) -> None:
+    redis_commands.send(("SET", _resting(), 1, "PX", math.ceil(1000 * seconds)))
 
 
 def _are_workers_behind() -> bool:
-    """Return whether several rooms have news that no worker has handled yet.
-
-    When a large move's deadline passes, all its holdings fall due. Comparing them would keep slow workers from the
-    proofs that end them.
-    """
-    with_news = ProtocolSession.objects.filter(finished_at=None, state="settling", woken=True, poll_at=None)
+    """Return whether several rooms have news that no worker has handled yet."""
+    unhandled = Q(woken=True) | Q(lease_until__gt=Now())
+    with_news = ProtocolSession.objects.filter(unhandled, finished_at=None, state="settling", poll_at=None)
     return with_news[:_BEHIND].count() == _BEHIND
 
 
@@ -152,7 +178,9 @@ def _name_holders(account: GenerationEvidence, holders: Mapping[bytes, str | Non
 
 
 def answer(received: ReceivedLetter, letter: WhichParties) -> None:
-    """Handle the letter with which a peer begins an exchange."""
+    """Handle the letter with which a peer begins an exchange. A mere comparison can wait for the peer's next letter."""
+    if letter.ledger and not (letter.possession or letter.without_room) and _are_workers_behind():
+        return
     first = LedgerEvidence(0, letter.ledger, drill_days=letter.drill_days, attempts=letter.attempts)
     compare(received, first, letter.possession, letter.without_room)
 

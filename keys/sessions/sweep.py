@@ -13,6 +13,7 @@ from keys.models import ProtocolSession
 from keys.sessions.attendance import missing_parties_error
 from keys.sessions.dispatch import PROTOCOL, backlog
 from keys.sessions.handler import is_replayed, queue_of
+from keys.sessions.poll_pacing import PollPacing
 from keys.sessions.rooms import rejoin
 from keys.sessions.services import (
     UNSTARTED,
@@ -28,9 +29,7 @@ from vertex.errors import ApiError
 log = structlog.get_logger()
 State = ProtocolSession.State
 AT_ONCE = 200  # maximum number of begun sessions that one sweep continues
-# Polls of settling sessions fill the workers' queue only up to this length. On slow workers, hundreds of them would
-# delay the sessions that have news until their proofs of possession have expired.
-POLLS_UP_TO = 30
+_pacing = PollPacing()
 
 
 def _end_overdue_sessions() -> int:
@@ -50,17 +49,9 @@ def _end_overdue_sessions() -> int:
 
 
 def _without_surplus_polls(sessions: list[ProtocolSession]) -> list[ProtocolSession]:
-    """Leave out the settling sessions for which the workers have no time. They stay due, and one always passes.
-
-    A woken session counts like a poll, because its task is probably still queued. It is only known to be lost if no
-    worker runs any such session.
-    """
+    """Leave out the settling sessions for which the workers have no time."""
     polls = [each for each in sessions if each.state == State.SETTLING and each.lease_until is None]
-    if len(polls) < 2:
-        return sessions
-    settling = ProtocolSession.objects.filter(finished_at=None, state=State.SETTLING)
-    queued = settling.filter(woken=True).count() if settling.filter(lease_until__gt=Now()).exists() else 0
-    surplus = set(polls[max(1, POLLS_UP_TO - queued) :])
+    surplus = set(polls).difference(_pacing.select(polls))
     return [session for session in sessions if session not in surplus]
 
 

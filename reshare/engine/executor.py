@@ -29,6 +29,7 @@ from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
 from reshare.engine.unsigned_receipts import new_holders_vertices, rests_on_unsigned
 from reshare.evidence import acceptor_record, certificates
+from reshare.orders.wake import wake_worker
 from reshare.rule.steps import Database, Journal, Send
 from reshare.rule.table import EnabledTransition, enabled
 from vertex.requests import bound_request_id, request_id
@@ -42,18 +43,20 @@ class _KeyProgress:
 
     share: tuple[bytes, bytes]
     results: Results
+    posted_by_caller: bytes
     request: str = field(default_factory=request_id)
     done: set[Any] = field(init=False)
     snapshot: Snapshot = field(init=False)
     signers: dict[bytes, str] = field(default_factory=dict)  # the last result of `new_holders_vertices`
 
 
-def advance(identity: bytes, gid: bytes, *, results: Results | None = None) -> Snapshot:
+def advance(identity: bytes, gid: bytes, *, results: Results | None = None, posted_by_caller: bytes = b"") -> Snapshot:
     """Perform every step that the commit rule permits now, for one party and one generation of shares (`gid`).
 
     Return the snapshot after the last step. `results` has the results of protocols that have just ended, by `rid`.
+    `posted_by_caller` is the attempt whose `messages` the caller will post, so that its session need not be woken.
     """
-    key = _KeyProgress((identity, gid), results or {})
+    key = _KeyProgress((identity, gid), results or {}, posted_by_caller)
     if not together(_advance_free, key):
         step_aside()
         with exclusively(identity, gid):
@@ -85,7 +88,9 @@ def _advance(keys: list[_KeyProgress]) -> None:
         for key in keys:
             with bound_request_id(key.request):
                 mark_holds(key.snapshot)
-                exchange_proofs(key.snapshot)
+                for row in exchange_proofs(key.snapshot):
+                    if row.rid != key.posted_by_caller:
+                        wake_worker(row)
         waiting = []
         with one_commit(keys):
             for key in keys:

@@ -13,7 +13,7 @@ from reshare.orders.wake import wake_worker
 from reshare.possession.status import FRESH
 from reshare.possession.topics import Topic
 
-AT_ONCE = 20  # in each lane
+AT_ONCE = 4  # in each lane
 
 
 def take_turn(topic: Topic, lane: str, now: datetime) -> bool:

@@ -11,7 +11,6 @@ from reshare.engine.answers import answer_challenges, due_among
 from reshare.engine.outside_room import outside_parties, tell_peers
 from reshare.engine.snapshot import Snapshot
 from reshare.models import ProofChallenge, Reshare, ShareReport
-from reshare.orders.wake import wake_worker
 from reshare.possession import reports
 from reshare.possession.expiry import expire_hello, expire_override, expire_proofs, expire_waivers
 from reshare.possession.status import ShareCheck, records_of_new
@@ -22,10 +21,11 @@ from reshare.rule.view import completed, given_up
 MAX_POSTED = 200  # the challenges by letter of one party that this party posts, so that it can't fill the room
 
 
-def exchange_proofs(snapshot: Snapshot) -> None:
+def exchange_proofs(snapshot: Snapshot) -> list[Reshare]:
     """Exchange the proofs of both generations. Call this outside of transactions.
 
-    This updates the snapshot's holders, and puts what each attempt's room must have into `snapshot.messages`.
+    This updates the snapshot's holders, and puts what each attempt's room must have into `snapshot.messages`. Return
+    the attempts whose sessions have new ones to post.
     """
     is_asked = False
     for rid, row in snapshot.rows.items():
@@ -34,6 +34,7 @@ def exchange_proofs(snapshot: Snapshot) -> None:
             is_asked |= _exchange_new(row, snapshot)
     if not completed(snapshot.view):
         _exchange_old(snapshot, is_asked=is_asked)
+    return [row for rid, row in snapshot.rows.items() if rid in snapshot.unposted]
 
 
 def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
@@ -146,11 +147,11 @@ def _for_room(own: ProofChallenge | None, others: Iterable[ProofChallenge]) -> I
 def _send(
     topic: Topic, snapshot: Snapshot, messages: list[bytes], due: list[ProofChallenge], *, has_news: bool
 ) -> None:
-    """Queue these messages for the topic's rooms. If there are new ones, have workers post them and write letters."""
+    """Queue these messages for the topic's rooms. If there are new ones, have workers write letters."""
     for row in topic.rows:
         snapshot.messages.setdefault(bytes(row.rid or b""), []).extend(messages)
         if has_news and row.session_id is not None and row.ended_at is None:
-            wake_worker(row)  # this worker may be running another attempt's session
+            snapshot.unposted.add(bytes(row.rid or b""))
     has_outsiders = any(outside_parties(row) & topic.holders for row in topic.rows if row.ended_at is None)
     if has_news and (not topic.has_room or has_outsiders or any(challenge.letters for challenge in due)):
         tell_peers(topic.identity.id, topic.old_gid)

@@ -66,6 +66,7 @@ class Snapshot:
     old_quorums: dict[bytes, OldQuorum] = field(default_factory=dict)
     held_aborts: Mapping[bytes, Sequence[EnabledTransition]] = field(default_factory=dict)  # votes and discards
     messages: dict[bytes, list[bytes]] = field(default_factory=dict)  # for the room, once `advance` has ended
+    unposted: set[bytes] = field(default_factory=set)  # the attempts with new `messages`
 
     def quorum(self, rid: bytes, *, is_old: bool) -> Quorum:
         """Return the old or the new quorum of an attempt."""

@@ -334,11 +334,12 @@ class ReshareHandler(ReplayedHandler):
 
     def advance(self, session: ProtocolSession) -> bool:
         row = _known_row(session)
-        snapshot = advance(bytes(session.share.identity.public), bytes(row.gid or b""))
-        known = snapshot.rows.get(bytes(row.rid or b""))
+        rid = bytes(row.rid or b"")
+        snapshot = advance(bytes(session.share.identity.public), bytes(row.gid or b""), posted_by_caller=rid)
+        known = snapshot.rows.get(rid)
         if known is not None:
             session.awaited = missing_receipts(attempt_of(known), snapshot.view)
-            rid, is_aged = bytes(row.rid or b""), known.hello_at is None or snapshot.now > known.hello_at + FRESH
+            is_aged = known.hello_at is None or snapshot.now > known.hello_at + FRESH
             awaits_operator = known.moved_id is None and awaits_decision(known, snapshot.view)
             is_idle = known.state == State.ABORTED or (is_aged and known.state == State.VOTING)
             session.parks_at_once = awaits_operator or is_idle or rid in snapshot.held or rid in snapshot.held_aborts

@@ -7,7 +7,7 @@ import pytest
 from django.db.models.functions import Now
 
 from keys.models import ProtocolSession
-from keys.sessions import dispatch, sweep, turns
+from keys.sessions import dispatch, poll_pacing, sweep, turns
 from keys.sessions.turns import Turns
 from keys.tasks import keygen_task
 from vertex import liveness
@@ -65,12 +65,17 @@ def test_sweep_adds_no_tasks_to_a_queue_that_no_worker_takes(keygens, monkeypatc
     assert dispatch.backlog() == sweep.AT_ONCE
 
 
-@pytest.mark.parametrize(("limit", "woken"), [(2, 2), (1, 1), (0, 1)])
-def test_sweep_polls_only_as_many_settling_sessions_as_workers_have_time_for(keygens, monkeypatch, limit, woken):
-    monkeypatch.setattr(sweep, "POLLS_UP_TO", limit)
-    keygens.update(state="settling", woken=False, poll_at=Now())
-    sweep.sweep()
-    assert keygens.filter(woken=True).count() == woken
+def test_sweep_polls_only_as_many_settling_sessions_as_workers_have_time_for(keygens, monkeypatch):
+    monkeypatch.setattr(poll_pacing, "FEWEST", 1)
+    monkeypatch.setattr(sweep, "_pacing", poll_pacing.PollPacing())
+
+    def woken_by_sweep(*, has_caught_up):
+        if has_caught_up:
+            keygens.update(state="settling", woken=False, poll_at=Now())
+        sweep.sweep()
+        return keygens.filter(woken=True).count()
+
+    assert [woken_by_sweep(has_caught_up=each) for each in (True, False, True, True)] == [1, 1, 1, 2]
 
 
 def test_reserved_threads_run_no_session_and_waiting_sessions_are_queued_again(vertex, monkeypatch):

@@ -53,6 +53,7 @@ TASKS = (
     "reshare.delete",
     "reshare.journal_kit",
     "peers.ledger",
+    "peers.ledger_backlog",
     "peers.erasure_claims",
 )
 

@@ -3,6 +3,7 @@
 from datetime import timedelta
 from types import SimpleNamespace
 from unittest.mock import Mock
+from uuid import uuid4
 
 import pytest
 from django.db.models.functions import Now
@@ -13,7 +14,7 @@ from keys.models import ProtocolSession
 from keys.receipts import receipts
 from keys.shares.identities import identity_open
 from peers import ledger
-from peers.letters.kinds import LedgerEvidence
+from peers.letters.kinds import LedgerEvidence, WhichParties
 from peers.models import Peer
 from reshare.ledger.entries import accounts_of
 from reshare.models import Reshare
@@ -105,17 +106,35 @@ def test_letters_reveal_nothing_to_an_outsider_and_no_open_reshare_to_an_older_r
     assert answers_to("b") == []
 
 
-def test_holdings_wait_while_workers_are_behind_with_their_rooms(sites, monkeypatch):
+def test_comparison_is_ignored_while_workers_are_behind_with_their_rooms(sites, monkeypatch):
     monkeypatch.setattr(ledger, "_BEHIND", 1)
     sites.generate("ab")
+    gid = sites.at("a").share.gid.hex()
     sites.deal("ab")
     sites.become("a")
-    for is_behind in (True, False):
+    for is_behind, without_room, is_answered in ((True, [], False), (True, [gid], True), (False, [], True)):
         ProtocolSession.objects.filter(kind="reshare").update(woken=is_behind, poll_at=None)
+        received = Mock(peer=Peer.objects.get(name="b"))
+        ledger.answer(received, WhichParties(uuid4(), {}, ledger={gid: "other"}, without_room=without_room))
+        assert received.answer.called == is_answered
+
+
+def test_sweep_rests_while_a_backlog_is_compared(sites, monkeypatch):
+    monkeypatch.setattr(ledger, "_MANY", 1)
+    monkeypatch.setattr(ledger, "_REST", 1e-9)
+    sites.generate("ab")
+    sites.back_up("a")
+
+    def swept():
         Holding.objects.update(due_at=Now())
-        sites.vertex.tasks.clear()
         ledger.sweep()
-        assert bool(sites.vertex.tasks) != is_behind
+        return [name for name, _ in sites.vertex.tasks]
+
+    sites.vertex.tasks.clear()
+    assert swept() == swept() == ["peers.ledger_backlog"]
+    sites.run_tasks()
+    assert swept() == ["peers.ledger_backlog"]
+    sites.run_tasks()
 
 
 def test_generation_is_left_to_its_room_while_a_worker_runs_its_new_reshare(sites, monkeypatch):

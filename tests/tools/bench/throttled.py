@@ -1,6 +1,6 @@
 """A move on workers that get at most a tenth of a core each, against the same move at full speed.
 
-All workers are stopped for 0.9 s of each second, and share the cores for the rest. The same 2-of-3 ECDSA keys move
+Each worker is stopped for 0.9 s of each second, and they run one after the other. The same 2-of-3 ECDSA keys move
 there and back, at full speed before and after the throttled move. CPU time covers all processes, less their idle load.
 """
 
@@ -23,7 +23,7 @@ from tests.tools.bench.figures import Figure, say
 
 PARTIES = 4
 KEYS = 50
-STOPPED, RUNNING = 0.9, 0.1  # seconds
+PERIOD, RUNNING = 1.0, 0.1  # seconds
 COUNTED_AFTER = 6.0  # seconds after which the workers have published their metrics
 RUNS_BAR, CPU_BAR = 1.2, 1.3
 _RUNS = re.compile(r'^vertex_phase_seconds_count\{kind="reshare",phase="compute"\} (\S+)', re.MULTILINE)
@@ -75,15 +75,22 @@ def throttled(vertices: Sequence[Vertex]) -> Iterator[None]:
     """Stop and continue the workers of these vertices in turns during the block."""
     workers = [vertex.children[WORKER] for vertex in vertices]
 
-    def stop_briefly() -> None:
-        for worker in workers:
-            worker.send(signal.SIGSTOP)
-        time.sleep(STOPPED)
+    def run_each_briefly() -> None:
+        """Only one runs at a time, so that each gets a whole core for its turn."""
         for worker in workers:
             worker.send(signal.SIGCONT)
+            time.sleep(RUNNING)
+            worker.send(signal.SIGSTOP)
+        time.sleep(max(0, PERIOD - RUNNING * len(workers)))
 
-    with steadily(stop_briefly, pause=RUNNING):
-        yield
+    try:
+        for worker in workers:
+            worker.send(signal.SIGSTOP)
+        with steadily(run_each_briefly, pause=0.001):
+            yield
+    finally:
+        for worker in workers:
+            worker.send(signal.SIGCONT)
 
 
 def _usage(vertices: Sequence[Vertex]) -> Usage:
