@@ -143,6 +143,8 @@ def holders_of(
     for party in quorum.parties:
         report = reports.get(party) or ShareReport()
         loss = _loss_of(quorum, party, report, erased, recorded, now, is_checked=party in checks)
+        if party in stored and party == bytes(row.identity.public) and row.new_share_id is None:
+            loss = Loss.MISSING  # it has stored that share at its earlier vertex, and was restored from a backup
         since = {Loss.MISSING: report.missing_at, Loss.RECORDED: recorded.get(party)}.get(loss) if loss else None
         proved_at = report.proved_at or (row.hello_at if party in stored and report.missing_at is None else None)
         holders.append(_holder(quorum, party, report, loss, since, proved_at, waived.get(party.hex()), now))

@@ -223,10 +223,24 @@ HISTORIES = {
         restore_database at=b
         lose at=b share=old
     """,
+    "a_restored_holder_can_waive_its_own_lost_new_share": """
+        create_keys holders=ab
+        back_up_shares at=a
+        reshare to=abd
+        restore_shares at=a
+        carry_file at=b to=a
+        approve at=a what=agree
+        approve at=a what=deletion
+        wait seconds=20
+        approve at=a what=waive
+        wait seconds=20
+        expect confirmed=ab
+    """,
 }
 # The histories that run in CI, with the shortest ending that shows their fault. The others take several seconds each,
 # and either check no guard or have a shorter history in test_guards.py or a direct test in tests/reshare/possession.
 IN_CI = {
+    "a_restored_holder_can_waive_its_own_lost_new_share": Ending.NONE,
     "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost": Ending.NONE,
     "a_response_ends_the_waiver_for_all_keys": Ending.NONE,
     "a_stopped_vertex_casts_no_confirmation": Ending.SIGNATURE,
