@@ -4,9 +4,11 @@ from collections.abc import Iterable
 from typing import Any
 from uuid import UUID
 
+from django.db import IntegrityError
 from django.db.models import Model
 
 from keys.models import ApiUser, KeyShare, PartyIdentity
+from mpc.errors import Abort
 from reshare.models import Reshare
 from vertex.postgres.rows import attach, fetch, fetch_each, select, update
 
@@ -28,8 +30,14 @@ def attempt_of_session(session_id: UUID) -> tuple[Reshare, ApiUser]:
 
 
 def begin_attempt(row_id: UUID, fields: dict[str, Any]) -> bool:
-    """Set the fields of an attempt that begins. Return False, and set nothing, if the attempt has a `rid` already."""
-    return bool(update(Reshare, "id = %s AND rid IS NULL", [row_id], fields))
+    """Set the fields of an attempt that begins. Return False, and set nothing, if the attempt has a `rid` already.
+
+    Raise Abort if the party has another row of it, which another party's ABORTED has created.
+    """
+    try:
+        return bool(update(Reshare, "id = %s AND rid IS NULL", [row_id], fields))
+    except IntegrityError as error:
+        raise Abort("another party has already aborted this attempt") from error
 
 
 def store_digest(row_id: UUID, digest: bytes, *, new_gid: bytes, run: Reshare.Run) -> bool:
