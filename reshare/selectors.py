@@ -31,9 +31,9 @@ from reshare.models import Move, Reshare
 from reshare.orders import decisions
 from reshare.possession.old_quorum import loss_data
 from reshare.possession.selectors import held_step, holder_data, open_holders, open_old_quorum, vote_deadline
+from reshare.quorum_risks import QuorumRisk
 from reshare.rule.types import VOTES, Kind
 from reshare.status.observing import situation_of
-from reshare.status.quorum_risks import QuorumRisk
 from reshare.status.risks import ROLES, risks_of_reshare
 from reshare.status.situation import Situation
 from vertex.errors import ApiError

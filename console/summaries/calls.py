@@ -50,16 +50,16 @@ def _load_quorums(cases: Sequence[Case]) -> dict[str, dict[str, Any]]:
     wanted = [case for case in cases if case.statement.get("action") in _ABOUT_THE_QUORUM]
     keys = {case.subject: case.statement.get("key_id", "") for case in wanted}
     rows = KeyShare.objects.filter(id__in=uuids_in(keys.values())).values_list("id", "threshold", "parties")
-    quorums = {
+    quorums: dict[str, dict[str, Any]] = {
         str(key): {"threshold": threshold, "parties": keygen_ids(parties)}
         for key, threshold, parties in rows
         if parties
     }
     if asked := [keys[case.subject] for case in wanted if case.is_open and case.statement["action"] == "reshare"]:
         suspended = suspended_peers()
-        for key, present in own_facts(map(UUID, uuids_in(asked))).items():
-            if str(key) in quorums:
-                quorums[str(key)] |= {"policies": present["policies"], "suspended": suspended}
+        for share, present in own_facts(map(UUID, uuids_in(asked))).items():
+            if str(share) in quorums:
+                quorums[str(share)] |= {"policies": present["policies"], "suspended": suspended}
     return {subject: quorums[key] for subject, key in keys.items() if key in quorums}
 
 

@@ -29,8 +29,8 @@ from console.toolkit.wording.vertices import Vertices, known_digits
 from reshare.models import Move, MovedKey
 from reshare.orders.kept_backups import waiting_decision
 from reshare.orders.move_decision import CHANGED_KEYS
+from reshare.quorum_risks import Holder, Quorum, Standing, assess
 from reshare.services.move_keys import UNSIGNED
-from reshare.status.quorum_risks import Holder, Quorum, Standing, assess
 
 _QUORUMS = re.compile(r"(\d+) × (\d+) of (.*) → (\d+) of (.*)")
 _COMMA = re.compile(r", (?![^()]*\))")  # not one in a remark such as "(x, y)"

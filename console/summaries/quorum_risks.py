@@ -17,7 +17,7 @@ from console.toolkit.wording.policy_change import unchecked_warnings
 from keys.names import unverified_label
 from peers.plans.quorums import planned_risks
 from reshare.orders.move_decision import CHANGED_KEYS
-from reshare.status.quorum_risks import WORDS, QuorumRisk, RiskKind
+from reshare.quorum_risks import WORDS, QuorumRisk, RiskKind
 
 Statement = Mapping[str, Any]
 NO_RULES, OTHER_SIZE = "keys_without_rules", "keys_whose_quorum_changes_its_size"

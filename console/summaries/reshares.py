@@ -203,7 +203,7 @@ def order_summary(case: Case) -> Summary:
         text = format_html(
             "The old share of {} is said to be gone. It can then get a new one without a proof.", parties
         )
-        advice = "Ask that company whether this is true, because anyone with an old backup could claim it."
+        advice = "Anyone with its old backup could take its place, so it is safer if it joins as a new party."
         warnings.append(danger(text, advice))
     changes, ids = [quorum_change(old, new, loaded["thresholds"], names)], party_ids([*old, *new], names)
     replaces = ["two_faces", "restored", "unsigned", WITHOUT_SHARE]

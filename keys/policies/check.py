@@ -27,9 +27,8 @@ from keys.policies.external import NoServerApproval, ServerBusy, ask_server
 from keys.policies.request import Action, GuardedCall
 from keys.policies.rule_kind import SharedReason
 from keys.policies.signed_by import SignedBy, mark_unsigned, with_signers
-from keys.sessions.faults import AWAITS_OPERATORS
+from keys.sessions.faults import AWAITS_OPERATORS, ExplainedRefusal
 from vertex.error_codes import ErrorCode
-from vertex.errors import ApiError
 
 _BESIDE_CALL = ("asker", "request_signatures", "signed_by")  # a stored permit has these outside `asked`
 
@@ -73,11 +72,10 @@ class Permit:
         return cls(call, data["operators"], decided, data["heard"], servers)
 
 
-class Denied(ApiError):
+class Denied(ExplainedRefusal):
     """The error for a call that a policy refuses.
 
-    ``waits``: whether the decision `decision_id` is open, so that operators can still let the call pass. `cause` is
-    what the other parties in the call's room learn.
+    ``waits``: whether the decision `decision_id` is open, so that operators can still let the call pass.
     """
 
     def __init__(

@@ -11,6 +11,7 @@ from vertex.errors import ApiError
 TIMED_OUT, TOO_LATE = "timed_out", "too_late"
 CANCELLED = "cancelled"  # by this party's user or operator, before the room was full
 AWAITS_OPERATORS = "approval_required"  # this party's operators have not approved the reshare yet
+UNPROVED_SHARE = "a_party_did_not_prove_its_old_share"
 # The cause of a signature that has failed because a signer's hello doesn't offer the corrected multiplication.
 OLD_MULTIPLICATION = "old_multiplication_upgrade_all_signers"
 OLD_MULTIPLICATION_EXPLAINED = "a signer offers only the old multiplication protocol, and its vertex must upgrade"
@@ -53,8 +54,14 @@ class Attendance:
         return bool(self.missing or self.unknown)
 
 
-class CallMismatch(ApiError):
-    """The error for a call that can't join its room as stated. The other parties learn `cause`, and stop waiting."""
+class ExplainedRefusal(ApiError):
+    """The error for a call that this vertex refuses. The other parties learn `cause`, and stop waiting."""
+
+    cause: str
+
+
+class CallMismatch(ExplainedRefusal):
+    """The error for a call that can't join its room as stated."""
 
     def __init__(self, err_type: str, message: str, cause: str) -> None:
         super().__init__(err_type, f"{message}. {CORRECT_THE_CALLS}")

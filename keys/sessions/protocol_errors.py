@@ -3,7 +3,14 @@
 import re
 
 from keys.sessions.failure_notices import PartyFailed
-from keys.sessions.faults import OLD_MULTIPLICATION, HellosDiffer, NothingChanged, PartyFault, ProvenFault
+from keys.sessions.faults import (
+    OLD_MULTIPLICATION,
+    ExplainedRefusal,
+    HellosDiffer,
+    NothingChanged,
+    PartyFault,
+    ProvenFault,
+)
 from keys.sessions.message_log import RolledBack
 from keys.sessions.runner import RefusedInRoom, TimedOut
 from keys.shares.storage import ShareUnusable
@@ -79,7 +86,7 @@ def api_error(error: Exception) -> ApiError:
 
 def cause_of(error: Exception) -> str:
     """Return the code that the other parties get. It has no details, because policies are each company's own matter."""
-    if isinstance(error, TimedOut):
+    if isinstance(error, TimedOut | ExplainedRefusal):
         return error.cause
     if isinstance(error, ParameterMismatch):
         return f"{re.split('[^a-z_]', error.field)[0]}_differs"

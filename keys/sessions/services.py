@@ -16,7 +16,6 @@ from audit.peer_names import name_peers_in
 from keys import clock
 from keys.erasures.queries import record_erasure
 from keys.models import ApiUser, Erasure, ProtocolSession
-from keys.policies.check import Denied
 from keys.sessions import failover, lateness, queries
 from keys.sessions.attendance import missing_parties_error, refusal_error
 from keys.sessions.dispatch import dispatch
@@ -28,7 +27,7 @@ from keys.sessions.faults import (
     TIMED_OUT,
     TOO_LATE,
     Attendance,
-    CallMismatch,
+    ExplainedRefusal,
     WaitEnded,
 )
 from keys.sessions.handler import handler_of, is_replayed
@@ -68,7 +67,7 @@ def report_refusal(room: Room, user: ApiUser | None = None) -> Iterator[None]:
 
 
 def _refusal_code(error: ApiError) -> str:
-    return error.cause if isinstance(error, CallMismatch | Denied) else error.err_type
+    return error.cause if isinstance(error, ExplainedRefusal) else error.err_type
 
 
 def process_join_answer(session: ProtocolSession, joined: Joined) -> None:

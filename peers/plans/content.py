@@ -19,7 +19,7 @@ from mpc.sealing import is_public_key
 from peers.letters.fields import Hex32, Time
 from peers.letters.plan_kinds import MAX_KEYS, Vertices
 from peers.selectors import NAME
-from reshare.status.quorum_risks import old_needed
+from reshare.quorum_risks import old_needed
 
 LIFE = timedelta(days=7)  # the longest time in which operators can decide and attempts can begin
 MAX_PROOFS = 1_000  # keys times vertices of one plan, so that all party proofs fit into a letter

@@ -21,7 +21,7 @@ from peers.plans.state import Heard, changing
 from peers.plans.waking import wake
 from reshare.models import Move
 from reshare.orders.waiting import cancel_move
-from reshare.status.quorum_risks import old_needed
+from reshare.quorum_risks import old_needed
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 

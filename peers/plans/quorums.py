@@ -11,7 +11,7 @@ from keys.models import KeyShare
 from peers.plans.causes import IF_GONE
 from peers.plans.facts import keygen_id
 from peers.plans.members import Members
-from reshare.status.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
+from reshare.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
 from vertex.error_codes import ErrorCode
 from vertex.errors import ApiError
 

@@ -14,7 +14,7 @@ from reshare.models import BulkDeletionItem, Move, Reshare
 from reshare.orders import queries
 from reshare.possession.selectors import with_shares
 from reshare.possession.status import ShareHolder, holders_now
-from reshare.status.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
+from reshare.quorum_risks import Holder, Quorum, QuorumRisk, RiskKind, Standing, assess
 from reshare.status.risks import PartyChange, attendances, risks_of
 
 State = BulkDeletionItem.State

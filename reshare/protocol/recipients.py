@@ -8,11 +8,25 @@ from collections.abc import Collection, Sequence
 from django.conf import settings
 
 from audit import peer_names
-from keys.sessions.faults import SIGNS_ALONE, CallMismatch
+from keys.sessions.faults import SIGNS_ALONE, UNPROVED_SHARE, CallMismatch, ExplainedRefusal
 from mpc.attempt import HelloComplete
 from mpc.identity import encode_keygen_id
-from reshare.status.quorum_risks import Holder, Quorum, newly_signing_alone
-from vertex.errors import ApiError
+from reshare.quorum_risks import Holder, Quorum, newly_signing_alone
+
+
+class UnprovedShares(ExplainedRefusal):
+    """The error for a reshare in which these parties (32 bytes each) have not proved their old shares."""
+
+    cause = UNPROVED_SHARE
+
+    def __init__(self, parties: Collection[bytes]) -> None:
+        names = ", ".join(sorted(map(encode_keygen_id, parties)))
+        text = (
+            f"this vertex has not dealt, because {names} did not prove its old share. Someone may be using an old "
+            "backup of that party, so ask its operators. A holder that has lost its share must call create, and join "
+            "as a new party"
+        )
+        super().__init__("reshare_conflict", text)
 
 
 def refuse_lone_signer(old: Sequence[str], old_threshold: int, new: Sequence[str], new_threshold: int) -> None:
@@ -35,16 +49,6 @@ def refuse_lone_signer(old: Sequence[str], old_threshold: int, new: Sequence[str
 def check_recipients(hello: HelloComplete) -> None:
     """Raise ApiError if this party must not take part with the parties whose hellos it has received."""
     if hello.unproved:
-        raise _unproved(hello.unproved)
+        raise UnprovedShares(hello.unproved)
     old, new = ([party.hex() for party in parties] for parties in (hello.old_identities, hello.new_identities))
     refuse_lone_signer(old, hello.old_t, new, hello.new_t)
-
-
-def _unproved(parties: Collection[bytes]) -> ApiError:
-    names = ", ".join(sorted(map(encode_keygen_id, parties)))
-    text = (
-        f"this vertex has not dealt, because {names} did not prove its old share. Someone may be using an old backup "
-        "of that party, so ask its operators. A holder that has lost its share must call create, and join as a new "
-        "party. If an earlier reshare hangs, operators can instead supersede it on a page that names that holder"
-    )
-    return ApiError("reshare_conflict", text)

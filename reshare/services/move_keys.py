@@ -32,8 +32,8 @@ from reshare.orders.kept_backups import waiting_decision
 from reshare.orders.kits import NAMED_BY_DEALERS, kit_facts, verified_kits
 from reshare.orders.move_decision import MoveKeys
 from reshare.orders.moves import LIFE, own_facts
+from reshare.quorum_risks import Holder, Quorum, newly_signing_alone
 from reshare.services import queries
-from reshare.status.quorum_risks import Holder, Quorum, newly_signing_alone
 from vertex.errors import ApiError
 
 MAX_KEYS = 1_000  # maximum number of keys in one move

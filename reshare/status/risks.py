@@ -13,8 +13,8 @@ from keys.receipts.signed import FAILED, PROMISED, STORED, parse_unverified
 from keys.receipts.signers import signer_of
 from mpc.identity import encode_keygen_id
 from reshare.models import Reshare
+from reshare.quorum_risks import Holder, Quorum, QuorumRisk, Standing, assess
 from reshare.rule.types import Mode
-from reshare.status.quorum_risks import Holder, Quorum, QuorumRisk, Standing, assess
 
 ROLES = {"existing": "stays", "joining": "joins", "departing": "leaves"}  # by `Reshare.role`
 

@@ -1,9 +1,13 @@
 """The main flow through its real entry points: the REST API, the Celery task and the Django admin."""
 
-from audit.models import Deletion, Event
+from audit.models import Decision, Deletion, Event
+from audit.services import OperatorAnswer
+from console.pages.decisions import decision_url
 from keys.models import KeyShare
 from keys.sessions.services import room_messages
 from reshare.models import Reshare
+from reshare.services.approve_reshare import approve_reshare
+from tests.api import error_of
 from tests.audit.console import client_of
 from tests.reshare.console import submit_decision
 from vertex.celery import app
@@ -29,6 +33,10 @@ def test_new_shares_become_active_after_two_of_three_deletions(vertex, new_user,
 
     for user, party in zip(users, parties, strict=True):
         body = quorum | {"key_id": str(party.key_id)}
+        refused = user.call("POST /ecdsa/reshare/existing-party", body | {"room_uuid": vertex.room(3)})
+        assert error_of(refused) == (400, "policy_validation_failed")
+        decision = Decision.objects.get(id=refused.json()["decision_id"])
+        submit_decision(client_of("operator"), decision_url(decision.kind, decision.subject))
         assert user.call("POST /ecdsa/reshare/existing-party", body, prefer="respond-async").status_code == 202
     assert [name for name, _ in vertex.tasks] == ["protocol.reshare"] * 3
     run_tasks(vertex, room)
@@ -70,6 +78,8 @@ def test_caller_can_follow_its_reshare_by_link_and_filters(vertex, new_user, mon
         room = vertex.room(2)
         quorum = {"room_uuid": room, "new_threshold": 2, "keygen_ids": [party.keygen_id for party in parties]}
         bodies = [quorum | {"key_id": str(party.key_id)} for party in parties]
+        for party in parties:
+            approve_reshare(party.key_id, quorum["keygen_ids"], 2, OperatorAnswer("admin"))
         route = "POST /ed25519/reshare/existing-party"
         links.append(a.call(route, bodies[0], prefer="respond-async", idempotency_key=room).headers["Link"])
         b.call(route, bodies[1], prefer="respond-async")

@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 from django.db import transaction
 
-from audit.models import Decision, Refusal
+from audit.models import Decision
 from keys.calls.sealed_secrets import AnswerKey
 from keys.exports import backup
 from keys.models import KeyShare, PairState, Policy, ProtocolSession, ShareExport
@@ -21,10 +21,8 @@ from reshare.models import Reshare
 from reshare.protocol import handler as kind
 from reshare.services import delete_share
 from tests.audit.logged import refused_calls
-from tests.decided import with_approval
 from tests.life import Party, Vertex, start_blocked
 from tests.reshare.requests import (
-    departing_request,
     existing_request,
     joining_request,
     new_quorum,
@@ -209,31 +207,6 @@ def test_policy_attached_by_an_old_key_id_does_not_deadlock_with_a_signature(ver
         use_permits([Permit(GuardedCall.from_fields(signing, "sign", {"msg": b""}))])
     attached.result()
     assert successor(parties[0]).policy == policy
-
-
-def test_reshare_to_parties_without_the_rules_needs_approval(vertex: Vertex) -> None:
-    # Without this approval, a thief who has the API keys of t vertices could reshare the key to vertices of his own.
-    parties = vertex.keygen("ab", 2)
-    bind(parties[0], "message_prefix", prefixes=["01"])
-    ids, room = sorted(vertex.party(name).keygen_id for name in "xy"), vertex.room(4)
-
-    def ask() -> Reshare:
-        return departing_request(**request_fields(vertex, parties[0], room), keygen_ids=ids, new_threshold=2)
-
-    with pytest.raises(ApiError, match="waits for operators") as refused:
-        ask()
-    waiting = Decision.objects.get(id=refused.value.decision_id)
-    assert (waiting.kind, waiting.statement["request"]["keygen_ids"]) == ("reshare", ids)
-    assert with_approval(ask).role == "departing"
-
-
-def test_waiting_reshare_fails_if_a_rule_is_added(vertex: Vertex) -> None:
-    parties = vertex.keygen("ab", 2)
-    first = existing_request(**request_fields(vertex, parties[0]), **new_quorum(parties))
-    bind(parties[0], "message_prefix", prefixes=["01"])
-    first.refresh_from_db()
-    assert (first.state, first.new_share) == ("failed", None)
-    assert "two operators" in Refusal.objects.get(action="policy.denied").data["reason"]
 
 
 def test_party_that_has_stored_its_share_continues_although_the_vertex_is_stopped(

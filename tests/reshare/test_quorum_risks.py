@@ -20,8 +20,8 @@ from peers.plans.quorums import planned_risks
 from peers.plans.state import read
 from reshare.models import BulkDeletionItem, Reshare
 from reshare.orders import bulk_deletions
+from reshare.quorum_risks import REFUSED, WORDS, RiskKind
 from reshare.selectors import reshare_detail
-from reshare.status.quorum_risks import REFUSED, WORDS, RiskKind
 from tests.console.pages import in_sight
 from tests.life import keygen_request
 from tests.reshare.ledger.sites import databases, sites

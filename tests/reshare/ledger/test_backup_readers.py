@@ -109,14 +109,18 @@ def test_forged_erasure_of_a_later_share_is_disputed_until_the_share_is_erased(s
     sites.state_destroyed("a", sites.holding("a", "a", "backup"))
     rows = sites.deal("bd")
     reader.sign("b", "CONFIRMED", "DELETED")
-    assert (sites.at("b").share.generation, alarms(sites, "b")) == (3, {"unsigned_receipt"})
+    assert (sites.at("b").share.generation, alarms(sites, "b")) == (2, {"unsigned_receipt"})
+    sites.run()
+    for name in "bd":
+        sites.become(name)
+        assert decide("agree", rows[name], "admin")
     sites.run()
     sites.write_letters()
     assert sites.at("a").share.suspended
     assert (Reshare.objects.get(id=rows["a"]).state, is_settled(sites, "a")) == ("complete", False)
     assert alarms(sites, "a") == {"restored", "unsigned_receipt", "disputed"}
     assert sites.ledgers("abd") == ["a restored", "a share"]
-    assert [alarms(sites, name) for name in "bd"] == [{"unsigned_receipt", "disputed"}] * 2
+    assert [alarms(sites, name) for name in "bd"] == [{"disputed"}] * 2
 
     reader.gid = sites.at("a").share.gid
     reader.declare("ab", kind="restored", destroyed_at=2)

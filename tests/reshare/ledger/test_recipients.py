@@ -1,0 +1,168 @@
+"""No vertex comes to sign alone, and an old identity key obtains no share and causes no step."""
+
+import pytest
+
+from audit.services import OperatorAnswer
+from console.pages.decisions import decision_url
+from keys.models import ProtocolSession, Receipt
+from keys.receipts.signed import parse_unverified
+from keys.receipts.signers import signer_of
+from mpc.quorums import make_hello
+from peers.cards import read_card
+from peers.models import FormerCard, Peer, PeerParty
+from reshare.engine import unsigned_receipts
+from reshare.models import Reshare
+from reshare.orders.decisions import CHOICES
+from reshare.services.approve_reshare import approve_reshare
+from reshare.status.observing import situation_of
+from reshare.status.phases import Phase
+from tests.decided import decide
+from tests.peers.made import new_keys
+from tests.reshare.ledger.checkpoints import shared_beginning
+from tests.reshare.ledger.test_backup_readers import Reader, apply_rule
+from tests.reshare.possession.scene import old_key_file, old_states, row_at
+from tests.reshare.requests import existing_request, joining_request, new_quorum, refresh_request, request_fields
+from vertex.errors import ApiError
+
+pytestmark = pytest.mark.check
+
+
+@shared_beginning
+def generated(sites):
+    sites.generate("abc")
+
+
+def dealt_rounds(sites):
+    return {slot[1] for slot in list(sites.vertex.relay.rooms.values())[-1].slots} - {0, 1}
+
+
+def error_at(sites, name):
+    sites.become(name)
+    return ProtocolSession.objects.filter(kind="reshare").latest("created_at").error["err_msg"]
+
+
+def test_no_approval_gives_a_known_vertex_the_threshold(sites):
+    generated(sites)
+    a, b = sites.at("a"), sites.at("b")
+    second = sites.vertex.party("b", sites.scheme)
+    sites.become("a")
+    for party in (b, second):
+        PeerParty.objects.get_or_create(party=party.identity, peer=Peer.objects.get(name="b"))
+    quorum = new_quorum([a, b, second])
+    for party in (a, b):
+        sites.become(party.name)
+        with pytest.raises(ApiError, match="the vertex b would get 2 shares"):
+            approve_reshare(party.key_id, **quorum, answer=OperatorAnswer("admin"))
+        with pytest.raises(ApiError, match="the vertex b would get 2 shares"):
+            existing_request(**request_fields(sites.vertex, party), **quorum)
+        assert approve_reshare(party.key_id, quorum["keygen_ids"], 3, OperatorAnswer("admin")).state == "taken"
+
+
+def test_joiner_that_would_sign_alone_stops_the_dealing(sites):
+    generated(sites)
+    staying = [sites.at(name) for name in "ab"]
+    sites.become("d")
+    joining = [sites.vertex.party("d", sites.scheme) for _ in range(2)]
+    room, quorum = sites.vertex.room(4), new_quorum([*staying, *joining])
+    for party in (*staying, *joining):
+        sites.become(party.name)
+        ask = existing_request if party in staying else joining_request
+        ask(**request_fields(sites.vertex, party, room), **quorum)
+    sites.run()
+    assert "the vertex d would get 2 shares" in error_at(sites, "d")
+    assert dealt_rounds(sites) == set()
+
+
+def test_refresh_deals_nothing_to_a_holder_that_does_not_prove_its_share(sites, monkeypatch):
+    generated(sites)
+    b, room = sites.at("b"), sites.vertex.room(3)
+
+    def hello(me, config, old, nonce, ephemeral, share):
+        return make_hello(me, config, old, nonce, ephemeral, None if me.public == b.identity else share)
+
+    monkeypatch.setattr("mpc.reshare.make_hello", hello)
+    for name in "abc":
+        refresh_request(**request_fields(sites.vertex, sites.at(name), room))
+    sites.run()
+    assert any(b.keygen_id in error_at(sites, name) for name in "ac")
+    for name in "ac":
+        assert "did not prove its old share" in error_at(sites, name).replace("_", " ")
+        assert not Receipt.objects.filter(kind="PROMISED", party=sites.at(name).identity).exists()
+    assert dealt_rounds(sites) == set()
+
+
+def test_holder_without_a_share_gets_one_only_after_a_supersede_that_named_it(sites):
+    generated(sites)
+    rows = sites.deal("abc")
+
+    def supersede():
+        for name in "ac":
+            assert decide("supersede", row_at(sites, rows, name).id, "admin")
+        sites.run(rooms=3)
+
+    supersede()
+    old_key_file(sites, rows, "b").unlink()
+    sites.become("b")
+    Reshare.objects.update(wants_proofs=True)
+    apply_rule()
+    sites.run()
+    assert not CHOICES["supersede"].is_ordered(row_at(sites, rows, "a")), "operators have not seen this loss"
+    page = sites.console("a").get(decision_url("supersede", str(rows["a"]))).content.decode()
+    assert "without a proof" in page
+
+    sites.deal("abc")
+    assert ("did not prove" in error_at(sites, "a").replace("_", " "), dealt_rounds(sites)) == (True, set())
+    supersede()
+    again = sites.deal("abc")
+    assert row_at(sites, again, "b").new_share.state == "quarantined"
+
+
+def test_forged_vote_erases_nothing_until_operators_agree(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    rows = sites.deal("bd")
+    sites.down.add("a")
+    reader.sign("bd", "CONFIRMED", "DELETED")
+    sites.run()
+    assert old_states(sites, rows, "b") == ["retiring"]
+    for name in "bd":
+        row = row_at(sites, rows, name)
+        assert (row.new_share.state, situation_of(row).phase) == ("quarantined", Phase.DISPUTED)
+
+    assert decide("agree", row_at(sites, rows, "b").id, "admin")
+    sites.run()
+    row = row_at(sites, rows, "b")
+    assert (row.old_share.state, row.new_share.state, row.awaits_agreement) == ("erased", "active", False)
+    assert row_at(sites, rows, "d").new_share.state == "active", "b's own erasure completes the reshare"
+
+
+def test_stray_unsigned_receipt_delays_nothing(sites):
+    generated(sites)
+    reader = Reader(sites)
+    sites.down.add("a")
+    rows = sites.deal("bc")
+    reader.sign("bc", "CONFIRMED")
+    assert row_at(sites, rows, "b").unsigned
+    sites.vote(rows, "bc")
+    assert old_states(sites, rows, "bc") == ["erased"] * 2
+
+
+@pytest.mark.parametrize("is_replaced_first", [True, False])
+def test_replaced_card_signs_only_for_attempts_that_began_before(sites, is_replaced_first):
+    sites.generate("ab")
+    a = sites.at("a")
+    digits = signer_of(parse_unverified(bytes(Receipt.objects.filter(party=a.identity).first().encoded)))
+
+    def replace_card():
+        sites.become("b")
+        Peer.objects.filter(name="a").update(identity_key=read_card(new_keys().card("a")).identity_key)
+        FormerCard.objects.create(name="a", digits=digits, replaced_by="new")
+
+    if is_replaced_first:
+        replace_card()
+    rows = sites.deal("ab")
+    if not is_replaced_first:
+        replace_card()
+        unsigned_receipts._replaced_cards.cache_clear()
+    sites.vote(rows, "a")
+    assert old_states(sites, rows, "b") == ["retiring" if is_replaced_first else "erased"]
