@@ -161,7 +161,8 @@ def _new_quorum(party: Participant, request: ReshareRequest) -> list[bytes]:
 
 def check_quorum_size(parties: int, threshold: int) -> None:
     """Raise ApiError unless a new quorum can have this number of parties and this threshold."""
-    if not 2 <= threshold <= parties <= (limit := settings.VERTEX_MAX_PARTIES):
+    limit = settings.VERTEX_MAX_PARTIES
+    if not 2 <= threshold <= parties <= limit:
         text = "new_threshold must be between 2 and the number of new parties"
         raise ApiError("bad_n_and_t_params", f"there must be 2 to {limit} new parties, and {text}")
 

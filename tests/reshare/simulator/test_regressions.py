@@ -236,10 +236,18 @@ HISTORIES = {
         wait seconds=20
         expect confirmed=ab
     """,
+    "a_session_aborts_if_a_receipt_has_stored_its_attempt_first": """
+        create_keys holders=abc
+        refresh
+        steal at=b
+        intrude claim=lost
+        intrude claim=lost
+    """,
 }
 # The histories that run in CI, with the shortest ending that shows their fault. The others take several seconds each,
 # and either check no guard or have a shorter history in test_guards.py or a direct test in tests/reshare/possession.
 IN_CI = {
+    "a_session_aborts_if_a_receipt_has_stored_its_attempt_first": Ending.NONE,
     "a_restored_holder_can_waive_its_own_lost_new_share": Ending.NONE,
     "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost": Ending.NONE,
     "a_response_ends_the_waiver_for_all_keys": Ending.NONE,
