@@ -95,8 +95,8 @@ def _interrupted(draw, scheme):
 
 def _half_erased(draw, scheme):
     """Return an opening in which only the new shares can save the key. Pair states matter most then."""
-    to, threshold = draw.choice([quorum for quorum in NEW_QUORUMS if "c" not in quorum[0] and "d" in quorum[0]])
-    first, second = draw.sample("ab", 2)
+    first, second = draw.sample("ab", 2)  # the first one departs, or the second one's vote would wait for its proof
+    to, threshold = draw.choice([(second + "d", 2)] * 3 + [(second + "dd", 3)])
     return [
         step("create_keys", holders="abc", scheme=draw.choice([scheme, "ecdsa"])),
         step("lose_disk", at="c"),
