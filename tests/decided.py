@@ -9,6 +9,7 @@ from audit import services as audit
 from audit.models import Decision, Deletion
 from audit.services import OperatorAnswer
 from audit.services.decisions import DECISION_KINDS
+from keys.models import ApiUser, Policy
 from reshare.models import Reshare
 from reshare.orders import attempt_orders
 from vertex.errors import ApiError
@@ -56,6 +57,12 @@ def with_approval(call: Callable[[], T]) -> T:
     question = {"kind": waiting.kind, "subject": waiting.subject, "arguments": waiting.arguments}
     audit.decide(**question, answer=OperatorAnswer("admin"))
     return call()
+
+
+def allow_reshares(*users):
+    """Give these API users a default policy under which their reshares need no approval."""
+    policy = Policy.objects.create(name="unattended", allows=["reshare"])
+    ApiUser.objects.filter(id__in=[user.id for user in users]).update(default_policy=policy)
 
 
 # The permission that a signing session stores if its key has no policy.

@@ -14,6 +14,7 @@ from mpc.envelope import make_body
 from mpc.errors import Abort, Blame, Malformed
 from mpc.group import SECP256K1 as G
 from mpc.hashing import TH
+from mpc.quorums import make_hello
 from mpc.reshare import verify_preimage
 from mpc.sharing import ranks
 from mpc.statements import ReshareRecord
@@ -39,6 +40,7 @@ OLD = key("ABC", 2)
 NAMES, NEW = "ABCD", "ABD"  # C leaves but deals shares, and D joins
 CULPRIT, VICTIM, LEAVER, JOINER = (identity(name).public for name in "ABCD")
 HONEST = (VICTIM, LEAVER, JOINER)
+ONLY_RECEIVES = {"A": {"deals": False}} | {name: {"excused": frozenset({CULPRIT})} for name in "BC"}
 
 
 def run(network: Network | None = None, old: Any = OLD, **special: Any) -> dict[bytes, Any]:
@@ -57,8 +59,13 @@ def test_dealer_of_a_wrong_polynomial_is_blamed_by_all(alter: Any, t_more: int) 
 
 
 def test_dealer_of_a_wrong_share_is_blamed() -> None:
-    """Only the check of the dealer's constant term finds the culprit."""
-    outcomes = run(old=with_wrong_share(OLD, CULPRIT))
+    """It proves its true share in the hello, so only the check of its constant term finds the culprit."""
+
+    def true_hello(me, config, old, nonce, ephemeral, share):
+        return make_hello(me, config, old, nonce, ephemeral, share and OLD[me.public].share)
+
+    with patch("mpc.reshare.make_hello", true_hello):
+        outcomes = run(old=with_wrong_share(OLD, CULPRIT))
     for party in HONEST:
         assert blames(outcomes[party]) == ({CULPRIT}, False)
         assert "constant term" in str(outcomes[party])
@@ -67,7 +74,7 @@ def test_dealer_of_a_wrong_share_is_blamed() -> None:
 def test_commitment_of_a_party_that_does_not_deal_is_blamed() -> None:
     network = Network()
     with active_lies(wrong_field(CULPRIT, 1, Promise, "commitment", to=bytes(32), private=False)):
-        outcomes = run(network, A={"deals": False})
+        outcomes = run(network, **ONLY_RECEIVES)
     assert blames(outcomes[VICTIM]) == ({CULPRIT}, False)
     assert network.last_round(VICTIM) == 1, "the victim dealt shares after a lie in R1"
 
@@ -75,7 +82,7 @@ def test_commitment_of_a_party_that_does_not_deal_is_blamed() -> None:
 def test_share_from_a_party_that_does_not_deal_is_blamed() -> None:
     deal = Deal(share=bytes(32), chain_code=bytes(32))
     with active_lies(wrong_field(CULPRIT, 2, ReshareDeal, "deal", to=deal, receiver=JOINER)):
-        outcomes = run(A={"deals": False})
+        outcomes = run(**ONLY_RECEIVES)
     assert blames(outcomes[JOINER]) == ({CULPRIT}, False)
 
 

@@ -2,6 +2,7 @@
 
 from types import SimpleNamespace
 from typing import Any
+from unittest.mock import Mock
 from uuid import uuid4
 
 import pytest
@@ -29,7 +30,7 @@ NO_QUORUM, REFUSED, SILENT = ApiError("executor_result", ""), PeerStatus("refuse
 IN_A_SESSION = {
     "a signature": (b"signature", "done"),
     "a rule": (Denied(None, None, "no"), "refused"),
-    "an approval is missing": (Denied(None, None, "wait", uuid4(), waits=True), None),
+    "an approval is missing": (Denied(Mock(action="sign"), None, "wait", uuid4(), waits=True), None),
     "a stop": (ApiError("vertex_stopped", ""), "refused"),
     "another party's rule": (refused_error(POLICY), "refused"),
     "another party's fault": (refused_error("internal_problem"), "failed"),

@@ -205,7 +205,7 @@ def test_waiting_reshare_fails_when_its_policy_stops_allowing_it(vertex, admin, 
 
 def test_api_approves_in_advance_once(admin, users, quorum):
     route, body = f"POST /keys/{quorum[0].key_id}/approve-reshare", new_quorum(quorum)
-    assert error_of(users["a"].call(route, body)) == (400, "access_denied")
+    assert error_of(users["a"].call(route, body)) == (400, "you_have_to_be_admin")
     first, second = (admin.call(route, body).json() for _ in range(2))
     assert (first["state"], second["decision_id"]) == ("taken", first["decision_id"])
     assert error_of(admin.call(route, body | {"new_threshold": 4})) == (400, "bad_n_and_t_params")

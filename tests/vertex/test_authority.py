@@ -57,6 +57,7 @@ DECIDED_AT_THE_CONSOLE = {
     "keys.KeyShare add_view",
     "keys.KeyShare change_view",
     "keys.KeyShare quorum_view",
+    "keys.KeyShare approval_view",
     "keys.NamedAddress confirm",
     "keys.Operator enable",
     "keys.Operator remove_passkeys",

@@ -167,7 +167,7 @@ def test_parameters_that_would_protect_less_than_they_seem_are_refused(case):
 
 def test_rule_holds_back_the_calls_that_would_bypass_it(key):
     bind(key, rule("signed_by", **TWO_OF_THREE))
-    actions = "sign", "export", "backup", "reshare", "refresh"
+    actions = "sign", "export", "backup", "refresh"
     assert [action for action in actions if passes(key, action)] == ["refresh"]
 
 

@@ -13,6 +13,7 @@ from relay.client import RelayUnavailable
 from reshare.models import Reshare
 from tests.api import error_of
 from tests.audit.console import client_of
+from tests.decided import allow_reshares
 from tests.life import RELAY
 from tests.reshare.requests import new_quorum
 
@@ -27,6 +28,7 @@ class Scene:
         self.vertex, self.apis = vertex, {name: new_user(name) for name in "abcd"}
         self.parties = dict(zip("abcd", [*vertex.keygen("abc", 2, SCHEME), vertex.party("d", SCHEME)], strict=True))
         self.room, self.quorum = vertex.room(4), new_quorum([self.parties[name] for name in "abd"])
+        allow_reshares(*(party.user for party in self.parties.values()))
 
     def request(self, name):
         route = {"c": "departing", "d": "new"}.get(name, "existing")

@@ -13,6 +13,7 @@ from mpc.ed25519 import ED25519
 from mpc.identity import encode_keygen_id
 from reshare.services import start_reshare
 from tests.api import error_of
+from tests.decided import allow_reshares
 from tests.keys.factories import CHILD, PUBLIC, SECRET, new_active_key, new_key
 from tests.keys.views.test_exports import IDS, body_with, import_body
 from tests.life import MemoryRelay
@@ -72,6 +73,7 @@ def test_holder_of_a_share_is_refused_if_it_states_another_key_or_quorum(alice, 
     key = new_active_key(alice)
     key.parties = [bytes(key.identity.public).hex(), *key.parties[1:]]
     key.save()
+    allow_reshares(key.user)
     reshare = {"keygen_ids": IDS, "new_threshold": 2}
     cases = [
         ("reshare/existing-party", reshare, "expected_pubkey", PUBLIC, CHILD),

@@ -10,65 +10,24 @@ import pytest
 from django.db.models.functions import Now
 
 from audit import declarations
-from audit.declarations import MAX_COUNT, Declaration
+from audit.declarations import MAX_COUNT
 from audit.holdings import disputed
 from audit.models import Holding
-from keys.exports.backup import parse_content
 from keys.receipts import receipts, vertex_signatures
 from keys.receipts.signers import signer_of
 from keys.shares import copies
 from keystore import keystore
-from mpc.identity import Identity, encode_keygen_id
-from reshare.engine.executor import advance
-from reshare.evidence.preimages import stored_preimage
-from reshare.ledger.entries import LedgerEntry
-from reshare.ledger.intake import take
+from mpc.identity import encode_keygen_id
 from reshare.ledger.selectors import ledgers_of_keys
 from reshare.models import Reshare
 from reshare.services.reconcile import reconcile
 from reshare.services.write_proof import proof_of, report_about
 from tests.decided import abort, decide
 from tests.peers.made import new_keys
+from tests.reshare.ledger.backup_reader import Reader, apply_rule
 from tests.reshare.ledger.test_new_shares import scope_of
-from vertex.kits.backup_container import Container
 
 pytestmark = pytest.mark.long
-
-
-class Reader:
-    """The reader of a new backup of a."""
-
-    def __init__(self, sites):
-        content, share = parse_content(Container.parse(sites.back_up("a")).body)
-        self.sites, self.identity, self.gid = sites, Identity(content.identity), share.gid
-
-    def declaration(self, **fields):
-        time.sleep(0.002)  # serials are milliseconds
-        about = {"party": self.identity.public, "gid": self.gid, "kind": "backup", "since": 1}
-        return declarations.issue(self.identity, Declaration(**about | {"serial": int(time.time() * 1e3) - 1} | fields))
-
-    def declare(self, names, **fields):
-        self.send(names, LedgerEntry(self.gid, declarations=[self.declaration(**fields)]))
-
-    def sign(self, names, *kinds, signer=None, **body):
-        """Send receipts about the last attempt that b knows."""
-        self.sites.become("b")
-        row = Reshare.objects.latest("created_at")
-        about = {"subject": row.rid, "gid": row.gid, "k": row.k, "digest": row.digest, "body": body}
-        signed = [vertex_signatures.issue(self.identity, signer, kind=kind, **about) for kind in kinds]
-        self.send(names, LedgerEntry(row.gid, stored_preimage(row.rid), signed))
-
-    def send(self, names, entry):
-        for name in names:
-            self.sites.become(name)
-            take([entry], actor="admin")
-            self.sites.run_tasks()
-            apply_rule()
-
-
-def apply_rule():
-    for party, gid in Reshare.objects.values_list("identity__public", "gid"):
-        advance(party, gid)
 
 
 def alarms(sites, name):

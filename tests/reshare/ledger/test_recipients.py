@@ -18,8 +18,8 @@ from reshare.status.observing import situation_of
 from reshare.status.phases import Phase
 from tests.decided import decide
 from tests.peers.made import new_keys
+from tests.reshare.ledger.backup_reader import Reader, apply_rule
 from tests.reshare.ledger.checkpoints import shared_beginning
-from tests.reshare.ledger.test_backup_readers import Reader, apply_rule
 from tests.reshare.possession.scene import old_key_file, old_states, row_at
 from tests.reshare.requests import existing_request, joining_request, new_quorum, refresh_request, request_fields
 from vertex.errors import ApiError

@@ -28,6 +28,12 @@ OF_A_PERIOD = {"scope": "all keys, from 2026-01-01"}
 REPLACED, LEDGER = "reshare that replaced generation", "which its ledger names"
 
 
+def settlement(proof):
+    """Return what a proof shows if its parties are real: `settled`, `lost` if only lost shares remain, or `open`."""
+    report = report_of(read(proof), {})
+    return "open" if not report.is_final else "lost" if report.only_lost_shares_stand else "settled"
+
+
 def cut(*numbers, **changes):
     return without(RECOVERED, *numbers, **changes)
 
@@ -105,22 +111,24 @@ def test_proof_with_a_gap_is_not_settled(run, case):
 
 @pytest.mark.parametrize("case", NO_GAPS)
 def test_unbroken_part_of_a_history_is_settled(run, case):
-    status, printed = run(NO_GAPS[case], cards=())
-    assert (status, "covers only part" in printed) == (0, "0.3.0" in case), printed
+    printed = run(NO_GAPS[case], cards=())[1]
+    assert (settlement(NO_GAPS[case]), "covers only part" in printed) == ("settled", "0.3.0" in case), printed
 
 
-def test_lost_share_of_an_attempt_without_a_description_is_final(run):
+def test_lost_share_of_an_attempt_without_a_description_is_final():
     parked = LOST | {"kind": "parked", "gid": THIRD["rid"], "threshold": 2}
-    assert run(cut(3, key={"held": [parked]}, more=[undescribed("aborted")]), cards=())[0] == 4
+    assert settlement(cut(3, key={"held": [parked]}, more=[undescribed("aborted")])) == "lost"
 
 
-@pytest.mark.parametrize(("joiner", "reshares", "status"), [(True, None, 0), (False, None, 1), (True, [], 1)])
-def test_destroyed_copy_of_an_unknown_generation_is_inherited_only_by_a_joiner_of_0_3_0(run, joiner, reshares, status):
+@pytest.mark.parametrize(
+    ("joiner", "reshares", "status"), [(True, None, "settled"), (False, None, "open"), (True, [], "open")]
+)
+def test_destroyed_copy_of_an_unknown_generation_is_inherited_only_by_a_joiner_of_0_3_0(joiner, reshares, status):
     made = Made()
     earlier = Declaration(party=public("a"), gid=bytes(32), kind="backup", since=1, destroyed_at=2, serial=1)
     start, key, *rest = map(json.loads, made.proof(declared=[declarations.issue(identity("a"), earlier)]).splitlines())
     lines = start | {"vertex": "d" if joiner else "a"}, key | {"reshares": reshares}, *rest
-    assert run("".join(json.dumps(line) + "\n" for line in lines), cards=())[0] == status
+    assert settlement("".join(json.dumps(line) + "\n" for line in lines)) == status
 
 
 @pytest.mark.parametrize("is_new", [True, False])
@@ -136,4 +144,4 @@ def test_gap_names_its_generation_and_holders_and_another_proof_fills_it(run):
     gid = key.completed[1].statement.old.gid.hex()
     printed = run(cut(2, keep=["names"]), cards=())[1]
     assert f"generation {gid[:12]}. Get another holder's proof (one of [a], [b], [d])" in printed
-    assert run(cut(2, keep=TRACES) + cut(1, 3), cards=())[0] == 4
+    assert settlement(cut(2, keep=TRACES) + cut(1, 3)) == "lost"
