@@ -62,9 +62,11 @@ class People:
         return decision
 
     def approve(self, decision: dict[str, Any]) -> None:
-        """Approve with default terms. The decision stays open if its facts have just changed."""
+        """Approve with default terms if possible. The decision stays open if its facts have just changed."""
         if decision["proposed_by"] is None:
             statement = {"exports_destroyed": True} if decision["kind"] == "backups_destroyed" else {}
+            if decision["statement"].get("terms", {}).get("problems"):  # a user with API keys is no default owner
+                statement["user_id"] = self.call("GET /keys")["results"][0]["user_id"]
             print(self.send(f"POST /decisions/{decision['decision_id']}/approve", statement).text[:300])
         shown = self.approver._client.get(f"/console/audit/decision/{decision['decision_id']}/change/")
         if (form := _Page(shown.text).forms.get("decide")) is not None:

@@ -46,6 +46,18 @@ def test_restored_database_ends_a_finished_move_and_gets_a_lost_share_back(reade
     assert_signed(reader, reader.sign("a", "b"))
 
 
+def test_holder_whose_share_is_missing_leaves_and_joins_again(reader: Reader) -> None:
+    cluster, b = reader.cluster, reader.cluster.vertex("b")
+    [data_key] = cluster.column("b", "SELECT data_key FROM keys_keyshare WHERE state = 'active'")
+    (b.keystore / "keys" / data_key).unlink()
+    reader.sign("a", "b", fails=True)
+    wait_until(lambda: any(cluster.column("b", "SELECT suspended FROM keys_keyshare")), "the alarm")
+    reader.run("a", "vertex-client reshare $KEY --to a b c -t 2", fails=True)
+    with reader.part("A lost database"):
+        reader.type(2)
+    assert_signed(reader, reader.sign("a", "b"))
+
+
 @pytest.mark.parametrize("lost", ["keystore", "database"])
 def test_vertex_without_its_keystore_or_database_is_replaced(reader: Reader, lost: str) -> None:
     cluster, c = reader.cluster, reader.cluster.vertex("c")
