@@ -3,11 +3,13 @@
 from typing import Any
 from uuid import UUID
 
+from django import forms
 from django.core.exceptions import PermissionDenied
 from django.http import HttpRequest, HttpResponse, HttpResponseRedirect
 from django.shortcuts import get_object_or_404
-from django.utils.html import format_html
+from django.utils.html import format_html, format_html_join
 
+from audit.names import names_of
 from audit.services.people import PROPOSE
 from console.pages.decisions import DecisionPage, decision_url
 from console.pages.policy_pages import page_url, render
@@ -15,10 +17,10 @@ from console.toolkit.forms.decision import actor_of
 from console.toolkit.forms.fields import Lines, Number, ServiceForm
 from console.toolkit.lists.admins import ReadOnlyAdmin
 from console.toolkit.wording.labels import quoted
+from console.toolkit.wording.parties import keygen_ids, party_ids
 from keys.models import KeyShare
 from keys.policies.approval_life import RESHARE_LIFE
 from keys.policies.call_decisions import ReshareKey
-from mpc.identity import encode_keygen_id
 from reshare.services.approve_reshare import ask_about_reshare
 from vertex.errors import ApiError
 
@@ -30,6 +32,7 @@ class NewQuorumForm(ServiceForm):
         separators=r"""\s,"'\[\]""",
         label="Keygen ids of the new quorum",
         help_text="One on each line. Remove the holders that leave, and add the ids from the joining companies.",
+        widget=forms.Textarea(attrs={"class": "vx-input", "rows": 10, "spellcheck": "false"}),
     )
     new_threshold = Number(label="Threshold", help_text="The number of holders needed to sign. At least 2.")
 
@@ -39,9 +42,12 @@ def approve_in_advance(keys: ReadOnlyAdmin, request: HttpRequest, key_id: UUID) 
     if not request.user.has_perm(PROPOSE):
         raise PermissionDenied
     share = get_object_or_404(KeyShare.objects.defer("sealed_share"), pk=key_id)
-    present = "\n".join(encode_keygen_id(bytes.fromhex(party)) for party in share.parties)
-    initial = {"keygen_ids": present, "new_threshold": share.threshold}
+    present = keygen_ids(share.parties)
+    initial = {"keygen_ids": "\n".join(present), "new_threshold": share.threshold}
     form = NewQuorumForm(request.POST if request.method == "POST" else None, initial=initial)
+    field = form.fields["keygen_ids"]
+    holders = format_html_join("", "<br>{}: {}", party_ids(present, names_of(present)))
+    field.help_text = format_html("{}{}", field.help_text, holders)
     if form.is_valid():
         try:
             decision = ask_about_reshare(share.id, **form.cleaned_data, actor=actor_of(request))

@@ -63,7 +63,8 @@ def test_two_operators_approve_in_advance_and_one_revokes(browser, cluster):
 
     first.goto(key_page)
     review_reshare(first, c.keygen_id[:-1])
-    expect(first.locator(".vx-error")).to_be_visible()
+    expect(first.get_by_role("alert")).to_contain_text("not a keygen_id")
+    expect(first.locator("#field-keygen_ids .vx-hint")).to_contain_text(f"Id of a (this vertex): {a.keygen_id}")
     look(first, "form")
 
     propose()
@@ -73,11 +74,13 @@ def test_two_operators_approve_in_advance_and_one_revokes(browser, cluster):
 
     first.goto(key_page)
     look(first, "key")
-    first.goto(second.url)
+    first.locator("[aria-labelledby=waiting] .vx-line", has_text="not been used yet").get_by_role("link").click()
     answer(first, "Reject", vertex.admin_password)
     expect(first.locator("#decision")).to_contain_text("rejected")
     look(first, "revoked")
     assert "rejected" in refusal()["err_msg"]
+    first.goto(key_page)
+    expect(first.get_by_text("No pending requests")).to_be_visible()
 
     propose()
     approve()

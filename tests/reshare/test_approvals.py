@@ -226,6 +226,9 @@ def test_two_operators_approve_in_advance_in_the_console(vertex, operators, sett
     submit_decision(client_of("approver"), page)
     assert ask(vertex, quorum[0], quorum).state == "waiting"
 
-    assert "has not been used yet" in client_of("operator").get(page).content.decode()
+    key_page = form.replace("approve-reshare", "change")
+    for url in (page, key_page):
+        assert "has not been used yet" in client_of("operator").get(url).content.decode()
     submit_decision(client_of("operator"), page, decision="reject")
     assert states() == ["rejected"]
+    assert "has not been used yet" not in client_of("operator").get(key_page).content.decode()
