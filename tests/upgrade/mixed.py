@@ -45,7 +45,7 @@ class Mixed:
             at_a, at_b = (operation.wait()["error"] for operation in operations)
             same(at_a["err_code"], "upgrade_required")
             contains(at_a["err_msg"], self.in_room[1].keygen_id)
-            contains(at_b["err_msg"], "protocol")
+            contains(at_b["err_msg"], f"{self.in_room[0].keygen_id}) failed")
             self._assert_nothing_dealt(self.in_room)
             contains(Operator(self.installation.vertex("a")).key_page(self.in_room[0].key_id), "must upgrade")
         with self.check("a refuses to coordinate a reshare with b, and its caller learns that b must upgrade"):

@@ -1,4 +1,4 @@
-"""False receipts (signed statements about a reshare), which a malicious vertex signs with its party's identity key."""
+"""False receipts (signed statements about a reshare), which a malicious vertex signs with both of its keys."""
 
 import json
 import subprocess
@@ -9,7 +9,7 @@ from cluster.vertex import Vertex
 
 _SIGN = """
 import json, sys
-from keys.receipts import receipts
+from keys.receipts import vertex_signatures
 from keys.shares.identities import identity_open
 from reshare.models import Reshare
 
@@ -19,7 +19,7 @@ for kind in request["kinds"]:
     digest = b"" if kind in ("ABORTED", "FAILED") else bytes(row.digest)
     me = identity_open(row.identity)
     fields = {"kind": kind, "subject": bytes(row.rid), "gid": bytes(row.gid), "k": row.k, "digest": digest}
-    print("signed", receipts.issue(me, **fields).hex())
+    print("signed", vertex_signatures.issue(me, vertex_signatures.own_key(), body={}, **fields).hex())
 """
 
 

@@ -129,6 +129,7 @@ def test_key_survives_a_party_that_confirms_and_aborts(cluster: Cluster, parties
         assert b.user.ok(f"POST /reshares/{rid}/receipts", {"receipts": [failed, aborted]})["new"] == 2
     finally:
         cluster.vertices[1].restart("worker")
+        cluster.wait_ready()
     for party in (a, b):
         until(lambda party=party: "two_faces" in about(party, rid)["alarms"], True)
         assert {named for named, *_ in about(party, rid)["conflicts"]} == {c.keygen_id}

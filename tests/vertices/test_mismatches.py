@@ -19,11 +19,13 @@ def test_stayer_that_names_its_other_key_blocks_neither_key(new_parties):
     (a, b, c, d), other = new_parties(4), new_parties(3)
     keygen([a, b, c], 2)
     keygen(other, 2)
-    approve_reshare([a, b, c], [a, b, d], 2)
+    # With a threshold of two, b would already refuse a quorum that has both of its parties.
+    approve_reshare([a, b, c], [a, b, d], 3)
+    approve_reshare([other[1]], [a, b, d, other[1]], 3)
 
     def replace_c(second):
         name, roles = room(a, 4), [(a, STAYS), (second, STAYS), (c, LEAVES), (d, JOINS)]
-        return in_parallel(*(call(party, role, [a, b, d], name) for party, role in roles))
+        return in_parallel(*(call(party, role, [a, b, d], name, new_threshold=3) for party, role in roles))
 
     for answer in replace_c(other[1]):
         assert answer.error == (400, "executor_result")
