@@ -41,7 +41,7 @@ class HelloComplete(Checkpoint):
     any other party it passes back ``b""``.
 
     ``hellos``: all signed hellos, which prove to other parties that the attempt exists. ``unproved``: the result of
-    `unproved_parties` at a dealer. If there are any, the driver must not promise, and the protocol aborts.
+    `unproved_parties`. If there are any, the driver must not promise, and the protocol aborts.
     """
 
     rid: bytes
@@ -232,9 +232,11 @@ def unproved_parties(
     """Return the other dealers and remaining parties whose hellos don't prove their old shares.
 
     An identity key alone must not obtain sub-shares, because it is in every old backup of its party. With the
-    sub-shares for enough seats, one reader also learns a dealer's share, even if the attempt then fails.
+    sub-shares for enough seats, one reader also learns a dealer's share, even if the attempt then fails. Only a dealer
+    knows whom its operators have excused, so the other parties check only the dealers.
     """
-    remaining = set(complete.old_identities).intersection(complete.new_identities) - config.excused
+    staying = set(complete.old_identities).intersection(complete.new_identities)
+    remaining = staying - config.excused if config.deals else set()
     return tuple(
         party
         for party in sorted(remaining.union(complete.dealers) - {me})

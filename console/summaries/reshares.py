@@ -197,7 +197,7 @@ def order_summary(case: Case) -> Summary:
     if statement.get("unsigned"):
         parties = joined(party_label(party, names) for party in statement["unsigned"])
         text = format_html("Receipts in the name of {} were not signed by its vertex.", parties)
-        warnings.append(danger(text, "Ask that company whether it has sent them."))
+        warnings.append(danger(text, "Approve only if that company has sent them. A forgery can lose the key."))
     if WITHOUT_SHARE in statement:
         parties = joined(party_label(party, names) for party in statement[WITHOUT_SHARE])
         text = format_html(

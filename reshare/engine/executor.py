@@ -27,7 +27,7 @@ from reshare.engine.proof_exchange import exchange_proofs
 from reshare.engine.snapshot import Snapshot, take_snapshots
 from reshare.engine.status import confirm_deletions, update_status
 from reshare.engine.step_runner import Results, StepRunner
-from reshare.engine.unsigned_receipts import new_holders_vertices, rests_on_unsigned
+from reshare.engine.unsigned_receipts import new_holders_vertices, vouched_move
 from reshare.evidence import acceptor_record, certificates
 from reshare.orders.wake import wake_worker
 from reshare.rule.steps import Database, Journal, Send
@@ -147,7 +147,7 @@ def _next(snapshot: Snapshot, done: Set[Any], results: Results) -> EnabledTransi
     """Return the next move that `advance` must make, or None if no permitted move is left."""
     moves = (move for move in enabled(snapshot.view) if _key(move) not in done)
     possible = (move for move in moves if _has_share_to_store(move, snapshot, results))
-    return next((move for move in possible if not rests_on_unsigned(move, snapshot)), None)
+    return next(filter(None, (vouched_move(move, snapshot) for move in possible)), None)
 
 
 def _key(move: EnabledTransition) -> tuple[str, bytes, Any, Any]:

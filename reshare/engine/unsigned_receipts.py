@@ -8,6 +8,7 @@ it, peers would count different receipts and might disagree about the outcome. B
 operators agree. That only delays a step which the rule permits, so the rule's invariants still hold.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Container, Mapping
 from dataclasses import replace
 from datetime import datetime
@@ -30,9 +31,9 @@ from reshare.orders import sharing_orders
 from reshare.rule import facts
 from reshare.rule.table import EnabledTransition, enabled
 
-REPLACED = "replaced"  # the expected signer of a party whose vertex's card was replaced. No digits equal this
+UNKNOWN = "unknown"  # the expected signer of a party whose earlier one can't be trusted. No digits equal this
 # The transitions that only protect the old share, or keep the deletion table, and so may rest on any receipt.
-_CAUTIOUS = frozenset({"adopt", "retire", "book"})
+_CAUTIOUS = frozenset({"retire", "book"})
 
 
 def unsigned_parties(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> list[str]:
@@ -42,39 +43,51 @@ def unsigned_parties(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, 
 
 def _doubted(row: Reshare, snapshot: Snapshot, expected: Mapping[bytes, str]) -> list[Receipt]:
     """Return such receipts about an attempt, or about one without a row, unless operators have accepted them."""
-    about = [
-        each for each in snapshot.signed if each.subject == row.rid or (each.k and each.subject not in snapshot.rows)
-    ]
+    of_reshares = (receipt for receipt in snapshot.signed if not is_keygen_receipt(receipt))
+    about = [receipt for receipt in of_reshares if receipt.subject == row.rid or receipt.subject not in snapshot.rows]
     strange = unsigned_among(about, expected)
     agreed = sharing_orders.agreed_unsigned(row) if strange else set()
     return [receipt for receipt in strange if encode_keygen_id(receipt.party) not in agreed]
 
 
-def rests_on_unsigned(move: EnabledTransition, snapshot: Snapshot) -> bool:
-    """Return whether a permitted move must wait for operators, because its guard fails without the doubted receipts."""
+def vouched_move(move: EnabledTransition, snapshot: Snapshot) -> EnabledTransition | None:
+    """Return a permitted move, or None if it must wait because its guard fails without the doubted receipts."""
     if move.transition.name in _CAUTIOUS:
-        return False
+        return move
     doubted = [each for row in snapshot.rows.values() for each in _doubted(row, snapshot, expected_in(row, snapshot))]
     if not doubted:
-        return False
-    vouched = {converted(receipt) for receipt in snapshot.signed if receipt not in doubted}
-    left = snapshot.view.receipts & vouched
+        return move
+    left = snapshot.view.receipts & {converted(receipt) for receipt in snapshot.signed if receipt not in doubted}
     view = replace(snapshot.view, receipts=left, facts=facts.read(snapshot.view.attempts, left))
-    return not move.transition.when(view, move.attempt, move.ballot)
+    if not move.transition.when(view, move.attempt, move.ballot):
+        return None
+    if move.transition.name == "adopt":  # a forged DELETED in the journal would make this party erase its share
+        return move._replace(steps=move.transition.steps(view, move.attempt, move.ballot))
+    return move
 
 
 def awaits_agreement(snapshot: Snapshot) -> bool:
     """Return whether a step waits only because it rests on such receipts."""
-    return any(rests_on_unsigned(move, snapshot) for move in enabled(snapshot.view))
+    return any(vouched_move(move, snapshot) is None for move in enabled(snapshot.view))
 
 
 def unsigned_among(signed: Collection[Receipt], expected: Mapping[bytes, str]) -> list[Receipt]:
     """Return the receipts that neither their `expected_signers` nor their parties' present vertices have signed."""
     signers = {(receipt.party, signer_of(receipt)) for receipt in signed if receipt.party in expected}
-    strange = {
-        (party, signer) for party, signer in signers if signer != expected[party] and not holds_now(party, signer)
-    }
+    strange = {each for each in signers if each[1] != expected[each[0]] and not _has_moved_to(*each, expected)}
     return [receipt for receipt in signed if (receipt.party, signer_of(receipt)) in strange] if strange else []
+
+
+def _has_moved_to(party: bytes, signer: str | None, expected: Mapping[bytes, str]) -> bool:
+    """Return whether another than the expected vertex now holds a party.
+
+    A peer can claim a party with the identity key from its backup. So that counts only once operators have replaced or
+    removed the expected vertex's card, and never for the vertex of another holder.
+    """
+    if not holds_now(party, signer):
+        return False
+    peers = peer_names.peers_by_digits()
+    return signer not in peers or (expected[party] not in peers and signer not in expected.values())
 
 
 def expected_in(row: Reshare, snapshot: Snapshot) -> dict[bytes, str]:
@@ -95,21 +108,21 @@ def expected_signers(
 
     `signed` are the receipts about the old generation, and `rids` all attempts to replace it. To save a query, pass
     the STORED receipts of the reshare that made this generation as `making`. A card that was replaced before the
-    attempt began is `REPLACED`, because it may have been stolen.
+    attempt began is `UNKNOWN`, because it may have been stolen.
     """
     known = first_signers(receipt for receipt in signed if receipt.subject == row.rid and _opens_attempt(receipt))
     known |= first_signers(receipt for receipt in signed if is_keygen_receipt(receipt) and receipt.subject not in rids)
     if making is not None:
-        known |= first_signers(making)
+        known |= _holders_signers(making)
     elif old_share_id is not None:
-        known |= _signers_of_reshared(old_share_id)
+        known |= _holders_signers(_stored_receipts_of(old_share_id))
     elif any(receipt.kind == receipts.DELETED for receipt in signed):
         # A vertex that has left and joined again has no old share, but may have seen an absent party store its own.
         for rid in Reshare.objects.filter(new_gid=row.gid).values_list("rid", flat=True)[:1]:
             earlier = receipts.find(bytes(rid or b""))
-            known |= first_signers(receipt for _, receipt in earlier if receipt.kind == receipts.STORED)
+            known |= _holders_signers([receipt for _, receipt in earlier if receipt.kind == receipts.STORED])
     replaced = _replaced_cards(row.id, row.began_at) if known and row.began_at is not None else ()
-    return {party: REPLACED if signer in replaced else signer for party, signer in known.items()}
+    return {party: UNKNOWN if signer in replaced else signer for party, signer in known.items()}
 
 
 @lru_cache(maxsize=4096)
@@ -134,9 +147,21 @@ def _opens_attempt(receipt: Receipt) -> bool:
 
 
 @lru_cache(maxsize=1024)
-def _signers_of_reshared(share_id: UUID) -> dict[bytes, str]:
+def _stored_receipts_of(share_id: UUID) -> list[Receipt]:
     """Cached, because these receipts have arrived before the share became active."""
-    return first_signers(map(parse_unverified, queries.stored_receipts_of(share_id)))
+    return list(map(parse_unverified, queries.stored_receipts_of(share_id)))
+
+
+def _holders_signers(stored: Collection[Receipt]) -> dict[bytes, str]:
+    """Return the vertex that has signed each party's STORED. Of several, a forged one may be the first."""
+    signers = defaultdict[bytes, set[str]](set)
+    for receipt in stored:
+        if (signer := signer_of(receipt)) is not None:
+            signers[receipt.party].add(signer)
+    others = {party: set[str]().union(*(signers[each] for each in signers if each != party)) for party in signers}
+    for party in (party for party in signers if len(signers[party]) > 1):
+        signers[party] = {signer for signer in signers[party] - others[party] if holds_now(party, signer)}
+    return {party: found.pop() if len(found) == 1 else UNKNOWN for party, found in signers.items()}
 
 
 def holds_now(party: bytes, signer: str | None) -> bool:

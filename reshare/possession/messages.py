@@ -50,7 +50,7 @@ class Challenge(msgspec.Struct, frozen=True, array_like=True, tag="challenge"):
 
 
 class Report(msgspec.Struct, frozen=True, array_like=True, tag="report"):
-    """A holder's word about its share of the generation `gid`. An answer about a new share also has a proof."""
+    """A holder's word about its share of the generation `gid`. An answer that vouches for it has a proof."""
 
     party: _Id
     gid: _Id

@@ -18,6 +18,8 @@ from keys.shares.read_back import PairStateMissing, read_back
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreUnavailable
 from mpc.identity import encode_keygen_id
+from mpc.reshare import verify_hellos
+from mpc.schemes import group_of
 from reshare.evidence import preimages
 from reshare.models import Reshare, ShareReport
 from reshare.possession import messages
@@ -70,16 +72,27 @@ def receive_answer(topic: Topic, report: Report, encoded: bytes) -> bool:
     newest = topic.challenges().filter(party=topic.me, message=report.challenge).values_list("occasions", flat=True)
     if not isinstance(challenge, Challenge) or report.party == topic.me or (occasions := newest.first()) is None:
         return store(report, encoded)
-    if not (topic.is_old or report.state == ShareState.MISSING or _has_valid_proof(report, topic.rows[0])):
+    has_no_share = report.state == ShareState.MISSING or (topic.is_old and report.state == ShareState.ERASED)
+    if not (has_no_share or _has_valid_proof(report, topic)):
         return False
     return store(report, encoded, asked=Asked(_EPOCH + challenge.asked_at * _MICROSECOND, occasions))
 
 
-def _has_valid_proof(report: Report, row: Reshare) -> bool:
-    if (statement := preimages.statement_of(row)) is None:
-        return False
-    public_share = statement.public_shares[statement.new_identities.index(report.party)]
-    return messages.has_valid_proof(report, scheme=row.scheme, public_share=public_share, digest=statement.digest)
+def _has_valid_proof(report: Report, topic: Topic) -> bool:
+    """Return whether an answer proves its share. A signature isn't enough, because old backups have the same key."""
+    for row in topic.rows:
+        if encoded := _public_share(row, report.party, is_old=topic.is_old):
+            point = group_of(row.scheme).decode(encoded)
+            return messages.has_valid_proof(report, scheme=row.scheme, public_share=point, digest=topic.subject)
+    return False
+
+
+def _public_share(row: Reshare, party: bytes, *, is_old: bool) -> bytes | None:
+    """Return a holder's public share, or None if this vertex lacks the attempt's description."""
+    if (statement := preimages.statement_of(row)) is not None and not is_old:
+        return preimages.public_share(statement, party)
+    described = statement or (verify_hellos(bytes(row.hellos)) if is_old and row.hellos else None)
+    return described.old.public_shares[described.old.identities.index(party)] if described else None
 
 
 @transaction.atomic
@@ -88,7 +101,7 @@ def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, 
     """Store a holder's report unless a later one is known. Return whether anything changed.
 
     The caller must have verified the signature, and that the party holds a share of the generation. `asked` is this
-    vertex's challenge that the report answers. An answer that vouches for a new share must have a verified proof.
+    vertex's challenge that the report answers. An answer that vouches for a share must have a verified proof.
     """
     known, now = _locked(report.gid, report.party), clock.now()
     before = model_to_dict(known)
@@ -213,7 +226,7 @@ def answer(share: KeyShare, topic: Topic, challenge: bytes) -> bytes | None:
         secrets = read_back(share.id, with_pairs=False)
     except (ShareUnusable, KeystoreUnavailable):
         return None
-    proof = b"" if topic.is_old else messages.prove(secrets.share, topic.subject, challenge, state)
+    proof = messages.prove(secrets.share, topic.subject, challenge, state)
     return messages.sign(secrets.identity, Report(*about, proof))
 
 

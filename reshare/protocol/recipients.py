@@ -22,7 +22,7 @@ class UnprovedShares(ExplainedRefusal):
     def __init__(self, parties: Collection[bytes]) -> None:
         names = ", ".join(sorted(map(encode_keygen_id, parties)))
         text = (
-            f"this vertex has not dealt, because {names} did not prove its old share. Someone may be using an old "
+            f"no share was dealt, because {names} did not prove its old share. Someone may be using an old "
             "backup of that party, so ask its operators. A holder that has lost its share must call create, and join "
             "as a new party"
         )

@@ -9,7 +9,7 @@ import pytest
 
 from cluster.caller import new_room
 from cluster.transfers import ETHER, transfer
-from reshare.engine.unsigned_receipts import _signers_of_reshared
+from reshare.engine.unsigned_receipts import _stored_receipts_of
 from tests.outside_calls.calls import Move, ok
 
 pytestmark = [pytest.mark.long, pytest.mark.django_db, pytest.mark.usefixtures("heartbeats")]
@@ -86,7 +86,7 @@ def test_lone_signature_takes_at_most_the_listed_work(installed, way, callers):
 
 def test_moved_key_takes_at_most_the_listed_work(installed):
     world, users = installed
-    _signers_of_reshared.cache_clear()  # an earlier test may have moved a share with the same id
+    _stored_receipts_of.cache_clear()  # an earlier test may have moved a share with the same id
     with world.running(Move.names):
         calls = Move(world, users, "ed25519").run()
     work = work_of(calls, lambda call: call.process == "worker" and call.function.startswith(_FOR_EACH_KEY))

@@ -26,6 +26,8 @@ def filled(request, sites, settings, monkeypatch):  # noqa: F811
     settings.VERTEX_WEBHOOK_HOSTS = settings.VERTEX_RULE_HOSTS = ["rules.example"]  # no task that calls it is run
     monkeypatch.setattr(rooms, "relay", lambda url: sites.vertex.relay)
     monkeypatch.setattr("node.relay_check.check_any_works", lambda: None)
+    # The moves that users request here have no party lists of other vertices, so their quorums are all at this one.
+    monkeypatch.setattr("reshare.services.move_keys.newly_signing_alone", lambda old, new: [])
     monkeypatch.setattr("tests.contract.check", lambda *answer: None)  # it would double the time
     with monkeypatch.context() as patch:
         patch.setattr(connection, "close", lambda: None)  # it would end the transaction of `trying`

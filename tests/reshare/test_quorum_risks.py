@@ -95,6 +95,11 @@ def in_room(sites, change, parties):
     return Reshare.objects.get(old_share=parties["a"].key_id)
 
 
+def hide_own_parties(monkeypatch):
+    """Let the vertices skip the refusal of a lone signer, as a modified one would."""
+    monkeypatch.setattr("reshare.protocol.recipients.newly_signing_alone", lambda old, new: [])
+
+
 def in_one_call(change, share):
     """Return the risks that the route's operators would be shown, or its refusal. Store nothing."""
     asked = {"parties": list(change.new.lower()), "new_threshold": change.new_threshold, "absent": list(change.absent)}
@@ -121,6 +126,8 @@ def test_both_paths_find_the_same_risks(sites, monkeypatch, change):
     assert change.refusal in outcome if change.refusal else outcome == expected
     assert bool(change.refusal) == bool(REFUSED.intersection(expected))
 
+    if RiskKind.SIGNS_ALONE in expected:
+        hide_own_parties(monkeypatch)
     row = in_room(sites, change, parties)
     risks = reshare_detail(row)["risks"]
     assert [risk["kind"] for risk in risks] == expected
@@ -150,7 +157,8 @@ def test_table_has_every_refused_risk_and_each_is_a_danger():
     assert {(WORDS[kind].rank, WORDS[kind].spares) for kind in REFUSED} == {(Rank.DANGER, "")}
 
 
-def test_stranger_that_would_sign_alone_is_found_by_its_signature(sites):
+def test_stranger_that_would_sign_alone_is_found_by_its_signature(sites, monkeypatch):
+    hide_own_parties(monkeypatch)
     change = Change("abc", 2, "adD", 2, "", strangers="d")
     row = in_room(sites, change, prepare(sites, change))
     assert reshare_detail(row)["risks"][0]["kind"] == "signs_alone"

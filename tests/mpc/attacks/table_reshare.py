@@ -49,6 +49,7 @@ ROWS = {
     "0 broadcast extra.highest_k": Row(DONE, FREE_K, but={"too large": STALLED}),
     "0 broadcast extra.receipts": Row(DONE, OPAQUE),
     "0 broadcast extra.description": Row(STALLED, NOT_SIGNED, same={"an earlier one"}),
+    "0 broadcast extra.proof": Row(ABORTED, NOT_PARSED, but={"cut": ABORTED, "empty": ABORTED, "longer": STALLED}),
     "1 broadcast commitment": Row(BLAMED, found_after={"lie": 1}),
     "1 broadcast kits": Row(BLAMED),
     "1 broadcast receipt": Row(DONE, OPAQUE, same=AGREED | {"cut", "empty"}),
@@ -84,5 +85,6 @@ JOINERS = {
     "0 broadcast extra": Row(STALLED, NOT_PARSED, but={"another's": DONE}, same={"an earlier one"}),
     "0 broadcast extra.highest_k": Row(DONE, "the number that a joiner states is ignored", but={"too large": STALLED}),
     "0 broadcast extra.description": Row(DONE, NO_WORD, same={"cut", "empty", "an earlier one"}),
+    "0 broadcast extra.proof": Row(DONE, "a joiner's proof is ignored", same={"cut", "empty", "an earlier one"}),
     "1 broadcast commitment": Row(BLAMED, same={"cut", "empty", "an earlier one"}),
 }

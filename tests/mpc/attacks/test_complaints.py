@@ -22,6 +22,7 @@ from mpc.group import SECP256K1 as G
 from mpc.hello import HelloRound
 from mpc.keygen import KeygenResult
 from mpc.protocol import BROADCAST, Frame
+from mpc.quorums import make_hello
 from mpc.reshare import ReshareResult
 from mpc.shares import Share
 from mpc.sharing import lagrange, ranks
@@ -206,10 +207,15 @@ class Anything:
 
 def reshare_of(results: dict[bytes, Any], *, checked: bool) -> dict[bytes, Any]:
     protocols = reshare_parties(results, "ABCD", "ABD", 2)
-    if checked:
-        return Network().run(protocols)
-    with patch("mpc.reshare.expected_constant_terms", lambda *more: dict.fromkeys(more[-1], Anything())):
-        return Network().run(protocols)
+    with patch("mpc.reshare.make_hello", hello_with_true_share):
+        if checked:
+            return Network().run(protocols)
+        with patch("mpc.reshare.expected_constant_terms", lambda *more: dict.fromkeys(more[-1], Anything())):
+            return Network().run(protocols)
+
+
+def hello_with_true_share(me, config, old, nonce, ephemeral, share):
+    return make_hello(me, config, old, nonce, ephemeral, share and OLD[me.public].share)
 
 
 def test_dealer_of_a_wrong_share_is_blamed_because_its_constant_term_is_checked() -> None:

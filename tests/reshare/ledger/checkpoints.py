@@ -9,7 +9,7 @@ from uuid import uuid4
 
 from django.conf import settings
 
-from reshare.engine.unsigned_receipts import _signers_of_reshared
+from reshare.engine.unsigned_receipts import _stored_receipts_of
 from reshare.possession.status import FRESH
 from vertex import liveness
 
@@ -49,7 +49,7 @@ class Checkpoint:
             if keys := redis.keys(f"{name}:*"):
                 redis.delete(*keys)
             liveness.set_reconciled(True)
-        _signers_of_reshared.cache_clear()
+        _stored_receipts_of.cache_clear()
         vars(sites).update(copy.deepcopy(self._fields), cards=dict(self._cards))
         vars(sites.vertex.relay).update(copy.deepcopy(self._relay))
         sites.become(self._current)

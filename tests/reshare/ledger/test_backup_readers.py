@@ -70,25 +70,26 @@ def test_forged_erasure_of_a_later_share_is_disputed_until_the_share_is_erased(s
     reader.sign("b", "CONFIRMED", "DELETED")
     assert (sites.at("b").share.generation, alarms(sites, "b")) == (2, {"unsigned_receipt"})
     sites.run()
-    for name in "bd":
-        sites.become(name)
-        assert decide("agree", rows[name], "admin")
-    sites.run()
     sites.write_letters()
-    assert sites.at("a").share.suspended
+    assert (sites.at("a").share.state, sites.at("a").share.suspended) == ("retiring", "")
     assert (Reshare.objects.get(id=rows["a"]).state, is_settled(sites, "a")) == ("complete", False)
-    assert alarms(sites, "a") == {"restored", "unsigned_receipt", "disputed"}
-    assert sites.ledgers("abd") == ["a restored", "a share"]
-    assert [alarms(sites, name) for name in "bd"] == [{"disputed"}] * 2
+    assert alarms(sites, "a") == {"unsigned_receipt", "disputed"}
+    assert sites.ledgers("abd") == ["a restored", "a share", "b share"]
+    assert [alarms(sites, name) for name in "bd"] == [{"unsigned_receipt", "disputed"}] * 2
 
     reader.gid = sites.at("a").share.gid
     reader.declare("ab", kind="restored", destroyed_at=2)
     sites.write_letters()
-    assert sites.ledgers("bd") == ["a restored", "a share"], "a disputes that too"
+    assert sites.ledgers("bd") == ["a restored", "a share", "b share"], "a disputes that too"
 
+    for name in "abd":
+        sites.become(name)
+        assert decide("agree", rows[name], "admin")
+        apply_rule()
     sites.become("a")
-    assert decide("agree", rows["a"], "admin")
+    assert decide("agree", rows["a"], "admin"), "its journal has now adopted the receipts, as after a restore"
     apply_rule()
+    sites.run()
     sites.write_letters()
     assert (sites.ledgers("abd"), alarms(sites, "a")) == ([], set())
 

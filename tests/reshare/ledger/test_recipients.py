@@ -5,18 +5,27 @@ import pytest
 from audit.services import OperatorAnswer
 from console.pages.decisions import decision_url
 from keys.models import ProtocolSession, Receipt
+from keys.receipts import vertex_signatures
+from keys.receipts.receipts import Bundle
 from keys.receipts.signed import parse_unverified
 from keys.receipts.signers import signer_of
+from mpc.identity import encode_keygen_id
 from mpc.quorums import make_hello
 from peers.cards import read_card
 from peers.models import FormerCard, Peer, PeerParty
-from reshare.engine import unsigned_receipts
+from reshare.engine import inbox, unsigned_receipts
+from reshare.evidence import acceptor_record
 from reshare.models import Reshare
 from reshare.orders.decisions import CHOICES
+from reshare.possession import messages
+from reshare.possession.messages import Report, ShareState
+from reshare.possession.topics import old_topic
+from reshare.protocol.handler import ReshareHandler
 from reshare.services.approve_reshare import approve_reshare
+from reshare.services.receive_receipts import receive
 from reshare.status.observing import situation_of
 from reshare.status.phases import Phase
-from tests.decided import decide
+from tests.decided import abort, decide
 from tests.peers.made import new_keys
 from tests.reshare.ledger.backup_reader import Reader, apply_rule
 from tests.reshare.ledger.checkpoints import shared_beginning
@@ -134,6 +143,63 @@ def test_forged_vote_erases_nothing_until_operators_agree(sites):
     row = row_at(sites, rows, "b")
     assert (row.old_share.state, row.new_share.state, row.awaits_agreement) == ("erased", "active", False)
     assert row_at(sites, rows, "d").new_share.state == "active", "b's own erasure completes the reshare"
+
+
+def test_forged_erasure_in_a_holders_own_name_never_reaches_its_journal(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    rows = sites.deal("ab")
+    sites.vote(rows, "ab", abort)
+    reader.sign("a", "DELETED")
+    row = row_at(sites, rows, "a")
+    record = acceptor_record.read(reader.identity.public, bytes(row.gid))
+    assert (record.accepted, record.restored, row.old_share.can_deal, row.awaits_agreement) == (None, False, True, True)
+
+
+def test_peer_that_claims_another_holders_party_cannot_sign_for_it(sites):
+    generated(sites)
+    reader = Reader(sites)
+    rows = sites.deal("abc")
+    sites.become("b")
+    PeerParty.objects.update_or_create(party=reader.identity.public, defaults={"peer": Peer.objects.get(name="d")})
+    reader.sign("b", "CONFIRMED", signer=sites.cards["d"].identity)
+    assert row_at(sites, rows, "b").unsigned == [encode_keygen_id(reader.identity.public)]
+
+
+def test_forged_first_stored_receipt_does_not_choose_the_next_generations_signer(sites, monkeypatch):
+    sites.generate("ab")
+    reader, thief, keep = Reader(sites), new_keys().identity, ReshareHandler._keep_promises
+
+    def forge_first(handler, session, lease, promises):
+        row = session.reshare
+        if bytes(row.identity.public) != reader.identity.public:
+            about = {"kind": "STORED", "subject": bytes(row.rid), "gid": bytes(row.gid), "k": row.k, "digest": b""}
+            forged = vertex_signatures.issue(reader.identity, thief, **about, body={})
+            receive(rid=bytes(row.rid), bundle=Bundle([forged], None), actor="admin")
+        keep(handler, session, lease, promises)
+
+    with monkeypatch.context() as patch:
+        patch.setattr(ReshareHandler, "_keep_promises", forge_first)
+        sites.reshare("ab", confirming="b")
+    rows = sites.deal("bd")
+    sites.down.add("a")
+    reader.sign("b", "CONFIRMED", "DELETED", signer=thief)
+    assert old_states(sites, rows, "b") == ["retiring"]
+
+
+def test_answer_without_a_proof_does_not_vouch_for_an_old_share(sites):
+    sites.generate("ab")
+    reader = Reader(sites)
+    rows = sites.deal("bd")
+    sites.down.add("a")
+    sites.vote(rows, "b", abort)
+    row = row_at(sites, rows, "b")
+    topic = old_topic([row])
+    challenge = bytes(topic.challenges().get(party=topic.me).message)
+    answer = Report(reader.identity.public, reader.gid, 1, ShareState.READY, challenge)
+    assert not inbox.receive([topic], messages.sign(reader.identity, answer), answer)
+    sites.run()
+    assert not Receipt.objects.filter(kind="ABORTED").exists()
 
 
 def test_stray_unsigned_receipt_delays_nothing(sites):

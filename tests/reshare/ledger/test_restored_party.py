@@ -13,6 +13,7 @@ pytestmark = pytest.mark.check
 def test_restore_at_a_new_vertex_is_recorded_and_accuses_nobody(sites):
     sites.generate("ab")
     sites.restore_share("b", sites.back_up("b"))
+    sites.write_letters()
     for _ in range(2):
         sites.reshare("ab", confirming="a")
     party = sites.at("b").keygen_id

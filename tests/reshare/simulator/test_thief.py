@@ -14,7 +14,7 @@ APPROVAL = "keys.policies.check._needs_operators", lambda call: False
 NO_LONE_SIGNER = "reshare.protocol.recipients.newly_signing_alone", lambda old, new: []
 PROOF_IN_HELLO = "mpc.reshare.unproved_parties", lambda *arguments: ()
 FRESH_PROOF = "mpc.quorums._proof_context", lambda gid, *occasion: gid
-VERTEX_SIGNATURE = "reshare.engine.executor.rests_on_unsigned", lambda move, snapshot: False
+VERTEX_SIGNATURE = "reshare.engine.executor.vouched_move", lambda move, snapshot: move
 
 NEW_SHARE = "the thief has another party's new share"
 DEALERS_SHARE = "the thief can interpolate a dealer's share"
