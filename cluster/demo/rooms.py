@@ -122,19 +122,16 @@ def first_reshare(story: Story, cluster: Cluster, wallet: Wallet) -> None:
         show(wallet.refuses(mixed_key(old.only("c"), new.only("d")), ["c", "d"], {"d": not_complete}))
         show(wallet.pay(["b", "c"]))
 
-    with story.step("A's and C's operators confirm; A's and B's workers are killed before they erase") as show:
+    with story.step("A's operator confirms, A's and B's workers are killed, and C's operator confirms") as show:
         change.confirm("a")
         until(lambda: all(view.confirmed == 1 for view in change.views()), "A's vote is seen by all")
         for name in ("a", "b"):
             cluster.vertex(name).kill(WORKER)
         change.confirm("c")
-        witnesses = ["c", "d", "e", "f"]
-        decided = ("committed", 1)
-        until(lambda: all((view.state, view.deleted) == decided for view in change.views(witnesses)), "C has erased")
-        check(not any(view.complete for view in change.views(witnesses)), "complete too early")
-        check(states(quorum, old.only("c")) == {"erased"}, "C's share is not erased")
+        until(lambda: change.views(["c"])[0].held == "confirmation", "C's confirmation is held")
+        check(states(quorum, old) == {"retiring"}, "an old share is gone")
         show(wallet.refuses(new, ["d", "e", "f"], dict.fromkeys("def", "reshare_not_complete")))
-        show("committed, but only 1 of 2 required shares erased: neither quorum can sign")
+        show("A and B can't prove their new shares, so C's confirmation is held and nothing is erased")
     with story.step("The workers restart, and the reshare completes once n − t + 1 = 2 shares are erased") as show:
         for name in ("a", "b"):
             cluster.vertex(name).restart(WORKER)
@@ -142,7 +139,7 @@ def first_reshare(story: Story, cluster: Cluster, wallet: Wallet) -> None:
         until(lambda: states(quorum, old) == {"erased"}, "all old shares are erased, B's without a vote of its own")
         until(lambda: all(view.clean for view in change.views()), "clean everywhere")
         cluster.wait_ready()
-        show(f"all old shares erased; signing paused for {change.pause:.1f} s, including the worker outage")
+        show(f"all old shares erased; signing paused for {change.pause:.1f} s")
 
     with story.step("Any three of the five new holders can sign under the same key; two can't") as show:
         wallet.key = quorum.reload(new)

@@ -152,5 +152,5 @@ def test_demo_with_all_steps_succeeds(tmp_path: Path) -> None:
     assert re.search(r"D reports its share as missing.*the erasure is refused.*A, C signed", printed, re.DOTALL)
     through_one = ("replaces C with D", "Treasury")
     assert printed.index("existing-party") < min(map(printed.index, through_one))
-    with_room = ("Using a room", "under a taproot key", "neither quorum can sign", "4 of 5 erased", "events: A ")
+    with_room = ("Using a room", "under a taproot key", "C's confirmation is held", "4 of 5 erased", "events: A ")
     assert max(map(printed.index, through_one)) < min(map(printed.index, with_room))
