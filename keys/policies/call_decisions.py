@@ -97,7 +97,7 @@ class ReshareKey(_Call):
         "deletion of the old share separately, but rejecting that takes no new share back. Approve only if each "
         "joining company has confirmed its keygen id to you."
     )
-    done = "The reshare is approved. All parties can now send their requests, in a new room."
+    done = "The reshare is approved here. Once all old holders have approved, send the requests in a new room."
 
     def may_reject(self, subject: str) -> bool:
         return self.unused_approval(subject) is not None
