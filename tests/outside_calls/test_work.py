@@ -28,7 +28,7 @@ class Work(NamedTuple):
 WORK = {
     "through one vertex": Work(85, 43, 8, 10),
     "in a room": Work(76, 40, 8, 8),
-    "moved key": Work(955, 656, 162, 39),
+    "moved key": Work(956, 657, 162, 39),
 }
 _WRITES = re.compile(r"\b(INSERT|UPDATE|DELETE|SHARE|audit_append)\b")
 _UNFLUSHED = "'synchronous_commit', 'off'"  # a signature's claim
