@@ -6,7 +6,7 @@ Don't use the clock of the host for deadlines. If it is wrong, calls end too ear
 from datetime import UTC, datetime
 from email.utils import parsedate_to_datetime
 
-import httpx
+import httpx2
 
 from keys import queries
 
@@ -16,7 +16,7 @@ def now() -> datetime:
     return queries.now()
 
 
-def date_of(answer: httpx.Response) -> float | None:
+def date_of(answer: httpx2.Response) -> float | None:
     """Return the time (Unix seconds) in an answer's header `Date`, or None if it has no valid one."""
     return http_date(answer.headers.get("date", ""))
 

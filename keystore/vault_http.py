@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-import httpx
+import httpx2
 from vertex_input.errors import InputError
 
 from keystore.base import KeystoreClosed, KeystoreUnavailable, LoginRefused
@@ -24,7 +24,11 @@ _CONNECTIONS = 64
 _IDLE_SECONDS = 30
 _LIST_SECONDS = 60.0  # Transit lists all its keys in one answer
 _TEXT = 200
-_REFUSED = (httpx.codes.BAD_REQUEST, httpx.codes.UNAUTHORIZED, httpx.codes.FORBIDDEN)  # the statuses of a failed login
+_REFUSED = (
+    httpx2.codes.BAD_REQUEST,
+    httpx2.codes.UNAUTHORIZED,
+    httpx2.codes.FORBIDDEN,
+)  # the statuses of a failed login
 _KEEP_SECONDS = 60  # the time without another login after a new token was refused too
 
 
@@ -61,7 +65,7 @@ class VaultAnswer:
 
     @property
     def missing(self) -> bool:
-        return self.status == httpx.codes.NOT_FOUND
+        return self.status == httpx2.codes.NOT_FOUND
 
     @property
     def errors(self) -> str:
@@ -78,7 +82,7 @@ class VaultAnswer:
 
     def raise_for_status(self) -> "VaultAnswer":
         """Return this answer if the request succeeded. Otherwise raise KeystoreUnavailable."""
-        if self.status not in (httpx.codes.OK, httpx.codes.NO_CONTENT):
+        if self.status not in (httpx2.codes.OK, httpx2.codes.NO_CONTENT):
             raise KeystoreUnavailable(f"Vault rejected the request: {self.status} {self.errors[:_TEXT]}")
         return self
 
@@ -86,7 +90,7 @@ class VaultAnswer:
 class VaultClient:
     """A thread-safe client of Vault. If its token has expired, the client gets a new one and retries."""
 
-    def __init__(self, access: VaultAccess, transport: httpx.BaseTransport | None = None) -> None:
+    def __init__(self, access: VaultAccess, transport: httpx2.BaseTransport | None = None) -> None:
         if not access.token and not (access.role_id and access.secret_id):
             raise KeystoreClosed("set VERTEX_VAULT_TOKEN, or VERTEX_VAULT_ROLE_ID and VERTEX_VAULT_SECRET_ID")
         self._access = access
@@ -94,11 +98,11 @@ class VaultClient:
         self._configured, self._role_id, self._secret_id = access.token, access.role_id, access.secret_id
         self._lifetime = self._keep_until = 0.0
         self._login = threading.Lock()
-        self._http = httpx.Client(
+        self._http = httpx2.Client(
             base_url=access.url.rstrip("/") + "/v1/",
             headers={"X-Vault-Request": "true"} | ({"X-Vault-Namespace": access.namespace} if access.namespace else {}),
             timeout=access.timeout,
-            limits=httpx.Limits(max_connections=_CONNECTIONS, keepalive_expiry=_IDLE_SECONDS),
+            limits=httpx2.Limits(max_connections=_CONNECTIONS, keepalive_expiry=_IDLE_SECONDS),
             verify=_trust(access.ca),
             transport=transport,
             trust_env=False,
@@ -125,7 +129,7 @@ class VaultClient:
         request.headers.pop("X-Vault-Namespace", None)  # only the root namespace has this path
         try:
             health = self._http.send(request).json()
-        except (httpx.HTTPError, ValueError):
+        except (httpx2.HTTPError, ValueError):
             return False
         return isinstance(health, dict) and True in (health.get("standby"), health.get("performance_standby"))
 
@@ -143,9 +147,9 @@ class VaultClient:
     ) -> VaultAnswer:
         token = self._token or self._new_token("")
         response = self._call(method, path, body, query, token)
-        if response.status_code == httpx.codes.FORBIDDEN and (new := self._new_token(token)):
+        if response.status_code == httpx2.codes.FORBIDDEN and (new := self._new_token(token)):
             response = self._call(method, path, body, query, new)
-            if response.status_code == httpx.codes.FORBIDDEN:
+            if response.status_code == httpx2.codes.FORBIDDEN:
                 self._keep_until = time.monotonic() + min(_KEEP_SECONDS, self._lifetime)
         try:
             return _parse_answer(response)
@@ -157,13 +161,13 @@ class VaultClient:
 
     def _call(
         self, method: str, path: str, body: dict[str, Any] | None, query: dict[str, str] | None, token: str
-    ) -> httpx.Response:
+    ) -> httpx2.Response:
         headers = {"X-Vault-Token": token} if token else {}
         seconds = self._access.timeout
-        timeout = httpx.Timeout(seconds, read=max(seconds, _LIST_SECONDS) if query else seconds)
+        timeout = httpx2.Timeout(seconds, read=max(seconds, _LIST_SECONDS) if query else seconds)
         try:
             return self._http.request(method, path, json=body, params=query, headers=headers, timeout=timeout)
-        except (httpx.HTTPError, httpx.InvalidURL) as error:
+        except (httpx2.HTTPError, httpx2.InvalidURL) as error:
             raise KeystoreUnavailable(
                 f"Vault is not responding ({type(error).__name__}); check VERTEX_VAULT_URL"
             ) from error
@@ -186,7 +190,7 @@ class VaultClient:
         """Return whether a token that got status 403 has ended. Vault's policy may only have forbidden the call."""
         if time.monotonic() < self._keep_until:  # the policy may forbid the following question too
             return False
-        return self._call("GET", "auth/token/lookup-self", None, None, token).status_code == httpx.codes.FORBIDDEN
+        return self._call("GET", "auth/token/lookup-self", None, None, token).status_code == httpx2.codes.FORBIDDEN
 
     def _log_in(self) -> None:
         with self._guard().attempt():
@@ -224,14 +228,14 @@ def _trust(ca: str) -> ssl.SSLContext | bool:
     raise KeystoreClosed(f"{ca} is empty; check VERTEX_VAULT_CA")
 
 
-def _parse_answer(response: httpx.Response) -> VaultAnswer:
+def _parse_answer(response: httpx2.Response) -> VaultAnswer:
     """Return Vault's answer from an HTTP response.
 
     Raises KeystoreUnavailable if the response doesn't show whether Vault has the data, for example after a server
     error.
     """
     status = response.status_code
-    if status == httpx.codes.NO_CONTENT:
+    if status == httpx2.codes.NO_CONTENT:
         return VaultAnswer(status, {})
     try:
         body = response.json()
@@ -242,14 +246,16 @@ def _parse_answer(response: httpx.Response) -> VaultAnswer:
             f"a response with status {status} did not come from Vault's API; check VERTEX_VAULT_URL"
         )
     answer = VaultAnswer(status, body)
-    nothing_there = status == httpx.codes.NOT_FOUND and (body.get("errors") == [] or isinstance(body.get("data"), dict))
-    if status in (httpx.codes.OK, httpx.codes.BAD_REQUEST) or nothing_there:
+    nothing_there = status == httpx2.codes.NOT_FOUND and (
+        body.get("errors") == [] or isinstance(body.get("data"), dict)
+    )
+    if status in (httpx2.codes.OK, httpx2.codes.BAD_REQUEST) or nothing_there:
         return answer
     text = f"Vault rejected the request: {status} {answer.errors[:_TEXT]}"
-    if status == httpx.codes.FORBIDDEN:
+    if status == httpx2.codes.FORBIDDEN:
         raise Forbidden(text)
-    if status == httpx.codes.INTERNAL_SERVER_ERROR and "could not find version data" in answer.errors:
+    if status == httpx2.codes.INTERNAL_SERVER_ERROR and "could not find version data" in answer.errors:
         raise HalfDeleted(text)
-    if status == httpx.codes.SERVICE_UNAVAILABLE and "sealed" in answer.errors:
+    if status == httpx2.codes.SERVICE_UNAVAILABLE and "sealed" in answer.errors:
         raise KeystoreUnavailable(f"{text}; unseal it")
     raise KeystoreUnavailable(text)

@@ -5,7 +5,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from functools import partial
 
-import httpx
+import httpx2
 
 from keys import clock
 from keys.sessions import relays
@@ -23,7 +23,7 @@ def _redis_time() -> float:
 
 def _relay_time(url: str) -> float | None:
     address = f"{url}/health/live"
-    with suppress(httpx.HTTPError), httpx.stream("GET", address, verify=relay_trust(url), timeout=5) as answer:
+    with suppress(httpx2.HTTPError), httpx2.stream("GET", address, verify=relay_trust(url), timeout=5) as answer:
         return clock.date_of(answer)
     return None
 

@@ -8,7 +8,7 @@ from datetime import UTC, datetime, timedelta
 from importlib import import_module
 from itertools import starmap
 
-import httpx
+import httpx2
 import psycopg
 import redis
 from cryptography import x509
@@ -96,7 +96,7 @@ def _failed(check: str, error: Exception) -> Fault:
 
 
 def _settings() -> Iterator[Fault]:
-    url = httpx.URL(settings.VERTEX_PUBLIC_URL)
+    url = httpx2.URL(settings.VERTEX_PUBLIC_URL)
     if not settings.VERTEX_PUBLIC_URL:
         yield Fault("VERTEX_PUBLIC_URL is not set", "set it to the https:// address at which callers reach this vertex")
     elif url.scheme != "https" or settings.INSECURE_HTTP:
@@ -234,17 +234,17 @@ def _erasures_advice() -> str:
 
 def _has_no_address() -> bool:
     """Return whether the public URL is missing or names localhost, which in a container is not the callers' host."""
-    return httpx.URL(settings.VERTEX_PUBLIC_URL).host in ("", "localhost")
+    return httpx2.URL(settings.VERTEX_PUBLIC_URL).host in ("", "localhost")
 
 
 def _address() -> Iterator[Fault]:
-    url = httpx.URL(settings.VERTEX_PUBLIC_URL)
+    url = httpx2.URL(settings.VERTEX_PUBLIC_URL)
     if _has_no_address():
         return
     # API clients verify the certificate themselves. So this only checks that the address reaches this vertex, and that
     # the certificate does not expire soon.
-    answer = httpx.get(url.join("/version"), verify=False, timeout=5)  # noqa: S501
-    if answer.status_code != httpx.codes.OK or answer.json().get("version") != VERSION:
+    answer = httpx2.get(url.join("/version"), verify=False, timeout=5)
+    if answer.status_code != httpx2.codes.OK or answer.json().get("version") != VERSION:
         yield Fault(
             f"{url} does not reach this vertex",
             "configure the proxy to forward requests to `web` with their Host header",

@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Iterable
 from threading import Event
 
-import httpx
+import httpx2
 import structlog
 from django.conf import settings
 from django.db import connection
@@ -72,7 +72,7 @@ class Sender:
         try:
             outbound.run(_post(body))
         except NotAccepted as error:
-            if error.status == httpx.codes.REQUEST_ENTITY_TOO_LARGE and len(lines) > 1:
+            if error.status == httpx2.codes.CONTENT_TOO_LARGE and len(lines) > 1:
                 self._most_bytes = len(body) // 2
                 return CATCH_UP
             log.warning("siem_failed", error=str(error), seq=entries[0].seq, failures=self.failures + 1)
@@ -112,8 +112,8 @@ async def _post(body: bytes) -> None:
             status = response.status_code  # don't read the body, which may be endless
     except TimeoutError:
         raise NotAccepted(f"it did not respond within {TIMEOUT:.0f} s") from None
-    except (httpx.HTTPError, OSError, ValueError) as error:
+    except (httpx2.HTTPError, OSError, ValueError) as error:
         problem = certificate_faults.problem_in(error)
         raise NotAccepted(f"its {problem}" if problem else f"the connection failed ({type(error).__name__})") from None
-    if not httpx.codes.is_success(status):
+    if not httpx2.codes.is_success(status):
         raise NotAccepted(f"it responded with status {status}", status)

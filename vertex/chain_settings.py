@@ -4,7 +4,7 @@ import re
 from ipaddress import ip_address
 from urllib.parse import urlsplit
 
-import httpx
+import httpx2
 from vertex_input import amounts, values
 from vertex_input.errors import InputError
 
@@ -39,9 +39,9 @@ def secret_url(text: str, place: str = "") -> str:
         # A slash in a password would turn the user's name into the host.
         if text.isascii() and not re.search(r"""[#"\\<>{}]|'$""", text) and "@" not in urlsplit(base).path:
             url = addresses.http_url(base) + mark + query
-            httpx.URL(url)
+            httpx2.URL(url)
             return url
-    except (InputError, ValueError, httpx.InvalidURL):
+    except (InputError, ValueError, httpx2.InvalidURL):
         pass
     raise InputError(
         f"needs a URL such as https://host/path{place}. {addresses.ENCODE}. The same applies to an API key"

@@ -129,7 +129,7 @@ def configure(level: str) -> dict[str, Any]:
             "django.server": {"level": "WARNING"},
             "celery": {"level": "WARNING"},  # it would write each task's result
             "kombu": {"level": "WARNING"},
-            "httpx": {"level": "WARNING"},
-            "httpcore": {"level": "WARNING"},
+            "httpx2": {"level": "WARNING"},
+            "httpcore2": {"level": "WARNING"},
         },
     }

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 from urllib.parse import SplitResult, urlsplit
 
 import certifi
-import httpx
+import httpx2
 from django.conf import settings
 
 from server.settings.kinds import certificates, certificates_by_relay, relay_name
@@ -74,12 +74,12 @@ def run(call: Coroutine[Any, Any, T]) -> T:
     return asyncio.run(with_resolvers())
 
 
-def client(timeout: float | None) -> httpx.AsyncClient:
+def client(timeout: float | None) -> httpx2.AsyncClient:
     """Return a client for webhook endpoints, rule servers and the SIEM. `timeout` limits each read, in seconds.
 
     It follows no redirect and uses no proxy, because both could lead a request to a host that isn't allowed.
     """
-    return httpx.AsyncClient(timeout=timeout, follow_redirects=False, trust_env=False, verify=trust())
+    return httpx2.AsyncClient(timeout=timeout, follow_redirects=False, trust_env=False, verify=trust())
 
 
 @cache
@@ -98,7 +98,7 @@ def relay_authorities(url: str) -> str:
 
 @cache
 def relay_trust(url: str) -> ssl.SSLContext:
-    """Return the TLS context of httpx for calls to a relay."""
+    """Return the TLS context of httpx2 for calls to a relay."""
     return ssl.create_default_context(cadata=relay_authorities(url))
 
 

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from datetime import timedelta
 from typing import Any
 
-import httpx
+import httpx2
 import jwt
 import structlog
 from celery import shared_task
@@ -97,7 +97,7 @@ def ask_server(rule: Rule, call: GuardedCall, *, dry_run: bool = False, by_worke
     question = RuleRequest(id=uuid.uuid4(), rule=rule, claims={})
     try:
         answer = _ask(question, _claims(question, call, dry_run=dry_run), by_worker=by_worker)
-        if answer.status != httpx.codes.OK and LEEWAY < abs(answer.ahead) <= MAX_AHEAD:
+        if answer.status != httpx2.codes.OK and LEEWAY < abs(answer.ahead) <= MAX_AHEAD:
             # By the server's clock the question may have expired, or may not be valid yet.
             question = RuleRequest(id=uuid.uuid4(), rule=rule, claims={})
             answer = _ask(question, _claims(question, call, dry_run=dry_run, ahead=answer.ahead), by_worker=by_worker)
@@ -173,7 +173,7 @@ def _post(url: str, token: str) -> _Answer:
     connection.close()
     try:
         status, body, date = outbound.run(_exchange(url, token))
-    except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
+    except (httpx2.HTTPError, httpx2.InvalidURL, TimeoutError) as error:
         if problem := certificate_faults.problem_in(error):
             certificate_faults.record({url: problem})
             raise NoServerApproval(f"the rule server can't be contacted, because its {problem}") from error
@@ -187,11 +187,11 @@ async def _exchange(url: str, token: str) -> tuple[int, bytes, float | None]:
     headers = {"Content-Type": "application/jwt", "Accept-Encoding": "identity"}
     body = bytearray()
     async with (
-        asyncio.timeout(settings.VERTEX_RULE_TIMEOUT),  # for the whole exchange; httpx's timeout restarts at each byte
+        asyncio.timeout(settings.VERTEX_RULE_TIMEOUT),  # for the whole exchange; httpx2's timeout restarts at each byte
         outbound.client(timeout=settings.VERTEX_RULE_TIMEOUT) as client,
         client.stream("POST", url, content=token, headers=headers) as response,
     ):
-        if response.status_code != httpx.codes.OK:
+        if response.status_code != httpx2.codes.OK:
             return response.status_code, b"", clock.date_of(response)
         async for chunk in response.aiter_raw():
             body += chunk
@@ -206,7 +206,7 @@ def _check_answer(rule: Rule, question: RuleRequest, answer: _Answer) -> int:
     Raise NoServerApproval if the answer is too old, doesn't approve this question, or isn't signed with the rule's key
     and algorithm.
     """
-    if answer.status != httpx.codes.OK:
+    if answer.status != httpx2.codes.OK:
         raise answer.refusal(f"the rule server returned HTTP {answer.status}")
     algorithm = str(rule.parameters["jwt_alg"])
     try:

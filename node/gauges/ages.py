@@ -10,7 +10,7 @@ from datetime import datetime
 from functools import lru_cache
 from pathlib import Path
 
-import httpx
+import httpx2
 from cryptography import x509
 from django.conf import settings
 from django.utils import timezone
@@ -54,7 +54,7 @@ def _ends_of_servers(addresses: tuple[str, ...], period: float) -> list[datetime
 
 def _end_of_server(address: str) -> datetime | None:
     """Return when a server's certificate expires, or None. It is not verified, so that an expired one is reported."""
-    if (url := httpx.URL(address)).scheme == "https":
+    if (url := httpx2.URL(address)).scheme == "https":
         with suppress(OSError, ValueError):
             return _end(ssl.get_server_certificate((url.host, url.port or 443), timeout=2))
     return None

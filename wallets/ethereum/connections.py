@@ -1,6 +1,6 @@
 """HTTP to the chains' nodes: one thread with an event loop in each process, and kept-alive connections to each node.
 
-A node's URL is a secret. So this module uses httpx's transport, which logs no URL, keeps no cookie and follows no
+A node's URL is a secret. So this module uses httpx2's transport, which logs no URL, keeps no cookie and follows no
 redirect. No text of a library's error leaves it.
 """
 
@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from typing import Any
 from weakref import WeakSet
 
-import httpx
+import httpx2
 
 from vertex import certificate_faults
 
@@ -25,8 +25,8 @@ MAX_ANSWER = 10 << 20  # bytes
 LONG_ANSWER = 64 << 10  # bytes; shorter answers don't count towards `MAX_HELD`, so long ones can't displace them
 MAX_HELD = 64 << 20  # bytes of one node's long answers in the memory of one process
 SILENT = "did not respond in time"
-_ONE_CONNECTION = httpx.Limits(max_connections=1, keepalive_expiry=30)
-_CLOSED = (httpx.ReadError, httpx.WriteError, httpx.RemoteProtocolError)
+_ONE_CONNECTION = httpx2.Limits(max_connections=1, keepalive_expiry=30)
+_CLOSED = (httpx2.ReadError, httpx2.WriteError, httpx2.RemoteProtocolError)
 
 
 @dataclass(eq=False, repr=False)
@@ -48,7 +48,7 @@ def post(url: str, trust: ssl.SSLContext, body: bytes, *, deadline: float) -> Fu
     return refused
 
 
-def basic_token(url: httpx.URL) -> str:
+def basic_token(url: httpx2.URL) -> str:
     """Return the user and password of a URL as the header Authorization has them, or "" if it names none."""
     return b64encode(f"{url.username}:{url.password}".encode()).decode() if url.userinfo else ""
 
@@ -56,18 +56,18 @@ def basic_token(url: httpx.URL) -> str:
 class _Pool:
     """The connections to one node. Only the loop's thread calls its methods.
 
-    Each connection has a transport of its own, because httpx's pool compares every request with every connection.
+    Each connection has a transport of its own, because httpx2's pool compares every request with every connection.
     """
 
     def __init__(self, url: str, trust: ssl.SSLContext) -> None:
         self.places = threading.Semaphore(MAX_REQUESTS)
-        self._url, self._trust = httpx.URL(url), trust
+        self._url, self._trust = httpx2.URL(url), trust
         # Refuse compressed answers, because a few bytes could expand to very many before their length is checked.
         self._headers = {"Content-Type": "application/json", "Accept-Encoding": "identity", "User-Agent": "vertex"}
         if token := basic_token(self._url):
             self._headers["Authorization"] = f"Basic {token}"
         self._turns = asyncio.Semaphore(CONNECTIONS)
-        self._idle: list[httpx.AsyncHTTPTransport] = []
+        self._idle: list[httpx2.AsyncHTTPTransport] = []
         self._long: WeakSet[HttpReply] = WeakSet()
 
     async def post(self, body: bytes, deadline: float) -> HttpReply:
@@ -78,16 +78,16 @@ class _Pool:
             async with asyncio.timeout(left), self._turns:
                 reply = await self._exchange(self._idle.pop(), body) if self._idle else None
                 reply = reply or await self._exchange(self._new_transport(), body)
-                return reply or HttpReply(problem=_problem(httpx.ReadError("")))
-        except Exception as error:  # TLS and name look-ups raise errors that httpx doesn't translate
+                return reply or HttpReply(problem=_problem(httpx2.ReadError("")))
+        except Exception as error:  # TLS and name look-ups raise errors that httpx2 doesn't translate
             return HttpReply(problem=_problem(error))
         finally:
             self.places.release()
 
-    def _new_transport(self) -> httpx.AsyncHTTPTransport:
-        return httpx.AsyncHTTPTransport(verify=self._trust, trust_env=False, limits=_ONE_CONNECTION)
+    def _new_transport(self) -> httpx2.AsyncHTTPTransport:
+        return httpx2.AsyncHTTPTransport(verify=self._trust, trust_env=False, limits=_ONE_CONNECTION)
 
-    async def _exchange(self, transport: httpx.AsyncHTTPTransport, body: bytes) -> HttpReply | None:
+    async def _exchange(self, transport: httpx2.AsyncHTTPTransport, body: bytes) -> HttpReply | None:
         """Return the answer, or None if the connection was kept from an earlier request and turns out to be closed."""
         is_new = is_reusable = False
 
@@ -95,7 +95,7 @@ class _Pool:
             nonlocal is_new
             is_new |= event.startswith("connection.connect_tcp")
 
-        request = httpx.Request("POST", self._url, headers=self._headers, content=body, extensions={"trace": trace})
+        request = httpx2.Request("POST", self._url, headers=self._headers, content=body, extensions={"trace": trace})
         try:
             try:
                 response = await transport.handle_async_request(request)
@@ -112,7 +112,7 @@ class _Pool:
             else:
                 await transport.aclose()
 
-    async def _read(self, response: httpx.Response) -> HttpReply:
+    async def _read(self, response: httpx2.Response) -> HttpReply:
         reply = HttpReply(response.status_code)
         try:
             async for chunk in response.aiter_raw():

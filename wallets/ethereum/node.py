@@ -12,7 +12,7 @@ from itertools import accumulate, count
 from typing import Any
 from urllib.parse import quote, unquote
 
-import httpx
+import httpx2
 import msgspec
 from django.conf import settings
 
@@ -116,7 +116,7 @@ class PendingCall:
             is_rate_limit = refusal.code in _BUSY_CODES and not _TOO_MUCH_GAS.search(refusal.message)
             is_busy = reply.status in _BUSY_STATUSES or is_rate_limit
             raise NodeBusy(self._node.chain, refusal) if is_busy else refusal
-        if reply.status != httpx.codes.OK:
+        if reply.status != httpx2.codes.OK:
             raise self._unavailable(f"returned HTTP status {reply.status}")
         if error is not None or "result" not in fields:
             raise self._unavailable("sent an invalid JSON-RPC response")
@@ -174,7 +174,7 @@ def _refusal(error: dict[str, Any], secrets: re.Pattern[str]) -> NodeRefused:
 @cache
 def _secrets_in(url: str) -> re.Pattern[str]:
     """Return a pattern for the parts of a URL that a node's error could repeat, also with other escapes."""
-    parsed = httpx.URL(url)
+    parsed = httpx2.URL(url)
     target = parsed.raw_path.decode()
     parts = {url, target, parsed.host, parsed.username, parsed.password, connections.basic_token(parsed)}
     parts |= {*parsed.userinfo.decode().split(":"), *(pair.split("=", 1)[-1] for pair in target.split("&")[1:])}

@@ -13,7 +13,7 @@ from datetime import timedelta
 from threading import BoundedSemaphore
 from typing import Any
 
-import httpx
+import httpx2
 import structlog
 from django.db import connection, transaction
 from django.db.models import F
@@ -110,7 +110,7 @@ async def _send_all(deliveries: Iterable[WebhookDelivery]) -> list[DeliveryResul
         return await asyncio.gather(*(_send(client, delivery) for delivery in deliveries))
 
 
-async def _send(client: httpx.AsyncClient, delivery: WebhookDelivery) -> DeliveryResult:
+async def _send(client: httpx2.AsyncClient, delivery: WebhookDelivery) -> DeliveryResult:
     endpoint, payload = delivery.endpoint, delivery.payload.encode()
     if endpoint.disabled_at is not None:
         return DeliveryResult(error=DISABLED)
@@ -124,7 +124,7 @@ async def _send(client: httpx.AsyncClient, delivery: WebhookDelivery) -> Deliver
     return await post(client, endpoint.url, payload, signed)
 
 
-async def post(client: httpx.AsyncClient, url: str, payload: bytes, signed: Mapping[str, str]) -> DeliveryResult:
+async def post(client: httpx2.AsyncClient, url: str, payload: bytes, signed: Mapping[str, str]) -> DeliveryResult:
     """Post JSON with the headers `signed`, if the URL's host is allowed. No error contains the URL."""
     if (why := outbound.url_problem(url, hosts="VERTEX_WEBHOOK_HOSTS")) is not None:
         return DeliveryResult(error=why)
@@ -139,7 +139,7 @@ async def post(client: httpx.AsyncClient, url: str, payload: bytes, signed: Mapp
             return DeliveryResult(status=response.status_code, retry_after=retry_after, date=clock.date_of(response))
     except TimeoutError:
         return DeliveryResult(error=f"no response within {TIMEOUT:.0f} s")
-    except (httpx.HTTPError, httpx.InvalidURL, OSError, ValueError) as error:
+    except (httpx2.HTTPError, httpx2.InvalidURL, OSError, ValueError) as error:
         if problem := certificate_faults.problem_in(error):
             return DeliveryResult(error=f"the endpoint's {problem}", certificate_problem=problem)
         return DeliveryResult(error=type(error).__name__)
