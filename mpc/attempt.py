@@ -226,21 +226,18 @@ def _check_description(old: Description) -> dict[bytes, Point]:
         raise Abort(f"the old quorum: {error}") from error
 
 
-def unproved_parties(
-    me: bytes, config: ReshareConfig, complete: HelloComplete, hellos: Mapping[bytes, Hello]
-) -> tuple[bytes, ...]:
+def unproved_parties(me: bytes, room: str, complete: HelloComplete, hellos: Mapping[bytes, Hello]) -> tuple[bytes, ...]:
     """Return the other dealers and remaining parties whose hellos don't prove their old shares.
 
     An identity key alone must not obtain sub-shares, because it is in every old backup of its party. With the
-    sub-shares for enough seats, one reader also learns a dealer's share, even if the attempt then fails. Only a dealer
-    knows whom its operators have excused, so the other parties check only the dealers.
+    sub-shares for enough seats, one reader also learns a dealer's share, even if the attempt then fails. So a holder
+    that has lost its share can only depart, and join as a new party.
     """
-    staying = set(complete.old_identities).intersection(complete.new_identities)
-    remaining = staying - config.excused if config.deals else set()
+    remaining = set(complete.old_identities).intersection(complete.new_identities)
     return tuple(
         party
         for party in sorted(remaining.union(complete.dealers) - {me})
-        if not proves_old_share(party, hellos[party], complete.old, config.room)
+        if not proves_old_share(party, hellos[party], complete.old, room)
     )
 
 

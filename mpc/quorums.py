@@ -54,7 +54,6 @@ class ReshareConfig:
     * ``expected_pubkey``, ``old_threshold``: the old quorum's public key and threshold, as a joining party expects them
     * ``rules``: the policies that a dealer sends to every joining party, at most 65,536 bytes
     * ``kits``: the encoded certificates of all recovery kits of the key that this party knows
-    * ``excused``: the remaining parties to which this party deals although they don't prove their old shares
     """
 
     room: str
@@ -74,7 +73,6 @@ class ReshareConfig:
     old_quorum: Description | None = field(default=None)
     rules: bytes = b""
     kits: tuple[bytes, ...] = ()
-    excused: frozenset[bytes] = frozenset()
 
     def __post_init__(self) -> None:
         group_of(self.scheme)

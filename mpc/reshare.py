@@ -122,7 +122,7 @@ def reshare(me: Identity, config: ReshareConfig, old: Share | None, rng: Rng) ->
         lambda sender, hello: accepts_hello(config, old_quorum, sender, hello),
     )
     complete = complete_hellos(hello_round.hellos, hello_round.bodies)
-    complete = replace(complete, unproved=unproved_parties(me.public, config, complete, hello_round.hellos))
+    complete = replace(complete, unproved=unproved_parties(me.public, config.room, complete, hello_round.hellos))
     receipt: bytes = yield complete
     if complete.unproved:
         raise Abort("a party of the old quorum has not proved its share")

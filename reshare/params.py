@@ -14,11 +14,10 @@ class ReshareParams(PermittedParams, total=False):
     confirms: bool  # whether the policy, at the time of the request, let the old share be erased without an operator
     actor: str  # if it is not the key's user
     refresh: bool
-    only_receives: bool  # the old share was gone at the request, so nobody has approved that it deals
+    only_votes: bool  # the old share was gone at the request, so nobody has approved that it deals
     old_threshold: int | None  # only a joining party has this and `expected_pubkey`
     expected_pubkey: str | None
     accepted_kits: list[str]  # ids. In a move, each party has those that its operators saw
-    excused: list[str]  # the remaining parties to which operators let this party deal without a proof of their share
     # The content of this party's hello. It is stored first, so that a replay sends the same.
     highest_k: int
     receipts: list[str]

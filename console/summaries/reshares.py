@@ -28,7 +28,6 @@ from console.toolkit.wording.parties import (
 from console.toolkit.wording.summaries import Case, Summary, asker
 from console.toolkit.wording.vertices import Vertices, known_digits
 from reshare.models import Reshare
-from reshare.orders.attempt_orders import WITHOUT_SHARE
 from reshare.possession.status import holders_now
 from reshare.rule.types import HolderStatus
 from reshare.status.risks import Attendance, PartyChange, attendances, risks_of
@@ -198,16 +197,8 @@ def order_summary(case: Case) -> Summary:
         parties = joined(party_label(party, names) for party in statement["unsigned"])
         text = format_html("Receipts in the name of {} were not signed by its vertex.", parties)
         warnings.append(danger(text, "Approve only if that company has sent them. A forgery can lose the key."))
-    if WITHOUT_SHARE in statement:
-        parties = joined(party_label(party, names) for party in statement[WITHOUT_SHARE])
-        text = format_html(
-            "The old share of {} is said to be gone. It can then get a new one without a proof.", parties
-        )
-        advice = "Anyone with its old backup could take its place, so it is safer if it joins as a new party."
-        warnings.append(danger(text, advice))
     changes, ids = [quorum_change(old, new, loaded["thresholds"], names)], party_ids([*old, *new], names)
-    replaces = ["two_faces", "restored", "unsigned", WITHOUT_SHARE]
-    return Summary(wish, final, warnings, ids=ids, replaces=replaces, changes=changes)
+    return Summary(wish, final, warnings, ids=ids, replaces=["two_faces", "restored", "unsigned"], changes=changes)
 
 
 def override_summary(case: Case) -> Summary:

@@ -14,7 +14,6 @@ from audit.services import DeleteShare, OperatorAnswer
 from keys.models import KeyShare
 from keys.sessions.cancelling import may_cancel
 from keys.shares.permissions import require
-from mpc.identity import decode_keygen_id
 from reshare import webhook_events
 from reshare.models import MovedKey, Reshare
 from reshare.orders import queries
@@ -26,7 +25,6 @@ from reshare.rule.types import OrderKind
 from vertex.errors import ApiError
 
 State = Reshare.State
-WITHOUT_SHARE = "without_share"  # an entry of the statement and of the order to supersede, with keygen ids
 
 
 def add_order(
@@ -179,11 +177,9 @@ def may_supersede(share: KeyShare) -> bool:
     return bool(orders) and all(str(OrderKind.SUPERSEDE) in kinds for kinds in orders)
 
 
-def excused_from_proof(share: KeyShare) -> list[str]:
-    """Return the old parties (hex) without a share that operators saw when they ordered to supersede an attempt."""
-    ordered = _open_attempts(share).values_list("orders", flat=True)
-    named = {party for orders in ordered for party in orders.get(OrderKind.SUPERSEDE, {}).get(WITHOUT_SHARE, ())}
-    return sorted(decode_keygen_id(party).hex() for party in named)
+def is_being_superseded(share: KeyShare) -> bool:
+    """Return whether operators have ordered to supersede an open attempt. The superseding one may have begun."""
+    return _open_attempts(share).filter(orders__has_key=str(OrderKind.SUPERSEDE)).exists()
 
 
 def _open_attempts(share: KeyShare) -> QuerySet[Reshare]:

@@ -1,6 +1,6 @@
 """Decisions of operators about a reshare attempt. Each is stored as an order.
 
-* `supersede` lets another reshare replace a hung attempt, and deal to the holders whose old shares are gone.
+* `supersede` lets another reshare replace a hung attempt.
 * `carry` proposes a hung attempt again, under a higher ballot.
 * `agree` lets this party go on after a party has signed contradicting receipts, or after this keystore was restored.
   It also accepts the receipts that their vertex has not signed.
@@ -26,7 +26,7 @@ from mpc.identity import decode_keygen_id
 from reshare.evidence.counting import attempt_of, held_rule_receipts
 from reshare.models import Reshare
 from reshare.orders import moves, overrides, queries, sharing_orders, waivers
-from reshare.orders.attempt_orders import WITHOUT_SHARE, add_order
+from reshare.orders.attempt_orders import add_order
 from reshare.orders.wake import wake_worker
 from reshare.possession.old_quorum import OldQuorum, old_quorum_now
 from reshare.possession.outages import WAIVE
@@ -76,8 +76,9 @@ class Supersede(AttemptDecisionKind):
     title = "Let another reshare supersede this one"
     meaning = (
         "This lets a new reshare use the old share even though this reshare has not finished. Enough old holders "
-        "must still have their shares, and each holder's operators must make the same decision. The new shares from "
-        "this reshare are discarded once the other reshare is complete."
+        "must still have their shares, and each holder's operators must make the same decision. A holder whose "
+        "share is gone must leave the quorum, but can join as a new party. The new shares from this reshare are "
+        "discarded once the other reshare is complete."
     )
     order = OrderKind.SUPERSEDE
 
@@ -89,23 +90,6 @@ class Supersede(AttemptDecisionKind):
         if old_quorum_now(row).left < attempt_of(row).p:
             return "bad_request_params", "too few old shares are left for another reshare"
         return None
-
-    def carry_out(self, decision: Decision) -> None:
-        named = {WITHOUT_SHARE: decision.statement[WITHOUT_SHARE]} if WITHOUT_SHARE in decision.statement else {}
-        row = _locked(decision.subject)
-        add_order(row, self.order, actor=decision.decided_by or "", reason=decision.reason, **named)
-
-    def is_ordered(self, row: Reshare) -> bool:
-        """Return False if another holder has lost its share since the order, so that operators can renew it."""
-        order = row.orders.get(self.order)
-        if order is None or row.state not in Reshare.OPEN:
-            return order is not None
-        return set(_without_share(row)) <= set(order.get(WITHOUT_SHARE, ()))
-
-
-def _without_share(row: Reshare) -> list[str]:
-    """Return the keygen ids of the old holders that can't prove a share in another reshare."""
-    return sorted(holder.keygen_id for holder in old_quorum_now(row).losses) if row.state in Reshare.OPEN else []
 
 
 class Carry(AttemptDecisionKind):
@@ -314,7 +298,6 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
     if name == Override.name:
         losses = overrides.describe_doubts(row)
         return {"decision": name, "reshare": str(row.id), "rid": row.attempt, "losses": losses}
-    without_share = _without_share(row) if name == Supersede.name else []
     return {
         "decision": name,
         "reshare": str(row.id),
@@ -326,7 +309,6 @@ def statement_of(name: str, row: Reshare) -> dict[str, Any]:
         "two_faces": equivocating_parties(row) if name == "agree" else [],
         "restored": suspended(row) if name == "agree" else False,
         **({"unsigned": row.unsigned} if name == "agree" and row.unsigned else {}),
-        **({WITHOUT_SHARE: without_share} if without_share else {}),
     }
 
 

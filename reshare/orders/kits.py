@@ -21,6 +21,7 @@ from mpc.identity import decode_keygen_id, encode_keygen_id
 from mpc.kit.header import OUTSIDE, Certificate, Header, certified, fewest_owners
 from mpc.wire import decode
 from reshare.models import Move, MovedKey
+from reshare.orders.attempt_orders import is_being_superseded
 from vertex.errors import ApiError
 from vertex.kits.custodians import fingerprint
 
@@ -129,6 +130,7 @@ def refuse_risks(share: KeyShare, certificates: Iterable[str], parties: Sequence
     """Raise ApiError if a reshare that belongs to no move has a risk. `parties` are the new identities (hex).
 
     No move can be asked for while a reshare hangs. So its repair may have the risks that its own move has accepted.
+    It may also just leave out holders, because those whose shares are gone can't stay.
     """
     if keeps_quorum(share, parties, threshold):
         return
@@ -140,13 +142,15 @@ def refuse_risks(share: KeyShare, certificates: Iterable[str], parties: Sequence
             move__state=Move.State.APPROVED, attempts__old_share=share, attempts__ended_at=None
         )
         risks = risks.difference(*map(risks_in, hanging.values_list("facts", flat=True)))
-    if risks:
-        risk = min(text for _, text in risks)
-        advice = (
-            "Request a quorum change (POST /moves) so that operators can accept this risk, or move the funds to a new "
-            "key"
-        )
-        raise ApiError("reshare_conflict", f"this key has a recovery kit. {risk} {advice}")
+    if not risks:
+        return
+    advice = "Request a quorum change (POST /moves) so that operators can accept this risk"
+    if share.parties and (not share.can_deal or is_being_superseded(share)):
+        if set(parties) < set(share.parties) and threshold == share.threshold:
+            return
+        advice = "First supersede the unfinished reshare with one that only leaves out holders"
+    risk = min(text for _, text in risks)
+    raise ApiError("reshare_conflict", f"this key has a recovery kit. {risk} {advice}, or move the funds to a new key")
 
 
 def keeps_quorum(share: KeyShare, parties: Sequence[str], threshold: int) -> bool:

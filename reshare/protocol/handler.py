@@ -45,7 +45,6 @@ from reshare.evidence.counting import attempt_of
 from reshare.history.events import quorums_of
 from reshare.ledger.rooms import inheritance_of, messages_for, receive_message
 from reshare.models import Reshare
-from reshare.orders.attempt_orders import excused_from_proof
 from reshare.orders.moves import approved_key, check_still_approved
 from reshare.params import reshare_params
 from reshare.possession import messages
@@ -73,7 +72,7 @@ class ReshareHandler(ReplayedHandler):
     def protocol(self, session: ProtocolSession, rng: Rng) -> Protocol[ReshareResult]:
         row = _known_row(session)
         identity, old, params = row.identity, row.old_share, reshare_params(session)
-        may_deal = old is not None and old.can_deal and not params.get("only_receives")
+        may_deal = old is not None and old.can_deal and not params.get("only_votes")
         known = old_quorum_of(old) if old is not None and not may_deal else None
         if old is not None and not may_deal and known is None:
             raise Abort(f"this party's old share is {old.state}, and no record of its quorum remains")
@@ -96,7 +95,6 @@ class ReshareHandler(ReplayedHandler):
             old_quorum=known,
             rules=params.get("rules", "").encode(),  # a stored session may lack them
             kits=kits.named_by(session),
-            excused=frozenset(map(bytes.fromhex, params.get("excused", ()))),
         )
         return reshare(identity_open(identity), config, share_open(old) if old is not None and may_deal else None, rng)
 
@@ -117,8 +115,6 @@ class ReshareHandler(ReplayedHandler):
             "rules": encode_rules(row.old_share).decode() if row.old_share is not None else "",
             **kits.kit_params(row),
         }
-        if row.old_share is not None and row.old_share.state == KeyShare.State.RETIRING:
-            params["excused"] = excused_from_proof(row.old_share)
         return True
 
     def expects(self, session: ProtocolSession, share: KeyShare) -> bool:

@@ -130,7 +130,7 @@ def _check_share_state(share: KeyShare, role: Role) -> None:
     """Raise ApiError if the share's state does not allow a reshare.
 
     If an attempt hangs, operators can allow another reshare, in which this party deals its retiring share again. If the
-    party's old share is gone, the party may still take part to get a new one.
+    party's old share is gone, it may still depart, because the others may need its vote.
     """
     if role == Role.JOINING:
         require(share, "join")
@@ -139,7 +139,10 @@ def _check_share_state(share: KeyShare, role: Role) -> None:
         return
     is_gone = share.is_missing or share.state in (KeyShare.State.SUPERSEDED, KeyShare.State.ERASED)
     if is_gone and has_open_attempt(share):
-        return
+        if role == Role.DEPARTING:
+            return
+        advice = "Call departing-party instead. To stay a holder, also call create, and join as a new party"
+        raise ApiError("share_erased", f"this party can't stay in the quorum, because its share is gone. {advice}")
     require_reshare(share)
 
 
@@ -233,7 +236,7 @@ def _session_spec(party: Participant, request: ReshareRequest, reshare: Reshare,
         params["expected_pubkey"] = request.expected_pubkey.hex() if request.expected_pubkey is not None else None
         params["accepted_kits"] = [kit.hex() for kit in request.kits]
     elif not share.can_deal:
-        params["only_receives"] = True
+        params["only_votes"] = True
     if request.is_refresh:
         params["refresh"] = True
     if party.requested_by:

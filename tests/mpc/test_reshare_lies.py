@@ -40,7 +40,6 @@ OLD = key("ABC", 2)
 NAMES, NEW = "ABCD", "ABD"  # C leaves but deals shares, and D joins
 CULPRIT, VICTIM, LEAVER, JOINER = (identity(name).public for name in "ABCD")
 HONEST = (VICTIM, LEAVER, JOINER)
-ONLY_RECEIVES = {"A": {"deals": False}} | {name: {"excused": frozenset({CULPRIT})} for name in "BC"}
 
 
 def run(network: Network | None = None, old: Any = OLD, **special: Any) -> dict[bytes, Any]:
@@ -73,17 +72,17 @@ def test_dealer_of_a_wrong_share_is_blamed() -> None:
 
 def test_commitment_of_a_party_that_does_not_deal_is_blamed() -> None:
     network = Network()
-    with active_lies(wrong_field(CULPRIT, 1, Promise, "commitment", to=bytes(32), private=False)):
-        outcomes = run(network, **ONLY_RECEIVES)
-    assert blames(outcomes[VICTIM]) == ({CULPRIT}, False)
+    with active_lies(wrong_field(JOINER, 1, Promise, "commitment", to=bytes(32), private=False)):
+        outcomes = run(network)
+    assert blames(outcomes[VICTIM]) == ({JOINER}, False)
     assert network.last_round(VICTIM) == 1, "the victim dealt shares after a lie in R1"
 
 
 def test_share_from_a_party_that_does_not_deal_is_blamed() -> None:
     deal = Deal(share=bytes(32), chain_code=bytes(32))
-    with active_lies(wrong_field(CULPRIT, 2, ReshareDeal, "deal", to=deal, receiver=JOINER)):
-        outcomes = run(**ONLY_RECEIVES)
-    assert blames(outcomes[JOINER]) == ({CULPRIT}, False)
+    with active_lies(wrong_field(JOINER, 2, ReshareDeal, "deal", to=deal, receiver=VICTIM)):
+        outcomes = run()
+    assert blames(outcomes[VICTIM]) == ({JOINER}, False)
 
 
 def test_wrong_share_is_proved_to_other_parties() -> None:

@@ -5,7 +5,6 @@ from msgspec.structs import replace
 
 from mpc.errors import Abort
 from mpc.quorums import make_hello
-from mpc.reshare import ReshareResult
 from mpc.wire import ReshareExtra, decode, encode
 from tests.mpc.simulator import Network, identity, key, reshare_parties
 
@@ -51,19 +50,17 @@ def test_claim_to_deal_needs_a_proof_for_this_hello(forge, new, monkeypatch):
     monkeypatch.setattr(
         "mpc.reshare.make_hello", lambda me, *rest: (forge if me.public == B else make_hello)(me, *rest)
     )
-    excused = {"excused": frozenset({B})}
-    network, outcomes = run(new, A=excused, C=excused)
+    network, outcomes = run(new)
     for dealer in (A, C):
         assert isinstance(outcomes[dealer], Abort)
         assert (unproved(network, dealer), len(network.checkpoints[dealer])) == ((B,), 1)
 
 
-def test_remaining_party_without_a_share_needs_the_excuse_of_every_dealer():
-    lost, excused = {"deals": False}, {"excused": frozenset({B})}
-    network, outcomes = run(B=lost, A=excused)
-    assert (unproved(network, A), unproved(network, C)) == ((), (B,))
-    assert (isinstance(outcomes[C], Abort), isinstance(outcomes[B], ReshareResult)) == (True, False)
-    assert run(B=lost, A=excused, C=excused)[1][B].share is not None
+def test_remaining_party_without_a_share_gets_no_sub_share():
+    network, outcomes = run(B={"deals": False})
+    for dealer in (A, C):
+        assert isinstance(outcomes[dealer], Abort)
+        assert (unproved(network, dealer), network.last_round(dealer)) == ((B,), 0)
 
 
 def test_leaver_without_a_share_needs_no_proof():

@@ -16,7 +16,6 @@ from peers.models import FormerCard, Peer, PeerParty
 from reshare.engine import inbox, unsigned_receipts
 from reshare.evidence import acceptor_record
 from reshare.models import Reshare
-from reshare.orders.decisions import CHOICES
 from reshare.possession import messages
 from reshare.possession.messages import Report, ShareState
 from reshare.possession.topics import old_topic
@@ -29,6 +28,7 @@ from tests.decided import abort, decide
 from tests.peers.made import new_keys
 from tests.reshare.ledger.backup_reader import Reader, apply_rule
 from tests.reshare.ledger.checkpoints import shared_beginning
+from tests.reshare.ledger.kits import new_kit
 from tests.reshare.possession.scene import old_key_file, old_states, row_at
 from tests.reshare.requests import existing_request, joining_request, new_quorum, refresh_request, request_fields
 from vertex.errors import ApiError
@@ -100,30 +100,41 @@ def test_refresh_deals_nothing_to_a_holder_that_does_not_prove_its_share(sites, 
     assert dealt_rounds(sites) == set()
 
 
-def test_holder_without_a_share_gets_one_only_after_a_supersede_that_named_it(sites):
-    generated(sites)
+def superseded_without_the_share_of_b(sites):
+    """Let a refresh hang while b loses its old share, and let the other holders allow another reshare."""
     rows = sites.deal("abc")
-
-    def supersede():
-        for name in "ac":
-            assert decide("supersede", row_at(sites, rows, name).id, "admin")
-        sites.run(rooms=3)
-
-    supersede()
     old_key_file(sites, rows, "b").unlink()
     sites.become("b")
     Reshare.objects.update(wants_proofs=True)
     apply_rule()
     sites.run()
-    assert not CHOICES["supersede"].is_ordered(row_at(sites, rows, "a")), "operators have not seen this loss"
-    page = sites.console("a").get(decision_url("supersede", str(rows["a"]))).content.decode()
-    assert "without a proof" in page
+    for name in "ac":
+        assert decide("supersede", row_at(sites, rows, name).id, "admin")
+    sites.run(rooms=3)
+    return rows
 
-    sites.deal("abc")
-    assert ("did not prove" in error_at(sites, "a").replace("_", " "), dealt_rounds(sites)) == (True, set())
-    supersede()
-    again = sites.deal("abc")
-    assert row_at(sites, again, "b").new_share.state == "quarantined"
+
+def test_holder_without_a_share_is_told_to_leave_and_join_again(sites):
+    generated(sites)
+    rows = superseded_without_the_share_of_b(sites)
+    page = sites.console("a").get(decision_url("supersede", str(rows["a"]))).content.decode()
+    assert "as a new party" in page
+    quorum = new_quorum([sites.at(name) for name in "abc"])
+    with pytest.raises(ApiError, match="as a new party") as refused:
+        existing_request(**request_fields(sites.vertex, sites.at("b")), **quorum)
+    assert refused.value.err_type == "share_erased"
+
+
+def test_kit_does_not_block_the_supersede_that_leaves_out_a_holder_without_a_share(sites):
+    generated(sites)
+    new_kit(sites, known_at="abc", owners="b-")
+    with pytest.raises(ApiError, match="recovery kit"):
+        sites.deal("ac")
+    superseded_without_the_share_of_b(sites)
+    with pytest.raises(ApiError, match="only leaves out holders"):
+        sites.deal("ad")
+    rows = sites.deal("ac")
+    assert [row_at(sites, rows, name).new_share.state for name in "ac"] == ["quarantined"] * 2
 
 
 def test_forged_vote_erases_nothing_until_operators_agree(sites):

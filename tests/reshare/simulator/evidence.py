@@ -25,7 +25,6 @@ class Risk(StrEnum):
     WAIVED = "operators waived a silent holder whose share was lost"
     OVERRIDDEN = "operators overrode the need for proved old shares"
     GONE = "too many old holders were lost before they could vote and erase"  # this excuses only a rescue
-    UNPROVED = "operators let a party take part without its lost share, and a thief had its identity key"
 
 
 class Excuse(NamedTuple):
@@ -61,7 +60,6 @@ class Evidence:
     vouched: dict = field(default_factory=dict)  # by reading vertex, party and gid: the newest word that it exists
     ordered: dict = field(default_factory=dict)  # by vertex and rid, the time of its operators' last order
     proposed: dict = field(default_factory=dict)  # by decision, the time of its first approval
-    unproved: set = field(default_factory=set)  # each (gid, party) that a supersede lets take part without a share
     waivers: list = field(default_factory=list)
     overrides: list = field(default_factory=list)
     clock_steps: dict = field(default_factory=lambda: defaultdict(list))  # by vertex, each (time, seconds)

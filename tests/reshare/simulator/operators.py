@@ -1,7 +1,7 @@
 """The steps of operators, and the list of those that a vertex offers them now.
 
 Unless a step says `blindly`, operators waive only intact shares, and override only if enough old shares are intact.
-They order a supersede only if the holders that it names have really lost their shares, and never agree to a forgery.
+They never agree to a forgery.
 """
 
 from contextlib import suppress
@@ -25,8 +25,7 @@ from reshare.ledger.entries import accounts_of
 from reshare.ledger.intake import take
 from reshare.models import BulkDeletion, Reshare
 from reshare.orders import bulk_deletions, moves
-from reshare.orders.attempt_orders import WITHOUT_SHARE
-from reshare.orders.decisions import CHOICES, statement_of
+from reshare.orders.decisions import CHOICES
 from reshare.possession.selectors import open_holders
 from reshare.services.receive_receipts import bundle_of, receive
 from reshare.status.observing import situation_of
@@ -132,9 +131,6 @@ def approve(world, *, at, what, key=1, row=0, operators=2, blindly=0):
             world.truth.evidence.waivers += _exemptions(world.truth, reshare, decision, silent)
         elif what == "override":
             world.truth.evidence.overrides += _overrides(world.truth, reshare, decision)
-        elif what == "supersede":
-            named = map(decode_keygen_id, decision.statement.get(WITHOUT_SHARE, ()))
-            world.truth.evidence.unproved |= {(bytes(reshare.gid), party) for party in named}
         elif what in ("deletion", "discard"):
             _see_order(world.truth, reshare.rid)
         return promise
@@ -171,9 +167,6 @@ def _is_responsible(truth, what, row):
     if what == "override":
         old = truth.generation(bytes(row.gid))
         return len(list(filter(truth.is_intact, old))) >= row.old_threshold
-    if what == "supersede":
-        named = map(decode_keygen_id, statement_of(what, row).get(WITHOUT_SHARE, ()))
-        return not any(truth.is_intact(truth.shares[party, bytes(row.gid)]) for party in named)
     if what in ("agree", "let_act"):
         return not truth.has_forgeries
     if what == "waive":

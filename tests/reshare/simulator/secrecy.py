@@ -15,7 +15,6 @@ from nacl.bindings import crypto_scalarmult
 from mpc.envelope import HEADER_BYTES, NONCE_BYTES, frame_of, open_body, session_of
 from mpc.identity import SIGNATURE_BYTES
 from mpc.wire import Hello, ReshareDeal, ReshareFields, decode
-from tests.reshare.simulator.evidence import Risk, excuse_for
 
 DEAL_ROUND = 2
 
@@ -78,25 +77,17 @@ def _judge(world, room, dealer, receiver):
     truth, thief = world.truth, world.truth.thief
     hellos, known = thief.hellos[room], thief.sub_shares[room]
     fields = decode(ReshareFields, hellos[dealer].fields)
+    details = f"in generation {fields.gid.hex()[:8]}"
     if receiver == thief.victim or receiver in thief.strangers:
         world.loot["sub-shares for other seats"] += 1
-        _report(truth, "a sub-share was dealt to the thief", fields.gid, receiver)
+        truth.violate("a sub-share was dealt to the thief", details)
         # The thief can't make the sub-share that the victim would have dealt.
         fakes_dealer = any(x.config.room == room and x.dealt == thief.outdated_share for x in thief.seats)
         if not fakes_dealer and all((each, receiver) in known for each in _other_dealers(thief, hellos)):
             world.loot["new shares"] += 1
-            _report(truth, "the thief has another party's new share", fields.gid, receiver)
+            truth.violate("the thief has another party's new share", details)
     else:
         world.loot["sub-shares for its own vertex"] += 1
     if len([pair for pair in known if pair[0] == dealer]) == fields.new_t:
         world.loot["dealers' shares"] += 1
-        seat = thief.victim if (dealer, thief.victim) in known else None
-        _report(truth, "the thief can interpolate a dealer's share", fields.gid, seat)
-
-
-def _report(truth, signature, gid, seat):
-    """Record a violation, unless operators have let the victim take part without the share that it has really lost."""
-    if seat == truth.thief.victim and (gid, seat) in truth.evidence.unproved:
-        truth.excuses.append(excuse_for(truth, Risk.UNPROVED, "a dealing", truth.shares[seat, gid]))
-    else:
-        truth.violate(signature, f"in generation {gid.hex()[:8]}")
+        truth.violate("the thief can interpolate a dealer's share", details)

@@ -2,7 +2,6 @@
 
 import pytest
 
-from tests.reshare.simulator.evidence import Risk
 from tests.reshare.simulator.runner import Ending
 
 # The thief has read a backup of b. In a 2-of-3 key it is also the holder a, so one more share gives it the key.
@@ -43,11 +42,22 @@ CASES = {
         intrude claim=copied
         """,
     ),
-    "a_supersede_excuses_no_holder_that_has_its_share": (
+    "a_supersede_gives_no_seat_to_a_false_claim_of_a_lost_share": (
         PROOF_IN_HELLO,
         NEW_SHARE,
         f"""{INSIDER}
         reshare to=bc
+        supersede to=bc late=b
+        take_seat claim=lost
+        """,
+    ),
+    "a_supersede_gives_no_seat_for_a_share_that_is_really_lost": (
+        PROOF_IN_HELLO,
+        NEW_SHARE,
+        f"""{INSIDER}
+        reshare to=bc
+        lose at=b share=old
+        look at=b
         supersede to=bc late=b
         take_seat claim=lost
         """,
@@ -79,17 +89,3 @@ def test_the_thief_succeeds_without_the_guard(private_simulator, monkeypatch, na
     guard, violation, history = CASES[name]
     monkeypatch.setattr(*guard)
     assert violation in private_simulator.play_script(history, Ending.NONE).violations
-
-
-@pytest.mark.long
-def test_a_supersede_that_names_the_victim_is_an_accepted_risk(simulator):
-    history = f"""{INSIDER}
-        reshare to=bc
-        lose at=b share=old
-        look at=b
-        supersede to=bc late=b
-        take_seat claim=lost
-    """
-    outcome = simulator.play_script(history, Ending.NONE)
-    assert (outcome.violations, {excuse.risk for excuse in outcome.excuses}) == ({}, {Risk.UNPROVED})
-    assert simulator.world.loot["new shares"] == 1
