@@ -15,9 +15,9 @@ from reshare.models import Move, Reshare
 from reshare.orders import moves, queries
 from reshare.services.move_keys import move_detail
 from tests.decided import abort, confirm
-from tests.life import Vertex
+from tests.life import Party, Vertex
 from tests.reshare.moves import approve, ask, stages, wanted
-from tests.reshare.requests import existing_request, new_parties, new_quorum, request_fields, reshare
+from tests.reshare.requests import existing_request, new_parties, new_quorum, refresh, request_fields, reshare
 from tests.reshare.test_policies import bind
 from vertex.errors import ApiError
 from vertex.postgres.rows import execute
@@ -52,6 +52,21 @@ def test_decision_covers_only_the_quorum_that_operators_saw(vertex: Vertex) -> N
     rows = reshare(vertex, old[:2], [e], 2)
     assert {row.state for row in rows} == {"voting"}
     assert not Deletion.objects.exclude(state="pending").exists()
+
+
+def test_approval_deals_only_its_generation_to_its_quorum_and_threshold(vertex: Vertex) -> None:
+    old = vertex.keygen("ab", 2, "ed25519")
+    new, stranger = [*old, vertex.party("d", "ed25519")], vertex.party("e", "ed25519")
+    approve(ask(old[0], wanted(old[0], old, new)))
+    assert moves.approved_key(old[0].share, [party.identity.hex() for party in new], 2) is not None
+
+    def assert_needs_operators(party: Party, quorum: list[Party], threshold: int) -> None:
+        with pytest.raises(ApiError, match="must first approve the new quorum"):
+            existing_request(**request_fields(vertex, party), **new_quorum(quorum, threshold), approved=False)
+
+    for quorum, threshold in (([*old, stranger], 2), ([*new, stranger], 2), (new, 3)):
+        assert_needs_operators(old[0], quorum, threshold)
+    assert_needs_operators(new_parties(old, refresh(vertex, old))[0], new, 2)
 
 
 def test_share_exported_after_the_decision_waits_for_an_operator(vertex: Vertex) -> None:
