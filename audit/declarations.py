@@ -23,6 +23,8 @@ TAG = "declaration"
 FIELD = "declarations"  # the field of a DELETED receipt with its signer's declarations about the erased share
 # The entry of a receipt's `checks` that is false if the share's data key was missing, and is otherwise omitted.
 KEY_FOUND = "key_found"
+# The field of a DELETED receipt that is true with `VERTEX_KEYSTORE_UNCOPIED`, and is otherwise omitted.
+UNCOPIED = "uncopied"
 MAX_BYTES = 1_024
 MAX_CARRIED = 40
 MAX_COUNT = (1 << 31) - 1

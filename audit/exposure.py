@@ -113,3 +113,13 @@ class Exposure(Generic[H]):
     def could_sign(self) -> bool:
         """True if these holdings alone give the private key. Enough new shares or present backups do so too."""
         return self.has_whole_key or any(generation.is_quorum for generation in self.generations)
+
+
+def quorums_in_copies(erased: Iterable[H], standing: Iterable[H]) -> list[Remains[H]]:
+    """Return the `erased` shares of each generation that could sign if copies of their keystores still had them.
+
+    They need no quorum of their own, because they can be combined with the `standing` holdings.
+    """
+    erased = list(erased)
+    quorums = {each.gid for each in Exposure.of([*erased, *standing]).generations if each.is_quorum}
+    return [generation for generation in Exposure.of(erased).generations if generation.gid in quorums]

@@ -169,7 +169,8 @@ class Vertex:
     @property
     def worker_env(self) -> dict[str, str]:
         """Environment of processes that open the keystore: workers, and some of the operators' commands."""
-        return self._env() | {"VERTEX_KEYSTORE": str(self.keystore), "VERTEX_MASTER_KEY": self.master_key}
+        defaults = {"VERTEX_KEYSTORE_UNCOPIED": "1"}  # no cluster copies its keystores, and its keys have no value
+        return defaults | self._env() | {"VERTEX_KEYSTORE": str(self.keystore), "VERTEX_MASTER_KEY": self.master_key}
 
     @property
     def dead(self) -> list[Child]:

@@ -12,6 +12,7 @@ from console.pages.decisions import PAGES, DecisionAdmin
 from console.pages.deletion_page import DeletionPage
 from console.pages.deletions import DeletionAdmin
 from console.pages.holds import OldBackupsPage
+from console.pages.keystore_copies import UncopiedPage
 from console.pages.kit_decision import KitPage
 from console.pages.log import AuditHeadAdmin, EventAdmin, SegmentAdmin
 from console.pages.moves import MoveAdmin
@@ -33,6 +34,7 @@ from keys.exports.backup_decision import ShareBackup
 from keys.policies.call_decisions import ReshareKey
 from peers.kits.decision import MakeKit
 from peers.plans.decisions import NewKey, PlannedMove
+from reshare.ledger.keystore_copies import KeystoreUncopied
 from reshare.orders.backups_decision import BackupsDestroyed
 from reshare.orders.bulk_decision import DeleteShares
 from reshare.orders.rescue import Rescue
@@ -67,7 +69,7 @@ PAGES.update({NewKey.name: TermsPage, PlannedMove.name: TermsPage, MakeKit.name:
 PAGES.update(
     {DeleteShare.name: DeletionPage, DeleteShares.name: BulkDeletionPage, BackupsDestroyed.name: OldBackupsPage}
 )
-PAGES.update({Rescue.name: RescuePage, ReshareKey.name: ReshareApprovalPage})
+PAGES.update({Rescue.name: RescuePage, ReshareKey.name: ReshareApprovalPage, KeystoreUncopied.name: UncopiedPage})
 
 # Hide Django's page of groups, because only keys.accounts.operators defines their permissions.
 admin.site.unregister(Group)

@@ -55,10 +55,19 @@ def _parser(prog: str) -> argparse.ArgumentParser:
         "--default-relay", metavar="HOST[:PORT]", help="make this the default relay of an existing vertex"
     )
     vertex.add_argument("--operator", action="append", help="name of an operator; repeat it for the second one")
-    vertex.add_argument(
+    copies = vertex.add_mutually_exclusive_group()
+    copies.add_argument(
         "--uncopied",
-        action="store_true",
+        dest="copied",
+        action="store_const",
+        const="no",
         help="declare that this host's disk is never copied, snapshotted or backed up",
+    )
+    copies.add_argument(
+        "--copied",
+        action="store_const",
+        const="yes",
+        help="the disk may be copied, so reports say that erased shares may survive until operators rule that out",
     )
     vertex.add_argument(
         "--master-key-command",

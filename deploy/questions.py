@@ -61,9 +61,11 @@ def ask(option: str, given: str | None, question: str, read: Callable[[str], T],
             print(f"  {error}")
 
 
-def ask_yes_no(question: str) -> bool:
-    """Ask a yes-or-no question. Without a terminal the answer is no."""
-    return sys.stdin.isatty() and input(f"{question} [y/N]: ").strip().lower() in ("y", "yes")
+def yes_or_no(text: str) -> bool:
+    """Parse the answer to a question that has no default. Raise InvalidAnswer for other text."""
+    if (answer := text.strip().lower()) not in ("y", "yes", "n", "no"):
+        raise InvalidAnswer("answer yes or no")
+    return answer.startswith("y")
 
 
 def url(text: str) -> str:

@@ -10,7 +10,7 @@ from vertex_input.errors import InputError
 from deploy import questions, vertex_relays
 from deploy.credentials import django_password, new_password, new_secret, postgres_password
 from deploy.directory import about_certificate, check_new, common_files, env_file, write
-from deploy.questions import InvalidAnswer, RelayAccess, ask, ask_yes_no, host_of
+from deploy.questions import InvalidAnswer, RelayAccess, ask, host_of
 from server.settings.env_files import read_env
 from server.settings.kinds import key_command
 
@@ -20,6 +20,11 @@ COPIES = ("deploy/compose.yaml", "deploy/proxy.cfg", "deploy/backup.sh", "deploy
 _NO_PASSKEYS = (
     "Browsers don't allow passkeys on an IP address. To use them, give the vertex a host name, such as localhost."
 )
+_COPIES_QUESTION = (
+    "Erased shares survive in copies of the keystore. Might this disk be snapshotted, backed up or cloned, "
+    "by you or your provider? Answer yes or no"
+)
+_COPIED = "Reports count copies of this disk until you rule them out: docs/run/audit.md#copies-of-keystores"
 _NEEDS_COMMAND = (
     "First add the master key's command to the image, and mount the encrypted key: docs/run/keystore.md#a-cloud-kms"
 )
@@ -30,7 +35,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
     directory, command = options.directory, options.master_key_command
     changes_relays = options.remove_relay or options.default_relay is not None
     if (directory / "vertex.env").exists():
-        is_for_new = options.url or options.name or options.operator or options.uncopied or command is not None
+        is_for_new = options.url or options.name or options.operator or options.copied or command is not None
         if is_for_new or not (options.relay or changes_relays):
             raise InvalidAnswer(
                 f"{directory} exists and is not empty: choose a new directory. To change the relays of this vertex, "
@@ -51,9 +56,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
     relays = vertex_relays.read_files(options.relay) if options.relay else _ask_for_relays()
     given = " ".join(options.operator) if options.operator else None
     people = ask("operator", given, "Names of two operators, who will approve decisions together", questions.operators)
-    uncopied = options.uncopied or ask_yes_no(
-        "A copy of the keystore could bring erased shares back. Is this disk never copied, snapshotted or backed up?"
-    )
+    is_copied = ask("copied or --uncopied", options.copied, _COPIES_QUESTION, questions.yes_or_no)
 
     owner, application, backup = (new_secret() for _ in range(3))
     passwords = {person: new_password() for person in people}
@@ -68,7 +71,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         "VERTEX_PROXIES": "1",
         **vertex_relays.settings_of(relays),
     }
-    keystore = {"VERTEX_KEYSTORE": "/keystore/vertex", "VERTEX_KEYSTORE_UNCOPIED": str(int(uncopied))}
+    keystore = {"VERTEX_KEYSTORE": "/keystore/vertex", "VERTEX_KEYSTORE_UNCOPIED": "0" if is_copied else "1"}
     if command:
         keystore["VERTEX_MASTER_KEY_COMMAND"] = command
     database = {
@@ -105,6 +108,7 @@ def make_vertex(options: argparse.Namespace) -> list[str]:
         *([vertex_relays.about_relays(relays)] if len(relays) > 1 else []),
         f"Console: {url}/console/. Save the operators' passwords, which are stored nowhere else:",
         *(f"  {person}  {password}" for person, password in passwords.items()),
+        *([_COPIED] if is_copied else []),
         *([_NO_PASSKEYS] if questions.is_address(host) else []),
         f"The admin token is in {directory}/secrets/admin_token, which {CLIENT_CONFIG} names for `vertex-client`.",
         f"To email approvers, put the mail server's URL in {directory}/secrets/mail_url. See docs/run/console.md.",

@@ -163,6 +163,7 @@ def _bind_decisions() -> None:
     from peers.services.accepting import AcceptPeer, AcceptPeers
     from peers.services.suspending import ResumePeer
     from reshare.ledger.decisions import DESTROYED
+    from reshare.ledger.keystore_copies import KEYSTORE_UNCOPIED
     from reshare.ledger.losses import FOUND, LOST
     from reshare.orders.backups_decision import BackupsDestroyed
     from reshare.orders.bulk_decision import DeleteShares
@@ -173,7 +174,7 @@ def _bind_decisions() -> None:
     shares = DeleteShare(), DeleteShares(), LiftBans(), LetAct(), ShareBackup(), Rescue()
     access = StartDecision(), NewApiKey(), OperatorGroups(), RemovePasskeys()
     policies = *CALLS, PolicyOfKey(), PolicyOfUser(), RemoveRule(), ChangeSchedule(), TokenDecimals()
-    reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed(), DESTROYED, LOST, FOUND
+    reshares = *CHOICES.values(), PlannedMove(), BackupsDestroyed(), DESTROYED, LOST, FOUND, KEYSTORE_UNCOPIED
     peers = AcceptPeer(), AcceptPeers(), ResumePeer(), NewKey(), MakeKit(), EnrolCustodian()
     for decision_kind in (*shares, *access, *policies, *reshares, *peers, *orders.KINDS):
         register(decision_kind)

@@ -13,11 +13,13 @@ import structlog
 from celery.signals import worker_init, worker_ready, worker_shutdown, worker_shutting_down
 from django.conf import settings
 
+from keys import clock
 from keys.calls.sealed_secrets import ensure_box
 from keys.erasures.epochs import worker_epochs
+from keys.erasures.uncopied import declare_uncopied
 from keys.safeguards.host_changes import MarkKeeper, check_restore
 from keys.vertex_identity import ensure_node
-from keystore import KeystoreError, keystore
+from keystore import KeystoreError
 from keystore.base import RootKeyError
 from keystore.opening import fetch_master_keys, keep_closed
 from keystore.root_keys import DONT_RESTART
@@ -64,11 +66,6 @@ def _worker_init(**kwargs: Any) -> None:
     finally:
         signal.signal(signal.SIGTERM, usual)
     Pool.patience = 10.0
-    if keystore().kind == "files" and not settings.VERTEX_KEYSTORE_UNCOPIED:
-        log.warning(
-            "keystore_may_be_copied",
-            advice="if the keystore is never copied, set VERTEX_KEYSTORE_UNCOPIED=1: docs/run/keystore.md",
-        )
 
 
 @contextmanager
@@ -96,6 +93,8 @@ def _prepare() -> None:
     ensure_box()
     ensure_card()
     check_restore()
+    if settings.VERTEX_KEYSTORE_UNCOPIED:
+        declare_uncopied(clock.now())  # it also covers the erasures from before it was set
 
 
 @worker_ready.connect

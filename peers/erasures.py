@@ -1,13 +1,13 @@
 """The letters by which a vertex tells a key's other holders when an erased share left its memory and snapshots.
 
-Each change of the facts is queued for each holder, and sent until that peer answers. Claims are only displayed:
-neither the ledger nor the commit rule reads them.
+Each change of the facts is queued for each holder, and sent until that peer answers. The ledger and the
+verifier read the fact about snapshots, but the commit rule reads no claim.
 """
 
 from collections import defaultdict
 from collections.abc import Collection
 from datetime import timedelta
-from uuid import uuid4
+from uuid import UUID, uuid4
 
 from celery import shared_task
 from django.conf import settings
@@ -18,9 +18,11 @@ from django.db.models.functions import Now
 from audit.peer_names import peers_by_digits
 from keys import clock
 from keys.cards.signed import digits_of
+from keys.erasures.facts import Claim
 from keys.erasures.memory import SETTLE
+from keys.erasures.queries import store_claims
 from keys.erasures.selectors import own_claims
-from keys.models import Erasure, KeyShare, Receipt
+from keys.models import Erasure, ErasureClaim, KeyShare, Receipt
 from keys.models.erasures import MEMORY_IS_FINAL, ROTATION_IS_FINAL, UNANNOUNCED
 from keys.receipts.signed import parse_unverified
 from keys.receipts.signers import signer_of
@@ -55,9 +57,12 @@ def claims_task() -> None:
     for peer in peers.values():
         topic, queued = uuid4(), QueuedClaim.objects.filter(peer_id=peer.id)
         if due := claim_due(queued, "share_id", limit=MAX_LISTED, topic=topic, due_at=again_at):
-            share_ids = [share_id for (share_id,) in due]
-            claims = [claim.signed(own_keys().identity) for claim in own_claims(Q(id__in=share_ids), at=clock.now())]
+            claims = _signed_claims([share_id for (share_id,) in due])
             send_if_possible(peer.name, WhichParties(topic, {}, CURSOR, erasures=claims))
+
+
+def _signed_claims(share_ids: Collection[UUID]) -> list[Claim]:
+    return [claim.signed(own_keys().identity) for claim in own_claims(Q(id__in=share_ids), at=clock.now())]
 
 
 def receive(received: ReceivedLetter, letter: WhichParties) -> None:
@@ -71,7 +76,7 @@ def receive(received: ReceivedLetter, letter: WhichParties) -> None:
             accepted.append(claim)
         else:
             deferred.append(claim.gid)  # the receipts that name its holder may still arrive
-    queries.store_claims(accepted, digits)
+    store_claims(accepted, digits)
     received.answer(Parties(letter.topic, cursor=CURSOR, deferred=deferred))
 
 
@@ -89,10 +94,11 @@ def _unannounced() -> QuerySet[Erasure]:
 
 @transaction.atomic
 def _queue_changes(peers: dict[str, Peer]) -> None:
-    """Queue a claim about each changed erasure for the holders of its generation, and their successors."""
+    """Store a claim about each changed erasure, and queue it for its generation's holders and their successors."""
     erasures = list(_unannounced().select_for_update(skip_locked=True)[:MAX_LISTED])
     shares = KeyShare.objects.filter(id__in=[row.share_id for row in erasures if row.share_id]).values_list("id", "gid")
     gids = {share_id: bytes(gid) for share_id, gid in shares if gid}
+    store_claims(_signed_claims(gids), ErasureClaim.OWN)
     holders = holders_of(set(gids.values()), with_adjacent=True)
     QueuedClaim.objects.bulk_create(
         QueuedClaim(peer_id=peers[name].id, share_id=share_id)

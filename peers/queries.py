@@ -1,12 +1,8 @@
 """The SQL about peers."""
 
-from collections.abc import Collection, Iterable, Sequence
-from datetime import UTC
+from collections.abc import Collection, Sequence
 
-import msgspec
-
-from keys.erasures.facts import Claim
-from vertex.postgres.rows import execute, fetch
+from vertex.postgres.rows import fetch
 
 
 def holders_of(parties: Collection[bytes]) -> list[tuple[bytes, str | None]]:
@@ -35,18 +31,3 @@ def events_with_parties_of(name: str, *, actions: Sequence[str], limit: int) -> 
          ORDER BY seq + 0 DESC LIMIT %s
     """  # `+ 0` makes PostgreSQL use the index of actions, instead of reading the whole log backwards
     return [seq for (seq,) in fetch(query, [list(actions), name, name, limit])]
-
-
-def store_claims(claims: Iterable[Claim], signer: str) -> None:
-    """Store the verified claims of the vertex with these digits. Each replaces only an older one about its share."""
-    query = """
-        INSERT INTO keys_erasureclaim AS stored (gid, party, signer, at, encoded)
-        SELECT DISTINCT ON (1, 2) decode(gid, 'hex'), decode(party, 'hex'), %s::text, at, encoded
-          FROM unnest(%s::text[], %s::text[], %s::timestamptz[], %s::text[]) AS given (gid, party, at, encoded)
-         ORDER BY 1, 2, 4 DESC
-            ON CONFLICT (gid, party, signer) DO UPDATE SET at = excluded.at, encoded = excluded.encoded
-         WHERE stored.at < excluded.at
-    """
-    rows = [(claim.gid, claim.party, claim.at.astimezone(UTC), msgspec.json.encode(claim).decode()) for claim in claims]
-    if rows:
-        execute(query, [signer, *map(list, zip(*rows, strict=True))])

@@ -157,6 +157,7 @@ class ReportView(ApiView):
                 "settled": report.is_settled,
                 "only_kits_stand": report.only_kits_stand,
                 "only_lost_shares_stand": report.only_lost_shares_stand,
+                "keystore_copies_could_sign": report.keystore_copies_could_sign,
                 **forms,
             }
         )

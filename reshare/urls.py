@@ -28,6 +28,7 @@ urlpatterns = [
     path("ledger/found", ledger.HolderFound.as_view()),
     path("ledger/lost", ledger.HolderLost.as_view()),
     path("ledger/receipts", ledger.ReceiptsFile.as_view()),
+    path("ledger/uncopied", ledger.Uncopied.as_view()),
     path("ledger/<str:holding_id>/destroyed", ledger.Destroyed.as_view()),
     path("ledger/<str:holding_id>/lost", ledger.Lost.as_view()),
     path("party-list", move_views.PartyList.as_view()),

@@ -2,7 +2,8 @@
 
 The exit status is 0 if every key is settled, and the given cards name all parties. It is 1 if not, or if the file is
 forged. It is 2 if nothing was checked, because the file or a card can't be read, or the file has a newer format.
-Instead of 0, it is 4 if shares are recorded as lost and are too few to sign, and else 3 if a recovery kit stands.
+Instead of 0, it is 5 if erased shares may survive in copies of enough keystores, else 4 if shares are recorded as lost
+and are too few to sign, and else 3 if a recovery kit stands.
 """
 
 import json
@@ -63,6 +64,8 @@ def check(
         )
     if faults:
         raise Failed(visible(", and ".join(faults)))
+    if report.keystore_copies_could_sign:
+        raise Failed("too few holders have ruled out copies of their keystores: see the report for details", 5)
     if report.only_lost_shares_stand:
         raise Failed(f"{report.verdict}. Losses are not proven by any signature", 4)
     if report.only_kits_stand:

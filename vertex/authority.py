@@ -115,6 +115,7 @@ ROUTES: dict[Decider, dict[str, str]] = {
         "POST /ledger/{holding_id}/lost": "vertex_lost",
         "POST /ledger/lost": "vertex_lost",
         "POST /ledger/found": "vertex_found",
+        "POST /ledger/uncopied": "keystore_uncopied",
         "POST /reshares/{name}/confirm-deletion": "deletion",
         "POST /moves/{move_id}/approve": "move",
         "POST /reshares/{name}/agree": "agree",

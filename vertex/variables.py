@@ -182,7 +182,8 @@ SETTINGS = {
     "VERTEX_MASTER_KEY_COMMAND": optional(key_command),
     #: The same for `VERTEX_MASTER_KEY_OTHER`.
     "VERTEX_MASTER_KEY_OTHER_COMMAND": optional(key_command),
-    #: Declares that the keystore directory is never copied or snapshotted. Without it, workers log a warning.
+    #: Declares that no snapshot, backup or other copy of the keystore exists or will be made. Without it, ledgers and
+    #: reports say that erased shares may survive in such copies.
     "VERTEX_KEYSTORE_UNCOPIED": optional(switch, False),
     #: The minimum interval between worker restarts, which clear erased shares from memory.
     "VERTEX_REPLACE_WORKERS_EVERY": Setting(Duration(), 300.0),

@@ -40,6 +40,7 @@ def verify_report(story: Story, cluster: Cluster, *, move_id: str, cards: str, f
         done = subprocess.run(command, cwd=_PACKAGES, capture_output=True, text=True, timeout=PATIENCE, check=False)
         check(done.returncode == 0, f"the verifier rejected the proof: {done.stdout}{done.stderr}")
         check(findings_in(done.stdout) == findings_in(report.text), "the verifier's report differs from A's")
+        show("each vertex has declared that its keystore is never copied or snapshotted")
         show("vertex verify_moves proof.jsonl --cards cards.txt")
         reshare = [part for part in done.stdout.split("\n\n") if part.startswith("Reshare")][-1]
         for line in (*reshare.splitlines(), report.verdict):

@@ -24,15 +24,18 @@ from console.summaries.reshares import party_names
 from console.toolkit.wording.labels import counted
 from console.toolkit.wording.parties import vertex_label
 from console.toolkit.wording.survival import loss_words, survival_note, tone_of
+from keys import clock
+from keys.erasures.uncopied import uncovered_shares
 from keys.models import KeyShare
 from mpc.identity import encode_keygen_id
 from node.notices.subjects import companies
 from peers.kits.files import stored_kits
 from peers.models import Custodian, KitFile
 from reshare.ledger.decisions import DESTROYED, HOLDER
+from reshare.ledger.keystore_copies import KEYSTORE_UNCOPIED, keys_in_copies
 from reshare.ledger.kits import NOTICE, lapsing_kits, shares_with_kits
 from reshare.ledger.losses import FOUND, LOST
-from reshare.ledger.selectors import KeyLedger, kits_of, ledgers_of, ledgers_of_keys, rejoined_keys
+from reshare.ledger.selectors import KeyLedger, keystore_copies_of, kits_of, ledgers_of, ledgers_of_keys, rejoined_keys
 from reshare.ledger.survival import Condition, Survival
 from reshare.models import Reshare, ShareReport
 from reshare.orders.decisions import Discard
@@ -125,6 +128,8 @@ def verdict_of(ledger: KeyLedger, needed: Sequence[NeededShares]) -> tuple[str, 
             if ledger.kits
             else "The backups of the current shares could sign together, so keep them apart."
         )
+    if ledger.keystore_copies:
+        sentences.append("Erased shares may survive in copies of their holders' keystores, and could then sign.")
     tone = "warn" if sentences else "busy"  # every reshare has pending new shares for a while
     if (waiting := quorums.get("waiting")) is not None:
         sentences.append(
@@ -146,7 +151,7 @@ def _is_routine(ledger: KeyLedger) -> bool:
     rows = ledger.exposure.holdings
     is_pending = all(generation.state == "waiting" for generation in ledger.exposure.generations)
     are_plain = all(row.kind == Holding.Kind.PARKED and not (row.lost_at or row.dispute) for row in rows)
-    return is_pending and are_plain and not ledger.kits
+    return is_pending and are_plain and not (ledger.kits or ledger.keystore_copies)
 
 
 def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str, Any]]:
@@ -172,6 +177,7 @@ def _cards(request: HttpRequest, ledgers: Sequence[KeyLedger]) -> list[dict[str,
             "survival": survival_note(ledger, has_new_shares=bool(_saving(ledger, needed))),
             "has_new_shares": bool(_saving(ledger, needed)),
             "originals": originals,
+            "keystore_copies": [(vertex_label(holder["holder"]), holder) for holder in keystore_copies_of(ledger)],
             "losses": ledger.survival,
             "lost": set(map(encode_keygen_id, lost_among(ledger.present))),
             "may_download": bool(urls) and request.user.has_perm(PROPOSE),
@@ -260,9 +266,11 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
     """Return the totals by company, and one page of keys. The most urgent keys come first."""
     later = rejoined_keys()
     merged = holdings.standing().filter(key_id__in=list(later)).values_list("key_id", flat=True)
-    only_kits = shares_with_kits().exclude(identity__in=holdings.standing().values("key_id"))
-    only_kits = only_kits.exclude(identity__in=[*later, *(later[key_id] for key_id in merged)])
-    last: Any = only_kits.values("identity").annotate(rank=Value(4), oldest=Min("created_at")).order_by()
+    in_copies = {later.get(key_id, key_id) for key_id in keys_in_copies().values_list("key_id", flat=True)}
+    others = KeyShare.objects.filter(Q(id__in=shares_with_kits().values("id")) | Q(identity__in=in_copies))
+    others = others.exclude(identity__in=holdings.standing().values("key_id"))
+    others = others.exclude(identity__in=[*later, *(later[key_id] for key_id in merged)])
+    last: Any = others.values("identity").annotate(rank=Value(4), oldest=Min("created_at")).order_by()
     keys: Any = holdings.keys_by_urgency(later).order_by().union(last)
     page = Paginator(keys.order_by("rank", "oldest", "key"), _SHOWN).get_page(number)
     totals = list(holdings.totals([shares.new_gid for shares in needed_shares()]))
@@ -271,10 +279,18 @@ def whole_ledger(request: HttpRequest, number: str | None) -> dict[str, Any]:
         "page": page,
         "waiting": sum(total["number"] for total in waiting),
         "kits": Kit.objects.count(),
+        "in_copies": len(in_copies),
+        "uncopied_url": _uncopied_url(request),
         "cards": _cards(request, ledgers_of_keys([row["key"] for row in page])),
         "totals": [total | {"what": _what(total["kind"], total["state"])} for total in totals if total not in waiting],
         "actions": list(_actions_by_holder()) if request.user.has_perm(PROPOSE) else [],
     }
+
+
+def _uncopied_url(request: HttpRequest) -> str:
+    """Return the address for the form that rules out copies of this vertex's keystore, if it would cover a share."""
+    is_offered = request.user.has_perm(PROPOSE) and uncovered_shares(clock.now()).exists()
+    return decision_url(KEYSTORE_UNCOPIED.name, "new") if is_offered else ""
 
 
 def _what(kind: str, state: str) -> str:

@@ -40,6 +40,7 @@ def register_summarisers() -> None:
     register("remove_rule", policies.remove_rule_summary)
     register("token_decimals", policies.token_decimals_summary)
     register("copies_destroyed", holdings.destroyed_summary)
+    register("keystore_uncopied", holdings.uncopied_summary)
     register("vertex_lost", holdings.lost_summary)
     register("vertex_found", holdings.found_summary)
     register("speed_up_payment", payment_orders.speed_up_summary, load=payment_orders.load_orders)

@@ -7,7 +7,7 @@ from django.utils.html import format_html
 
 from audit.models import Holding
 from audit.risks import caution
-from console.toolkit.wording.labels import Fact, Text, quoted, whole
+from console.toolkit.wording.labels import Fact, Text, counted, quoted, whole
 from console.toolkit.wording.parties import party_label, vertex_label
 from console.toolkit.wording.summaries import Case, Summary
 
@@ -32,6 +32,13 @@ def destroyed_summary(case: Case) -> Summary:
     return Summary(
         wish, "The signed statement can't be withdrawn.", warnings, _facts(case), _ids(case), replaces=_REPLACED
     )
+
+
+def uncopied_summary(case: Case) -> Summary:
+    """Return the summary of the decision that no earlier copy of the keystore exists."""
+    wish = f"declare that no copy of this vertex's keystore from before {case.statement['before']} exists"
+    facts = [("covers", f"{counted(case.statement['erased_shares'], 'erased share')}, of any key")]
+    return Summary(wish, "The signed statement can't be withdrawn.", facts=facts, replaces=("before", "erased_shares"))
 
 
 def lost_summary(case: Case) -> Summary:

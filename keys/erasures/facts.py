@@ -37,7 +37,10 @@ class Fact:
 
 @dataclass(frozen=True)
 class ErasureFacts:
-    """The facts that the memory was cleared, and that older snapshots became unreadable."""
+    """The facts that the memory was cleared, and that no snapshot or other copy of the keystore has the share.
+
+    The second is `done` by a rotation of the root key, and `reported` by a declaration that no such copy exists.
+    """
 
     memory: Fact = Fact()
     snapshots: Fact = Fact()
@@ -51,7 +54,7 @@ class Claim(msgspec.Struct, frozen=True, omit_defaults=True):
     """The facts about one party's share of the generation `gid`. Of a vertex's claims, the latest `at` counts.
 
     The vertex's identity key signs it, because the party's key is in backups, and is destroyed by decommissioning.
-    A vertex's record about its own share has no signature.
+    A vertex's current record about its own share has no signature.
     """
 
     gid: _Id

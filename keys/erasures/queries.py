@@ -1,11 +1,16 @@
 """The SQL of erasures, and of the epochs of workers that share no directory."""
 
+from collections.abc import Iterable
+from datetime import UTC
 from typing import Any
 from uuid import UUID
 
+import msgspec
 import psycopg
+from django.conf import settings
 
-from vertex.postgres.rows import execute_later, fetch
+from keys.erasures.facts import Claim
+from vertex.postgres.rows import execute, execute_later, fetch
 
 _EPOCH_LOCKS = 0x6570_6F63  # the upper half of each lock's number: "epoc" in ASCII
 
@@ -15,10 +20,27 @@ def record_erasure(
 ) -> None:
     """Record that a secret has just been destroyed in the keystore. `cause` is one of `Erasure.Cause`."""
     query = """
-        INSERT INTO keys_erasure (cause, share_id, data_key, has_snapshot_protection, created_at)
-        VALUES (%s, %s, %s, %s, clock_timestamp())
+        INSERT INTO keys_erasure (cause, share_id, data_key, has_snapshot_protection, created_at, declared_uncopied_at)
+        VALUES (%s, %s, %s, %s, clock_timestamp(), CASE WHEN %s THEN clock_timestamp() END)
     """
-    execute_later(query, [str(cause), share_id, data_key, has_snapshot_protection])
+    execute_later(query, [str(cause), share_id, data_key, has_snapshot_protection, settings.VERTEX_KEYSTORE_UNCOPIED])
+
+
+def store_claims(claims: Iterable[Claim], signer: str) -> int:
+    """Store the verified claims of the vertex with these digits, and return the number of new ones.
+
+    Each replaces only an older one about its share.
+    """
+    query = """
+        INSERT INTO keys_erasureclaim AS stored (gid, party, signer, at, encoded)
+        SELECT DISTINCT ON (1, 2) decode(gid, 'hex'), decode(party, 'hex'), %s::text, at, encoded
+          FROM unnest(%s::text[], %s::text[], %s::timestamptz[], %s::text[]) AS given (gid, party, at, encoded)
+         ORDER BY 1, 2, 4 DESC
+            ON CONFLICT (gid, party, signer) DO UPDATE SET at = excluded.at, encoded = excluded.encoded
+         WHERE stored.at < excluded.at
+    """
+    rows = [(claim.gid, claim.party, claim.at.astimezone(UTC), msgspec.json.encode(claim).decode()) for claim in claims]
+    return execute(query, [signer, *map(list, zip(*rows, strict=True))]) if rows else 0
 
 
 def hold_epoch_on(database: psycopg.Connection[Any], epoch: int) -> None:

@@ -37,9 +37,10 @@ def own_claims(which: Q, at: datetime | None = None) -> list[Claim]:
     return claims
 
 
-def claims_about(gids: Collection[bytes]) -> list[Claim]:
+def claims_about(gids: Collection[bytes], *, with_own_signed: bool = False) -> list[Claim]:
     """Return the peers' signed claims about these generations, oldest first, and then this vertex's own records."""
-    stored = ErasureClaim.objects.filter(gid__in=gids).order_by("at").values_list("encoded", flat=True)
+    rows = ErasureClaim.objects.filter(Q() if with_own_signed else ~Q(signer=ErasureClaim.OWN), gid__in=gids)
+    stored = rows.order_by("at").values_list("encoded", flat=True)
     own = own_claims(Q(gid__in=gids, state__in=(KeyShare.State.ERASED, KeyShare.State.DISCARDED)))
     return [*(msgspec.json.decode(encoded, type=Claim) for encoded in stored), *own]
 
@@ -52,7 +53,10 @@ def claim_data(claim: Claim) -> dict[str, Any]:
 
 def _facts(row: Erasure) -> ErasureFacts:
     memory = Fact("reported", row.memory_cleared_at) if row.is_only_reported else _fact(row.memory_cleared_at)
-    return ErasureFacts(memory, _fact(row.root_key_rotated_at) if row.has_snapshot_protection else Fact())
+    snapshots = _fact(row.root_key_rotated_at) if row.has_snapshot_protection else Fact()
+    if snapshots.time is None and row.declared_uncopied_at is not None:
+        snapshots = Fact("reported", row.declared_uncopied_at)
+    return ErasureFacts(memory, snapshots)
 
 
 def _fact(time: datetime | None) -> Fact:

@@ -42,6 +42,8 @@ class Erasure(models.Model):
     has_snapshot_protection = models.BooleanField(db_default=False)
     # The end of the first rotation of the root key that began after the erasure.
     root_key_rotated_at = models.DateTimeField(null=True)
+    # When a setting or operators declared that no earlier copy of the keystore exists (`keys.erasures.uncopied`).
+    declared_uncopied_at = models.DateTimeField(null=True)
     # Whether claims to peers were queued after the erasure, and after each fact became final (`peers.erasures`).
     is_announced = models.BooleanField(db_default=False)
     is_memory_announced = models.BooleanField(db_default=False)
@@ -67,7 +69,9 @@ class Erasure(models.Model):
 
 
 class ErasureClaim(models.Model):
-    """A peer's newest signed claim about one of its erased shares."""
+    """A vertex's newest signed claim about one of its erased shares. Proofs need this vertex's own claims too."""
+
+    OWN = ""  # the `signer` of this vertex's claims
 
     id = models.BigAutoField(primary_key=True)
     gid = models.BinaryField(max_length=32)

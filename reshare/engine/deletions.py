@@ -6,6 +6,7 @@ Each row also has the statement that operators read before they confirm the dele
 from collections.abc import Iterable, Mapping
 from typing import Any
 
+from django.conf import settings
 from django.db import transaction
 
 from audit import declarations
@@ -178,6 +179,7 @@ def attestation(
     own = [encoded for encoded, declaration in known.items() if (declaration.signer, declaration.gid) == (me, gid)]
     return {
         **({declarations.FIELD: own} if own else {}),
+        **({declarations.UNCOPIED: True} if settings.VERTEX_KEYSTORE_UNCOPIED else {}),
         "method": method,
         "keystore": kind,
         "time": share.erased_at.isoformat() if share is not None and share.erased_at else "",

@@ -16,9 +16,10 @@ class ErasureFactAnswer(serializers.Serializer[Any]):
         help_text=with_values(
             "Progress of this part of the erasure.",
             done="The holder's vertex has verified it.",
-            reported="Done, but inferred from the workers' database connections, as with Vault.",
+            reported="Not verified. For memory, it is inferred from the workers' database connections, as with Vault. "
+            "For snapshots, the holder has declared that no earlier copy of its keystore exists.",
             pending="Waiting for the workers' replacement, or for the next root key rotation.",
-            not_covered="The share was not always protected by a TPM, or its erasure has no record of this.",
+            not_covered="Neither a TPM nor a declaration covers the share, or its erasure has no record of this.",
         )
     )
     time = serializers.DateTimeField(allow_null=True, help_text="When it was `done` or `reported`. Otherwise null.")

@@ -28,8 +28,9 @@ class Step(StrEnum):
     COMPLETED = "completed"
     CANCELLED = "cancelled"  # too many holders voted against
     LOST = "lost"
-    MEMORY_CLEARED = "memory_cleared"  # this step and the next are only about this vertex's old share
+    MEMORY_CLEARED = "memory_cleared"  # this step and the next two are only about this vertex's old share
     SNAPSHOTS_UNREADABLE = "snapshots_unreadable"
+    UNCOPIED = "uncopied"
 
 
 # A holder that only followed has no step for its vote, because its erasure says it all.
@@ -92,6 +93,8 @@ def _steps_of(party: Participant) -> Iterator[Entry]:
         yield Entry(party.received[DELETED], Step.DISPUTED, party)
     if party.here and party.claim:
         facts = {Step.MEMORY_CLEARED: party.claim.facts.memory, Step.SNAPSHOTS_UNREADABLE: party.claim.facts.snapshots}
+        if party.claim.facts.snapshots.state == "reported":
+            facts[Step.UNCOPIED] = facts.pop(Step.SNAPSHOTS_UNREADABLE)
         yield from (Entry(fact.time, step, party) for step, fact in facts.items() if fact.time)
 
 

@@ -19,6 +19,7 @@ from msgspec import Meta
 from audit import declarations
 from audit.models import Holding
 from audit.queries import declarations_about
+from keys.erasures.facts import Claim
 from keys.models import KeyShare, Statement
 from keys.receipts import receipts
 from keys.shares.kits import read_kits
@@ -34,6 +35,7 @@ from vertex.errors import ApiError
 MAX_RECEIPT_BYTES = 300_000  # of one entry, so that no party can make it too large for a letter
 _DECISIVE = (receipts.DELETED, receipts.ABORTED, receipts.FAILED)
 _Days = Annotated[dict[str, date], Meta(max_length=receipts.MAX_RECEIPTS)]
+_Claims = Annotated[list[Claim], Meta(max_length=receipts.MAX_RECEIPTS)]
 _Signed = Annotated[list[bytes], Meta(max_length=receipts.MAX_RECEIPTS)]
 
 
@@ -49,6 +51,7 @@ class LedgerEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     dated_drills: _Signed = []
     drills_stored_on: _Days = {}  # by `KitDrill.id`
     reports: _Signed = []  # that a holder's share is missing or was found, until an attempt is complete
+    erasures: _Claims = []  # only in files, about any generation
 
 
 @dataclass(frozen=True)

@@ -19,6 +19,7 @@ from keys.models import KeyShare
 from keys.receipts.receipts import MAX_RECEIPTS
 from reshare.evidence.preimages import verified_statement
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry
+from reshare.ledger.keystore_copies import claims_to_carry
 from reshare.ledger.kits import shares_with_kits
 from reshare.possession import carried_reports
 from vertex.errors import ApiError
@@ -48,15 +49,19 @@ def accounts_to_carry(key_ids: Collection[UUID]) -> list[GenerationEvidence]:
 
 def write(accounts: Iterable[GenerationEvidence], limit: int = FILE_BYTES) -> dict[str, Any]:
     """Return a file's JSON. `is_whole` is false if not all accounts fit, so that the exchange must be repeated."""
+    accounts = list(accounts)
+    claims = claims_to_carry({account.key_id for account in accounts})
     entries: list[LedgerEntry] = []
-    size, is_whole = 0, True
+    size, is_whole = len(msgspec.json.encode(claims)), True
     for account in accounts:
         more = [entry for entry in account.entries(with_open=True) if entry not in entries]
         size += len(msgspec.json.encode(more))
-        if entries and (size > limit or len(entries) + len(more) > MAX_ENTRIES):
+        if entries and (size > limit or len(entries) + len(more) >= MAX_ENTRIES):
             is_whole = False
             break
         entries += more
+    if entries and claims:
+        entries.append(LedgerEntry(entries[0].gid, erasures=claims))
     return {"format": FORMAT, "is_whole": is_whole, "entries": msgspec.to_builtins(entries)}
 
 

@@ -33,6 +33,7 @@ from reshare.engine.unsigned_receipts import expected_signers
 from reshare.evidence import preimages
 from reshare.ledger import proofs_by_letter
 from reshare.ledger.entries import GenerationEvidence, LedgerEntry, accounts_of
+from reshare.ledger.keystore_copies import take_claims
 from reshare.ledger.kits import CheckedDrill, checked_drills, take_drills, take_kits
 from reshare.models import Reshare
 from reshare.possession import carried_reports
@@ -53,7 +54,7 @@ class _Verified(NamedTuple):
 
 
 def take(entries: Sequence[LedgerEntry], *, actor: str) -> int:
-    """Verify and store entries. Return the number of new receipts, declarations, kits and drills.
+    """Verify and store entries. Return the number of new receipts, declarations, kits, drills and claims.
 
     Raise ApiError `bad_receipt` with the cause. If a signature is wrong or a key is unknown, nothing is stored.
     """
@@ -74,7 +75,8 @@ def take(entries: Sequence[LedgerEntry], *, actor: str) -> int:
     named = {kit for checked in verified if checked.attempt is not None for kit in checked.attempt.kits.values()}
     new = take_kits(named.union(*(entry.kits for entry in entries)))
     new += take_drills([drill for checked in verified for drill in checked.drills], actor=actor)
-    return new + sum(_store(checked, actor) for checked in _merged(verified))
+    new += sum(_store(checked, actor) for checked in _merged(verified))
+    return new + take_claims([claim for entry in entries for claim in entry.erasures])
 
 
 def _verify(entry: LedgerEntry, earlier: Sequence[_Verified]) -> _Verified:

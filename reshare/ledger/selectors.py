@@ -8,7 +8,7 @@ from uuid import UUID
 
 from django.db.models import OuterRef, Q, Subquery
 
-from audit.exposure import Exposure, Remains, as_listed
+from audit.exposure import Exposure, Remains, as_listed, quorums_in_copies
 from audit.holdings import exposures, standing
 from audit.models import Holding, Kit
 from audit.names import ReportedName, uuids_in
@@ -23,6 +23,7 @@ from mpc.identity import encode_keygen_id
 from mpc.kit.header import OUTSIDE
 from mpc.shares import chain_code_hash
 from reshare.engine.alarms import missing_shares
+from reshare.ledger.keystore_copies import keys_in_copies, uncovered_holdings
 from reshare.ledger.kits import StandingKit, with_drills
 from reshare.ledger.survival import Survival, survival_of
 from reshare.models import Reshare, ShareReport
@@ -43,6 +44,7 @@ class KeyLedger(NamedTuple):
     reported: dict[str, ReportedName]  # the names that a peer reports for the other parties
     earlier_parties: set[bytes]  # those of this vertex from before it joined the key again
     reports: Sequence[ShareReport] = ()  # those that call a share of the generation of `share` missing
+    keystore_copies: Sequence[Holding] = ()  # the erased shares with which copies of keystores could sign
 
     @property
     def survival(self) -> Survival | None:
@@ -82,7 +84,12 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
     later = later_keys([share.public_key for share in shares])
     found = exposures([share.identity_id for share in shares], later)
     rows = [row for exposure in found.values() for row in exposure.holdings]
+    copies = {
+        key_id: [row for quorum in quorums_in_copies(erased, found[key_id].holdings) for row in quorum.holdings]
+        for key_id, erased in uncovered_holdings(found, later).items()
+    }
     kits, parties = defaultdict(list), {row.keygen_id for row in rows}.union(*map(_keygen_ids, shares))
+    parties.update(row.keygen_id for erased in copies.values() for row in erased)
     for standing_kit in with_drills(read_kits(Q(public_key__in=[share.public_key for share in shares]), user=user)):
         kits[bytes(standing_kit.kit.public_key)].append(standing_kit)
         parties.update(map(encode_keygen_id, standing_kit.kit.header.parties))
@@ -108,6 +115,7 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
             reported=reported,
             earlier_parties=own[share.identity_id],
             reports=reports[bytes(share.gid or b"")],
+            keystore_copies=copies[share.identity_id],
         )
         for share in shares
     ]
@@ -127,8 +135,9 @@ def ledgers_with_missing_shares(
 
 
 def rejoined_keys() -> dict[UUID, UUID]:
-    """Return the `later_keys` of all keys with holdings or kits."""
-    with_holdings = KeyShare.objects.filter(identity__in=standing().values("key_id")).values("public_key")
+    """Return the `later_keys` of all keys that the ledger lists."""
+    is_listed = Q(identity__in=standing().values("key_id")) | Q(identity__in=keys_in_copies())
+    with_holdings = KeyShare.objects.filter(is_listed).values("public_key")
     return later_keys(with_holdings.union(Kit.objects.values("public_key")))
 
 
@@ -141,16 +150,18 @@ def to_data(ledger: KeyLedger) -> dict[str, Any]:
     """Return a key's ledger for the API."""
     share, exposure = ledger.share, ledger.exposure
     times = [*(row.since for row in exposure.holdings), *(standing_kit.kit.since for standing_kit in ledger.kits)]
+    times += [row.since for row in ledger.keystore_copies]
     return {
         "key_id": str(share.id),
         "name": share.title,
         "public_key": public_key_hex(share.scheme, share.public_key),
-        "could_sign": exposure.could_sign or bool(ledger.kits),
+        "could_sign": exposure.could_sign or bool(ledger.kits or ledger.keystore_copies),
         "old_quorum": exposure.has_old_quorum,
         "whole_key": exposure.has_whole_key,
         "since": min(times, default=None),
         "generations": [_generation(generation, ledger) for generation in exposure.generations],
         "kits": kits_of(ledger),
+        "keystore_copies": keystore_copies_of(ledger),
         "survives": survival._asdict() if (survival := ledger.survival) else None,
     }
 
@@ -167,6 +178,23 @@ def erasures_of(ledger: KeyLedger) -> dict[str, Any]:
     gids = list(dict.fromkeys(bytes(gid) for _, *named in rows for gid in named))
     claims = sorted(claims_about(gids[:MAX_GENERATIONS]), key=lambda claim: gids.index(bytes.fromhex(claim.gid)))
     return {"erasures": list(map(claim_data, claims)), "erasures_truncated": len(gids) > MAX_GENERATIONS}
+
+
+def keystore_copies_of(ledger: KeyLedger) -> list[dict[str, Any]]:
+    """Return the holders whose keystores' copies could help to sign, for the API and for pages."""
+    by_party = defaultdict(list)
+    for row in ledger.keystore_copies:
+        by_party[bytes(row.party)].append(row)
+    return [
+        {
+            "keygen_id": encode_keygen_id(party),
+            "holder": ledger.names.get(encode_keygen_id(party)),
+            "here": party in {bytes(ledger.share.identity.public), *ledger.earlier_parties},
+            "shares": len(rows),
+            "last_erased_at": max(row.ended_at or row.since for row in rows),
+        }
+        for party, rows in by_party.items()
+    ]
 
 
 def kits_of(ledger: KeyLedger) -> list[dict[str, Any]]:

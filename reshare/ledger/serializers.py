@@ -130,6 +130,21 @@ class HolderSerializer(DecisionSerializer):
     holder = StrictCharField(max_length=100, help_text="A peer's name, or the keygen id of one party.")
 
 
+class UncopiedSerializer(DecisionSerializer):
+    before = StrictCharField(
+        max_length=64,
+        help_text="A past time, such as `2026-01-31T14:05`, or the start of a day. UTC, unless it has an offset.",
+    )
+
+
+class KeystoreCopiesAnswer(serializers.Serializer[Any]):
+    keygen_id = KeygenId(help_text=help_texts.KEYGEN_ID)
+    holder = serializers.CharField(allow_null=True, help_text="The name of the party's vertex, if it is verified.")
+    here = serializers.BooleanField(help_text="Whether this vertex is the holder.")
+    shares = serializers.IntegerField(help_text="Number of its erased shares that could help to sign.")
+    last_erased_at = serializers.DateTimeField(help_text="When it erased the last of them.")
+
+
 class DrillsSerializer(RequestSerializer):
     drills = StrictCharField(help_text="The text of the custodians' drills.")
 
@@ -148,6 +163,12 @@ class KeyLedgerAnswer(serializers.Serializer[Any]):
     since = serializers.DateTimeField(allow_null=True, help_text="Time of the oldest entry, or null if there is none.")
     generations = RemainsAnswer(many=True, help_text="The remaining shares and copies, by generation.")
     kits = LedgerKitAnswer(many=True, help_text="The key's recovery kits, which stay listed forever.")
+    keystore_copies = KeystoreCopiesAnswer(
+        many=True,
+        help_text="The holders whose erased shares may survive in copies of their keystores. It is empty unless those "
+        "shares could sign, alone or with the remains in `generations`. They raise no alarm, and don't count towards "
+        "`old_quorum`.",
+    )
     survives = SurvivalAnswer(
         allow_null=True,
         help_text="Which further losses the key would survive, or null if this vertex has no current share.",

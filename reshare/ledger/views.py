@@ -23,6 +23,7 @@ from keys.views.decisions import decision_answer
 from reshare.ledger import files, selectors
 from reshare.ledger.decisions import DESTROYED, HOLDER
 from reshare.ledger.intake import take
+from reshare.ledger.keystore_copies import KEYSTORE_UNCOPIED, keys_in_copies, time_in
 from reshare.ledger.kits import add_drills, shares_with_kits
 from reshare.ledger.losses import FOUND, LOST
 from reshare.ledger.serializers import (
@@ -32,6 +33,7 @@ from reshare.ledger.serializers import (
     LedgerAnswer,
     ReceiptsFileAnswer,
     ReceiptsFileSerializer,
+    UncopiedSerializer,
 )
 from vertex.openapi import refuses
 
@@ -46,7 +48,7 @@ class Ledger(ApiView):
         # The last key of the previous page may have no holdings any more.
         after = valid(PageSerializer, request.query_params.dict()).get("after")
         listed = Q(id__in=standing().values("key_id")) | Q(id__in=[after] if after else [])
-        listed |= Q(id__in=shares_with_kits().values("identity"))
+        listed |= Q(id__in=shares_with_kits().values("identity")) | Q(id__in=keys_in_copies())
         later = selectors.rejoined_keys()
         keys = Key.objects.filter(listed | Q(id__in=list(later.values())), Exists(seen)).exclude(
             id__in=later.keys() - {after}
@@ -55,7 +57,9 @@ class Ledger(ApiView):
         ledgers = selectors.ledgers_of_keys([row["id"] for row in page.data["results"]], principal_in(request).user)
         # A key's last holding may have ended between the two queries.
         page.data["results"] = [
-            selectors.to_data(ledger) for ledger in ledgers if ledger.exposure.generations or ledger.kits
+            selectors.to_data(ledger)
+            for ledger in ledgers
+            if ledger.exposure.generations or ledger.kits or ledger.keystore_copies
         ]
         return page
 
@@ -161,3 +165,20 @@ class HolderFound(OperatorDecision):
     def post(self, request: Request) -> Response:
         """Record a lost holder as found. If two operators must decide, this call only proposes it."""
         return _decide_about_holder(request, FOUND.name)
+
+
+class Uncopied(OperatorDecision):
+    """POST /ledger/uncopied"""
+
+    @refuses("policy_validation_failed")
+    @extend_schema(request=UncopiedSerializer, responses={200: DecisionDetailAnswer})
+    def post(self, request: Request) -> Response:
+        """State that no copy of this vertex's keystore from before a time exists.
+
+        This covers the shares of all keys that were erased before that time. If two operators must decide, this call
+        only proposes it.
+        """
+        data = valid(UncopiedSerializer, request.data)
+        subject, answer = time_in(data["before"]).isoformat(), operator_answer(request, data, acknowledged=True)
+        decision = audit.decide(kind=KEYSTORE_UNCOPIED.name, subject=subject, answer=answer)
+        return Response(decision_answer(request, decision))

@@ -1,14 +1,11 @@
-"""The part of a report about memory and snapshots. It has only claims, so it never affects the verdict."""
+"""The table of a report that shows when each erased share left memory and copies of its keystore."""
 
 from collections import defaultdict
 from collections.abc import Iterator
 
-from keys.erasures.facts import NO_STATEMENT, Claim, Fact
-from keys.receipts.signed import DELETED, STORED
-from keys.receipts.signers import signer_of
-from reshare.proofs.evidence import KeyEvidence
-from reshare.proofs.forgeries import Signers
+from keys.erasures.facts import NO_STATEMENT, ErasureFacts, Fact
 from reshare.proofs.key_report import KeyReport
+from reshare.proofs.keystore_copies import Share
 from reshare.proofs.words import Block, claimed, short
 
 _COLUMNS = ("Holder", "Generation", "Gone from memory", "Gone from disk snapshots", "Basis")
@@ -16,27 +13,30 @@ _EXPLANATION = (
     "An erased share can remain in a worker's memory, and in snapshots of the keystore that were made earlier."
 )
 _WITHOUT_TIME = {"pending": "not yet", "not_covered": "not guaranteed"}
-_Share = tuple[bytes, bytes]  # a generation and a party
 
 
 def erasure_blocks(report: KeyReport) -> Iterator[Block]:
     """Yield the table of a key's erased shares, unless the proof has no `erasures`."""
     if report.key.erasures is None:
         return
-    vertices, erased = _signers(report.key)
-    newest = defaultdict[_Share, dict[str, Claim]](dict, {share: {} for share in erased})
+    coverage = report.coverage
+    records = defaultdict[Share, list[ErasureFacts]](list, {share: [] for share in coverage.erased})
     for claim in sorted(report.key.erasures, key=lambda claim: claim.at):
         share = bytes.fromhex(claim.gid), bytes.fromhex(claim.party)
         if claim.signature is None:
-            newest[share][claimed("the writer's own record")] = claim
-        elif claim.signer() in vertices[share]:
-            newest[share]["the holder's claim, signed by its vertex"] = claim
+            records[share] = [claim.facts]
+        elif coverage.claims[share]:
+            records.setdefault(share, [])
     rows = []
-    for (gid, party), claims in newest.items():
-        about = report.names.of(party), short(gid)
-        for basis, claim in claims.items():
-            rows.append((*about, _since(claim.facts.memory), _since(claim.facts.snapshots), basis))
-        if not claims:
+    for share, unsigned in records.items():
+        about = report.names.of(share[1]), short(share[0])
+        signed = [claim.facts for claim in coverage.claims[share].values()]
+        found = [(facts, "the holder's claim, signed by its vertex") for facts in signed]
+        found += [(facts, claimed("the writer's own record")) for facts in unsigned if facts not in signed]
+        rows += [(*about, _since(facts.memory), _since(facts.snapshots), basis) for facts, basis in found]
+        if not found and coverage.is_declared(share):
+            rows.append((*about, "unknown", claimed("never copied"), "the holder's receipt for the erasure"))
+        elif not found:
             rows.append((*about, "unknown", "unknown", NO_STATEMENT))
     if rows:
         yield Block(f"Key {report.title}: memory and snapshots", (_EXPLANATION,), _COLUMNS, tuple(rows))
@@ -44,17 +44,3 @@ def erasure_blocks(report: KeyReport) -> Iterator[Block]:
 
 def _since(fact: Fact) -> str:
     return claimed(_WITHOUT_TIME.get(fact.state, str(fact)))
-
-
-def _signers(key: KeyEvidence) -> tuple[defaultdict[_Share, set[str]], list[_Share]]:
-    """Return the digits of the vertices that stored or erased each share, and the shares that have a DELETED."""
-    signers, vertices, erased = Signers(key), defaultdict[_Share, set[str]](set), []
-    for attempt in key.attempts.values():
-        gids = {DELETED: attempt.statement.old.gid, STORED: attempt.statement.gid_new}
-        for party, stated in attempt.parties.items():
-            for receipt in (*stated.signed(DELETED), *stated.signed(STORED)):
-                if not signers.is_unsigned(attempt, receipt) and (signer := signer_of(receipt)):
-                    vertices[gids[receipt.kind], party].add(signer)
-            if stated.signed(DELETED):
-                erased.append((gids[DELETED], party))
-    return vertices, erased

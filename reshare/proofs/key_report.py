@@ -13,6 +13,7 @@ from reshare.proofs.evidence_report import EvidenceReport
 from reshare.proofs.findings import Remnant, open_quorums, remnants_of
 from reshare.proofs.forgeries import Signers
 from reshare.proofs.gaps import advice_about, gaps_in
+from reshare.proofs.keystore_copies import Coverage
 from reshare.proofs.words import Block, Cards, ReportNames, Section, claimed, decision_text, short, when
 from vertex.kits.custodians import fingerprint
 
@@ -52,6 +53,8 @@ class KeyReport:
             self._remnants.values(), key=lambda remnant: (self.names.of(remnant.party), remnant.place)
         )
         self.standing = [remnant for remnant in self._in_order if remnant.exists]
+        self.coverage = Coverage(key)
+        self.in_copies = self.coverage.quorums(self._in_order)  # the erased shares that could still help to sign
         self._replaced = Counter(attempt.statement.old.gid for attempt in key.completed)
         self._gaps = gaps_in(key, self.names)
         # The shares and copies that are recorded as lost. A whole key signs alone, so its loss ends nothing.
@@ -95,6 +98,9 @@ class KeyReport:
         for kind in dict.fromkeys(remnant.kind for remnant in self._lost):
             holders = self.names.listed({remnant.party for remnant in self._lost if remnant.kind == kind})
             yield f"Recorded as lost, and NOT erased: {_KINDS[kind]} at {holders}."
+        if self.in_copies:
+            holders = self.names.listed({remnant.party for quorum in self.in_copies for remnant in quorum.holdings})
+            yield f"Erased shares may survive in copies of the keystores of {holders}, and could then sign."
         for share in self.standing:
             if share.doubt is not None:
                 yield f"Old share {short(share.gid)} at {self.names.of(share.party)}: {_DOUBTS[share.doubt]}."
@@ -143,6 +149,9 @@ class KeyReport:
         for entry in as_listed(self.standing):
             holders, first = " or ".join(self.names.of(remnant.party) for remnant in entry), entry[0]
             rows.append((holders, _what(first), short(first.gid), _since(first), _basis(first)))
+        for erased in (remnant for quorum in self.in_copies for remnant in quorum.holdings):
+            about = self.names.of(erased.party), "erased share in a copy of its keystore", short(erased.gid)
+            rows.append((*about, f"erased {when(erased.ended_at)}", "its holder has not ruled out such copies"))
         return Block(f"Key {self.title}", (), ("Holder", "What", "Generation", "Since", "Basis"), rows)
 
     def kit_blocks(self) -> Iterator[Block]:

@@ -37,7 +37,8 @@ def _lines(report: Report) -> Iterator[str]:
 
 def as_html(report: Report) -> str:
     """Return the report as an HTML element, in which all text is escaped."""
-    tone = "unsettled" if report.is_refused or not report.is_final else "doubtful" if report.warnings else "settled"
+    could_sign = report.keystore_copies_could_sign or not report.is_final
+    tone = "unsettled" if report.is_refused or could_sign else "doubtful" if report.warnings else "settled"
     parts = [_tags("h1", TITLE), _tags("p", *report.sentences), f'<div class="verdict {tone}">']
     parts += [_tags("strong", report.verdict), _tags("p", *report.warnings), "</div>"]
     for section in report.sections:

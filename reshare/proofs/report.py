@@ -25,6 +25,10 @@ _LOSS = (
     "Losses are claimed by the vertex that wrote this file and are not proven by any signature. A lost share may "
     "still exist and could be found."
 )
+_COPIES = (
+    "Erasing a share doesn't remove it from earlier snapshots or backups of the keystore. Once these are gone, each "
+    "holder's operators can state that under “Old shares” in their console. Then export a new proof."
+)
 _LIMITS = (
     "Signatures can't prove that the file includes a key's first and last reshares, every failed attempt and every "
     "copy. Compare it with another company's proof.",
@@ -39,6 +43,8 @@ class Report:
     `is_settled`: each key has new shares, and no old share, parked share, old backup, whole key or kit is left.
     `only_kits_stand`: the keys would be settled without their recovery kits.
     `only_lost_shares_stand`: besides any kits, all that is left are shares recorded as lost, too few to sign.
+    `keystore_copies_could_sign`: erased shares may survive in copies of enough keystores. All three are then false.
+    `is_final`: no holder has anything left to erase.
     `unproven`: the claimed names of the parties that no card names.
     `is_refused`: the reader has given cards, and they don't name all parties.
     """
@@ -51,12 +57,9 @@ class Report:
     sections: Sequence[Section]
     only_kits_stand: bool = False
     only_lost_shares_stand: bool = False
+    keystore_copies_could_sign: bool = False
+    is_final: bool = False
     is_refused: bool = False
-
-    @property
-    def is_final(self) -> bool:
-        """True if no holder has anything left to erase."""
-        return self.is_settled or self.only_kits_stand or self.only_lost_shares_stand
 
 
 def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Report:
@@ -69,13 +72,17 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
     identities = CardReport(evidence, keys, cards, source)
     unsettled = [f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.problems()))]
     kits, has_losses = [block for key in keys for block in key.kit_blocks()], any(key.lost_shares for key in keys)
+    in_copies = any(key.in_copies for key in keys)
+    could_sign = bool(unsettled) or in_copies
     verdict = _verdict(evidence, keys, len(unsettled))
-    if kits and not unsettled:
+    if kits and not could_sign:
         verdict += ", but a recovery kit stands"
     if any(key.key.missing for key in keys):
         verdict += ". Current shares are reported as MISSING"
     warnings = [*unsettled, *(f"Key {key.title}: {text}" for key in keys if (text := " ".join(key.remarks())))]
     warnings += dict.fromkeys(text for key in keys for text in holder_warnings(key))
+    if in_copies:
+        warnings.append(_COPIES)
     if has_losses:
         warnings.append(_LOSS)
     if kits:
@@ -94,7 +101,7 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
         f"About {claimed(start.scope)}, written by {claimed(start.vertex)} at {claimed(when(start.time))}."
         for start in evidence.starts
     )
-    standing = [key.standing_block() for key in keys if key.standing] + kits
+    standing = [key.standing_block() for key in keys if key.standing or key.in_copies] + kits
     sections = [
         *([Section("What may still exist", (), standing)] if standing else []),
         *identities.sections(),
@@ -103,13 +110,15 @@ def report_of(evidence: Evidence, cards: Cards, source: Source = "reader") -> Re
     ]
     return Report(
         verdict=verdict,
-        is_settled=not (unsettled or has_losses or kits),
+        is_settled=not (could_sign or has_losses or kits),
         unproven=identities.unproven,
         warnings=warnings,
         sentences=[*written, identities.origin, _LEGEND],
         sections=sections,
-        only_kits_stand=bool(kits) and not (unsettled or has_losses),
-        only_lost_shares_stand=has_losses and not unsettled,
+        only_kits_stand=bool(kits) and not (could_sign or has_losses),
+        only_lost_shares_stand=has_losses and not could_sign,
+        keystore_copies_could_sign=in_copies,
+        is_final=not unsettled,
         is_refused=bool(identities.refusal),
     )
 
@@ -118,11 +127,13 @@ def _verdict(evidence: Evidence, keys: Sequence[KeyReport], unsettled: int) -> s
     total = len(keys)
     if unsettled:
         return f"{unsettled} of {total} keys are NOT settled"
+    moved = all(any(not attempt.is_refresh for attempt in key.completed) for key in evidence.keys.values())
+    done = "have moved" if moved or evidence.lacks_ledger else "have new shares"
+    if any(key.in_copies for key in keys):
+        return f"{total} of {total} keys {done}, but erased shares MAY SURVIVE in copies of keystores"
     if losses := [key.lost_shares for key in keys if key.lost_shares]:
         shares = "one share" if sum(losses) == 1 else f"{sum(losses)} shares"
         return f"{len(losses)} of {total} keys: {shares} lost, too few to sign. All other old shares are erased"
-    moved = all(any(not attempt.is_refresh for attempt in key.completed) for key in evidence.keys.values())
-    done = "have moved" if moved or evidence.lacks_ledger else "have new shares"
     return f"{total} of {total} keys {done}, and all their old shares are erased"
 
 

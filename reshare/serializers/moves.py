@@ -246,6 +246,9 @@ class ReportAnswer(serializers.Serializer[Any]):
     only_lost_shares_stand = serializers.BooleanField(
         help_text="Besides any kits, all that is left are shares that operators have recorded as lost, too few to sign."
     )
+    keystore_copies_could_sign = serializers.BooleanField(
+        help_text="Erased shares may survive in copies of enough keystores to sign. The other flags are then false."
+    )
     text = serializers.CharField(help_text="The report, as `vertex verify_moves` prints it with the peers' cards.")
     page = serializers.CharField(help_text="The same as an HTML file, for printing.")
     proof = serializers.CharField(help_text="The file for `vertex verify_moves`, in the format `vertex-moves/2`.")

@@ -177,7 +177,7 @@ def _add_erasures(keys: Mapping[str, _KeyParts], public_keys: Mapping[UUID, str]
     unreshared = [key_id for key_id, public_key in public_keys.items() if not keys[public_key].attempts]
     for key_id, gid in KeyShare.objects.filter(identity__in=unreshared, generation=1).values_list("identity", "gid"):
         by_gid[bytes(gid or b"")] = keys[public_keys[key_id]]  # its share may have been deleted
-    for claim in claims_about(list(by_gid)):
+    for claim in claims_about(list(by_gid), with_own_signed=True):
         by_gid[bytes.fromhex(claim.gid)].erasures.append(claim)
 
 

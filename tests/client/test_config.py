@@ -118,7 +118,17 @@ def test_files_saved_on_windows_mean_the_same(encoding: str, folder: Path, monke
 def test_admin_token_that_init_wrote_is_accepted(open_folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.chdir(open_folder)
     assert init.main(["relay", "relay", "--url", "https://relay.test", "--vertex", "a"]) == 0
-    options = ["--url", "https://a.test", "--name", "a", "--relay", "relay/vertices/a.json", "--operator", "ann ben"]
+    options = [
+        "--url",
+        "https://a.test",
+        "--name",
+        "a",
+        "--relay",
+        "relay/vertices/a.json",
+        "--operator",
+        "ann ben",
+        "--copied",
+    ]
     assert init.main(["vertex", "a", *options]) == 0
     Path("client.toml").write_text(A + "admin_token_file = 'a/secrets/admin_token'\nca_file = 'a/secrets/certificate'")
     assert load(Path("client.toml"))["a"].access.admin_token == Path("a/secrets/admin_token").read_text().strip()

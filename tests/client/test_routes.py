@@ -326,6 +326,7 @@ TABLE: dict[str, tuple[Call[Any], str, Any]] = {
     ),
     "state_destroyed": (Vertex.state_destroyed("I", reason="r"), "POST /ledger/I/destroyed", {"reason": "r"}),
     "add_drills": (Vertex.add_drills("text"), "POST /ledger/drills", {"drills": "text"}),
+    "state_uncopied": (Vertex.state_uncopied("2026-01-31"), "POST /ledger/uncopied", {"before": "2026-01-31"}),
     "record_holder_lost": (Vertex.record_holder_lost("c"), "POST /ledger/lost", {"holder": "c"}),
     "record_holder_found": (Vertex.record_holder_found("c"), "POST /ledger/found", {"holder": "c"}),
     "record_lost": (Vertex.record_lost("I", reason="r"), "POST /ledger/I/lost", {"reason": "r"}),

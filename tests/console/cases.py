@@ -172,6 +172,11 @@ def _lift_bans(key: KeyShare) -> Decision:
     return asked("lift_bans", key.id)
 
 
+def _keystore_uncopied(key: KeyShare) -> Decision:
+    changed(key, state="erased", sealed_share=None, data_key=None, erased_at="2020-01-01T00:00Z")
+    return asked("keystore_uncopied", "2020-02-01")
+
+
 def _vertex_found(key: KeyShare) -> Decision:
     lost = holding(key, "b", "share", b"\x55" * 32)
     Holding.objects.filter(id=lost.id).update(lost_at=timezone.now())
@@ -264,6 +269,7 @@ MAKERS: dict[str, Callable[[KeyShare], Decision]] = {
     "cancel_payment": lambda key: asked("cancel_payment", payment(key).id),
     "lift_bans": _lift_bans,
     "copies_destroyed": lambda key: asked("copies_destroyed", holding(key, "a", "backup").id),
+    "keystore_uncopied": _keystore_uncopied,
     "vertex_lost": lambda key: asked("vertex_lost", holding(key, "g", "share").id),
     "vertex_found": _vertex_found,
     "api_key": lambda key: asked("api_key", key.user_id),

@@ -116,6 +116,11 @@ CASES: dict[str, tuple[str, str, list[str]]] = {
         "can't be withdrawn",
         ["at alpha"],
     ),
+    "keystore_uncopied": (
+        f"{OPERATOR} declare that no copy of this vertex's keystore from before 2020-02-01 00:00:00 UTC exists.",
+        "can't be withdrawn",
+        ["1 erased share"],
+    ),
     "vertex_lost": (
         f"{OPERATOR} record 2 shares or copies as lost with gamma.",
         "no more alarms",

@@ -27,7 +27,7 @@ PROCESSES = {"web", "worker", "listen"}
 def installations(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     assert init(["relay", "relay", "--url", "https://relay.test", "--vertex", "alpha"]) == 0
-    options = ["--url", "https://alpha.test", "--name", "alpha", "--operator", "ann ben"]
+    options = ["--url", "https://alpha.test", "--name", "alpha", "--operator", "ann ben", "--copied"]
     assert init(["vertex", "vertex", *options, "--relay", "relay/vertices/alpha.json"]) == 0
 
 

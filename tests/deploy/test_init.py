@@ -39,7 +39,7 @@ def access(tmp_path: Path) -> Path:
 def make_vertex(directory: Path, access: Path, **changed: str) -> int:
     options = {"url": "https://alpha.test", "name": "alpha", "relay": str(access), "operator": "ann ben"} | changed
     arguments = [word for name, value in options.items() if value for word in (f"--{name}", value)]
-    return main(["vertex", str(directory), *arguments])
+    return main(["vertex", str(directory), "--copied", *arguments])
 
 
 def read(directory: Path) -> dict[str, str]:
@@ -332,10 +332,23 @@ def test_existing_directory_is_refused_and_not_changed(
     assert read(tmp_path / "alpha") == before
 
 
+@pytest.mark.parametrize(("answer", "written"), [([], None), (["--copied"], "0"), (["--uncopied"], "1")])
+def test_question_about_copies_of_the_disk_needs_an_answer(
+    tmp_path: Path, access: Path, capsys: pytest.CaptureFixture[str], answer: list[str], written: str | None
+) -> None:
+    options = ["--url=https://alpha.test", "--name=alpha", f"--relay={access}", "--operator=ann ben", *answer]
+    assert main(["vertex", str(tmp_path / "alpha"), *options]) == (0 if answer else 1)
+    if written is None:
+        assert "--copied or --uncopied is missing" in capsys.readouterr().err
+        assert not (tmp_path / "alpha").exists()
+    else:
+        assert f"VERTEX_KEYSTORE_UNCOPIED='{written}'" in (tmp_path / "alpha/worker.env").read_text()
+
+
 def test_questions_are_repeated_until_the_answer_is_valid(
     tmp_path: Path, access: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    answers = iter(["alpha.test", "https://alpha.test", "", str(access), "", "ann", "ann ben", "y"])
+    answers = iter(["alpha.test", "https://alpha.test", "", str(access), "", "ann", "ann ben", "", "no"])
     monkeypatch.setattr("builtins.input", lambda _question: next(answers))
     monkeypatch.setattr("sys.stdin.isatty", lambda: True, raising=False)
     assert main(["vertex", str(tmp_path / "alpha")]) == 0

@@ -20,7 +20,7 @@ from vertex import environment
 __all__ = ["here"]
 
 URLS = {"one": "https://one.test", "two": "https://two.test:8443", "three": "https://three.test:443"}
-NEW = "--url https://alpha.test --name alpha --operator ann --operator ben"
+NEW = "--url https://alpha.test --name alpha --operator ann --operator ben --copied"
 ALPHA = Path("alpha")
 
 

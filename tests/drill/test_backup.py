@@ -70,7 +70,7 @@ def database(image: None, tmp_path: Path) -> Iterator[Database]:
     )
     url = f"https://127.0.0.1:{free_ports(1)}"
     call(*init, "relay", "relay", "--url", url, "--vertex", "lost")
-    people = ("--operator", "ann", "--operator", "ben")
+    people = ("--operator", "ann", "--operator", "ben", "--copied")
     call(*init, "vertex", "lost", "--name", "lost", "--url", url, "--relay", "relay/vertices/lost.json", *people)
     installation = Installation(tmp_path / "lost")
     try:

@@ -57,7 +57,7 @@ def directory(
             own = {"alpha.example.org": f"localhost:{port}", "alpha_": f"alpha-{port}_", "alpha": name}
             init, start = adapted(guide.start_vertex, own).split("\n", 1)
             shell = Shell(directory, name)
-            (directory / f"{name}.txt").write_text(shell.run(init))
+            (directory / f"{name}.txt").write_text(shell.run(f"{init} --uncopied"))  # instead of a terminal
             with (directory / name / "vertex.env").open("a") as file:
                 file.write(added_settings)
             shell.run(start)

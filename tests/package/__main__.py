@@ -52,7 +52,7 @@ def try_out(source: str, folder: Path, *, demo: bool, containers: bool) -> None:
         step("vertex", "demo")
     host, port = host_address() if containers else "vertex.test", free_ports(2)
     step("vertex", "init", "relay", "relay", f"--url=https://{host}:{port}", "--vertex=pip")
-    options = ["--name=pip", "--relay=relay/vertices/pip.json", "--operator=ann", "--operator=ben"]
+    options = ["--name=pip", "--relay=relay/vertices/pip.json", "--operator=ann", "--operator=ben", "--uncopied"]
     step("vertex", "init", "vertex", "pip", f"--url=https://{host}:{port + 1}", *options)
     if containers:
         step("vertex", "image", "--no-pull")

@@ -95,7 +95,7 @@ def test_kit_is_drilled_without_settings(installed: Installed) -> None:
 def test_init_writes_an_installation(installed: Installed) -> None:
     installed.ok("vertex init relay relay --url https://relay.test --vertex alpha")
     options = "--name alpha --url https://alpha.test --relay relay/vertices/alpha.json --operator ann --operator ben"
-    assert "vertex image" in installed.ok(f"vertex init vertex alpha {options}")
+    assert "vertex image" in installed.ok(f"vertex init vertex alpha --copied {options}")
     for copy, original in {"alpha": "deploy", "relay": "relay"}.items():
         assert (installed.folder / copy / "compose.yaml").read_text() == (
             CHECKOUT / original / "compose.yaml"

@@ -147,7 +147,7 @@ def test_no_build_packs_the_secrets_of_an_installation_in_a_package(tmp_path, mo
     checkout = copy_checkout(tmp_path / "checkout")
     monkeypatch.chdir(tmp_path)
     assert init(["relay", "site/relay", "--url", "https://relay.test", "--vertex", "alpha"]) == 0
-    options = ["--url", "https://alpha.test", "--name", "alpha", "--operator", "ann ben"]
+    options = ["--url", "https://alpha.test", "--name", "alpha", "--operator", "ann ben", "--copied"]
     assert init(["vertex", "site/alpha", *options, "--relay", "site/relay/vertices/alpha.json"]) == 0
     site = Path("site").rename(checkout / "deploy/site")
     with (

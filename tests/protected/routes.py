@@ -6,6 +6,8 @@ A new route is called by itself. If its requests need more than examples, add th
 import base64
 import re
 
+from django.utils import timezone
+
 from audit.models import Decision, Holding
 from keys import users
 from keys.address_book.services import address_add
@@ -118,6 +120,7 @@ def values_of(filled, own):
         "/custodians": {name: [value] for name, value in enrolment().items()},
         "/custodian-challenges": {"public_key": [enrolment()["public_key"]]},
         "/ledger/drills": {"drills": [drills(filled.kit, 1)]},
+        "/ledger/uncopied": {"before": [timezone.now().isoformat()]},
         "/address-book": {"name": ["Suppliers"], "address": ["0x" + "22" * 20]},
         "/admin/policies/add-external-rule": {"pubkey": [PEM], "url": [URL], "jwt_alg": ["ES256"]},
         "/admin/policies/set-default-user-policy": {"policy_id": [*common["policy_id"], None]},

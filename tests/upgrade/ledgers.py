@@ -92,7 +92,8 @@ class Ledgers:
                 old_status, verdict = self._verify(file, self.installation.old.command)
                 new_status, findings = self._verify(file, python)
                 same((old_status, new_status), (status, 1))  # without cards, only the old release returns 0
-                contains(findings, verdict.partition("\n")[0])
+                # The release's receipts rule out no copies of keystores, so only the verdict's first part remains.
+                contains(findings, verdict.partition("\n")[0].partition(", and all their")[0])
         with self.check("the release's file of receipts is accepted"):
             contains(self.receipts["entries"][0], "receipts")
             for name in "ab":

@@ -63,7 +63,7 @@ class Operators:
             if self.release.seals:
                 with self.check("the old proof of a move verifies"):
                     verdict = self.installation.manage("a", "verify_moves", self.folder / "proof", status=1)  # no cards
-                    contains(verdict, "1 of 1 keys have moved, and all their old shares are erased")
+                    contains(verdict, "1 of 1 keys have moved, but erased shares MAY SURVIVE")
 
         in_parallel(verify_log, verify_files)
 

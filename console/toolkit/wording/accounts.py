@@ -81,6 +81,7 @@ _STEPS = {
     Step.LOST: "The remaining shares were recorded as lost",
     Step.MEMORY_CLEARED: "{holder} cleared its old share from memory",
     Step.SNAPSHOTS_UNREADABLE: "{holder} made its old share unreadable in earlier disk snapshots",
+    Step.UNCOPIED: "{holder} declared that no copy of its keystore has its old share",
 }
 
 

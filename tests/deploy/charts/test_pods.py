@@ -40,7 +40,7 @@ def node(tmp_path_factory):
     with ExitStack() as cleanup, pytest.MonkeyPatch.context() as patch:
         patch.chdir(folder)
         assert init(["relay", "relay", "--url", RELAY_URL, "--vertex", "alpha"]) == 0
-        options = ["--url", f"https://localhost:{port}", "--name", "alpha", "--operator", "ann ben"]
+        options = ["--url", f"https://localhost:{port}", "--name", "alpha", "--operator", "ann ben", "--copied"]
         assert init(["vertex", "alpha", *options, "--relay", "relay/vertices/alpha.json"]) == 0
         node = Node(folder, cleanup)
         for name in ("alpha", "relay"):

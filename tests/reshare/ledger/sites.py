@@ -335,6 +335,7 @@ def _install_all(sites):
 def sites(databases, vertex, settings, tmp_path):
     """Four vertices that are peers. Letters travel only in `write_letters`."""
     settings.VERTEX_BACKUP, settings.VERTEX_TWO_PERSON = "plaintext", False
+    settings.VERTEX_KEYSTORE_UNCOPIED = True
     own = connection.settings_dict["NAME"], connection._pool
     made = Sites(vertex, databases, tmp_path)
     vertex.relay.post_letters = made.post_letters

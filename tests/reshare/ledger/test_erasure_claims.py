@@ -2,7 +2,6 @@
 
 import json
 import re
-from dataclasses import replace as with_fields
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
 from uuid import uuid4
@@ -21,7 +20,6 @@ from keys.erasures.selectors import claims_about
 from keys.models import Erasure, ErasureClaim
 from mpc.identity import decode_keygen_id
 from peers import erasures
-from peers.delivery import deliver
 from peers.letters.kinds import WhichParties
 from peers.models import Peer, QueuedClaim
 from peers.parties.exchange import answer_question
@@ -33,36 +31,18 @@ from reshare.selectors import reshare_detail
 from reshare.services.decommission import decommission
 from reshare.services.write_proof import report_about
 from tests.decided import abort
-from tests.life import RELAY
 from tests.reshare.history.pages import deletion_url, element, reshare_url, timeline
+from tests.reshare.ledger.claims import announce
 from tests.reshare.ledger.test_proofs import proof_at
 
 THEN, SHOWN = datetime(2040, 1, 2, 3, 4, 5, tzinfo=UTC), "2040-01-02 03:04:05"
 
 
-@pytest.fixture(autouse=True)
-def _no_wait(settings):
-    settings.VERTEX_REPLACE_WORKERS_EVERY = 0
-
-
-def announce(sites, name):
-    """Let a vertex send its queued claims, and return the number of its letters."""
-    letterboxes = {}
-    for other in set("abcd") - sites.down:
-        sites.become(other)
-        letterboxes |= dict.fromkeys(Peer.objects.values_list("letterbox", flat=True), other)
-    sites.become(name)
-    QueuedClaim.objects.update(due_at=Now())
-    erasures.sweep()
-    sites.run_tasks()
-    sent = len(sites.letters)
-    while sites.letters:
-        letter = sites.letters.pop(0)
-        if letter.letterbox in letterboxes:
-            sites.become(letterboxes[letter.letterbox])
-            deliver(RELAY, letter.letterbox, letter.body)
-    sites.become(name)
-    return sent
+@pytest.fixture
+def sites(sites, settings):
+    """Vertices that send their claims at once, and declare nothing about copies of their keystores."""
+    settings.VERTEX_REPLACE_WORKERS_EVERY, settings.VERTEX_KEYSTORE_UNCOPIED = 0, False
+    return sites
 
 
 def ledger_at(sites, name):
@@ -110,9 +90,7 @@ def test_decommissioned_leaver_tells_a_joiner_that_was_down(sites):
     for url in (reshare_url(Reshare.objects.get()), deletion_url(Deletion.objects.first())):
         assert f"disk snapshots: {SHOWN}. This is the holder" in sites.visitor("d").get(url).text
     assert GenerationEvidence(sites.key_ids["d"], gid).digest == before[1]
-    assert with_fields(report_about(proof_at(sites, "d")), sections=(), sentences=()) == with_fields(
-        before[0], sections=(), sentences=()
-    )
+    assert report_about(proof_at(sites, "d")).verdict == before[0].verdict
 
     proof = proof_at(sites, "a")
     assert reported(proof) == {
@@ -121,7 +99,7 @@ def test_decommissioned_leaver_tells_a_joiner_that_was_down(sites):
         "c": [f"[{SHOWN}, only reported]", f"[{SHOWN}]", "the holder's claim, signed by its vertex"],
     }
     changed = proof.replace('"reported"', '"done"')
-    assert (reported(changed)["c"][-1], report_about(changed).is_settled) == ("no statement received", True)
+    assert (reported(changed)["c"][-1], report_about(changed).is_final) == ("no statement received", True)
 
     for name in "ab":
         sites.become(name)

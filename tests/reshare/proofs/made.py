@@ -34,7 +34,7 @@ class Made:
 
     def receipt(self, name, kind="DELETED", k=1, **body):
         about = {"subject": self.about.rid, "gid": self.about.old.gid, "k": k, "digest": self.about.digest}
-        body = {"time": NOW.isoformat(), "outcome": self.outcome(name)} | body
+        body = {"time": NOW.isoformat(), "outcome": self.outcome(name), declarations.UNCOPIED: True} | body
         return signed.issue(identity(name), kind=kind, **about, body=body)
 
     def declared(self, name, kind, serial=1, new=False, **fields):

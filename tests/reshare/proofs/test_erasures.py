@@ -11,18 +11,19 @@ from tests.reshare.proofs.test_verifier import STORED, run
 
 __all__ = ["run"]
 # The proof, its cards, the exit status, and words of the report. The commit in a file's name has written it.
+# None of them rules out copies of the keystores, so their best status is 5.
 RELEASED = [
-    ("moves-828711d7", "cards-828711d7", 0, "all their old shares are erased"),
+    ("moves-828711d7", "cards-828711d7", 5, "but erased shares MAY SURVIVE"),
     ("moves-828711d7-forged", "cards-828711d7", 1, "in the name of a MAY BE FORGED"),
     ("moves-828711d7-restored", "cards-828711d7-restored", 1, "may still exist to sign"),
     ("moves-2-recovered", "cards-2-recovered", 1, "at b: a copy restored"),
-    ("moves-2-erasure-claims", "cards-2-erasure-claims", 0, "the holder's claim, signed by its vertex"),
+    ("moves-2-erasure-claims", "cards-2-erasure-claims", 5, "the holder's claim, signed by its vertex"),
     ("moves-2-absent", "cards-2-absent", 1, "at b: its data key was missing"),
-    ("moves-2-absent-destroyed", "cards-2-absent", 0, "missing at its erasure, stated as destroyed"),
+    ("moves-2-absent-destroyed", "cards-2-absent", 5, "missing at its erasure, stated as destroyed"),
     ("moves-2-held", "cards-2-held", 1, "[not responding since 2027-01-04 15:05:29]"),
-    ("moves-2-waived-missing", "cards-2-held", 0, "waived the proof of d"),
-    ("moves-2-waived-missing", "cards-2-held", 0, "MISSING, and not erased, at d"),
-    ("moves-2-evidence", "cards-2-evidence", 0, "b: proved; d: UNPROVED, silent, WAIVED by its operators"),
+    ("moves-2-waived-missing", "cards-2-held", 5, "waived the proof of d"),
+    ("moves-2-waived-missing", "cards-2-held", 5, "MISSING, and not erased, at d"),
+    ("moves-2-evidence", "cards-2-evidence", 5, "b: proved; d: UNPROVED, silent, WAIVED by its operators"),
 ]
 
 

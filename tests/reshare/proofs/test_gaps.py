@@ -31,7 +31,8 @@ REPLACED, LEDGER = "reshare that replaced generation", "which its ledger names"
 def settlement(proof):
     """Return what a proof shows if its parties are real: `settled`, `lost` if only lost shares remain, or `open`."""
     report = report_of(read(proof), {})
-    return "open" if not report.is_final else "lost" if report.only_lost_shares_stand else "settled"
+    has_losses = any("Recorded as lost" in warning for warning in report.warnings)
+    return "open" if not report.is_final else "lost" if has_losses else "settled"
 
 
 def cut(*numbers, **changes):

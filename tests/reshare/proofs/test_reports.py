@@ -30,7 +30,8 @@ TIME = r"\d{4}-\d\d-\d\d \d\d:\d\d:\d\d"
 
 
 @pytest.fixture
-def old(vertex):
+def old(vertex, settings):
+    settings.VERTEX_KEYSTORE_UNCOPIED = True
     vertex_identity.ensure_node()
     return vertex.keygen("abc", 2, "bip340")
 

@@ -1,6 +1,7 @@
 """Tests of `vertex verify_moves` with a stored proof of format 2, and the cards of its four real vertices.
 
-In it, c has rejected a move. The key has then moved without c, which has erased its share later.
+In it, c has rejected a move. The key has then moved without c, which has erased its share later. No holder has
+ruled out copies of its keystore, so the best status is 5.
 """
 
 import json
@@ -42,9 +43,9 @@ def test_stored_proof_is_verified_without_django(tmp_path):
     options = ["--cards", STORED / "cards-2.txt", "--key", f"0x{PUBLIC_KEY.upper()}", "--page", tmp_path / "page"]
     command = [sys.executable, "-c", code, STORED / "moves-2.jsonl", *options]
     done = subprocess.run(command, cwd=STORED.parents[2], env={}, capture_output=True, text=True)
-    assert (done.returncode, done.stderr) == (0, "")
+    assert (done.returncode, "copies of their keystores" in done.stderr) == (5, True)
     proven, claims = done.stdout.split("What the file only claims")
-    assert proven.startswith("1 of 1 keys have moved, and all their old shares are erased")
+    assert proven.startswith("1 of 1 keys have moved, but erased shares MAY SURVIVE")
     assert re.search(r"\n  c +leaves, absent .* rejected a request .* erased 2026-12-29 ", proven)
     assert re.findall("^Request .*: (.*)", claims, re.M) == ["NOT carried out", "1 of 1 keys reshared"]
     assert all("Left: c. Joined: d." in each for each in (proven, (tmp_path / "page").read_text()))
@@ -86,15 +87,14 @@ def test_replaced_card_is_named_and_must_come_from_the_reader(run, tmp_path):
     for shown in (printed, (tmp_path / "page").read_text()):
         assert re.search(r"get it from \[a\].* `vertex-client peers former-cards`", shown)
     status, printed = run(RECOVERED, [*PRESENT_CARDS, OLD_CARD])
-    assert status == 4
-    assert printed.startswith("1 of 1 keys: one share lost, too few to sign. All other old shares are erased\n")
+    assert (status, "Recorded as lost, and NOT erased: old share" in printed) == (5, True)
     assert re.search(rf"\n  b +{digits} +matches \[old card, replaced ", printed)
     assert "Losses are claimed" in printed
 
 
 def test_page_says_whose_cards_were_used(run, tmp_path):
     for name, cards in {"none provided": (), "those passed to": [CARDS]}.items():
-        assert run(cards=cards, options=["--page", str(tmp_path / name)])[0] == (0 if cards else 1)
+        assert run(cards=cards, options=["--page", str(tmp_path / name)])[0] == (5 if cards else 1)
         assert f"Cards: {name}" in (tmp_path / name).read_text()
 
 

@@ -107,6 +107,17 @@ class Erasure:
 
 
 @dataclass(frozen=True)
+class KeystoreCopies:
+    """A holder whose erased `shares` may survive in copies of its keystore, and could help to sign."""
+
+    keygen_id: str
+    holder: str | None
+    here: bool
+    shares: int
+    last_erased_at: datetime
+
+
+@dataclass(frozen=True)
 class KeyLedger:
     """All that remains of a key besides its present shares. `could_sign` is True if that gives the private key."""
 
@@ -120,5 +131,6 @@ class KeyLedger:
     generations: tuple[Remains, ...]
     kits: tuple[LedgerKit, ...] = ()
     survives: Survival | None = None
+    keystore_copies: tuple[KeystoreCopies, ...] = field(default=(), kw_only=True)
     erasures: tuple[Erasure, ...] = field(default=(), kw_only=True)  # only from `key_ledger`
     erasures_truncated: bool = field(default=False, kw_only=True)  # whether older generations are left out

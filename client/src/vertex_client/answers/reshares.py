@@ -359,6 +359,7 @@ class Report:
     `settled`: each key has new shares, and no old share, parked share, old backup, whole key or kit is left.
     `only_kits_stand`: the keys would be settled without their recovery kits.
     `only_lost_shares_stand`: besides any kits, all that is left are shares recorded as lost, too few to sign.
+    `keystore_copies_could_sign`: erased shares may survive in copies of enough keystores. The others are then False.
     """
 
     verdict: str
@@ -368,3 +369,4 @@ class Report:
     proof: str = field(repr=False)
     only_kits_stand: bool = False
     only_lost_shares_stand: bool = False
+    keystore_copies_could_sign: bool = False

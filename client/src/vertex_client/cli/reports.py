@@ -35,8 +35,8 @@ def report(
         )
         _write_new([(file, answer.proof), *([(page, answer.page)] if page else [])])
         if session.json:
-            shown = ("verdict", "settled", "only_kits_stand", "only_lost_shares_stand", "text")
-            session.line(as_json({name: getattr(answer, name) for name in shown}))
+            shown = ("verdict", "settled", "only_kits_stand", "only_lost_shares_stand", "keystore_copies_could_sign")
+            session.line(as_json({name: getattr(answer, name) for name in (*shown, "text")}))
         else:
             session.line("\n".join(map(printable, answer.text.splitlines())))
 

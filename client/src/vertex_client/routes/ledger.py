@@ -44,6 +44,12 @@ class LedgerRoutes:
         return Call("POST", path("ledger", holding_id, "destroyed"), read(Decision), body, as_admin=True)
 
     @Route
+    def state_uncopied(self, before: str, *, reason: str | None = None) -> Call[Decision]:
+        """State that no copy of the keystore from before this day or time exists (admin, two operators)."""
+        body = without_none(before=before, reason=reason)
+        return Call("POST", "/ledger/uncopied", read(Decision), body, as_admin=True)
+
+    @Route
     def record_lost(self, holding_id: str, *, reason: str | None = None) -> Call[Decision]:
         """Record another vertex's old share as lost with that vertex (admin, two operators). It still counts."""
         body = without_none(reason=reason)
