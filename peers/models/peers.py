@@ -101,10 +101,15 @@ class Activity(models.Model):
 
 
 class PeerParty(models.Model):
-    """A party of a key that belongs to a peer. Both the party and the peer have signed that."""
+    """A party of a key that belongs to a peer. Both the party and the peer have signed that.
+
+    A party's signature doesn't let another peer take it over, because its identity key is in every old backup. Once
+    operators replace the peer's card, `peer` is null, and only `former_peer` can claim the party again.
+    """
 
     party = models.BinaryField(primary_key=True, max_length=32)
-    peer = models.ForeignKey(Peer, on_delete=models.CASCADE, related_name="parties")
+    peer = models.ForeignKey(Peer, null=True, on_delete=models.CASCADE, related_name="parties")
+    former_peer = models.ForeignKey(Peer, null=True, on_delete=models.CASCADE, related_name="former_parties")
     # The peer's last statement: the fingerprints of the vertices for which this party signs. Null if it has made none.
     callers = models.JSONField(null=True)
     has_signed_by = models.BooleanField(default=False, db_default=False)  # whether it states that it has this rule

@@ -28,9 +28,10 @@ _CHANGES = """
 _CURSOR = """CASE WHEN named_until <= now() THEN named_until ELSE '-infinity' END,
              coalesce(named_share, '00000000-0000-0000-0000-000000000000')"""
 _STORE_PARTY = """
-    INSERT INTO peers_peerparty (party, peer_id) SELECT %s, id FROM peers_peer
+    INSERT INTO peers_peerparty AS held (party, peer_id) SELECT %s, id FROM peers_peer
      WHERE id = %s AND identity_key = %s AND NOT EXISTS (SELECT FROM keys_partyidentity WHERE public = %s) FOR SHARE
-    ON CONFLICT (party) DO UPDATE SET peer_id = excluded.peer_id
+    ON CONFLICT (party) DO UPDATE SET peer_id = excluded.peer_id, former_peer_id = NULL
+     WHERE coalesce(held.peer_id, held.former_peer_id) = excluded.peer_id
 """
 _MOVING = "SELECT FROM reshare_reshare JOIN peers_plannedkey USING (moved_id) WHERE state IN ('waiting', 'running')"
 
@@ -95,14 +96,14 @@ def unnamed_among(parties: list[bytes]) -> set[bytes]:
     """Return those parties that belong neither to a peer nor to this vertex."""
     query = """
         SELECT given FROM unnest(%s::bytea[]) AS given
-         WHERE NOT EXISTS (SELECT FROM peers_peerparty WHERE party = given)
+         WHERE NOT EXISTS (SELECT FROM peers_peerparty WHERE party = given AND peer_id IS NOT NULL)
            AND NOT EXISTS (SELECT FROM keys_partyidentity WHERE public = given)
     """
     return {party for (party,) in fetch(query, [parties])} if parties else set()
 
 
 def store_party(party: bytes, *, peer_id: UUID, identity_key: str) -> bool:
-    """Record that a party belongs to a peer. Return False if the party is this vertex's, or the card was replaced."""
+    """Record that a party belongs to a peer. Return False if it is another vertex's, or the card was replaced."""
     return bool(execute(_STORE_PARTY, [party, peer_id, identity_key, party]))
 
 

@@ -6,8 +6,8 @@ because each vertex decides by its own policies.
 
 from collections import defaultdict
 from collections.abc import Collection, Iterable
-from datetime import timedelta
-from typing import Any
+from datetime import datetime, timedelta
+from typing import Any, NamedTuple
 
 from django.db.models import Q, QuerySet
 
@@ -17,7 +17,7 @@ from keys.policies.callers import callers_by_share
 from keys.policies.signed_by import shares_with_rule
 from peers.letters.kinds import MAX_LISTED, Stated
 from peers.letters.opening import MAX_SKEW, ReceivedLetter
-from peers.models.peers import CallersChange, PeerParty
+from peers.models.peers import CallersChange, Peer, PeerParty
 from peers.plans.members import Members
 
 
@@ -65,7 +65,20 @@ def store(received: ReceivedLetter, statements: Iterable[Stated]) -> None:
             older.update(callers=sorted(set(stated.callers)), has_signed_by=stated.has_signed_by, stated_at=stated.at)
 
 
-def last_statements(parties: Iterable[str]) -> dict[str, PeerParty]:
-    """Return the rows of those parties (hex) that belong to peers, each with its peer."""
+class LastStatement(NamedTuple):
+    """The peer that holds a party, and what it has last stated. `callers` is None if it has made no statement."""
+
+    peer: Peer
+    callers: list[str] | None
+    has_signed_by: bool
+    stated_at: datetime | None
+
+
+def last_statements(parties: Iterable[str]) -> dict[str, LastStatement]:
+    """Return the last statements about those parties (hex) that belong to peers."""
     rows = PeerParty.objects.filter(party__in=list(map(bytes.fromhex, parties))).select_related("peer")
-    return {bytes(row.party).hex(): row for row in rows}
+    return {
+        bytes(row.party).hex(): LastStatement(row.peer, row.callers, row.has_signed_by, row.stated_at)
+        for row in rows
+        if row.peer is not None
+    }

@@ -1,5 +1,6 @@
 """This vertex's own part in a plan: its operators' decision, the outcomes of its attempts, and its position."""
 
+from collections.abc import Mapping
 from contextlib import suppress
 from uuid import UUID
 
@@ -15,7 +16,7 @@ from keys.policies.callers import effective_callers
 from keys.policies.check import Denied, policy_check
 from peers.kits.checks import check_keys, custodian_refusal
 from peers.kits.handler import MAX_RELEASES, releases_of
-from peers.letters.plan_kinds import Position, Stage
+from peers.letters.plan_kinds import PartyProof, Position, Stage
 from peers.models import Plan
 from peers.plans import attempts, facts, party_proofs, signatures
 from peers.plans.content import RESHARE_KINDS
@@ -133,7 +134,9 @@ def open_plan(state: PlanState) -> None:
         unproven = set(plan.keys[key.index].parties) - {proof.party for proof in proofs.values()}
         # A vertex of the new quorum must not pass for an absent one, whose share is never deleted.
         holding = {holders.get(facts.keygen_id(party)) or STRANGER for party in unproven}
-        if holding & keeping or not all(vertex in proofs for vertex in old):
+        if false_claim := _false_claim(state, proofs, holders):
+            state.leave_out(key, state.own_refusal("invalid", false_claim))
+        elif holding & keeping or not all(vertex in proofs for vertex in old):
             state.leave_out(key, state.own_refusal("invalid"))
         else:
             unverified, names = unverified | (set(plan.old) - proofs.keys()), names | holding
@@ -145,6 +148,16 @@ def open_plan(state: PlanState) -> None:
     state.plan.opened_at = state.now
     state.plan.save(update_fields=["opened_at", "unseated", *({"rules", "callers"} & vars(state).keys())])
     state.changed()
+
+
+def _false_claim(state: PlanState, proofs: Mapping[str, PartyProof], holders: Mapping[str, str | None]) -> str:
+    """Return the reason if a vertex has proved another peer's party, for which an old backup suffices, or else ""."""
+    for vertex, proof in proofs.items():
+        name, holder = state.members.name(vertex), holders.get(facts.keygen_id(proof.party))
+        if holder not in (None, name):
+            advice = f"If {name} has restored that share and {holder} is gone for good, first remove the peer {holder}"
+            return f"{name} claims a party that belongs to {holder}. {advice}"
+    return ""
 
 
 def _leave_out_replaced(state: PlanState) -> None:

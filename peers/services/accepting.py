@@ -217,6 +217,6 @@ def _replace_card(peer: Peer, card: Card) -> Peer:
     peer.card, peer.identity_key, peer.letter_key = card.text, card.identity_key, card.letter_key
     peer.letterbox = peer.letterbox_secret = None
     peer.save(update_fields=["card", "identity_key", "letter_key", "letterbox", "letterbox_secret"])
-    peer.parties.all().delete()
+    peer.parties.update(peer=None, former_peer=peer, callers=None, has_signed_by=False, stated_at=None)
     Activity(peer=peer).save(force_update=True)  # resets every field
     return peer

@@ -61,7 +61,8 @@ def peer_remove(*, name: str, actor: str) -> None:
         peer = get_peer(name, lock=True)
         remove_caller(name=peer.name, actor=actor)
         peer_barred.send(sender=Peer, peer=peer)
-        ask_again_about(peer.parties.values_list("party", flat=True), KeyShare.objects.all())  # one may be restored
+        parties = (peer.parties.all() | peer.former_parties.all()).values_list("party", flat=True)
+        ask_again_about(parties, KeyShare.objects.all())  # one may be restored under another name
         keep_card(peer)
         peer.delete()
         audit.record(action="peer.removed", actor=actor, subject=peer.actor, data={"card": peer.card})

@@ -162,7 +162,7 @@ def test_new_card_keeps_name_policies_and_suspension_but_no_proof_of_the_old_key
     learned = Activity.objects.values_list("named_until", "named_share", "ask_at", "last_contact")
     assert (learned.get(peer=peer), learned.get(peer=other)[0]) == ((None, None, None, None), now)
     assert Activity.objects.values_list("asked_done", "unfinished", "letters_refused").get(peer=peer) == (0, 0, {})
-    assert PeerParty.objects.get().peer == other
+    assert list(PeerParty.objects.order_by("party").values_list("peer", flat=True)) == [None, other.pk]
     assert sent == [("barred", old.card, 0), ("admitted", card.text, 0)]
 
 
