@@ -81,13 +81,14 @@ def unsigned_among(signed: Collection[Receipt], expected: Mapping[bytes, str]) -
 def _has_moved_to(party: bytes, signer: str | None, expected: Mapping[bytes, str]) -> bool:
     """Return whether another than the expected vertex now holds a party.
 
-    A peer can claim a party with the identity key from its backup. So that counts only once operators have replaced or
-    removed the expected vertex's card, and never for the vertex of another holder.
+    A peer can claim an unnamed party with the identity key from its backup. So that counts only once operators have
+    replaced or removed the expected vertex's card, and never for the vertex of another holder.
     """
     if not holds_now(party, signer):
         return False
     peers = peer_names.peers_by_digits()
-    return signer not in peers or (expected[party] not in peers and signer not in expected.values())
+    ended = {UNKNOWN, *(card.digits for card in peer_names.former_cards())}.difference(peers)
+    return signer not in peers or (expected[party] in ended and signer not in expected.values())
 
 
 def expected_in(row: Reshare, snapshot: Snapshot) -> dict[bytes, str]:

@@ -26,6 +26,7 @@ from keys.sessions import services, worker
 from keys.shares.generations import present_share
 from keystore import opening
 from peers import ledger
+from peers.cards import keep_card
 from peers.delivery import deliver
 from peers.letters.sending import channel_to
 from peers.models import Peer, PeerParty
@@ -132,7 +133,8 @@ class Sites:
         self.become(name)
         for known in Peer.objects.filter(name=other):
             with transaction.atomic():
-                Peer.objects.select_for_update().get(id=known.id).delete()
+                keep_card(Peer.objects.select_for_update().get(id=known.id))
+                known.delete()
         peer = new_peer(other, self.cards[other])
         Peer.objects.filter(id=peer.id).update(letterbox=channel_to(peer).inbound)
 

@@ -1,6 +1,7 @@
 """No vertex comes to sign alone, and an old identity key obtains no share and causes no step."""
 
 import pytest
+from django.db import transaction
 
 from audit.services import OperatorAnswer
 from console.pages.decisions import decision_url
@@ -167,11 +168,15 @@ def test_forged_erasure_in_a_holders_own_name_never_reaches_its_journal(sites):
     assert (record.accepted, record.restored, row.old_share.can_deal, row.awaits_agreement) == (None, False, True, True)
 
 
-def test_peer_that_claims_another_holders_party_cannot_sign_for_it(sites):
+@pytest.mark.parametrize("is_peer", [True, False], ids=["of a peer", "of a stranger"])
+def test_peer_that_claims_another_holders_party_cannot_sign_for_it(sites, is_peer):
     generated(sites)
     reader = Reader(sites)
     rows = sites.deal("abc")
     sites.become("b")
+    if not is_peer:
+        with transaction.atomic():
+            Peer.objects.select_for_update().get(name="a").delete()
     PeerParty.objects.update_or_create(party=reader.identity.public, defaults={"peer": Peer.objects.get(name="d")})
     reader.sign("b", "CONFIRMED", signer=sites.cards["d"].identity)
     assert row_at(sites, rows, "b").unsigned == [encode_keygen_id(reader.identity.public)]
