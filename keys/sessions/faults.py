@@ -24,10 +24,7 @@ SIGNS_ALONE = "one_vertex_would_sign_alone"
 MISMATCHES_EXPLAINED = {
     OTHER_ROOM_SIZE: "it specified a different room_size",
     PARTIES_DO_NOT_FIT: "the number of parties in its request doesn't match the room size",
-    KEY_NOT_LISTED: (
-        "the keygen id of its key_id is not in keygen_ids, and with that id added the number of parties doesn't match "
-        "the room size"
-    ),
+    KEY_NOT_LISTED: "the keygen id of its key_id is not in keygen_ids, and with that id added the quorum doesn't fit",
     LEAVER_LISTED: "it lists itself in keygen_ids, but a departing party can't be in the new quorum",
     SIGNS_ALONE: "one vertex would hold enough of the new shares to sign alone",
 }

@@ -14,7 +14,7 @@ from keys.keygen.start import party_list
 from keys.models import KeyShare
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, policy_check, use_permits
 from keys.sessions.conflicts import check_share_is_free
-from keys.sessions.faults import LEAVER_LISTED, PARTIES_DO_NOT_FIT, CallMismatch
+from keys.sessions.faults import KEY_NOT_LISTED, LEAVER_LISTED, PARTIES_DO_NOT_FIT, CallMismatch
 from keys.sessions.relays import resolve
 from keys.sessions.start import Participant, SessionSpec, join_room, session_transaction
 from keys.shares import bans
@@ -178,7 +178,7 @@ def _build_reshare(party: Participant, request: ReshareRequest) -> Reshare:
         bans.refuse_banned(share, parties)
     new_parties = [each.hex() for each in parties]
     if not is_joining:  # a joining party learns the old quorum from the hellos
-        refuse_lone_signer(share.parties, share.threshold or 0, new_parties, request.new_threshold)
+        _check_no_lone_signer(share, request, new_parties)
     moved = approved_key(share, new_parties, request.new_threshold, refresh=request.is_refresh)
     if request.move_id is not None and (moved is None or moved.move_id != request.move_id):
         raise ApiError("reshare_conflict", "the operators' approval of this quorum change does not cover this reshare")
@@ -195,6 +195,21 @@ def _build_reshare(party: Participant, request: ReshareRequest) -> Reshare:
         new_parties=new_parties,
         new_threshold=request.new_threshold,
     )
+
+
+def _check_no_lone_signer(share: KeyShare, request: ReshareRequest, new_parties: list[str]) -> None:
+    """Raise ApiError if one vertex would sign alone. If only the unlisted own party causes that, blame `key_id`."""
+    old, own = (share.parties, share.threshold or 0), bytes(share.identity.public)
+    try:
+        refuse_lone_signer(*old, new_parties, request.new_threshold)
+    except CallMismatch as refusal:
+        listed = [party.hex() for party in party_list(request.keygen_ids, own=None)]
+        refuse_lone_signer(*old, listed, request.new_threshold)
+        text = (
+            f"the keygen id of key_id, {encode_keygen_id(own)}, is not in keygen_ids, but another party of this vertex "
+            "is. So key_id probably names the wrong key. If it is right, this vertex would get too many shares"
+        )
+        raise CallMismatch("bad_request_params", text, KEY_NOT_LISTED) from refusal
 
 
 def _check_policies(party: Participant, request: ReshareRequest, reshare: Reshare) -> Permit:

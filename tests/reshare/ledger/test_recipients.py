@@ -10,6 +10,7 @@ from keys.receipts import vertex_signatures
 from keys.receipts.receipts import Bundle
 from keys.receipts.signed import parse_unverified
 from keys.receipts.signers import signer_of
+from keys.sessions.faults import KEY_NOT_LISTED, CallMismatch
 from mpc.identity import encode_keygen_id
 from mpc.quorums import make_hello
 from peers.cards import read_card
@@ -66,6 +67,15 @@ def test_no_approval_gives_a_known_vertex_the_threshold(sites):
         with pytest.raises(ApiError, match="the vertex b would get 2 shares"):
             existing_request(**request_fields(sites.vertex, party), **quorum)
         assert approve_reshare(party.key_id, quorum["keygen_ids"], 3, OperatorAnswer("admin")).state == "taken"
+
+
+def test_wrong_key_id_is_named_instead_of_a_lone_signer(sites):
+    generated(sites)
+    quorum = new_quorum([sites.at(name) for name in "ab"])
+    sites.generate("abc")
+    with pytest.raises(CallMismatch, match="is not in keygen_ids") as refused:
+        existing_request(**request_fields(sites.vertex, sites.at("b")), **quorum, approved=False)
+    assert refused.value.cause == KEY_NOT_LISTED
 
 
 def test_joiner_that_would_sign_alone_stops_the_dealing(sites):
