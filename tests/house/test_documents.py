@@ -98,6 +98,14 @@ def test_every_route_is_documented() -> None:
     assert described | {"/docs"} == {normal(route) for route in routes(get_resolver())}
 
 
+def test_compatibility_page_lists_where_a_reshare_differs_from_sodots() -> None:
+    document, page = json.loads(text("docs/openapi.json")), text("docs/reference/compatibility.md")
+    responses = document["paths"]["/ecdsa/reshare/existing-party"]["post"]["responses"]
+    assert {status for status in responses if status >= "400"} <= set(re.findall(r"\b\d{3}\b", page))
+    least = document["components"]["schemas"]["ReshareRequest"]["properties"]["new_threshold"]["minimum"]
+    assert re.search(rf"`new_threshold`.* at least {least}\b", page)
+
+
 def test_compatibility_page_lists_new_and_missing_routes_correctly() -> None:
     there = {normal(route) for route in routes(get_resolver())}
     new, _, absent = text("docs/reference/compatibility.md").partition("## Not here")
