@@ -3,7 +3,7 @@
 Sealed segments (`vertex audit_seal`) are parts of the log. Name them in order, before the export.
 
 The exit status is 0 for a correct log and 1 for a bad one. It is 2 if the log was not checked, because a key, a file or
-an argument can't be read, or because a segment was left out.
+an argument can't be read, because a segment was left out, or because neither a key nor a head was given.
 """
 
 import sys
@@ -12,7 +12,16 @@ from pathlib import Path
 
 try:
     from audit import chain
-    from audit.exported import BEGINNING, Checks, UnreadableInput, parse_claim, read_heads, read_key, verify_files
+    from audit.exported import (
+        BEGINNING,
+        Checks,
+        Report,
+        UnreadableInput,
+        parse_claim,
+        read_heads,
+        read_key,
+        verify_files,
+    )
 except ImportError as missing:  # Python would exit with 1, which means a bad log
     if __name__ != "__main__":
         raise
@@ -71,6 +80,17 @@ def checks_of(
     )
 
 
+def verify_export(paths: list[Path], checks: Checks) -> Report:
+    """Do `verify_files`, but raise UnreadableInput unless a key or a given head ties the log to its vertex."""
+    report = verify_files(paths, checks)
+    if checks.key is None and all(claim.seq <= checks.after.seq for claim in checks.claims):
+        raise UnreadableInput(
+            "its hash chain is intact, but anyone could have written it: pass the vertex's public key. "
+            "For a copy without signed heads, pass a head that you trust with --head"
+        )
+    return report
+
+
 def main(arguments: list[str] | None = None) -> int:
     parser = ArgumentParser(prog="python -m audit.verify", description="Check an exported audit log.")
     parser.add_argument(
@@ -83,7 +103,7 @@ def main(arguments: list[str] | None = None) -> int:
     options: Namespace = parser.parse_args(arguments)
     try:
         named = {name: getattr(options, name) for name in ("key", "after", "head", "against", "witness_key")}
-        report = verify_files(options.file, checks_of(**named))
+        report = verify_export(options.file, checks_of(**named))
     except chain.Broken as broken:
         sys.stderr.write(f"the audit log failed the check: {broken}\n")
         return 1

@@ -221,9 +221,10 @@ def log_start() -> str:
 def test_an_earlier_export_must_be_part_of_a_later_one(exported: Path, tmp_path: Path) -> None:
     cut = tmp_path / "cut.jsonl"
     cut.write_text("".join(f"{line}\n" for line in exported.read_text().splitlines()[:3]))
-    assert run(cut) == 0, "by itself the cut log is valid"
+    first = ("--head", f"1:{bytes(Event.objects.get(seq=1).hash).hex()}")
+    assert run(cut, *first) == 0, "by itself the cut log is valid"
     assert run(cut, "--against", exported) == 1
-    assert run(exported, "--against", exported) == 0
+    assert run(exported, "--against", exported, *first) == 0
 
 
 def test_export_can_be_compared_with_a_head_from_the_api(exported: Path, tmp_path: Path) -> None:
@@ -249,9 +250,10 @@ def test_peer_head_inside_an_export_is_refused(
 
 
 def test_notes_name_what_was_not_checked(exported: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    run(exported)
+    first = ("--head", f"1:{bytes(Event.objects.get(seq=1).hash).hex()}")
+    run(exported, *first)
     assert "note: no key was given" in capsys.readouterr().out
     lines = exported.read_text().splitlines()
     exported.write_text("\n".join(lines[:5]))
-    run(exported)
+    run(exported, *first)
     assert "events after 0" in capsys.readouterr().out

@@ -8,6 +8,7 @@ import sys
 import pytest
 from django.core.management import CommandError, call_command
 
+from audit.chain import EMPTY
 from audit.verify import main
 from tests.audit.test_exported import CHECKOUT
 from tests.audit.test_segment_format import NEWER, STORED
@@ -46,6 +47,15 @@ def test_saved_log_gives_the_same_result_and_a_change_is_still_detected(run, sav
             assert run(saved(data), "--key", KEY) == clean, form
             pipe_in(monkeypatch, data)
             assert run("-", "--key", KEY) == clean, form
+
+
+def test_log_is_not_verified_without_a_key_or_a_trusted_head(run):
+    for arguments in ((), ("--against", STORED), ("--head", f"0:{EMPTY.hex()}")):
+        code, printed = run(STORED, *arguments)
+        assert (code, "ok:" in printed, "nothing was verified" in printed) == (2, False, True), arguments
+    with pytest.raises(CommandError, match="anyone could have written") as refused:
+        call_command("audit_verify", file=STORED)
+    assert refused.value.returncode == 2
 
 
 def test_log_is_read_from_a_pipe(run):

@@ -26,7 +26,7 @@ def test_segments_state_their_format_and_can_be_joined(events, tmp_path):
     files, joined = sealed(tmp_path, times=2), tmp_path / "joined"
     assert {file.read_text().splitlines()[0] for file in files} == {'{"format":"vertex-audit-segment/1"}'}
     joined.write_text("".join(file.read_text() for file in files) + "".join(f"{line}\n" for line in log.export()))
-    assert offline.main([str(joined)]) == 0
+    assert offline.main([str(joined), "--head", f"5:{bytes(events[4].hash).hex()}"]) == 0
     assert [head.seq for head in read_heads(files[0])] == [5]
 
 

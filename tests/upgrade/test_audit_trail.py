@@ -3,6 +3,7 @@
 import csv
 from io import StringIO
 
+import httpx
 import pytest
 
 from cluster import peers
@@ -59,4 +60,6 @@ def test_old_and_pending_decisions_keep_both_reasons_and_the_log_verifies(tmp_pa
             assert ("reshare.requested" in actions) == (ticket == "CHG-1"), "the other request is in the segment"
         assert actions.index("holder.confirmed") < actions.index("reshare.committed") < actions.index("reshare.erase")
         companies.manage("a", "audit_verify", *segments.glob("*.jsonl"))
-        companies.manage("a", "audit_verify", "--file", log, *segments.glob("*.jsonl"))
+        pem = httpx.get(f"{a.url}/identity-pubkey", headers={"Authorization": a.admin_token}, timeout=60)
+        (key := tmp_path / "vertex.pem").write_text(pem.raise_for_status().text)
+        companies.manage("a", "audit_verify", "--pubkey", key, "--file", log, *segments.glob("*.jsonl"))

@@ -13,8 +13,8 @@ from django.core.management.base import BaseCommand, CommandError
 from django.db import DatabaseError
 
 from audit import chain, log
-from audit.exported import UnreadableInput, verify_files
-from audit.verify import UNVERIFIED, add_checks, checks_of
+from audit.exported import UnreadableInput
+from audit.verify import UNVERIFIED, add_checks, checks_of, verify_export
 
 
 class Command(BaseCommand):
@@ -47,7 +47,7 @@ class Command(BaseCommand):
             checks = checks_of(
                 key=key, after=after, head=head, against=against, witness_key=witness_key, key_option="--pubkey"
             )
-            report = log.verify_table(checks, segments) if file is None else verify_files([*segments, file], checks)
+            report = log.verify_table(checks, segments) if file is None else verify_export([*segments, file], checks)
         except chain.Broken as error:
             raise CommandError(f"the audit log failed the check: {error}") from error
         except (UnreadableInput, DatabaseError) as error:
