@@ -22,7 +22,7 @@ from tests.life import Party, Vertex
 def new_backup_key(path: Path) -> str:
     """Write a new backup key to `path` and return its public half."""
     output = io.StringIO()
-    call_command("backup_open", "--new", "--key", str(path), stdout=output)
+    call_command("backup_open", "--new", "--no-passphrase", "--key", str(path), stdout=output)
     return output.getvalue().strip()
 
 

@@ -16,11 +16,12 @@ from vertex_input.inputs import STANDARD_INPUT, name_of, parse_json, read_input
 from vertex_input.values import unquoted
 
 from mpc.errors import Malformed
-from mpc.sealing import SealError, seal, unseal
+from mpc.sealing import KEY_BYTES, SealError, seal, unseal
 from server.core_dumps import forbid_core_dumps
+from vertex.kits import passphrases
 from vertex.kits.backup_container import BACKUP, FORMAT, NOT_IMPORTABLE, TO_VERTEX, Container
 from vertex.kits.files import SECRET_KEY
-from vertex.kits.writing import write_new
+from vertex.kits.writing import check_new, write_new
 from vertex.standalone import Failed, run
 
 HELP = "Decrypt a backup with the backup key and encrypt it for one vertex. Use --new to create a backup key."
@@ -35,38 +36,58 @@ def add_arguments(parser: ArgumentParser) -> None:
         help="file containing the backup or the full API response (default: standard input)",
     )
     parser.add_argument("--new", action="store_true", help="write a new backup key to --key and print its public key")
+    parser.add_argument("--key", type=Path, required=True, help="file containing the private backup key")
     parser.add_argument(
-        "--key", type=Path, required=True, help="file containing the private backup key, as 32 bytes in hex"
+        "--passphrase-file", type=Path, help="read the passphrase for --key from this file instead of prompting"
     )
+    parser.add_argument("--no-passphrase", action="store_true", help="with --new, store the key unencrypted")
     parser.add_argument(
         "--vertex", help="the vertex's box key in hex, shown in the error that it returns for an encrypted backup"
     )
+    parser.add_argument("--out", type=Path, help="new file for the re-encrypted backup (default: standard output)")
 
 
-def perform(*, backup: Path, new: bool, key: Path, vertex: str | None, **options: Any) -> Iterator[str]:
-    """Yield the backup for the vertex, or the public half of a new key. Raise Failed."""
+def perform(
+    *,
+    backup: Path,
+    new: bool,
+    key: Path,
+    vertex: str | None,
+    passphrase_file: Path | None = None,
+    no_passphrase: bool = False,
+    out: Path | None = None,
+    **options: Any,
+) -> Iterator[str]:
+    """Yield the backup for the vertex unless it goes to `out`, or the public half of a new key. Raise Failed."""
     try:
-        yield _new_key(key) if new else _reseal(backup, key, vertex)
+        if new:
+            yield _new_key(key, passphrase_file, no_passphrase=no_passphrase)
+        elif out:
+            write_new(out, f"{_reseal(backup, key, passphrase_file, vertex)}\n", secret=False)
+        else:
+            yield _reseal(backup, key, passphrase_file, vertex)
     except (InputError, Malformed, SealError) as error:
-        raise Failed(f"the backup could not be opened: {error}") from error
+        failure = "the key could not be created" if new else "the backup could not be opened"
+        raise Failed(f"{failure}: {error}") from error
 
 
-def _new_key(path: Path) -> str:
+def _new_key(path: Path, passphrase_file: Path | None, *, no_passphrase: bool) -> str:
+    check_new(path)
+    passphrase = passphrases.choose_unless_declined(passphrase_file, declined=no_passphrase)
     key = X25519PrivateKey.generate()
-    try:
-        write_new(path, key.private_bytes_raw().hex())
-    except InputError as error:
-        raise Failed(f"the key could not be created: {error}") from error
+    secret = key.private_bytes_raw()
+    write_new(path, (secret if passphrase is None else passphrases.encrypt(secret, passphrase)).hex())
     return key.public_key().public_bytes_raw().hex()
 
 
-def _reseal(backup: Path, key: Path, vertex: str | None) -> str:
+def _reseal(backup: Path, key: Path, passphrase_file: Path | None, vertex: str | None) -> str:
     if not vertex:
         raise InputError(
             "--vertex is missing: send the backup to the vertex first, and copy the box key from its error message"
         )
-    box = _key_in(vertex, "--vertex")
-    private = read_backup_key(key)
+    if len(box := _bytes_in(vertex)) != KEY_BYTES:
+        raise InputError("--vertex must be 64 hex digits")
+    private = read_backup_key(key, passphrase_file)
     container = Container.parse(backup_in(read_input(backup), name_of(backup)))
     if container.kind == "rescue":
         raise Failed(NOT_IMPORTABLE)
@@ -76,20 +97,28 @@ def _reseal(backup: Path, key: Path, vertex: str | None) -> str:
     return Container(format=FORMAT, kind="vertex", body=body).text()
 
 
-def read_backup_key(path: Path) -> X25519PrivateKey:
-    """Return the key that `--new` has written. Raise InputError."""
+def read_backup_key(
+    path: Path, passphrase_file: Path | None = None, option: str = "--passphrase-file"
+) -> X25519PrivateKey:
+    """Return the key that `--new` has written: in hex, the 32 bytes or the result of `passphrases.encrypt`.
+
+    Ask at the terminal if it has a passphrase and `option` named no file. Raise InputError.
+    """
     text, name = read_input(path), name_of(path)
     if f"VERTEX {SECRET_KEY}" in text:
         advice = "use the backup key created by `vertex backup_open --new`"
         raise InputError(f"{name} is a custodian's or a recovering machine's key: {advice}")
-    return X25519PrivateKey.from_private_bytes(_key_in(text, name))
+    if passphrases.is_encrypted(data := _bytes_in(text)):
+        data = passphrases.decrypt(data, name, passphrase_file, option)
+    if len(data) != KEY_BYTES:
+        raise InputError(f"{name} is damaged, or is not a backup key: use another copy")
+    return X25519PrivateKey.from_private_bytes(data)
 
 
-def _key_in(text: str, name: str) -> bytes:
-    found = re.fullmatch(r"(?:0x)?([0-9a-f]{64})", "".join(unquoted(text).lower().split()))
-    if not found:
-        raise InputError(f"{name} must be 64 hex digits")
-    return bytes.fromhex(found[1])
+def _bytes_in(text: str) -> bytes:
+    """Return the bytes that a text has in hex, or none if it is not hex."""
+    found = re.fullmatch(r"(?:0x)?((?:[0-9a-f]{2})+)", "".join(unquoted(text).lower().split()))
+    return bytes.fromhex(found[1]) if found else b""
 
 
 def backup_in(text: str, name: str) -> str:

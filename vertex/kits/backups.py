@@ -7,6 +7,7 @@ from argparse import Namespace
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
+from functools import cache, partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -56,18 +57,28 @@ class Backup(NamedTuple):
         )
 
 
+class BackupKeys:
+    """The keys of `--backup-key`. Each is read at its first use, so that its passphrase is asked for only once."""
+
+    def __init__(self, options: Namespace) -> None:
+        self.paths: list[Path] = options.backup_key
+        file = options.backup_passphrase_file
+        self.read = cache(partial(read_backup_key, passphrase_file=file, option="--backup-passphrase-file"))
+
+
 def check(options: Namespace) -> Iterator[str]:
     """Check each backup's share against its public key, and yield its public facts."""
+    backup_keys = BackupKeys(options)
     for path in options.backups:
-        content, backup = _opened(read_input(path), name_of(path), options.backup_key)
+        content, backup = _opened(read_input(path), name_of(path), backup_keys)
         yield f"{backup}, made {content.time:%Y-%m-%d %H:%M} UTC"
 
 
 def open_backups(options: Namespace) -> Iterator[str]:
     """Write the shares of backups, sealed to the recovering machine."""
-    machine, blocks = confirmed_machine(options), []
+    machine, backup_keys, blocks = confirmed_machine(options), BackupKeys(options), []
     for path in options.backups:
-        content, backup = _opened(read_input(path), name_of(path), options.backup_key)
+        content, backup = _opened(read_input(path), name_of(path), backup_keys)
         sealed = seal(machine, encode(SentShare(content.generation, content.share)), _PURPOSE)
         blocks.append(block(SHARE, sealed, backup=str(backup), machine=fingerprint(machine)))
         yield str(backup)
@@ -79,10 +90,11 @@ def recover(options: Namespace) -> Iterator[str]:
     """Write each key of which the files have shares. One generation of each must reach its threshold."""
     output, by_key, keys = Output.of(options), defaultdict(list), []
     machine = read_key(options.key, options.passphrase_file) if options.key else None
+    backup_keys = BackupKeys(options)
     unreadable: list[str] = []
     for path in options.backups:
         with _faults_into(unreadable):
-            for backup in _backups_at(path, machine, options.backup_key, unreadable):
+            for backup in _backups_at(path, machine, backup_keys, unreadable):
                 by_key[backup.share.scheme, backup.share.public_key].append(backup)
     if not by_key:
         raise InputError("\n".join(unreadable))
@@ -137,7 +149,7 @@ def _faults_into(causes: list[str]) -> Iterator[None]:
 
 
 def _backups_at(
-    path: Path, machine: X25519PrivateKey | None, backup_keys: Sequence[Path], unreadable: list[str]
+    path: Path, machine: X25519PrivateKey | None, backup_keys: BackupKeys, unreadable: list[str]
 ) -> Iterator[Backup]:
     text, name = read_input(path), name_of(path)
     if "-----" not in text:
@@ -154,7 +166,7 @@ def _backups_at(
             yield Backup(name, sent.generation, sent.share.check())
 
 
-def _opened(text: str, name: str, keys: Sequence[Path]) -> tuple[Content | RescueContent, Backup]:
+def _opened(text: str, name: str, keys: BackupKeys) -> tuple[Content | RescueContent, Backup]:
     with faults_of(name):
         container = Container.parse(backup_in(text, name))
     with faults_of(f"{name} is damaged"):
@@ -168,17 +180,17 @@ def _opened(text: str, name: str, keys: Sequence[Path]) -> tuple[Content | Rescu
     return content, Backup(name, content.generation, share)
 
 
-def _decrypted(container: Container, name: str, keys: Sequence[Path]) -> bytes:
+def _decrypted(container: Container, name: str, keys: BackupKeys) -> bytes:
     if container.kind == "plaintext":
         return container.body
     if container.kind == "vertex":
         raise InputError(
             f"{name} is sealed to one vertex: use the original backup that was passed to `vertex backup_open`"
         )
-    for path in keys:
+    for path in keys.paths:
         with suppress(SealError):
-            return unseal(read_backup_key(path), container.body, RESCUE if container.kind == "rescue" else BACKUP)
-    cause = "is damaged, or is encrypted to another backup key" if keys else "is encrypted"
+            return unseal(keys.read(path), container.body, RESCUE if container.kind == "rescue" else BACKUP)
+    cause = "is damaged, or is encrypted to another backup key" if keys.paths else "is encrypted"
     raise InputError(
         f"{name} {cause}: pass its key with --backup-key, or ask the company that owns it to run `vertex kit "
         "open-backup`"

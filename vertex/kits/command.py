@@ -147,6 +147,11 @@ def _backups(parser: ArgumentParser) -> None:
         "backups", type=Path, nargs="+", help="files that each contain a backup or the full API response"
     )
     parser.add_argument("--backup-key", **_FILE, **_REPEATED, help="key for decrypting the backups; can be repeated")
+    parser.add_argument(
+        "--backup-passphrase-file",
+        **_FILE,
+        help="read the passphrase for --backup-key from this file instead of prompting",
+    )
 
 
 def _output(parser: ArgumentParser) -> None:

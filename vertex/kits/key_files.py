@@ -21,10 +21,7 @@ from vertex.kits.writing import check_new, write_new
 def new(options: Namespace) -> Iterator[str]:
     """Write a new key, and yield its public half."""
     check_new(options.key)
-    if options.no_passphrase and options.passphrase_file:
-        raise InputError("use either --passphrase-file or --no-passphrase, not both")
-    remedy = "--passphrase-file or --no-passphrase"
-    passphrase = None if options.no_passphrase else passphrases.choose(options.passphrase_file, remedy)
+    passphrase = passphrases.choose_unless_declined(options.passphrase_file, declined=options.no_passphrase)
     key = X25519PrivateKey.generate()
     write_new(options.key, secret_text(key, passphrase))
     yield from _described(key)

@@ -46,6 +46,13 @@ def choose(file: Path | None, remedy: str) -> Secret:
     return Secret(typed)
 
 
+def choose_unless_declined(file: Path | None, *, declined: bool) -> Secret | None:
+    """Do `choose` for the options `--passphrase-file` and `--no-passphrase`. Return None for the latter."""
+    if declined and file:
+        raise InputError("use either --passphrase-file or --no-passphrase, not both")
+    return None if declined else choose(file, "--passphrase-file or --no-passphrase")
+
+
 def _reject_control_characters(passphrase: bytes, advice: str) -> None:
     """Check a new passphrase. Existing ones are never checked, because their keys must still open."""
     if any(unicodedata.category(character) == "Cc" for character in passphrase.decode()):
@@ -64,10 +71,13 @@ def is_encrypted(data: bytes) -> bool:
     return len(data) == _LENGTH and data.startswith(_VERSION) and data == _with_checksum(data[:-_CHECKSUM])
 
 
-def decrypt(data: bytes, name: str, file: Path | None) -> bytes:
-    """Return the secret in intact data, with the passphrase from a file or the terminal. Raises InputError."""
+def decrypt(data: bytes, name: str, file: Path | None, option: str = "--passphrase-file") -> bytes:
+    """Return the secret in intact data, with the passphrase from the terminal or from the file that `option` names.
+
+    Raises InputError.
+    """
     prompts = f"Passphrase for {name}: ", "Wrong passphrase. Try again: ", "Wrong passphrase. Try once more: "
-    for passphrase in (Secret(_ask(prompt)) for prompt in prompts) if file is None else [_in_file(file)]:
+    for passphrase in (Secret(_ask(prompt, option)) for prompt in prompts) if file is None else [_in_file(file)]:
         with suppress(InvalidTag):
             return _cipher(passphrase, data[1 : 1 + _SALT]).decrypt(_NONCE, data[1 + _SALT : -_CHECKSUM], None)
     raise InputError(
@@ -90,14 +100,12 @@ def _in_file(path: Path) -> Secret:
     return Secret(passphrase)
 
 
-def _ask(prompt: str) -> bytes:
+def _ask(prompt: str, option: str = "--passphrase-file") -> bytes:
     try:
         with warnings.catch_warnings(action="error", category=getpass.GetPassWarning):  # it would show the typed text
             return _normalised(getpass.getpass(prompt))
     except (getpass.GetPassWarning, EOFError, UnicodeError):
-        raise InputError(
-            "the key's passphrase could not be read: type it at a terminal, or use --passphrase-file"
-        ) from None
+        raise InputError(f"the key's passphrase could not be read: type it at a terminal, or use {option}") from None
 
 
 def _normalised(text: str) -> bytes:

@@ -57,7 +57,7 @@ REFUSED = {
     "a cut answer": ({"backup": json.dumps(ANSWER)[:-1].encode()}, "not valid JSON: .* line 1 column"),
     "too large": ({"backup": b"A" * (4 << 20) + b"A"}, "limit of 4,194,304 bytes"),
     "no key": ({"key": b""}, "key is empty"),
-    "a short key": ({"key": SECRET[:-2].encode()}, "key must be 64 hex digits"),
+    "a short key": ({"key": SECRET[:-2].encode()}, "key is damaged"),
     "no vertex": ({"arguments": ()}, "--vertex is missing"),
     "a short vertex": ({"arguments": ("--vertex", BOX[:-1])}, "--vertex must be 64 hex digits"),
     "a new key over an old one": ({"arguments": ("--new",)}, "not be created: .*File exists"),
@@ -69,6 +69,29 @@ def test_refusal_names_the_cause_and_not_the_key(run, given, cause):
     with pytest.raises(CommandError, match=cause) as refused:
         run(**given)
     assert SECRET[:16] not in str(refused.value)
+
+
+def test_new_key_is_not_written_unencrypted_unless_asked(tmp_path):
+    with pytest.raises(CommandError, match=r"passphrase is required.*--no-passphrase"):
+        call_command("backup_open", "--new", "--key", str(tmp_path / "key"))
+    assert not (tmp_path / "key").exists()
+
+
+def test_new_key_opens_a_backup_only_with_its_passphrase(run, tmp_path, capsys):
+    key, right, wrong, out = (tmp_path / name for name in ("new", "right", "wrong", "out"))
+    right.write_text("correct horse\n")
+    wrong.write_text("battery staple\n")
+    call_command("backup_open", "--new", "--key", str(key), "--passphrase-file", str(right))
+    public = bytes.fromhex(capsys.readouterr().out)
+    backup = tmp_path / "backup"
+    backup.write_text(Container(format=FORMAT, kind="encrypted", body=seal(public, SHARE, BACKUP)).text())
+    command = ("backup_open", str(backup), "--key", str(key), "--vertex", BOX, "--out", str(out), "--passphrase-file")
+    with pytest.raises(CommandError, match=r"passphrase for .* is wrong"):
+        call_command(*command, str(wrong))
+    call_command(*command, str(right))
+    assert content_of(out.read_text()) == SHARE
+    with pytest.raises(CommandError, match="is damaged"):
+        run(key=key.read_bytes()[:-4])
 
 
 def test_backup_is_opened_without_settings_and_django(tmp_path):

@@ -9,11 +9,13 @@ from msgspec.structs import replace
 
 from mpc.identity import encode_keygen_id
 from mpc.schemes import SCHEMES
+from mpc.secret import Secret
 from mpc.wire import encode
 from tests.backups import export, new_backup_key
 from tests.vertex.kits.offline import MACHINE, contents, refusal, run, to
 from vertex.kits.backup_container import Container, parse_content
 from vertex.kits.files import SHARE, block
+from vertex.kits.passphrases import encrypt
 
 pytestmark = pytest.mark.check
 
@@ -46,6 +48,14 @@ def test_any_two_backups_give_the_key(vertex, back_up, scheme):
         run("recover-backups", *pair, "--backup-key=b.key", "--key", MACHINE, "--out", number)
     assert json.loads(Path("0", name, "key.json").read_text())["chain_code"] == bytes(a.share.chain_code).hex()
     assert contents(Path("0")) == contents(Path("1")) == contents(Path("2"))
+
+
+def test_backup_key_with_a_passphrase_opens_a_backup(vertex, back_up):
+    a, _ = vertex.keygen("ab", 2, "ed25519")
+    back_up(a, "a", "encrypted")
+    Path("words").write_text("correct horse")
+    Path("a.key").write_text(encrypt(bytes.fromhex(Path("a.key").read_text()), Secret(b"correct horse")).hex())
+    assert "threshold 2 of 2" in run("check-backup", "a", "--backup-key=a.key", "--backup-passphrase-file=words")
 
 
 def test_refusal_of_backups_names_the_cause(vertex, back_up):

@@ -16,6 +16,7 @@ from tests.vertices.recovery.companies import Companies
 BLOCK = re.compile(r"^```console\n(.*?)^```$", re.DOTALL | re.MULTILINE)
 STEP = re.compile(r"^(\w+)\$ (.*)\n((?:(?!\w+\$ ).*\n)*)", re.MULTILINE)
 WAITING = re.compile(r"vertex-client (keygen|move|reshare|refresh|watch|kits make) ")  # these wait for operators
+NEW_KEY = re.compile("vertex (kit new|backup_open --new)")
 PROGRAMS = {"vertex": "vertex.command", "vertex-client": "vertex_client.cli"}
 # The values that a reader copies from an output into later commands.
 COPIED = {"CARD": r"(vertex-card:\S+)", "DIGITS": r"\ndigits (.*)", "BOX_KEY": r"--vertex ([0-9a-f]{64})"}
@@ -66,6 +67,7 @@ class Reader:
         Operators approve all decisions that it leaves or waits for, unless `meanwhile` does their work.
         """
         approves = len(at) == 1 and meanwhile is None
+        command = NEW_KEY.sub(r"\g<0> --no-passphrase", command)  # a real reader has a terminal
         options = {"cwd": self.folder, "env": self._environment(at), "stdin": subprocess.DEVNULL, "text": True}
         with subprocess.Popen(["sh", "-c", f"exec 2>&1 {command}"], stdout=subprocess.PIPE, **options) as process:
             with ThreadPoolExecutor(1) as pool:
@@ -80,7 +82,6 @@ class Reader:
                     process.kill()
                     print(f"{at}$ {command}\n{running.result()[0]}")
             output, self.status = running.result()[0], process.wait()
-        output = re.sub(r"Not prompting for a passphrase.*\n", "", output)  # a real reader has a terminal
         assert bool(self.status) == fails, f"{command}\n{output}"
         if approves:
             self.cluster.approve_all()

@@ -20,10 +20,9 @@ CUSTODIANS = ("ann", "bob", "eve")
 class CountingReader(Reader):
     commands = 0
 
-    def run(self, at, command, **options):
+    def run(self, *arguments, **options):
         self.commands += 1
-        without_terminal = command.replace("vertex kit new", "vertex kit new --no-passphrase")
-        return super().run(at, without_terminal, **options)
+        return super().run(*arguments, **options)
 
 
 def approve_everywhere(reader):

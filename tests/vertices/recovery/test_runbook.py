@@ -117,7 +117,7 @@ def test_wrong_ways_after_a_second_lost_company_name_the_right_one(reader: Reade
 def make_kit(reader: Reader) -> None:
     """Enrol a custodian for each company, and make `kits.txt`."""
     for owner, name in zip("abc", ("ann", "bob", "eve"), strict=True):
-        reader.run(name, f"vertex kit new --key {name}.key --no-passphrase")
+        reader.run(name, f"vertex kit new --key {name}.key")
         key, companies = {"public_key": reader.variables["MACHINE"]}, list(map(reader.cluster.people, "abc"))
         challenges = [people.call("POST /custodian-challenges", key)["challenge"] for people in companies]
         (reader.folder / "challenges.txt").write_text("\n".join(challenges))
