@@ -37,15 +37,18 @@ def refuse(problems: list[str]) -> None:
         )
 
 
-def installation(directory: Path, compose_file: str) -> list[str]:
-    """Raise InvalidAnswer if a process of this compose file would refuse its settings. Return warnings."""
+def installation(directory: Path, compose_file: str, added: Mapping[str, str]) -> list[str]:
+    """Raise InvalidAnswer if a process of this compose file would refuse its settings. Return warnings.
+
+    `added` are the settings that the update will add to vertex.env.
+    """
     compose = read_yaml(compose_file)
     dot_env = read_env(read_text(directory / ".env"), ".env")
     try:
         if (directory / OVERRIDE).exists():
             compose = merge(compose, load_compose(directory / OVERRIDE))
         environments = {
-            name: environment_of(service, dot_env, directory)
+            name: {**added, **environment_of(service, dot_env, directory)}
             for name, service in compose["services"].items()
             if name in SERVICES
         }

@@ -5,7 +5,7 @@ the operator's own proxy. All that differs from a new installation is in compose
 """
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Any
 from urllib.parse import unquote, urlsplit
 
@@ -48,6 +48,8 @@ _IN_FILES = re.compile(
 )
 # Keys of OURS and SERVERS that belong to a release, so that old values would not work.
 RELEASES_KEYS = ("build", "image", "command", "entrypoint", "healthcheck", "depends_on")
+# The first release reaches its own relay at http://relay:8900, inside the compose project.
+BUNDLED_RELAY = {"VERTEX_BUNDLED_RELAY": "1"}
 HEADER = """\
 # What this installation has kept from the first release: its relay, its ports and the changes to its compose.yaml.
 # To use the proxy of compose.yaml instead of your own, delete `proxy` and VERTEX_CERTIFICATE here, and set
@@ -65,6 +67,9 @@ class Converted:
 
 def convert(old: FirstRelease) -> Converted:
     """Return the new files. Raise InvalidAnswer, which lists all remedies, if a setting can't be carried over."""
+    if "relay" in old.environments:
+        declared = {service: old.environments[service] | BUNDLED_RELAY for service in (*PROCESSES, "migrate")}
+        old = replace(old, environments=old.environments | declared)
     secrets = {name: old.environments[service].get(name, "") for name, service in SECRETS.items()}
     # The first release named this token in `.env`, but did not pass it on.
     secrets["VERTEX_METRICS_TOKEN"] = secrets["VERTEX_METRICS_TOKEN"] or old.variables.get("VERTEX_METRICS_TOKEN", "")

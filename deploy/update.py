@@ -1,6 +1,7 @@
 """The update of an existing installation to this release.
 
-The settings and secrets stay the same, except the version of the image and a self-signed certificate that expires soon.
+The settings and secrets stay the same, except the version of the image, `BUNDLED_RELAY`, and a self-signed certificate
+that expires soon.
 An update can be interrupted at any point, and repeated.
 """
 
@@ -15,7 +16,7 @@ from vertex_input.files import read_bytes, read_text
 
 from deploy import check, first_release, relay, vertex
 from deploy.compose_files import read_yaml
-from deploy.conversion import convert
+from deploy.conversion import BUNDLED_RELAY, convert
 from deploy.credentials import new_secret, self_signed
 from deploy.directory import (
     FORMAT,
@@ -71,7 +72,10 @@ def _replace_release(directory: Path) -> list[str]:
     if missing := [name for name in secrets if name not in added and not (directory / name).exists()]:
         raise InvalidAnswer(f"{directory} lacks {', '.join(missing)}: restore it. Nothing was changed")
     renewed = _renewed_certificate(directory) if is_vertex else {}
-    warnings = check.installation(directory, files["compose.yaml"])
+    declared = BUNDLED_RELAY if (directory / "secrets/relay_api_keys").exists() else {}
+    warnings = check.installation(directory, files["compose.yaml"], declared)
+    if declared:
+        added["vertex.env"] = with_variables(read_text(directory / "vertex.env"), declared)
     settings, image = _with_new_image(read_text(directory / ".env"))
     present = {name: read_text(directory / name) for name in files if (directory / name).exists()}
     previous = {f"{name}.previous": text for name, text in present.items() if text != files[name]}

@@ -2,6 +2,7 @@
 
 import logging
 from collections.abc import Iterator, Mapping
+from urllib.parse import urlsplit
 
 from server.settings.environment import LITERAL, Environment, one_line
 from server.settings.kinds import Secret, path
@@ -79,8 +80,9 @@ def _contradictions(env: Environment) -> Iterator[tuple[tuple[str, ...], str]]:
             yield names, f"{nodes} would reach the node of chain {chain} on another host without TLS: use https://"
 
     relay, further = "VERTEX_RELAY_URL", "VERTEX_RELAY_ALLOWED"
+    is_bundled = value("VERTEX_BUNDLED_RELAY") and urlsplit(value(relay, "")).hostname == "relay"
     for name in (relay, "VERTEX_PUBLIC_URL", "VERTEX_OIDC_URL"):
-        if value(name) and is_exposed(env(name)) and not value(insecure):
+        if value(name) and is_exposed(env(name)) and not value(insecure) and not (name == relay and is_bundled):
             yield (name, insecure), f"{name} would let credentials travel between hosts without TLS: use https://"
     scheme = value(relay, "").partition(":")[0]
     if any(is_exposed(f"{scheme}://{host}") for host in value(further, {})) and not value(insecure):

@@ -102,6 +102,9 @@ SETTINGS = {
     "VERTEX_CERTIFICATE": optional(authority_file),
     #: The URL of the default relay. `http://` is only for loopback.
     "VERTEX_RELAY_URL": Setting(addresses.http_url, "http://127.0.0.1:8900"),
+    #: The host `relay` is a container of this installation, so `VERTEX_RELAY_URL` may reach it with `http://`.
+    #: `vertex init update` sets this for an installation that has kept the first release's relay.
+    "VERTEX_BUNDLED_RELAY": optional(switch, False),
     #: This vertex's API key at the default relay.
     "VERTEX_RELAY_API_KEY": _CREDENTIAL,
     #: Additional relays and this vertex's API key for each, as `host[:port]=key,…`. They use the same URL scheme as the

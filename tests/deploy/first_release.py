@@ -12,7 +12,7 @@ VARIABLES = {
     "VERTEX_METRICS_TOKEN": "",
     "VERTEX_MASTER_KEY": "3c" * 32,
     "VERTEX_KEYSTORE_UNCOPIED": "0",
-    "VERTEX_RELAY_URL": "https://relay.example.org",
+    "VERTEX_RELAY_URL": "http://relay:8900",
     "VERTEX_RELAY_API_KEY": "4d" * 32,
     "RELAY_API_KEYS": f"{'4d' * 32},{'5e' * 32}",
     "VERTEX_PROXIES": "0",

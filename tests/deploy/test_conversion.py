@@ -11,6 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
+from deploy import check
+from deploy.directory import with_variables
 from deploy.init import main
 from server.settings.env_files import UnclearValue, read_env
 from tests.deploy.first_release import VARIABLES, write
@@ -100,9 +102,21 @@ def test_operators_proxy_finds_the_same_ports(tmp_path: Path) -> None:
     assert services["relay"]["ports"] == ["127.0.0.1:8900:8900"]
 
 
+@pytest.mark.parametrize("converted_earlier", [False, True])
+def test_bundled_relay_is_still_reached_without_tls(tmp_path: Path, converted_earlier: bool) -> None:
+    directory = write(tmp_path / "old")
+    if converted_earlier:
+        earlier = with_variables(converted(directory)["vertex.env"], {"VERTEX_BUNDLED_RELAY": None})
+        (directory / "vertex.env").write_text(earlier)
+    files = converted(directory)
+    assert settings(files, "vertex.env")["VERTEX_RELAY_URL"] == "http://relay:8900"
+    assert check.installation(directory, files["compose.yaml"], {}) == [], "each process accepts its settings"
+
+
 def test_changes_of_the_operator_are_carried_over_or_named(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     edits = {
         "services:\n": "name: bank\nservices:\n  proxy: { image: caddy }\n",
+        "${VERTEX_RELAY_URL:?}": "https://relay.example.org",
         SHARED: f'  VERTEX_RELAY_ALLOWED: "relay.example.org,b.test=key"\n{SHARED}',
         "  VERTEX_NAME:": "  VERTEX_MAX_PARTIES: 7\n  VERTEX_BACKUP: off\n  VERTEX_NAME:",
         "      VERTEX_KEYSTORE: /keystore": "      VERTEX_KEYSTORE: /keystore\n      VERTEX_PKCS11_PIN: it's$$",
@@ -151,6 +165,9 @@ def test_settings_of_an_env_file_are_carried_over_without_its_secrets(tmp_path: 
         ({}, {"VERTEX_SECRET_KEY": "short"}, {}, "VERTEX_SECRET_KEY has fewer than 32"),
         ({}, {"VERTEX_ADMIN_TOKEN": "x" * 31}, {}, "VERTEX_ADMIN_TOKEN has fewer than 32"),
         ({SHARED: f"  VERTEX_RELAY_ALLOWED: b.test\n{SHARED}"}, {}, {}, "b.test=KEY"),
+        ({}, {"VERTEX_RELAY_URL": "http://remote.test:8900"}, {}, "VERTEX_RELAY_URL would let credentials"),
+        ({"  relay:\n": "  other:\n"}, {}, {}, "VERTEX_RELAY_URL would let credentials"),
+        ({SHARED: f"  VERTEX_RELAY_ALLOWED: b.test=key\n{SHARED}"}, {}, {}, "VERTEX_RELAY_ALLOWED would send"),
         ({}, {"VERTEX_MASTER_KEY": ""}, {}, "VERTEX_MASTER_KEY has no value in .env"),
         ({}, {"VERTEX_NAME": "'open"}, {}, "line 2 of .env"),
         ({"services:": "services: ["}, {}, {}, "compose.yaml can't be read at line"),

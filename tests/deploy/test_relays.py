@@ -66,7 +66,7 @@ def assert_uses(*names):
     keys, trusted = in_containers()
     assert list(keys.items()) == [(each["relay_url"], each["api_key"]) for each in accesses]
     assert trusted == {each["certificate"] for each in accesses}
-    assert check.installation(ALPHA, (ALPHA / "compose.yaml").read_text()) == []
+    assert check.installation(ALPHA, (ALPHA / "compose.yaml").read_text(), {}) == []
 
 
 def test_new_vertex_gets_each_relays_key_and_certificate(alpha):

@@ -46,11 +46,10 @@ def old(image: None, tmp_path: Path, port: int, monkeypatch: pytest.MonkeyPatch)
         "    depends_on: *after-migration\n": "",
         "    depends_on:\n      postgres: { condition: service_healthy }\n": "",
         "    depends_on:\n      redis: { condition: service_healthy }\n": "",
-        "  VERTEX_PROXIES:": '  VERTEX_INSECURE_HTTP: "1"\n  VERTEX_PROXIES:',  # this test has no proxy for the relay
         "127.0.0.1:8000:": f"127.0.0.1:{port}:",
         "127.0.0.1:8900:": f"127.0.0.1:{port + 1}:",
     }
-    installation = Installation(write(tmp_path / f"first-{port}", edits, VERTEX_RELAY_URL="http://relay:8900"))
+    installation = Installation(write(tmp_path / f"first-{port}", edits))
     yield installation
     installation.remove()
 

@@ -210,6 +210,12 @@ def test_credentials_go_without_tls_only_to_this_machine_or_with_insecure_http(n
     assert re.search(f"{name} would .* without TLS", refusal(**remote))
 
 
+def test_only_a_relay_that_is_declared_as_bundled_needs_no_tls():
+    load(VERTEX_RELAY_URL="http://relay:8900", VERTEX_BUNDLED_RELAY="1")
+    assert "without TLS" in refusal(VERTEX_RELAY_URL="http://relay:8900")
+    assert "without TLS" in refusal(VERTEX_RELAY_URL="http://relay.test:8900", VERTEX_BUNDLED_RELAY="1")
+
+
 def test_error_about_a_settings_file_names_the_line_but_not_the_path(tmp_path):
     (tmp_path / "ca").write_bytes(b"\n\xff")
     message = refusal(VERTEX_PRIVATE_CA=str(tmp_path / "ca"))
