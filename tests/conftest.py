@@ -104,10 +104,11 @@ def heartbeats() -> None:
 
 @pytest.fixture(autouse=True)
 def processes_seem_alive(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Let calls begin and blame peers as if a worker and `listen` ran, unless the test uses `heartbeats`."""
+    """Let calls begin, blame peers and end as if a worker and `listen` ran, unless the test uses `heartbeats`."""
     if "heartbeats" not in request.fixturenames:
         monkeypatch.setattr("vertex.liveness.require_worker", lambda: None)
         monkeypatch.setattr("vertex.liveness.was_interrupted", lambda: False)
+        monkeypatch.setattr("keys.safeguards.revocations.wait_for_mark", lambda *event: True)
 
 
 def pytest_configure() -> None:

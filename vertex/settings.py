@@ -210,6 +210,7 @@ MIDDLEWARE = [
     "vertex.middleware.ConsoleAuthentication",
     "keys.accounts.sessions.SessionMiddleware",
     "vertex.middleware.ConsoleMessages",
+    "keys.safeguards.revocations.RevocationMiddleware",
     "django.middleware.clickjacking.XFrameOptionsMiddleware",
 ]
 

@@ -27,7 +27,7 @@ from audit.services.deletions import (
     deletion_reject,
     deletion_withdraw,
 )
-from audit.services.events import head_sign, record, record_each, recorded_last
+from audit.services.events import committed, head_sign, record, record_each, recorded_last
 from audit.services.refusals import record_counted_refusals, record_refusal
 from audit.services.segments import NotSent, seal
 from audit.services.siem_settings import adopt_siem
@@ -40,6 +40,7 @@ __all__ = [
     "OperatorAnswer",
     "Question",
     "adopt_siem",
+    "committed",
     "decide",
     "deletion_confirm",
     "deletion_hold",

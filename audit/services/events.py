@@ -11,12 +11,13 @@ then loses.
 
 import hashlib
 import re
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar
+from functools import partial
 from typing import Any
 
-from django.db import connection
+from django.db import connection, transaction
 from django.utils import timezone
 
 from audit import chain, heads, queries, selectors
@@ -30,6 +31,7 @@ _MAX_DATA = 65_536  # characters of an event's data as JSON
 _SIGNED = frozenset({"passkey", "proof"})  # fields whose signatures the check of the log needs
 _Event = tuple[str, str, str, list[str]]  # the arguments of `append`
 _held: ContextVar[list[_Event] | None] = ContextVar("held", default=None)
+_watched: ContextVar[tuple[Collection[str], list[tuple[int, bytes]]] | None] = ContextVar("watched", default=None)
 
 
 def record(*, action: str, actor: str, subject: str, data: dict[str, Any]) -> None:
@@ -112,6 +114,20 @@ def append(action: str, actor: str, subject: str, data: list[str]) -> None:
     It checks the foreign keys of the transaction's new rows first, so that the log's lock comes last.
     """
     queries.append_events_later(action, actor, subject, data)
+    actions, events = _watched.get() or ((), [])
+    if action in actions:
+        transaction.on_commit(partial(events.append, selectors.chain_head()))
+
+
+@contextmanager
+def committed(actions: Collection[str]) -> Iterator[list[tuple[int, bytes]]]:
+    """Yield a list that gets the number and hash of each event with these actions that the `with` block commits."""
+    events: list[tuple[int, bytes]] = []
+    token = _watched.set((actions, events))
+    try:
+        yield events
+    finally:
+        _watched.reset(token)
 
 
 def head_sign(*, vertex: str, sign: Callable[[bytes], bytes]) -> AuditHead:

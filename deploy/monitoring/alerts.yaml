@@ -102,9 +102,9 @@ groups:
       - alert: VertexKeystoreNotWritable
         expr: min by (vertex) (vertex_keystore_writable) == 0
         for: 2m
-        labels: { severity: warning }
+        labels: { severity: critical }
         annotations:
-          summary: "A worker of {{ $labels.vertex }} can't write to its keystore, so it can't create or erase shares."
+          summary: "A worker of {{ $labels.vertex }} can't write to its keystore, so it can't sign, or create or erase shares."
           description: Run vertex doctor in a worker. Free space on the keystore's disk or in Vault, or make it writable.
           manual: docs/run/monitoring.md#health
       - alert: VertexErasureOverdue

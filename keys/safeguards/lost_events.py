@@ -27,6 +27,7 @@ STOPPING = _by_kind(
         "A removed custodian can get a kit again.": "custodian.removed",
         "A decision is open again, and its effect is undone.": """
             decision.taken decision.rejected approval.approved approval.denied deletion.rejected""",
+        "A retry pays a second time, and a limit allows the lost amounts again.": "sign.released",
         "An approval can be used a second time.": "decision.used approval.used standing_approval.used",
         "Work goes on that was paused, cancelled, ended or taken over.": """
             bulk_deletion.cancelled deletion.withdrawn move.continued move.paused operation.cancelled plan.cancelled
@@ -39,6 +40,16 @@ STOPPING = _by_kind(
         "A name on which approvers or programs rely means something else again.": """
             address.named address.removed key.renamed party.named""",
         "Messages go to a removed receiver again.": "webhook.deleted",
+    }
+)
+
+# The stopping kinds that take access away. A request that records one is acknowledged only once the event is marked.
+REVOKING = frozenset(
+    {
+        *("api_key.revoked", "user.deleted", "operator.disabled", "operator.password_changed"),
+        *("operator.session_ended", "passkey.removed", "custodian.removed"),
+        *("peer.removed", "peer.suspended", "standing_approval.ended"),
+        *("policy.caller_removed", "policy.callers_replaced", "policy.grants_removed"),
     }
 )
 
@@ -56,8 +67,7 @@ HARMLESS = _by_kind(
             letter.refused operator.login_failed plan.refused policy.denied receipts.refused refresh.skipped""",
         "The session was allowed, and ends again by its deadline. A ban is another event.": """
             keygen.failed import.failed sign.failed export.failed kit.failed""",
-        "The loss is bounded: a limit allows the lost amounts once more, while the other signers keep their counts. "
-        "A used approval is another event. See docs/internals/design.md.": "sign.released sign.done",
+        "It follows the release of the signature share, which is another event.": "sign.done",
         "The keystore holds this change, and a restored database doesn't undo it.": """
             identity.destroyed keystore.rotated keystore.tpm_disabled keystore.tpm_enabled node.created
             share.quarantined""",

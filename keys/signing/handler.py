@@ -16,6 +16,7 @@ from keys.calls.caller import guard_api_key_later
 from keys.models import KeyShare, ProtocolSession
 from keys.policies.check import Permit, ask_rule_servers, denials_recorded, use_permits
 from keys.policies.waiting import end_if_refused
+from keys.safeguards import host_changes
 from keys.safeguards.stopping import atomic_unless_stopped
 from keys.sessions.faults import NothingChanged
 from keys.sessions.handler import OneShotHandler, handler_of
@@ -51,6 +52,7 @@ from mpc.schemes import scheme_of
 from mpc.sign import ClaimSid, PairCheck, SignRequest, sign
 from vertex.errors import ApiError
 from vertex.locks import queued
+from vertex.outages import despite_outages
 
 RELEASED = 4  # value of a session's `round` once its signature share may have been sent
 
@@ -230,7 +232,12 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
     """Check for the last time that this party may send its signature share, and record the permission.
 
     From now on the signature counts for the limits of policies. `checkpoint.items` are the indices of requests.
+
+    The event is then marked in the journal, so that the vertex stops if a restore or failover loses it. The previous
+    mark is also checked beforehand. Otherwise the retry of a lost payment would end as `may_be_signed`, and workers
+    would sign it once the vertex runs again.
     """
+    host_changes.check_mark()
     event_data = releases_for_log(session, checkpoint.items)
     with denials_recorded(), queued("share", session.share_id), atomic_unless_stopped():
         share = queries.lock_share(session.share_id)
@@ -251,6 +258,9 @@ def release(session: ProtocolSession, lease: Lease, checkpoint: Release) -> None
             if session.sid != checkpoint.sid:  # only ECDSA has recorded it before
                 begin(session, lease, checkpoint.sid)
         audit.record_each(action="sign.released", actor="system", subject=str(share.id), data=event_data)
+    despite_outages(host_changes.mark_commits)
+    if not despite_outages(lambda: queries.is_in_round_and_running(session.id, RELEASED)):
+        raise ApiError("not_ready", "this vertex has stopped, or its database has lost the request")
 
 
 def _needs_servers(item: SigningItem) -> bool:

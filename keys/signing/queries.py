@@ -19,6 +19,12 @@ def is_sid_used(share_id: UUID, sid: bytes) -> bool:
     return bool(execute("SELECT FROM keys_usedsid WHERE share_id = %s AND sid = %s", [share_id, sid]))
 
 
+def is_in_round_and_running(session_id: UUID, round: int) -> bool:
+    """Return whether the database has this round of a session, and the vertex is not stopped."""
+    query = "SELECT FROM keys_protocolsession WHERE id = %s AND round = %s AND NOT EXISTS (SELECT FROM keys_stop)"
+    return bool(execute(query, [session_id, round]))
+
+
 def find_pairs(share_id: UUID, peers: list[bytes], *, lock: bool = False) -> list[PairState]:
     """Return the rows of these counterparties without their secrets. With ``lock``, lock them until the commit."""
     condition = "share_id = %s AND peer = ANY(%s)"

@@ -26,8 +26,8 @@ class Work(NamedTuple):
 
 # Each key is 2-of-3. The signatures are ECDSA payments under two rules with limits. The moved key is Ed25519.
 WORK = {
-    "through one vertex": Work(85, 43, 8, 10),
-    "in a room": Work(76, 40, 8, 8),
+    "through one vertex": Work(93, 51, 8, 10),
+    "in a room": Work(84, 48, 8, 8),
     "moved key": Work(956, 657, 162, 39),
 }
 _WRITES = re.compile(r"\b(INSERT|UPDATE|DELETE|SHARE|audit_append)\b")

@@ -6,6 +6,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from unittest.mock import Mock, patch
 
+import msgspec
 import pytest
 from django.db import transaction
 from pytest_django import Settings
@@ -14,7 +15,7 @@ from audit.models import Event
 from audit.services import record
 from keys.models import Stop
 from keys.safeguards import host_changes
-from keystore import JournalChanged, KeystoreUnavailable, keystore
+from keystore import KeystoreUnavailable, keystore
 from tests.audit.logged import as_owner
 from tests.reshare.test_events_fail import CALLS, isolated
 
@@ -94,16 +95,31 @@ def test_restore_stops_the_vertex_if_it_undoes_a_protection(isolated: None, acti
     assert Stop.objects.exists() == stops
 
 
-@pytest.mark.parametrize("error", [KeystoreUnavailable("down"), JournalChanged("by a worker with an earlier event")])
-def test_mark_is_tried_again_until_it_is_written(monkeypatch: pytest.MonkeyPatch, error: Exception) -> None:
+def test_mark_is_tried_again_until_it_is_written(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(host_changes, "connections", Mock())
     keeper, revoked = host_changes.MarkKeeper(), revoke()
-    with patch.object(keystore().journal, "swap", side_effect=error):
+    with patch.object(keystore().journal, "swap", side_effect=KeystoreUnavailable("down")):
         keeper.try_update()
     assert keystore().journal.read(host_changes.RECORD) is None
     keeper.try_update()
     restore_to_before(revoked)
     keeper.try_update()
+    assert Stop.objects.exists()
+
+
+def test_mark_of_a_faster_worker_does_not_suffice_for_a_later_event(monkeypatch: pytest.MonkeyPatch) -> None:
+    earlier, later, journal = revoke(), revoke(), keystore().journal
+    swap = journal.swap
+
+    def swap_after_another(name: str, expected: bytes | None, data: bytes) -> None:
+        monkeypatch.setattr(journal, "swap", swap)
+        journal.swap(name, expected, msgspec.msgpack.encode((earlier.seq, bytes(earlier.hash))))
+        journal.swap(name, expected, data)
+
+    monkeypatch.setattr(journal, "swap", swap_after_another)
+    host_changes.mark_commits()
+    restore_to_before(later)
+    host_changes.check_mark()
     assert Stop.objects.exists()
 
 
