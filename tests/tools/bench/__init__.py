@@ -8,6 +8,7 @@
 * ``burst`` measures an overloaded vertex.
 * ``plans``, ``large_move`` and ``throttled`` measure ``bulk_moves``. ``processes`` reads CPU time and memory.
 * ``deadline`` measures the clean-up of a move that nobody confirms.
+* ``compare`` is a program of its own, which compares a signature with that of another commit.
 * ``queries`` reads and fills the databases of vertices.
 * ``figures`` prints the results.
 """
