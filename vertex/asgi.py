@@ -19,7 +19,6 @@ from vertex.wsgi import application as django  # this sets Django up, which the 
 # isort: split
 from vertex import contacts, door, metrics
 from vertex.errors import CONSOLE
-from vertex.link import LINK, WatchedLink
 from vertex.postgres import migration_guard
 from vertex.requests import DROPPED_HEADERS
 
@@ -58,15 +57,12 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
             return
         body += event["body"]
         more = event["more_body"]
-    loop, link = asyncio.get_running_loop(), WatchedLink(receive)
-    environ |= {"wsgi.input": BytesIO(body), "CONTENT_LENGTH": str(max(length, len(body))), LINK: link}
+    environ |= {"wsgi.input": BytesIO(body), "CONTENT_LENGTH": str(max(length, len(body)))}
     try:
         threads, (status, headers, pieces) = await _answer_in_turn(environ, receive)
     except door.ClientLeft:
         return
     try:
-        if link.work is not None:
-            await link.begin_answer()
         await send({"type": "http.response.start", "status": status, "headers": headers})
         if isinstance(pieces, bytes):
             await send({"type": "http.response.body", "body": pieces})
@@ -82,8 +78,6 @@ async def application(scope: Scope, receive: Receive, send: Send) -> None:
         # it in another thread. Django would then also close that thread's database connection, even in a transaction.
         if isinstance(pieces, _File | StreamingHttpResponse):
             pieces.close()
-        if link.work is not None:
-            await loop.run_in_executor(threads, _after_answer, link.work)
 
 
 async def _answer_in_turn(environ: dict[str, Any], receive: Receive) -> tuple[ThreadPoolExecutor, Answer]:
@@ -125,13 +119,6 @@ def _next_piece(pieces: Iterator[bytes]) -> bytes | None:
         return next(pieces, None)
     finally:
         connection.close()  # a slow client must not hold a connection of the pool
-
-
-def _after_answer(work: Callable[[], None]) -> None:
-    try:
-        work()
-    finally:
-        connection.close()  # Django does that only at the end of a request
 
 
 def _environ(scope: Scope) -> dict[str, Any]:

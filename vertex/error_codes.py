@@ -17,6 +17,8 @@ class ErrorCode(StrEnum):
     CANNOT_REPLACE = "cannot_replace"
     #: Another vertex has a result that this vertex lacks. Check the key's current quorum instead of retrying.
     DONE_ELSEWHERE = "done_elsewhere"
+    #: An identical payment without an `Idempotency-Key` or nonce was already sent. `transaction_hash` names it.
+    DUPLICATE_PAYMENT = "duplicate_payment"
     #: The `Idempotency-Key` belongs to a different request.
     IDEMPOTENCY_KEY_REUSED = "idempotency_key_reused"
     #: The vertex stopped waiting, but the request may still succeed. Check its operation, and don't send another.

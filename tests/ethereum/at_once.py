@@ -1,6 +1,7 @@
 """Many payments of one account at the same moment."""
 
 import random
+import secrets
 import time
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
@@ -12,7 +13,7 @@ from tests.ethereum.accounts import Account
 from tests.ethereum.chain import Chain, RpcError, new_address
 
 PATIENCE = 300.0  # seconds without any hash after which the callers give up
-EQUAL = 4  # payments that are equal to the byte
+EQUAL = 4  # payments that are equal except for their Idempotency-Key
 
 
 @dataclass
@@ -32,11 +33,12 @@ def pay_at_once(account: Account, chain: Chain, count: int) -> Paid:
 
     def pay(value: int) -> str:
         nonlocal deadline
+        key = secrets.token_hex(8)
         start.wait()
         longest_pause = 2.0
         while True:
             try:
-                found = str(rpc.call("eth_sendTransaction", payment | {"value": hex(value)}))
+                found = str(rpc.call("eth_sendTransaction", payment | {"value": hex(value)}, Idempotency_Key=key))
             except (RpcError, HTTPStatusError) as error:  # a busy machine needs longer than a vertex holds a call
                 paid.errors.append(str(error))
                 if time.monotonic() > deadline:

@@ -77,9 +77,11 @@ class Payer:
         return self.threads.submit(self.attempt)
 
     def pay(self, key: str = "", *, after: Outcome | None = None, **numbers: int) -> str:
-        """Repeat the call until it returns a hash, as a careful program does. `after` is its first outcome."""
+        """Repeat the call until it names a hash, as a careful program does. `after` is its first outcome."""
         outcome, deadline = after or self.attempt(key, **numbers), time.monotonic() + PATIENCE
         while not isinstance(outcome, str):
+            if outcome.get("err_code") == "duplicate_payment":
+                return str(outcome["transaction_hash"])
             assert outcome["err_type"] in PASSING, outcome
             assert time.monotonic() < deadline, outcome
             time.sleep(0.1)

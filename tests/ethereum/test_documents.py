@@ -31,8 +31,10 @@ def blocks(page: Path, heading: str) -> list[str]:
 def test_example_key_pays_up_to_its_limit(cluster: Cluster, chain: Chain, project: Project) -> None:
     example, before = make_example(cluster), chain.balance(RECIPIENT)
     [funding] = re.findall(r"^cast rpc .*", GUIDE.read_text(), re.MULTILINE)
-    (project.folder / "pay.py").write_text(blocks(GUIDE, "web3.py")[0].replace("10**18", "6 * 10**18"))
-    commands = f"{funding}\npython pay.py\npython pay.py"
+    for amount in (6, 7):
+        program = blocks(GUIDE, "web3.py")[0].replace("10**18", f"{amount} * 10**18")
+        (project.folder / f"pay{amount}.py").write_text(program)
+    commands = f"{funding}\npython pay6.py\npython pay7.py"
     done = project.attempt("sh", "-c", f"{wallet_variables(example)}\n{commands}", ETH_RPC_URL=chain.url)
     assert chain.balance(RECIPIENT) - before == 6 * ETHER, done.stderr
     *_, paid, refusal = done.stdout.splitlines()

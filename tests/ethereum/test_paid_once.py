@@ -1,36 +1,27 @@
 """Tests of repeated, equal, approved and replaced payments on real vertices. The chain's balances are the judge."""
 
-import httpx
 import pytest
 
 from tests.ethereum.payer import AMOUNT, SEND, Payer
 from tests.ethereum.proxies import lose_request
-from tests.vertices.outside import PATIENCE, until
+from tests.vertices.outside import until
 
 REFUSED = "policy_validation_failed"
 
 
-def test_two_equal_payments_in_a_row_are_both_made(payer: Payer) -> None:
-    assert payer.pay() != payer.pay()
-    assert payer.verdict() == (2, 2)
+def test_retry_after_the_response_is_refused_with_the_hash(payer: Payer) -> None:
+    sent = payer.pay()
+    assert payer.fail("executor_result", "already sent")["transaction_hash"] == sent
+    assert payer.verdict() == (1, 1)
 
 
-def test_two_equal_payments_at_once_are_both_made(payer: Payer) -> None:
+def test_identical_requests_at_once_are_one_payment(payer: Payer) -> None:
     first = payer.begin_until("signed but not sent")
     payer.node.heal()
     second = payer.attempt()
     payer.heal()
-    assert payer.pay(after=second) != payer.pay(after=first.result())
-    assert payer.verdict() == (2, 2)
-
-
-def test_equal_payments_in_one_array_are_all_made(payer: Payer) -> None:
-    calls = [
-        {"jsonrpc": "2.0", "id": n, "method": "eth_sendTransaction", "params": [payer.request()]} for n in range(3)
-    ]
-    answers = httpx.post(payer.account.url, json=calls, timeout=PATIENCE, trust_env=False).json()
-    assert len({payer.pay(after=each.get("result") or each["error"]["data"]) for each in answers}) == 3
-    assert payer.verdict() == (3, 3)
+    assert payer.pay(after=second) == payer.pay(after=first.result())
+    assert payer.verdict() == (1, 1)
 
 
 def test_idempotency_key_names_one_payment_also_after_its_answer(payer: Payer) -> None:
@@ -47,18 +38,18 @@ def test_late_approval_blocks_no_other_payment_and_passes_once(payer: Payer, app
     payer.limit(approvers, approve_above=AMOUNT // 2)
     payer.fail(REFUSED, "approv")
     between = payer.other()
-    for _ in range(2):
-        between.pay()
+    for key in "AB":
+        between.pay(key)
     assert between.verdict() == (2, 2)
     for name in approvers:
         payer.fail(REFUSED, f"{name} is waiting")
     for name in approvers:
         payer.approve(name)
-    between.pay()
+    between.pay("C")
     assert payer.verdict() == (0, 3)
     payer.pay()
     assert payer.verdict() == (1, 4)
-    payer.fail(REFUSED, "approv")  # no approval is left, also at the peer that has not signed
+    payer.fail(REFUSED, "approv", "second")  # no approval is left, also at the peer that has not signed
     assert payer.verdict() == (1, 4)
 
 

@@ -132,7 +132,7 @@ def test_vertex_sends_a_signed_payment_without_a_repetition(payer: Payer) -> Non
 
 def test_node_that_lags_behind_makes_no_two_payments_share_a_nonce(payer: Payer) -> None:
     payer.node.on("eth_getTransactionCount", change(lambda _: "0x0"), payer.sender)
-    assert len({payer.pay() for _ in range(3)}) == 3
+    assert len({payer.pay(key) for key in "ABC"}) == 3
     assert payer.verdict() == (3, 3)
 
 
@@ -143,8 +143,8 @@ def test_payment_with_a_nonce_that_was_reported_too_high_is_made_once(payer: Pay
     payer.heal()
     assert payer.pay() == signed
     later = payer.other()
-    for _ in range(3):
-        later.pay()
+    for key in "ABC":
+        later.pay(key)
     (paid, _), (paid_later, _) = payer.verdict(), later.verdict()
     assert (paid, paid_later, len(payer.sent())) == (1, 3, 1)
 

@@ -97,5 +97,5 @@ def test_viem_pays_once_after_its_time_out(project: Project, payer: Payer, step:
     assert viem(1_000) == {"error": "TimeoutError"}
     until(lambda: gate.reached.is_set() or viem(1_000).get("hash", False), True)
     payer.heal()
-    until(lambda: list(viem(60_000)), ["hash"])
+    payer.pay(after=viem(60_000).get("hash"))  # the request that timed out may have got the hash
     assert payer.verdict() == (1, 1)

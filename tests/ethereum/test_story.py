@@ -139,7 +139,7 @@ class TestThreeOfFive:
         assert (scene.run("viem", "pay"), scene.received) == ("success", AMOUNT)
         assert scene.chain.balance(scene.sender, scene.token) == before - AMOUNT
 
-    def test_ethers_sends_three_equal_payments_in_one_batch(self, scene: Scene) -> None:
+    def test_ethers_sends_three_payments_in_one_batch(self, scene: Scene) -> None:
         assert (scene.run("ethers", "batch"), scene.received) == ([3], 3 * AMOUNT)
 
     def test_cast_sends(self, scene: Scene) -> None:
@@ -174,7 +174,8 @@ class TestThreeOfFive:
             assert not set(vertices) & set(approved), "operators are asked twice"
             approved += vertices
         assert len(approved) >= 3
-        assert scene.run("viem", "pay", amount)["err_type"] == "policy_validation_failed"
+        assert scene.run("viem", "pay", amount)["err_code"] == "duplicate_payment"
+        assert scene.run("viem", "pay", amount + 1)["err_type"] == "policy_validation_failed"
         assert (scene.received, scene.chain.nonce(scene.sender)) == (amount, nonce + 1)
 
     def test_derived_account_pays(self, scene: Scene) -> None:

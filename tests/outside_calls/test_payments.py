@@ -19,7 +19,7 @@ def test_no_payment_fails_while_the_quorum_changes(installed, kind):
 
         def pay_steadily():
             while not has_ended:
-                responses.append(payment.request_without_key(wei=1))
+                responses.append(payment.request_without_key(wei=1 + len(responses)))
                 time.sleep(0.2)
 
         payer, change = world.scheduler.start(pay_steadily), kind(world, users, "ecdsa")

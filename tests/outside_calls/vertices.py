@@ -19,6 +19,7 @@ from django.conf import settings
 from django.db import connection
 
 from keys.receipts import vertex_signatures
+from keys.safeguards import host_changes
 from keys.sessions import inboxes, move_batches, relay_health, relays, signature_queue, turns
 from keystore import opening
 from node import jobs, news, worker
@@ -35,7 +36,6 @@ from tests.shortcuts import SHARED_TRANSFERS
 from vertex import liveness
 from vertex.celery import app
 from vertex.postgres.pool import Pool
-from wallets import visits
 
 log = structlog.get_logger()
 SECOND_RELAY = "http://second.test"
@@ -232,8 +232,10 @@ class World:
         patch.setattr("os.fsync", lambda file: None)
         patch.setattr("os.urandom", self._random.randbytes)  # ids decide the order of rows and of parties
         patch.setattr("random._urandom", self._random.randbytes)
-        for module, name in (move_batches, "_batches"), (visits, "_beats"), (relay_health, "_store"):
+        for module, name in (move_batches, "_batches"), (relay_health, "_store"):
             patch.setattr(module, name, getattr(module, name))
+        # A thread that waits for a real lock never passes its turn, so each signature writes its own mark.
+        patch.setattr(host_changes, "mark_commits", host_changes._write_mark)
         patch.setattr(turns, "_turns", dict(turns._turns))
         patch.setattr("vertex.list_reader.ListReader.end_with_worker", lambda reader: None)
         for cached in inboxes._stored, own_keys._keys_in, vertex_signatures._private_key:
@@ -282,7 +284,7 @@ class World:
         self.second_relay.restart()
         self.slow = {}
         self.seams.record(None)
-        self.node.chain, visits._beats = type(self.node.chain)(), visits._Beats()
+        self.node.chain = type(self.node.chain)()
         try:
             vertices = [self.vertices[name] for name in names]
             self.scheduler.join(*(vertex.start("worker", vertex.prepare) for vertex in vertices))

@@ -127,20 +127,27 @@ class Scene(Pool):
 
     def finish_slow(self, error: ApiError | None = None) -> None:
         request = self.slow.pop(0)
-        with transaction.atomic():
-            self._end(request, error or self._sign(request, None))
+        self._end(request, error or self._sign(request, None))
+
+    @transaction.atomic
+    def release(self, request: Request, permit: Permit) -> None:
+        use_permits([permit])
 
     def _sign(self, request: Request, local_failure: str | None) -> Json | ApiError:
         item = request.row.item
         permit = Permit.from_data(KeyShare.objects.get(id=self.key.id), item["permit"])
         if self.peer_rule and (refusal := self.peer_rule(Unsigned.decode(permit.call.message))):
             return refusal
-        use_permits([permit])
+        try:
+            self.release(request, permit)
+        except ApiError as error:
+            return error
         signature = signature_of(bytes.fromhex(item["digest"]))
         if permit.call.message[0] != 0x19:
             self.signed.append(Signed(Unsigned.decode(permit.call.message), signature))
         return may_be_signed([item["digest"]], "beta did not finish") if local_failure == "withheld" else signature
 
+    @transaction.atomic
     def _end(self, request: Request, outcome: Json | ApiError) -> None:
         operations.finish_each({request.id: outcome})
 

@@ -5,6 +5,7 @@ import pytest
 from tests.wallets.cases import NAMED, ONCE, SEND, UNSURE
 from tests.wallets.pool import ETHER, GWEI, NODES, SENDER
 from tests.wallets.scene import BUSY, FRIEND, OTHER, PAYMENT, URL, refusing, scene
+from wallets.models import Payment
 
 pytestmark = pytest.mark.long
 
@@ -59,6 +60,7 @@ UNSTATED = {
 def test_refusal_before_signing_is_at_the_nodes_border(scene, node):
     scene.become(node)
     for words, refused, passing in BORDERS[node]:
+        Payment.objects.update(due_at=None)  # so that an identical request is a new payment
         assert (scene.pay(**refused), words in scene.error["message"]) == ("executor_result", True), words
         assert scene.pay(**passing) == scene.signed[-1].hash, scene.error
         assert (scene.signed, scene.out_of_gas) == (scene.mined, set())
@@ -79,14 +81,14 @@ def test_margin_on_an_estimate_causes_no_refusal(scene):
     scene.base_fee = scene.tip = 1
     for fork, estimate, gas in (("osaka", 16_000_000, 2**24), ("glamsterdam", 20_000_000, 25_000_000)):
         scene.fork, scene.lies["eth_estimateGas"] = fork, lambda truth, estimate=estimate: hex(estimate)
-        assert (scene.pay(data="0x01"), scene.mined[-1].transaction.gas) == (scene.signed[-1].hash, gas)
+        assert (scene.pay(fork, data="0x01"), scene.mined[-1].transaction.gas) == (scene.signed[-1].hash, gas)
 
 
 def test_named_gas_passes_a_call_that_depends_on_an_unmined_one(scene):
     scene.contracts = (FRIEND,)
-    for early in (refusing("execution reverted"), lambda truth: hex(100_000)):
+    for key, early in ("A", refusing("execution reverted")), ("B", lambda truth: hex(100_000)):
         scene.lies["eth_estimateGas"] = lambda truth, lie=early: lie(truth) if FRIEND in str(truth.args) else truth()
-        assert scene.pay(data="0x12345678", gas=hex(90_000)) == scene.mined[-1].hash
+        assert scene.pay(key, data="0x12345678", gas=hex(90_000)) == scene.mined[-1].hash
 
 
 @pytest.mark.parametrize("node", NODES)
@@ -94,9 +96,9 @@ def test_proposed_tip_is_one_that_the_node_takes(scene, node):
     scene.become(node)
     assert (scene.pay(), scene.mined[0].prices[1]) == (scene.mined[0].hash, max(scene.tip, 1))
     scene.become(node, proposes_from_the_past=True, least_tip=1)
-    for lie in (refusing("method not found"), lambda truth: "0x0"):
+    for key, lie in ("A", refusing("method not found")), ("B", lambda truth: "0x0"):
         scene.lies["eth_maxPriorityFeePerGas"] = lie
-        assert scene.pay() == scene.mined[-1].hash
+        assert scene.pay(key) == scene.mined[-1].hash
 
 
 def test_chain_without_fees_needs_no_balance(scene):

@@ -4,13 +4,19 @@ They also resend any request under its old Idempotency-Key: whole, corrected, re
 another payment, or beside its own speed-up or cancellation. They pay invoices that have a nonce without their key too,
 and send transactions that the peers refuse only after the response. Hours and weeks pass, and the node is removed.
 
+Some invoices are paid by bare requests, which have neither key nor nonce, and are retried even after a response. The
+database is restored, or fails over to a replica that lags behind. If that loses a signature, the vertex must sign
+nothing until operators have recovered the lost rows.
+
 Each invoice must be paid at most once, and exactly once after the faults end. Some seeds leave out moved items or all
 batches, so that a frequent fault can't hide a rare one. Odd seeds have an `ethereum` rule with `recipients`.
 
-For a long run, set PAYMENT_SEEDS=1000:20000 and pass `--session-timeout=1800`.
+Set PAYMENT_MINUTES=20 to play new seeds for that long, and PAYMENT_SEEDS=17:18 to replay one.
 """
 
 import os
+import secrets
+import time
 from collections import Counter
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -24,13 +30,15 @@ from django.conf import settings
 from django.db.models import F
 from django.db.models.functions import Now
 
-from keys.models import Operation
+from keys.models import Operation, Stop
+from keys.safeguards.host_changes import check_restore, check_rules
 from peers.signing.calls import SigningCall
 from tests.keys.policed import bind, rule
-from tests.wallets import concurrent
+from tests.wallets import concurrent, restores
 from tests.wallets.cases import BY_PEER, DEAR, NO_QUORUM, REFUSED, SEND, peer_limits
 from tests.wallets.concurrent import Killed, PausedRequest
 from tests.wallets.pool import ETHER, GWEI, SENDER
+from tests.wallets.restores import Backup
 from tests.wallets.scene import BUSY, OTHER, SILENCE, refusing, scene
 from vertex.errors import ApiError
 from wallets.ethereum.payments import nonces, sending
@@ -39,10 +47,14 @@ from wallets.ethereum.payments.states import STUCK_AFTER, unmined
 from wallets.models import Payment
 
 __all__ = ["scene"]
-SEEDS, IN_CI, STEPS = range(*map(int, os.environ.get("PAYMENT_SEEDS", "42").split(":"))), 3, 60
+SEEDS, IN_CI, STEPS = range(*map(int, os.environ.get("PAYMENT_SEEDS", "42").split(":"))), 3, 70
+MINUTES = float(os.environ.get("PAYMENT_MINUTES", "0"))
+if MINUTES:
+    SEEDS = range(first := IN_CI + secrets.randbelow(10**9), first + int(120 * MINUTES))  # more than there is time for
 WEIGHTS = {"pay": 4, "follow_advice": 9, "resend": 4, "advance": 6, "disturb": 5, "heal": 2, "end_signing": 3}
 WEIGHTS |= {"work": 3, "kill": 1, "kill_worker": 1, "mine": 1, "finalize": 1, "reorganize": 1, "pass_time": 2}
 WEIGHTS |= {"resend_with_version": 3, "overpay": 1, "overbid": 2, "pass_weeks": 1, "remove_node": 1}
+WEIGHTS |= {"pay_bare": 3, "retry_bare": 4, "back_up": 1, "restore": 1, "fail_over": 2}
 RECIPIENTS = [f"0x{0x1000 + number:040}" for number in range(STEPS * 3 + 1)]
 NODE_FAULTS = [
     {"*": lambda truth: SILENCE},
@@ -120,6 +132,9 @@ class History:
     movable: set = field(default_factory=set)  # the invoices for which an error has advised a new key
     expired: set = field(default_factory=set)  # the keys that callers no longer use
     nodes: dict = field(default_factory=lambda: settings.VERTEX_ETHEREUM_NODES)
+    bare: list[Invoice] = field(default_factory=list)  # the invoices without key and nonce that callers still retry
+    backups: list[Backup] = field(default_factory=list)
+    loses_responses: bool = False
     is_calm: bool = False
 
     def chance(self, part=0.5):
@@ -143,6 +158,17 @@ class History:
         self.scene.local_failures += ["slow"] if self.chance(0.3) else []
         is_array = len(items) > 1 or (self.has_batches and self.chance(0.2))
         self.begin(Request(f"key {next(self.numbers)}", tuple(items), is_array), items)
+
+    def pay_bare(self):
+        items = [replace(self.new_item(), nonce=None) for _ in range(self.random.randint(1, 1 + self.has_batches))]
+        for item in items:
+            item.invoice.request = Request(None, (item,))
+            self.bare.append(item.invoice)
+        self.send(Request(None, tuple(items), is_array=len(items) > 1))
+
+    def retry_bare(self):
+        if self.bare:
+            self.send(self.random.choice(self.bare[-3:] if self.chance() else self.bare).request)
 
     def begin(self, request, new_items):
         for item in new_items:
@@ -234,7 +260,7 @@ class History:
         print("send", request.key, [(x.invoice.to[-4:], x.nonce, x.flaw) for x in request.items], request.is_array)
         paused = PausedRequest(self.scene.api.token, calls if request.is_array else calls[0], request.key)
         self.running.append((request, paused))
-        if not (request.is_aside or any(item.is_aside for item in request.items)):
+        if request.key and not (request.is_aside or any(item.is_aside for item in request.items)):
             self.sent.append(request)
         self.run(self.running[-1], *([] if self.is_calm or self.chance(0.6) else [self.random.randint(1, 12)]))
 
@@ -251,12 +277,15 @@ class History:
         assert "internal_problem" not in str(paused.response), paused.response
         if request.is_aside:
             return
-        if paused.response is None or (not self.is_calm and self.chance(0.15)):  # the response is lost
-            self.advice.append(lambda: self.send(request))
+        if paused.response is None or self.loses_responses or (not self.is_calm and self.chance(0.15)):
+            self.advice.append((lambda: self.send(request)) if request.key else self.retry_bare)
             return
         for item, reply in zip(request.items, paused.response if request.is_array else [paused.response], strict=True):
             print("  got", request.key, item.invoice.to[-4:], reply.get("result") or reply["error"]["message"])
             if item.is_aside:
+                continue
+            if request.key is None:
+                self.read_bare_reply(item.invoice, reply)
                 continue
             self.check_verdict(request, item, reply)
             self.note_nonce(request, item, reply)
@@ -264,6 +293,12 @@ class History:
                 self.read_error(request, item, reply["error"]["data"])
             elif item.invoice.request.key == request.key:
                 item.invoice.hash = reply["result"]
+
+    def read_bare_reply(self, invoice, reply):
+        if "result" in reply:
+            invoice.hash = reply["result"]
+        elif (error := reply["error"]["data"]).get("err_code") == "duplicate_payment":
+            invoice.hash = error.get("mined_hash") or error["transaction_hash"]
 
     def note_nonce(self, request, item, reply):
         if "result" in reply:
@@ -340,7 +375,12 @@ class History:
         self.scene.finalize()
         self.scene.work()
         final = {signed.hash for signed in self.scene.mined}
-        used = [invoice.request for invoice in self.invoices if invoice.hash not in final or self.chance(0.7)]
+        paid = {f"0x{signed.transaction.to.hex()}": signed.hash for signed in self.scene.mined}
+        for invoice in [invoice for invoice in self.bare if invoice.to in paid]:  # so late, a retry is a new payment
+            invoice.hash = paid[invoice.to]
+            self.bare.remove(invoice)
+        keyed = [invoice for invoice in self.invoices if invoice.request.key]
+        used = [invoice.request for invoice in keyed if invoice.hash not in final or self.chance(0.7)]
         self.age()
         self.expired |= {request.key for request in self.sent} - {request.key for request in used}
         self.sent = [request for request in self.sent if request.key not in self.expired]
@@ -394,6 +434,61 @@ class History:
         with self.monkeypatch.context() as patch, suppress(Killed):
             patch.setattr(*self.random.choice([(SigningCall, "start"), (nonces, "collect"), (sending, "send")]), die)
             self.work()
+
+    def back_up(self):
+        self.backups.append(Backup.of(self.scene))
+
+    def restore(self):
+        """Restore a backup while the workers are down."""
+        if self.backups:
+            self.kill_requests()
+            backup, newest = self.random.choice(self.backups), Backup.of(self.scene)
+            backup.load()
+            check_restore()
+            if backup.signatures < newest.signatures:
+                self.retry_after_loss()
+            self.recover(newest)
+
+    def fail_over(self):
+        """Promote a replica that lacks the last commits, whose responses are lost too. No worker has checked since."""
+        check_rules()
+        replica, self.loses_responses = Backup.of(self.scene), True
+        for step in self.random.choices(["pay", "pay_bare", "retry_bare", "advance", "end_signing", "work"], k=2):
+            getattr(self, step)()
+        self.kill_requests()
+        newest, self.loses_responses = Backup.of(self.scene), False
+        replica.load()
+        if replica.signatures < newest.signatures:
+            self.retry_after_loss()
+            self.recover(newest)
+        else:
+            check_rules()
+            assert not Stop.objects.exists(), "the vertex has stopped although it lost no signature"
+
+    def kill_requests(self):
+        while self.running:
+            self.kill()
+
+    def retry_after_loss(self):
+        """Let libraries retry the latest requests before anybody has noticed that signatures were lost."""
+        signatures, self.loses_responses = len(self.scene.signed), True
+        for request in dict.fromkeys([*self.sent[-2:], *(invoice.request for invoice in self.bare[-2:])]):
+            self.send(request)
+        self.end_requests()
+        self.end_signing()
+        self.work()
+        self.check()
+        assert len(self.scene.signed) == signatures, "the vertex signs although it has lost a signature"
+        check_rules()
+        assert Stop.objects.exists(), "the vertex runs although it has lost a signature"
+        self.loses_responses = False
+
+    def recover(self, newest):
+        """Let operators go back to the lost database, and start the vertex."""
+        newest.load()
+        Operation.objects.update(created_at=Now() - timedelta(minutes=1))
+        check_restore()
+        Stop.objects.all().delete()
 
     def mine(self):
         """Mine the node's pool, or any signed version, as a withholding peer can."""
@@ -458,9 +553,21 @@ class History:
         pytest.fail(f"these invoices stay unpaid: {[invoice.to[-4:] for invoice in unpaid]}")
 
 
+@pytest.fixture(scope="module")
+def ends_at():
+    return time.monotonic() + 60 * MINUTES
+
+
+@pytest.fixture(autouse=True)
+def _end_of_long_run(request, ends_at):
+    if MINUTES and time.monotonic() > ends_at:
+        pytest.exit(f"played seeds from {SEEDS[0]} for {MINUTES:g} minutes", int(request.session.testsfailed > 0))
+
+
 @pytest.mark.parametrize("seed", [pytest.param(x, marks=() if x < IN_CI else pytest.mark.long) for x in SEEDS])
-def test_each_invoice_is_paid_exactly_once(scene, monkeypatch, seed):
+def test_each_invoice_is_paid_exactly_once(scene, monkeypatch, tmp_path, seed):
     concurrent.install(scene, monkeypatch)
+    restores.install(scene, monkeypatch, tmp_path)
     scene.mines, scene.funds, scene.peer_rule = False, 1_000 * ETHER, peer_limits
     if seed % 2:
         bind(scene.key, rule("ethereum", chain_ids=[1], recipients=[OTHER, *RECIPIENTS]))

@@ -40,7 +40,7 @@ def test_too_high_count_makes_no_gaps_to_fill_and_blocks_nothing(scene: Scene) -
     scene.lies = {}
     scene.work(3)
     assert len(scene.signed) == 1
-    assert [scene.pay(), scene.pay()] == [each.hash for each in scene.mined[:2]]
+    assert [scene.pay("A"), scene.pay("B")] == [each.hash for each in scene.mined[:2]]
     assert scene.paid() == [*TWICE, (2, OTHER, ETHER)]
 
 

@@ -8,9 +8,7 @@ from django.db.models.functions import Now
 from keys.models import Stop
 from keys.safeguards import stopping
 from tests.wallets.cases import (
-    BY_PEER,
     COUNT,
-    FILLED,
     HOUR,
     LOOK_UP,
     NAMED,
@@ -21,7 +19,7 @@ from tests.wallets.cases import (
     UNSURE,
 )
 from tests.wallets.pool import ETHER, GWEI, Signed
-from tests.wallets.scene import FRIEND, ORDER, OTHER, PAYMENT, SILENCE, URL, Scene, refusing, scene, signature_of
+from tests.wallets.scene import ORDER, OTHER, PAYMENT, SILENCE, URL, Scene, refusing, scene, signature_of
 from transactions.ethereum import keccak256
 from wallets.models import Payment
 
@@ -30,18 +28,14 @@ pytestmark = pytest.mark.check
 __all__ = ["scene"]
 
 
-def test_equal_payments_are_both_made(scene: Scene) -> None:
-    assert [scene.pay(), scene.pay()] == [each.hash for each in scene.mined]
-    assert scene.paid() == TWICE
-
-
-def test_items_of_an_array_are_separate_payments_also_after_an_error(scene: Scene) -> None:
+def test_identical_items_of_an_array_are_one_payment_also_after_an_error(scene: Scene) -> None:
     array = [{"id": each, "method": "eth_sendTransaction", "params": [PAYMENT]} for each in range(2)]
     scene.lies[SEND] = refusing("down")
-    assert [each["error"]["data"]["nonce"] for each in scene.api.call(URL, array).json()] == [0, 1]
+    assert [each["error"]["data"]["nonce"] for each in scene.api.call(URL, array).json()] == [0, 0]
     del scene.lies[SEND]
-    assert [each["result"] for each in scene.api.call(URL, array).json()] == [each.hash for each in scene.signed]
-    assert scene.paid() == TWICE
+    first, second = scene.api.call(URL, array).json()
+    assert (first["result"], second["error"]["data"]["err_code"]) == (scene.signed[0].hash, "duplicate_payment")
+    assert scene.paid() == ONCE
 
 
 NODE_FAULTS = {
@@ -81,13 +75,13 @@ def test_lagging_node_causes_no_second_use_of_a_nonce(scene: Scene) -> None:
     scene.pay()
     scene.work()
     scene.lies[COUNT] = lambda truth: "0x0"
-    scene.pay()
+    scene.pay("second")
     assert scene.paid() == TWICE
 
 
 def test_caller_learns_that_an_older_transaction_has_the_nonce(scene: Scene) -> None:
-    for _ in range(3):
-        scene.pay(to=OTHER)
+    for key in "ABC":
+        scene.pay(key, to=OTHER)
     Payment.objects.all().delete()
     scene.lies[COUNT] = lambda truth: "0x0"
     scene.pay()
@@ -108,11 +102,12 @@ def test_false_report_of_a_used_nonce_only_delays_a_payment(scene: Scene) -> Non
 
 
 @pytest.mark.parametrize(("later", "paid"), [(HOUR * 0.9, ONCE), (HOUR, TWICE)], ids=["within", "after"])
-def test_open_request_closes_an_hour_after_it_was_mined(scene: Scene, later: timedelta, paid: list) -> None:
+def test_final_payment_closes_an_hour_after_it_was_mined(scene: Scene, later: timedelta, paid: list) -> None:
     scene.lies[SEND] = refusing("down")
     scene.pay()
     scene.lies = {}
     scene.work(2)
+    scene.finalize()
     scene.work(later=later)
     scene.pay()
     assert scene.paid() == paid
@@ -133,8 +128,8 @@ def test_repetition_gets_the_hash_that_a_withholding_peer_has_sent(scene: Scene,
     scene.work(int(signed_again))
     scene.lies = {}
     withheld = scene.submit(scene.signed[0])
-    for _ in range(5):
-        scene.pay(to=OTHER)
+    for key in "ABCDE":
+        scene.pay(key, to=OTHER)
     assert (scene.pay(), len(scene.mined)) == (withheld, 6)
 
 
@@ -178,20 +173,20 @@ def test_silent_node_never_causes_the_advice_to_pay_anew(scene: Scene) -> None:
     assert (scene.pay(), "Retry exactly the same" in scene.error["message"]) == (UNSURE, True)
 
 
-def test_repetition_continues_a_signed_payment_before_an_older_refused_one(scene: Scene) -> None:
-    scene.local_failures, scene.lies[SEND] = [BY_PEER], refusing("down")
-    scene.api.call(URL, [{"id": each, "method": "eth_sendTransaction", "params": [PAYMENT]} for each in range(2)])
-    scene.lies = {}
+def test_retry_continues_a_signed_payment_before_an_identical_unsigned_one(scene: Scene) -> None:
+    """Stored data can have both."""
+    scene.lies[SEND] = refusing("down")
     scene.pay()
-    scene.work(3)
-    assert scene.paid() == [FILLED[0], (1, FRIEND, ETHER)]
+    Payment.objects.create(**Payment.objects.values("user_id", "chain", "sender", "fingerprint").get())
+    scene.lies = {}
+    assert (scene.pay(), len(scene.signed)) == (scene.signed[0].hash, 1)
 
 
 def test_payment_on_a_reset_chain_makes_the_earlier_ones_due(scene: Scene) -> None:
     scene.pay()
     Payment.objects.update(due_at=Now() + HOUR)
     scene.mined.clear()
-    scene.pay()
+    scene.pay(to=OTHER)
     assert Payment.objects.get(due_at__lte=Now()).nonce == 0
 
 

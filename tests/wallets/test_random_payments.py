@@ -4,7 +4,6 @@ Any signed version can be mined at any time, and any block that is not finalized
 The seeds take turns among the nodes.
 """
 
-import sys
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import timedelta
@@ -51,7 +50,7 @@ DEATHS = [
     (nonces, "collect"),
     (sending, "send"),
     (outcomes, "_store"),
-    (Payer, "record_answer"),
+    (Payer, "claim_answer"),
 ]
 
 
@@ -100,7 +99,7 @@ class History:
             return
         if invoice.nonce_to_check is not None:
             is_unpaid = self.look_on_chain(invoice)
-        elif invoice.hash and not invoice.has_key:  # a repetition would be a new payment
+        elif invoice.hash and not invoice.has_key:  # a late retry would be a new payment
             shown = scene.shown(invoice.hash)
             is_unpaid = shown["is_final"] and shown["state"] in ("cancelled", "reverted")
             if shown["state"] == "unknown":
@@ -112,6 +111,8 @@ class History:
             if scene.error is None:
                 invoice.hash = answer
                 is_unpaid = answer in scene.out_of_gas and scene.shown(answer)["is_final"]
+            elif scene.error["data"].get("err_code") == "duplicate_payment":
+                invoice.hash = scene.error["data"]["transaction_hash"]
             elif scene.advice == "check":
                 invoice.nonce_to_check = scene.error["data"]["nonce"]
             elif scene.advice == "replace":
@@ -200,7 +201,6 @@ class History:
         """Kill the process in the middle of a step. Only the database outlives that."""
         with self.monkeypatch.context() as patch, suppress(Killed):
             patch.setattr(*self.random.choice(DEATHS), die)
-            patch.setattr(Payer, "leave", leave_unless_killed)
             self._act()
         Operation.objects.update(created_at=Now() - timedelta(minutes=1))
 
@@ -251,11 +251,6 @@ class History:
             if is_quiet and is_final and all(each.hash or each.is_given_up for each in self.invoices):
                 return
         pytest.fail(f"the account stays blocked: {self.listed(*UNMINED_STATES)}")
-
-
-def leave_unless_killed(payer, leave=Payer.leave):
-    """A dead process only stops beating."""
-    payer._visit.end() if isinstance(sys.exception(), Killed) else leave(payer)
 
 
 @pytest.mark.parametrize("seed", [pytest.param(x, marks=() if x < IN_CI else pytest.mark.long) for x in range(60)])

@@ -54,7 +54,7 @@ def test_late_approval_passes_once_and_holds_no_nonce(scene: Scene) -> None:
     scene.work(3)
     assert scene.paid() == [(0, OTHER, 1)]
     scene.base_fee = 40 * GWEI  # twice that would exceed the approved fee
-    assert [scene.pay(), scene.pay()] == [scene.mined[1].hash, REFUSED]
+    assert [scene.pay(), scene.pay("second")] == [scene.mined[1].hash, REFUSED]
     assert scene.paid() == [(0, OTHER, 1), (1, FRIEND, ETHER)]
 
 

@@ -17,7 +17,7 @@ TIP = "maxPriorityFeePerGas"
 def test_one_signature_replaces_a_payment(scene, node):
     for fees, base_fee in (({}, 10), ({TIP: GWEI // 100}, 10), ({}, 21), ({}, 2), ({"gasPrice": 12 * GWEI}, 10)):
         scene.become(node, mines=False, base_fee=10 * GWEI, signed=[])
-        sent = scene.pay(**fees)
+        sent = scene.pay(f"{fees} {base_fee}".replace(" ", ""), **fees)
         scene.base_fee = base_fee * GWEI
         assert [scene.order(verb, sent).get("err_msg") for verb in ("speed-up", "cancel")] == [None, None]
         scene.mine()

@@ -174,7 +174,7 @@ def test_signing_reserves_no_nonce_sends_nothing_and_skips_held_nonces(scene: Sc
     scene.rpc("eth_signTransaction", PAYMENT)
     scene.work()
     assert list(scene.pool) == [0]
-    scene.pay()
+    scene.pay("second")
     assert [each.transaction.nonce for each in scene.signed] == [0, 1, 1]
 
 

@@ -55,11 +55,10 @@ class Payment(models.Model):
     is_replacement = models.BooleanField(default=False, db_default=False)  # another payment, with the nonce of that one
     named_fees = models.JSONField(null=True)  # those of the request that its message was made for
 
-    visit = models.UUIDField(null=True)  # the HTTP request that waits for it or has closed it; see `wallets.visits`
     asked_at = models.DateTimeField(db_default=Now())  # the time of the latest request
     settled_refusal = models.JSONField(null=True)  # the error body, until a retry reopens the payment
     is_refusal_final = models.BooleanField(default=False, db_default=False)  # whether no retry can reopen it
-    is_closed = models.BooleanField(default=False)  # whether an equal request is a new payment
+    is_closed = models.BooleanField(default=False)  # whether a request without key and nonce can't continue it
 
     approval_id = models.UUIDField(default=uuid.uuid4)  # a replacement with higher fees has that of its original
     approval_fee = models.DecimalField(max_digits=160, decimal_places=0, default=0)  # the highest fee, in wei

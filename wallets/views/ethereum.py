@@ -15,7 +15,6 @@ from keys.views.base import UserView, preference_in
 from vertex.door import waiting_places
 from vertex.errors import NO_CHAIN_ID, ApiError, with_err_type
 from vertex.http import parse_strictly
-from vertex.link import LINK, Link
 from vertex.openapi import IDEMPOTENCY_KEY
 from wallets import json_rpc
 from wallets.ethereum.chain import ChainClient
@@ -23,7 +22,6 @@ from wallets.ethereum.methods import Methods
 from wallets.ethereum.payments.finding import Payer
 from wallets.signing import Asker
 from wallets.views.authentication import WalletAuthentication
-from wallets.visits import Visit
 
 _CHAIN_ID = "[1-9][0-9]{0,17}"
 _CALL = {
@@ -95,13 +93,9 @@ class JsonRpcView(UserView):
         asker = Asker(user_in(request), principal.token_id or "", principal.time)
         key = request.META.get("HTTP_IDEMPOTENCY_KEY")
         paying = asker if key is None else asker.outlasting(preference_in(request).wait)
-        payer = Payer(paying, Visit(request.META.get(LINK) or Link()), key)
-        methods = Methods(ChainClient(int(chain_id), asker), payer, geth=self.geth)
+        methods = Methods(ChainClient(int(chain_id), asker), Payer(paying, key), geth=self.geth)
         with waiting_places.take(principal.actor):
-            try:
-                return _response(json_rpc.answer(self._body, methods.call))
-            finally:
-                payer.leave()
+            return _response(json_rpc.answer(self._body, methods.call))
 
     @cached_property
     def _body(self) -> Any:

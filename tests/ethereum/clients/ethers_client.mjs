@@ -7,13 +7,14 @@ const signer = await provider.getSigner(ADDRESS);
 const token = new Contract(TOKEN, ["function transfer(address, uint256)"], signer);
 
 const actions = {
-  // Three equal payments, which ethers sends as one array. Returns the number of payments in each request.
+  // Three payments of three times the amount in all, which ethers sends as one array.
+  // Returns the number of payments in each request.
   async batch(amount) {
     const requests = [];
     await provider.on("debug", ({ action, payload }) => {
       if (action === "sendRpcPayload") requests.push([payload].flat());
     });
-    const payments = await Promise.all([1, 2, 3].map(() => token.transfer(RECIPIENT, amount)));
+    const payments = await Promise.all([-1n, 0n, 1n].map((more) => token.transfer(RECIPIENT, BigInt(amount) + more)));
     await Promise.all(payments.map((payment) => payment.wait()));
     return requests.map((calls) => calls.filter((call) => call.method === "eth_sendTransaction").length).filter(Boolean);
   },

@@ -6,31 +6,27 @@ that it can't pay under this key after its caller has moved it to another. Ident
 labels (JSON-RPC id and fees), and then by their order. An item that adds a payment's nonce is that payment's speed-up,
 and never makes room for a new identical payment.
 
-Without an Idempotency-Key or nonce, a request continues the oldest open one with the same user, chain, sender,
-recipient, value and data. A request stays open after an error or a disconnect. It closes when it returns a hash or
-`not_paid`, or an hour after both the use of its nonce and its last retry. An unpaid one stays open until that outcome
-is final.
+A bare request, which has neither an Idempotency-Key nor a nonce, can't be told from its retry, because a response can
+be lost after it was sent. So it continues the payment with the same user, chain, sender, recipient, value and data.
+Only one request gets that payment's hash, which closes it. The others are refused, so that no caller takes one payment
+for two. An identical bare request is a new payment once workers no longer watch the earlier one, or that has finally
+paid nothing.
 """
 
-import time
 from collections import Counter, defaultdict
 from dataclasses import replace
 from itertools import count
 from typing import Any
 from uuid import UUID
 
-import structlog
-from django.db import connection, transaction
+from django.db import transaction
 from django.db.models import F, Q, QuerySet
 from django.db.models.functions import Now
 
 from keys.calls.call import check_idempotency_key
 from mpc.hashing import TH
 from vertex.error_codes import ErrorCode
-from vertex.errors import ApiError
-from vertex.link import LinkState
 from vertex.locks import queued
-from vertex.outages import despite_outages
 from wallets.ethereum.params import TransactionRequest
 from wallets.ethereum.payments import queries
 from wallets.ethereum.refusals import UNMATCHED, key_reused
@@ -38,66 +34,47 @@ from wallets.json_rpc import Place
 from wallets.models import Payment
 from wallets.signing import Asker
 from wallets.steps import Steps
-from wallets.visits import BEAT, Visit
 
-log = structlog.get_logger(__name__)
 _NOT_ACCEPTED = {"settled_refusal": key_reused("was used for another payment").body, "is_refusal_final": True}
+_UNPAID = (Payment.Outcome.REVERTED, Payment.Outcome.CANCELLED, Payment.Outcome.REPLACED)
 
 
 class Payer:
-    """The payments of one HTTP request. No other request continues them until `leave`, unless the client has gone."""
+    """The payments of one HTTP request."""
 
-    def __init__(self, asker: Asker, visit: Visit, idempotency_key: str | None) -> None:
-        self.asker, self._visit, self._key = asker, visit, idempotency_key
+    def __init__(self, asker: Asker, idempotency_key: str | None) -> None:
+        self.asker, self._key = asker, idempotency_key
         self._requests: dict[int, TransactionRequest] = {}
         self._labels: dict[int, str] = {}
         self._keyed: dict[int, Payment] | None = None
         self.guessed: set[UUID] = set()  # identical payments that only their order has matched with items
-        self._attended: list[UUID] = []
-        self._answered: list[UUID] = []
 
     def find(self, request: TransactionRequest, place: Place) -> Steps[Payment]:
         """Return the payment that a request continues, or a new one. Raise ApiError if that can't be decided."""
         check_idempotency_key(self._key)
-        if self._key is None and request.nonce is None:
-            return self._attend(request)
+        if self.is_bare(request):
+            return self._for_bare(request)
         at = place.position or 0
         self._requests[at], self._labels[at] = request, TH("item", repr([place.id, request.named_fees]).encode()).hex()
         yield  # so that the batch's other payments are known
         own = self._without_key(request) if self._key is None else self._with_key(self._key, at)
         found = own if request.nonce is None or own.is_fixed else self._fixed_with_nonce(request) or own
         for payment in {own, found}:
-            self._continue(Payment.objects.filter(id=payment.id))
+            self._continue(payment)
         return found
 
     def has_other_key(self, payment: Payment) -> bool:
         """Return whether only a nonce that the vertex has chosen ties this request's Idempotency-Key to a payment."""
         return not payment.names_nonce and self._key not in (None, payment.idempotency_key)
 
-    def record_answer(self, payment: Payment) -> None:
-        """Note that the client learns this payment's outcome. Raise ApiError if another request has continued it."""
-        if payment.id in self._attended:
-            if not Payment.objects.filter(id=payment.id, visit=self._visit.id).exists():
-                text = "an identical request took over this payment because this request appeared to have ended"
-                raise ApiError("not_ready", f"{text}. If you intended two payments, retry this request")
-            self._answered.append(payment.id)
+    def is_bare(self, request: TransactionRequest) -> bool:
+        """Return whether only its content identifies a request."""
+        return self._key is None and request.nonce is None
 
-    def leave(self) -> None:
-        """Have the payments closed whose outcomes reach the client, and the others opened. The view calls this last."""
-        if self._visit.has_begun:
-            self._visit.link.after_answer(self._end_visit)
-
-    def _end_visit(self) -> None:
-        """Close payments only after the answer was sent, so that a death in between leaves them open."""
-        closed = self._answered if self._visit.link.state is LinkState.ANSWERED else []
-        own = Payment.objects.filter(id__in=self._attended, visit=self._visit.id)
-        try:
-            despite_outages(lambda: own.filter(id__in=closed).update(is_closed=True))
-            own.filter(id__in=set(self._attended) - set(closed)).update(visit=None)
-        except Exception as error:
-            log.exception("payments_left_open", payments=list(map(str, closed)), error=type(error).__name__)
-        finally:
-            self._visit.end()
+    def claim_answer(self, request: TransactionRequest, payment: Payment) -> bool:
+        """Return whether this request may report its payment's outcome. Of the bare ones, only the first may."""
+        open_row = Payment.objects.filter(id=payment.id, is_closed=False)
+        return not self.is_bare(request) or bool(open_row.update(is_closed=True))
 
     def _equal(self, request: TransactionRequest) -> QuerySet[Payment]:
         return Payment.objects.filter(user=self.asker.user, fingerprint=request.fingerprint)
@@ -171,54 +148,20 @@ class Payer:
         equal = Payment.objects.filter(user=self.asker.user, fingerprint__in=marks, nonce=request.nonce)
         return next((payment for payment in equal.order_by("-began_at") if payment.is_fixed), None)
 
-    def _attend(self, request: TransactionRequest) -> Payment:
-        self._visit.begin()
-        payment = self._oldest_open(request) or _create(self.asker, request, visit=self._visit.id)
-        self._attended.append(payment.id)
-        # From now on a repetition finds the row. One that came earlier has made a payment of its own.
-        self._visit.link.catch_up()
-        if self._visit.link.state is LinkState.GONE:
-            raise ApiError("not_ready", "the client has disconnected")
-        return payment
+    def _for_bare(self, request: TransactionRequest) -> Payment:
+        """Return the payment that a bare request may be retrying, or a new one. It may be closed."""
+        is_over = Q(due_at=None) | Q(is_final=True, outcome__in=_UNPAID)
+        earlier = self._equal(request).filter(Q(is_closed=False) | ~is_over, idempotency_key=None)
+        with queued("account", request.chain, request.sender), transaction.atomic():
+            queries.lock_account(request.chain, request.sender)
+            found = earlier.order_by(F("began_at").desc(nulls_last=True)).first()
+            if found is None:
+                return _create(self.asker, request)
+            self._continue(found)
+            return found
 
-    def _oldest_open(self, request: TransactionRequest) -> Payment | None:
-        """Continue the oldest open payment. Return None once it is proven that all equal ones have waiting clients.
-
-        Those with a nonce come first, because they are made even without a repetition.
-        """
-        unclosed = self._equal(request).filter(is_closed=False, idempotency_key=None).exclude(id__in=self._attended)
-        unproven: dict[UUID, UUID | None] = {}
-        while True:
-            visits = dict(unclosed.order_by(F("nonce").asc(nulls_last=True), "created_at").values_list("id", "visit"))
-            ended = Payment.objects.filter(id__in=unproven.keys() - visits.keys(), is_closed=True)
-            answered = set(ended.values_list("id", "visit"))  # their clients have waited until the end
-            if unproven and not (
-                unproven := {payment_id: at for payment_id, at in unproven.items() if (payment_id, at) not in answered}
-            ):
-                return None
-            # All must be proven for one moment. A client that was waiting earlier may since have got an error, repeated
-            # its request, and taken this caller's payment instead of its own.
-            if not unproven or not unproven.items() <= visits.items():
-                unproven = visits
-                self._visit.forget_proofs()
-            presence = self._visit.presence_of(list({visit for visit in unproven.values() if visit is not None}))
-            unproven = {
-                payment_id: at for payment_id, at in unproven.items() if at is None or presence[at] != "waiting"
-            }
-            if not unproven:
-                return None
-            for payment_id, visit in unproven.items():
-                is_open = visit is None or presence[visit] == "gone"
-                if is_open and self._continue(unclosed.filter(id=payment_id, visit=visit), visit=self._visit.id):
-                    return Payment.objects.get(id=payment_id)
-            if self.asker.left < 2 * BEAT:
-                text = "nothing was signed because an identical request is still in progress: retry this one unchanged"
-                raise ApiError("not_ready", text)
-            connection.close()
-            time.sleep(BEAT)
-
-    def _continue(self, rows: QuerySet[Payment], **fields: Any) -> bool:
-        return bool(rows.update(token=self.asker.token, asked_at=Now(), **fields))
+    def _continue(self, payment: Payment) -> None:
+        Payment.objects.filter(id=payment.id).update(token=self.asker.token, asked_at=Now())
 
 
 def _create(asker: Asker, request: TransactionRequest, **fields: Any) -> Payment:

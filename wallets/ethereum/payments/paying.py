@@ -29,6 +29,8 @@ def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, place: Pl
     chain.asker.check_time()
     signer_of(chain.asker.user, request.sender)
     payment = yield from payer.find(request, place)
+    if payment.is_closed and payer.is_bare(request):
+        raise settlement.duplicate_of(payment)
     until = time.monotonic() + chain.asker.left_to_sign
     try:
         settlement.reopen(payment)
@@ -44,9 +46,10 @@ def pay(chain: ChainClient, payer: Payer, request: TransactionRequest, place: Pl
         stored = despite_outages(partial(settlement.settle, payment, error, in_batch=in_batch), until=until)
         response = settlement.error_for(stored, as_api_error(error), is_guess=payment.id in payer.guessed)
         if response.err_type == "not_paid":
-            payer.record_answer(payment)
+            payer.claim_answer(request, payment)
         raise response from None
-    despite_outages(lambda: payer.record_answer(payment))
+    if not despite_outages(partial(payer.claim_answer, request, payment)):
+        raise settlement.duplicate_of(Payment.objects.get(id=payment.id))
     return found
 
 

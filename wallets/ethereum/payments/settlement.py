@@ -88,6 +88,22 @@ class OtherKey(ApiError):
     """The reason against a new Idempotency-Key that may mean an earlier payment's speed-up, or a further payment."""
 
 
+def duplicate_of(payment: Payment) -> ApiError:
+    """Return the response to a bare request whose payment has answered an earlier one."""
+    same = [row for row in versions_of(payment).rows if row.signed and pays_the_same(row.unsigned, payment.unsigned)]
+    is_paid = payment.outcome == Payment.Outcome.PAID
+    sent = payment.mined_hash if is_paid or not same else same[-1].hash
+    known = {"transaction_hash": sent, "state": payment.outcome, "mined_hash": payment.mined_hash}
+    facts = {"payment_id": str(payment.id), "nonce": payment.nonce, "advice": "check"}
+    text = (
+        f"an identical payment was already sent as transaction {sent}, so this request paid nothing more. If it was a "
+        "retry, use that hash. To make a second, identical payment, give it an Idempotency-Key or a nonce"
+    )
+    cause = ApiError("executor_result", text)
+    facts |= {name: value for name, value in known.items() if value}
+    return PaymentError(cause.err_type, text, facts, cause, code=ErrorCode.DUPLICATE_PAYMENT)
+
+
 def error_for(payment: Payment, cause: ApiError, *, is_guess: bool = False) -> ApiError:
     """Return the response for a settled payment. Its row chooses the advice, and `cause` gives the reason."""
     if is_guess and (payment.is_refusal_final or payment.used_at):  # the advice to pay again may be for its twin

@@ -132,17 +132,15 @@ def _record_use(chain: ChainClient, payment: Payment, now: datetime) -> Steps[No
             payment.refresh_from_db()
         stays_unknown = not payment.outcome and finality.covers(payment, now)
         has_ended = payment.is_final or stays_unknown or age >= LONGEST_WATCH
-    # An unpaid request stays open until the end, because its repetition would otherwise be a second payment.
-    if age >= CLOSES_AFTER and (has_ended or (payment.outcome == Payment.Outcome.PAID and not payment.is_closed)):
-        _close(payment, now, ends_watch=has_ended)
+    if age >= CLOSES_AFTER and has_ended:
+        _close(payment, now)
 
 
-def _close(payment: Payment, now: datetime, *, ends_watch: bool) -> None:
-    """Let an equal request be a new payment, if requests for this one have long ceased."""
+def _close(payment: Payment, now: datetime) -> None:
+    """End the watch, which lets an identical request be a new payment, if requests for this one have long ceased."""
     quiet = {"used_at__lte": now - CLOSES_AFTER, "asked_at__lte": now - CLOSES_AFTER, "operation": None}
     with nonces.locked(payment) as stored:
-        due_at = None if ends_watch else stored.due_at
-        if Payment.objects.filter(id=stored.id, **quiet).update(is_closed=True, due_at=due_at, decisions={}):
+        if Payment.objects.filter(id=stored.id, **quiet).update(is_closed=True, due_at=None, decisions={}):
             approvals.withdraw(stored)
 
 
