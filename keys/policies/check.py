@@ -6,7 +6,7 @@ checks apply to it. A peer's call also needs the grant `callers`, which is check
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Any, NamedTuple
@@ -28,6 +28,7 @@ from keys.policies.request import Action, GuardedCall
 from keys.policies.rule_kind import SharedReason
 from keys.policies.signed_by import SignedBy, mark_unsigned, with_signers
 from keys.sessions.faults import AWAITS_OPERATORS, ExplainedRefusal
+from mpc.identity import decode_keygen_id, encode_keygen_id
 from vertex.error_codes import ErrorCode
 
 _BESIDE_CALL = ("asker", "request_signatures", "signed_by")  # a stored permit has these outside `asked`
@@ -287,6 +288,23 @@ def explain(*, share: KeyShare, action: Action, fields: Mapping[str, Any]) -> li
     return [(binding.policy, binding.rule, _reason_now(call, binding)) for binding in _bindings(share)]
 
 
+def awaited_approval(*, share: KeyShare, action: Action, fields: Mapping[str, Any]) -> str | None:
+    """Return why a reshare would wait for operators whatever its rules say, or None. Operators are not asked.
+
+    `fields` are the unvalidated body of the request. If they describe no quorum, no approval covers it.
+    """
+    if not _needs_operators(GuardedCall.from_fields(share, action, fields)):
+        return None
+    with suppress(KeyError, TypeError, ValueError, NotApproved):
+        parties = {decode_keygen_id(str(text)) for text in fields["keygen_ids"]}
+        role = fields.get("role", "existing")
+        parties |= {bytes(share.identity.public)} if role == "existing" else set()
+        quorum = {"keygen_ids": list(map(encode_keygen_id, sorted(parties))), "new_threshold": fields["new_threshold"]}
+        approvals.find_approval(GuardedCall.from_fields(share, action, {"key_id": share.id, "role": role, **quorum}))
+        return None
+    return "two operators must approve the new quorum, unless the key has policies that all list reshare in `allows`"
+
+
 def refusal_now(share: KeyShare, action: Action, fields: Mapping[str, Any], *, asker: str = "") -> str:
     """Return the reason why a built-in rule would refuse this call because of its fields or the time, or empty text."""
     call = GuardedCall.from_fields(share, action, fields, asker=asker)
@@ -432,18 +450,16 @@ def _reason_now(call: GuardedCall, binding: Binding) -> str | None:
 
     Nothing is counted or used up.
     """
-    policy, rule, _ = binding
+    rule = binding.rule
     try:
         if (reason := _refusal(call, binding)) is not None:
             return str(reason)
-        if call.action == "reshare" and call.action not in policy.allows:
-            return f"two operators must approve, because policy {policy.name} doesn't list reshare in `allows`"
         if rule.kind == Rule.EXTERNAL:
             ask_server(rule, call, dry_run=True)
             return None
         for usage in _usages(call, [binding]):
             counts.check_limits([usage], Planned())
-            if isinstance(usage.claim, Approval) and not _is_approved(usage):
+            if isinstance(usage.claim, Approval) and not _needs_operators(call) and not _is_approved(usage):
                 approvals.find_approval(call, rule)
     except (LimitExceeded, NotApproved, NoServerApproval) as refused:
         return str(refused)

@@ -16,7 +16,7 @@ from keys.chains.table import is_recognised, read_request
 from keys.effects import stored_effects
 from keys.models import KeyShare, Policy, Rule, Scheme
 from keys.policies import attaching, editing, received_rules, schedules
-from keys.policies.check import explain
+from keys.policies.check import awaited_approval, explain
 from keys.selectors import fields_of
 from keys.serializers.policies import (
     BuiltInRuleSerializer,
@@ -283,7 +283,10 @@ class Evaluate(ApiView):
             for policy, rule, reason in found
         ]
         described = _described(share, asked, principal_in(request).kind == "user") if fields["action"] == "sign" else {}
-        return Response({"passes": all(result["passes"] for result in results), "verdicts": results} | described)
+        answer = {"passes": all(result["passes"] for result in results), "verdicts": results}
+        if awaited := awaited_approval(share=share, action=fields["action"], fields=asked):
+            answer |= {"passes": False, "awaited_approval": awaited}
+        return Response(answer | described)
 
 
 def _serializer_of(share: KeyShare, asked: dict[str, Any]) -> type[Serializer[Any]]:

@@ -13,6 +13,7 @@ from reshare.models import Reshare
 from reshare.services.approve_reshare import approve_reshare
 from tests.api import error_of
 from tests.audit.console import client_of
+from tests.keys.policed import bind, rule
 from tests.life import Killed
 from tests.reshare.console import submit_decision
 from tests.reshare.requests import (
@@ -74,6 +75,11 @@ def policy(**grants):
     return Policy.objects.create(name=f"policy {Policy.objects.count()}", **grants)
 
 
+def evaluate(users, party, request):
+    body = {"key_id": str(party.key_id), "action": "reshare", "request": request}
+    return users[party.name].call("POST /policies/evaluate", body).json()
+
+
 ALLOWS, CONFIRMS = {"allows": ["reshare"]}, {"confirms_deletion": True}
 # The grants of the key's policy and of its user's default policy, and whether operators must approve.
 POLICIES = {
@@ -90,10 +96,12 @@ POLICIES = {
 
 
 @pytest.mark.parametrize(("own", "default", "needs_approval"), POLICIES.values(), ids=POLICIES)
-def test_operators_approve_unless_every_policy_allows_reshares(vertex, parties, quorum, own, default, needs_approval):
-    a = parties[0]
+def test_operators_approve_unless_every_policy_allows_reshares(vertex, users, quorum, own, default, needs_approval):
+    a = quorum[0]
     KeyShare.objects.filter(id=a.key_id).update(policy=None if own is None else policy(**own))
     ApiUser.objects.filter(id=a.user.id).update(default_policy=None if default is None else policy(**default))
+    evaluated = evaluate(users, a, {})
+    assert (evaluated["passes"], "awaited_approval" in evaluated) == (not needs_approval, needs_approval)
     if not needs_approval:
         assert (ask(vertex, a, quorum).state, states()) == ("waiting", [])
         return
@@ -101,6 +109,22 @@ def test_operators_approve_unless_every_policy_allows_reshares(vertex, parties, 
     assert (error.err_type, error.decision_id) == ("policy_validation_failed", Decision.objects.get().id)
     assert "new room" in error.message
     assert not Reshare.objects.exists()
+
+
+def test_dry_run_passes_for_the_quorum_that_operators_have_approved(users, quorum):
+    a = quorum[0]
+    bind(a.share, rule("operator_approval", actions=["reshare"]))
+    assert (evaluate(users, a, new_quorum(quorum))["passes"], states()) == (False, [])
+    approve(a, quorum)
+    requests = {
+        "approved": (new_quorum(quorum[::-1]), True),
+        "without its own id": (new_quorum(quorum[1:]), True),
+        "departing": (new_quorum(quorum[1:]) | {"role": "departing"}, False),
+        "another threshold": (new_quorum(quorum, 3), False),
+        "no keygen ids": ({"keygen_ids": [5], "new_threshold": 2}, False),
+    }
+    for case, (request, passes) in requests.items():
+        assert evaluate(users, a, request)["passes"] == passes, case
 
 
 def test_leaver_needs_the_approval_too(vertex, parties):

@@ -78,7 +78,7 @@ class Verdict:
 
 @dataclass(frozen=True)
 class Evaluation:
-    """The results of all rules for a call. `passes` is True if the call passes every rule.
+    """The results of all rules for a call. `passes` is True if it passes them, and has no `awaited_approval`.
 
     A chain's message also has `effects`, a `sentence` and `warnings`, or else the reason why it is `unreadable`.
     `EffectAnswer` in docs/openapi.json lists the kinds and fields of effects."""
@@ -89,6 +89,7 @@ class Evaluation:
     sentence: str | None = None
     warnings: tuple[str, ...] | None = None
     unreadable: str | None = None
+    awaited_approval: str | None = None  # why operators must first approve a reshare
 
 
 @dataclass(frozen=True)
