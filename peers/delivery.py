@@ -46,9 +46,10 @@ def _handle(received: ReceivedLetter) -> None:
             erasures.receive(received, content)
         case Parties(cursor=erasures.CURSOR):
             erasures.record_answer(peer, content)
+        case WhichParties() if content.ledger:
+            ledger.answer(received, content)
         case WhichParties():
             parties.answer_question(received, content)
-            ledger.answer(received, content)
         case LedgerEvidence():
             ledger.compare(received, content)
         case Parties():

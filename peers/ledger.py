@@ -9,10 +9,10 @@ because no digest reveals a receipt that is stored but not applied. That also sy
 joined twice, which a reshare couldn't do without risking a deadlock.
 """
 
-import math
 import time
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import asdict, dataclass, field
 from datetime import timedelta
 from typing import Any
@@ -21,18 +21,19 @@ from uuid import UUID, uuid4
 import msgspec
 from celery import shared_task
 from django.conf import settings
-from django.db.models import F, Q, QuerySet
+from django.db.models import F, QuerySet
 from django.db.models.functions import Least, Now
 
 from audit.holdings import standing, take_due
 from audit.models import Holding, Kit
-from keys.models import KeyShare, ProtocolSession
+from keys.models import KeyShare
 from keys.shares.generations import present_share
+from peers import ledger_pacing
 from peers.letters.kinds import MAX_LISTED, MAX_POSSESSION, LedgerEvidence, WhichParties
 from peers.letters.opening import ReceivedLetter
 from peers.letters.sending import send_if_possible
 from peers.models import Peer
-from peers.parties.exchange import question_for
+from peers.parties.exchange import answer_question, question_for
 from peers.parties.statements import held_by
 from peers.queries import holders_of
 from reshare.engine.losses import wake_lost
@@ -47,8 +48,7 @@ from vertex.liveness import reconciled
 from vertex.scheduling import claim_due
 
 _AT_ONCE = 40  # holdings of one sweep
-_MANY, _REST, _LONGEST_REST = 10, 9, 120.0  # generations, a factor and seconds: see `backlog_task`
-_BEHIND = 4  # sessions with news, from which the comparisons of peers are ignored
+_MANY = 10  # generations that make a backlog
 _LAST_TURN = 3  # a leaver asks for the receipts, gets them, and sends its DELETED
 _LETTER_BYTES = 650_000  # of JSON, which the letter's signature encodes once more
 _LEFT_TO_ROOM = timedelta(minutes=10)  # how long a reshare counts as new
@@ -57,13 +57,13 @@ _A_MINUTE = 20_000  # the work for one peer: 1 for a signature, and 10 for a dig
 
 def sweep(*, has_peers: bool = True) -> None:
     """Have a worker check the holdings and kits that are due. Kits stay due until there is a peer."""
-    if redis_commands.send(("EXISTS", _resting()))[0]:
+    if ledger_pacing.is_resting():
         return
     holdings = take_due(_AT_ONCE, later=_being_reshared())
     due = sorted({*holdings, *(_take_due_kits(_AT_ONCE) if has_peers else ())})
     generations = [(str(key_id), gid.hex()) for key_id, gid in due]
     if len(generations) >= _MANY:
-        _rest(_LONGEST_REST)  # in case the task is lost
+        ledger_pacing.begin_work()
         enqueue(backlog_task, generations)
     elif generations:
         enqueue(ledger_task, generations)
@@ -76,26 +76,8 @@ def backlog_task(generations: list[tuple[str, str]]) -> None:
     When a large move's deadline passes, all its holdings fall due. Comparing them at full speed would keep slow workers
     from the proofs that end them.
     """
-    began = time.monotonic()
-    try:
-        ledger_task(generations)
-    finally:
-        _rest(min(_REST * (time.monotonic() - began), _LONGEST_REST))
-
-
-def _resting() -> str:
-    return f"{settings.VERTEX_NAME}:ledger:resting"
-
-
-def _rest(seconds: float) -> None:
-    redis_commands.send(("SET", _resting(), 1, "PX", math.ceil(1000 * seconds)))
-
-
-def _are_workers_behind() -> bool:
-    """Return whether several rooms have news that no worker has handled yet."""
-    unhandled = Q(woken=True) | Q(lease_until__gt=Now())
-    with_news = ProtocolSession.objects.filter(unhandled, finished_at=None, state="settling", poll_at=None)
-    return with_news[:_BEHIND].count() == _BEHIND
+    with ledger_pacing.followed_by_rest():
+        _send_digests(generations)
 
 
 def _being_reshared() -> QuerySet[Reshare, Any]:
@@ -124,6 +106,13 @@ def _take_due_kits(limit: int) -> list[tuple[UUID, bytes]]:
 
 @shared_task(name="peers.ledger")
 def ledger_task(generations: list[tuple[str, str]]) -> None:
+    """Compare a few generations, unless the workers have no time for that. A later sweep then does it."""
+    with ledger_pacing.turn() as has_turn:
+        if has_turn:
+            _send_digests(generations)
+
+
+def _send_digests(generations: list[tuple[str, str]]) -> None:
     """Send the digests of these keys' generations to their holders. Ask all peers about parties without a name.
 
     First apply the evidence that this vertex has stored already, because no peer would send that again.
@@ -178,11 +167,12 @@ def _name_holders(account: GenerationEvidence, holders: Mapping[bytes, str | Non
 
 
 def answer(received: ReceivedLetter, letter: WhichParties) -> None:
-    """Handle the letter with which a peer begins an exchange. A mere comparison can wait for the peer's next letter."""
-    if letter.ledger and not (letter.possession or letter.without_room) and _are_workers_behind():
-        return
-    first = LedgerEvidence(0, letter.ledger, drill_days=letter.drill_days, attempts=letter.attempts)
-    compare(received, first, letter.possession, letter.without_room)
+    """Handle the letter with which a peer begins an exchange. One that has lost a room never waits for a turn."""
+    with nullcontext(True) if letter.without_room else ledger_pacing.turn() as has_turn:
+        if has_turn:
+            answer_question(received, letter)
+            first = LedgerEvidence(0, letter.ledger, drill_days=letter.drill_days, attempts=letter.attempts)
+            compare(received, first, letter.possession, letter.without_room)
 
 
 def compare(

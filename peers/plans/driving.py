@@ -187,12 +187,14 @@ def ask(state: PlanState) -> None:
     closing, now = is_closing(state), state.now.timestamp()
     pause = pause_of(state, QUICK * size_load(state) if closing else _question_interval(state))
     failures = sum(key.row.attempts for key in state.in_stage("idle"))
+    # Each vertex leaves out the failed keys of a stopped plan by itself. A question for each would cost six steps.
+    urgent_left_out = left_out if state.plan.stop is None else {}
     state.asks_everywhere = relay_choice.is_in_doubt(state)
     for vertex in state.others:
         heard = state.heard[vertex]
         opens = heard.stage == "checked" and _all_checked(state)
         is_open = opens or heard.stage not in ("unknown", "checked")
-        news = [state.plan.turn, state.plan.absent, is_open, left_out, closing, failures, is_queued(state)]
+        news = [state.plan.turn, state.plan.absent, is_open, urgent_left_out, closing, failures, is_queued(state)]
         asked = TH("ask", msgspec.json.encode(news)).hex()[:16]
         # A second question about a large plan would block another of the peer's threads until the first is answered.
         is_working = size_load(state) > 1 and heard.at <= heard.asked_at

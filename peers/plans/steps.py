@@ -137,7 +137,8 @@ def _pause(state: PlanState) -> float:
         return pacing.ASKS_WITHIN + pacing.FIRST_PAUSE * sweep  # the driver's next question comes just before
     if (load := driving.batch_load(state)) > 1:  # the batch's end wakes the driver, whose letters wake the others
         return driving.pause_of(state, load * sweep)
-    if state.drives and (in_flight or driving.is_closing(state)):
+    may_start_more = in_flight and state.plan.stop is None
+    if state.drives and (may_start_more or driving.is_closing(state)):
         return driving.pause_of(state, driving.QUICK * max(min(in_flight, pacing.BATCH), driving.size_load(state)))
     return driving.pause_of(state, sweep * driving.size_load(state))
 

@@ -185,14 +185,14 @@ def test_several_plans_are_compared_with_one(cluster):
 
 
 def test_move_on_throttled_workers_is_compared_with_moves_at_full_speed(cluster):
-    with patch.multiple(throttled, KEYS=1, PERIOD=0.2, RUNNING=0.05), patch.object(service, "idle_load", dict):
+    with patch.multiple(throttled, KEYS=1, CORES=0.25), patch.object(service, "idle_load", dict):
         runs, cpu = throttled.measure(cluster)
     assert runs.value >= 1
     assert 0 < cpu.more["min"] <= cpu.value <= cpu.more["max"]
 
 
 def test_move_cleans_up_after_its_deadline(cluster):
-    with patch.multiple(deadline, KEYS=2, POLL=0.5), patch.multiple(throttled, PERIOD=0.2, RUNNING=0.05):
+    with patch.multiple(deadline, KEYS=2, POLL=0.5), patch.multiple(throttled, CORES=0.25):
         [figure] = deadline.measure(cluster)
     assert (figure.more["keys"], figure.more["cpu seconds per key"] > 0) == (2, True)
 

@@ -156,6 +156,24 @@ def test_queued_plan_rests_for_minutes_at_the_other_vertices(scene, clock):
     assert [name for name, _ in scene.sent] == ["b"], "the driver's `End` may have been lost"
 
 
+def test_failed_key_of_a_stopped_plan_causes_no_question(scene, settings, monkeypatch, clock):
+    settings.VERTEX_MOVE_CONCURRENCY, settings.VERTEX_PEER_TIMEOUT = 3, 60.0
+    monkeypatch.setattr(pacing, "BATCH", 3)
+    plan, read = approved(scene, 3), queries.keys_with_attempts
+    reshares = ["aborted", "voting", "voting"]
+
+    def with_reshares(plan_id):
+        return [(row, seen._replace(session="settling", reshare=reshares[row.index])) for row, seen in read(plan_id)]
+
+    monkeypatch.setattr(queries, "keys_with_attempts", with_reshares)
+    Plan.objects.update(deadline=clock.now())
+    assert scene.step(plan).stop.cause.code == "late"
+    scene.sent.clear()
+    reshares[1] = "aborted"
+    assert [key.stage for key in scene.step(plan).keys] == ["left_out", "left_out", "stored"]
+    assert scene.sent == []
+
+
 def test_large_plans_are_checked_one_after_another(scene, monkeypatch):
     for name in "content.MAX_KEYS", "pacing.MAX_KEYS", "pacing.CHECKED_TOGETHER":
         monkeypatch.setattr(f"peers.plans.{name}", 1)

@@ -13,7 +13,7 @@ from audit.models import Deletion, Holding
 from keys.models import ProtocolSession
 from keys.receipts import receipts
 from keys.shares.identities import identity_open
-from peers import ledger
+from peers import ledger, ledger_pacing
 from peers.letters.kinds import LedgerEvidence, WhichParties
 from peers.models import Peer
 from reshare.ledger.entries import accounts_of
@@ -106,22 +106,34 @@ def test_letters_reveal_nothing_to_an_outsider_and_no_open_reshare_to_an_older_r
     assert answers_to("b") == []
 
 
-def test_comparison_is_ignored_while_workers_are_behind_with_their_rooms(sites, monkeypatch):
-    monkeypatch.setattr(ledger, "_BEHIND", 1)
+@pytest.mark.parametrize(
+    ("is_behind", "has_lost_room", "handled"),
+    [(False, False, [True, True, True]), (True, False, [True, False, False]), (True, True, [True, True, True])],
+    ids=["workers keep up", "workers are behind", "the peer has lost its room"],
+)
+def test_comparisons_take_turns_while_workers_are_behind(sites, monkeypatch, is_behind, has_lost_room, handled):
     sites.generate("ab")
-    gid = sites.at("a").share.gid.hex()
+    share = sites.at("a").share
+    gid = share.gid.hex()
     sites.deal("ab")
     sites.become("a")
-    for is_behind, without_room, is_answered in ((True, [], False), (True, [gid], True), (False, [], True)):
-        ProtocolSession.objects.filter(kind="reshare").update(woken=is_behind, poll_at=None)
-        received = Mock(peer=Peer.objects.get(name="b"))
-        ledger.answer(received, WhichParties(uuid4(), {}, ledger={gid: "other"}, without_room=without_room))
-        assert received.answer.called == is_answered
+    monkeypatch.setattr(ledger_pacing, "BEHIND", 1)
+    monkeypatch.setattr(ledger_pacing, "REST_FACTOR", 1e9)
+    monkeypatch.setattr(ledger_pacing, "_resting", lambda name=uuid4().hex: name)
+    monkeypatch.setattr(ledger, "answer_question", Mock())
+    monkeypatch.setattr(ledger, "send_if_possible", send := Mock())
+    ProtocolSession.objects.filter(kind="reshare").update(woken=is_behind, poll_at=None)
+    letter = WhichParties(uuid4(), {}, ledger={gid: "other"}, without_room=[gid] * has_lost_room)
+    letters = [Mock(peer=Peer.objects.get(name="b")) for _ in range(2)]
+    for received in letters:
+        ledger.answer(received, letter)
+    ledger.ledger_task([(str(share.identity_id), gid)])
+    assert [*(received.answer.called for received in letters), send.called] == handled
 
 
 def test_sweep_rests_while_a_backlog_is_compared(sites, monkeypatch):
     monkeypatch.setattr(ledger, "_MANY", 1)
-    monkeypatch.setattr(ledger, "_REST", 1e-9)
+    monkeypatch.setattr(ledger_pacing, "REST_FACTOR", 1e-9)
     sites.generate("ab")
     sites.back_up("a")
 

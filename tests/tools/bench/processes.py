@@ -44,3 +44,9 @@ def descendants() -> list[Process]:
     while more := {process.pid for process in processes if process.parent in found} - found:
         found |= more
     return [process for process in processes if process.parent in found]
+
+
+def cpu_seconds(pid: int) -> float:
+    """Return the CPU time of all threads of one process."""
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return sum(map(int, fields[11:13])) / _TICK

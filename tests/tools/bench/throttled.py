@@ -1,7 +1,8 @@
 """A move on workers that get at most a tenth of a core each, against the same move at full speed.
 
-Each worker is stopped for 0.9 s of each second, and they run one after the other. The same 2-of-3 ECDSA keys move
-there and back, at full speed before and after the throttled move. CPU time covers all processes, less their idle load.
+A worker is stopped whenever it has used up its CPU time, like a container with a CPU limit. The same 2-of-3 ECDSA keys
+move there and back, at full speed before and after the throttled move. CPU time covers all processes, less their idle
+load.
 """
 
 import re
@@ -16,14 +17,17 @@ import httpx
 
 from cluster.cluster import Cluster
 from cluster.peers import introduce
+from cluster.process import Child
 from cluster.steady import steadily
 from cluster.vertex import WORKER, Vertex
 from tests.tools.bench import bulk_moves, service
 from tests.tools.bench.figures import Figure, say
+from tests.tools.bench.processes import cpu_seconds
 
 PARTIES = 4
 KEYS = 50
-PERIOD, RUNNING = 1.0, 0.1  # seconds
+CORES = 0.1  # of each worker
+BURST, CHECK_EVERY = 0.1, 0.02  # the CPU seconds that an idle worker can save up, and the seconds between checks
 COUNTED_AFTER = 6.0  # seconds after which the workers have published their metrics
 RUNS_BAR, CPU_BAR = 1.2, 1.3
 _RUNS = re.compile(r'^vertex_phase_seconds_count\{kind="reshare",phase="compute"\} (\S+)', re.MULTILINE)
@@ -70,27 +74,38 @@ def _figures(first: Usage, slow: Usage, last: Usage, *, idle: float) -> Iterator
     yield Figure("throttled move, cpu ratio to full speed", statistics.mean(ratios), "", CPU_BAR, more)
 
 
+class _Quota:
+    """The CPU time that one worker may still use. It is measured, so other load on the host doesn't reduce it."""
+
+    def __init__(self, worker: Child) -> None:
+        self._worker, self._left = worker, 0.0
+        self._checked_at, self._used = time.monotonic(), cpu_seconds(worker.pid)
+
+    def enforce(self) -> None:
+        now, used = time.monotonic(), cpu_seconds(self._worker.pid)
+        self._left = min(BURST, self._left + CORES * (now - self._checked_at) - (used - self._used))
+        self._checked_at, self._used = now, used
+        self._worker.send(signal.SIGCONT if self._left > 0 else signal.SIGSTOP)
+
+
 @contextmanager
 def throttled(vertices: Sequence[Vertex]) -> Iterator[None]:
-    """Stop and continue the workers of these vertices in turns during the block."""
+    """Limit the worker of each of these vertices to `CORES` during the block."""
     workers = [vertex.children[WORKER] for vertex in vertices]
+    quotas = [_Quota(worker) for worker in workers]
 
-    def run_each_briefly() -> None:
-        """Only one runs at a time, so that each gets a whole core for its turn."""
-        for worker in workers:
-            worker.send(signal.SIGCONT)
-            time.sleep(RUNNING)
-            worker.send(signal.SIGSTOP)
-        time.sleep(max(0, PERIOD - RUNNING * len(workers)))
+    def enforce_quotas() -> None:
+        for quota in quotas:
+            quota.enforce()
 
     try:
-        for worker in workers:
-            worker.send(signal.SIGSTOP)
-        with steadily(run_each_briefly, pause=0.001):
+        with steadily(enforce_quotas, pause=CHECK_EVERY) as checks:
             yield
     finally:
         for worker in workers:
             worker.send(signal.SIGCONT)
+    if checks.errors:
+        raise checks.errors[0]
 
 
 def _usage(vertices: Sequence[Vertex]) -> Usage:
