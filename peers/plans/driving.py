@@ -209,6 +209,8 @@ def _question_interval(state: PlanState) -> float:
     """Return the fewest seconds before a question is repeated."""
     if is_queued(state):
         return pacing.queued_pause()
+    if state.plan.stop is not None:  # no attempt waits for the answers
+        return longest_pause()
     running = batch_load(state) if state.plan.slots else 1  # polling for progress shouldn't load an idle plan's keys
     return float(settings.VERTEX_PEER_TIMEOUT * max(running, size_load(state)))
 

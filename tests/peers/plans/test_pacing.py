@@ -157,7 +157,7 @@ def test_queued_plan_rests_for_minutes_at_the_other_vertices(scene, clock):
 
 
 def test_failed_key_of_a_stopped_plan_causes_no_question(scene, settings, monkeypatch, clock):
-    settings.VERTEX_MOVE_CONCURRENCY, settings.VERTEX_PEER_TIMEOUT = 3, 60.0
+    settings.VERTEX_MOVE_CONCURRENCY = 3
     monkeypatch.setattr(pacing, "BATCH", 3)
     plan, read = approved(scene, 3), queries.keys_with_attempts
     reshares = ["aborted", "voting", "voting"]
@@ -169,7 +169,7 @@ def test_failed_key_of_a_stopped_plan_causes_no_question(scene, settings, monkey
     Plan.objects.update(deadline=clock.now())
     assert scene.step(plan).stop.cause.code == "late"
     scene.sent.clear()
-    reshares[1] = "aborted"
+    reshares[1], clock.ahead = "aborted", 20
     assert [key.stage for key in scene.step(plan).keys] == ["left_out", "left_out", "stored"]
     assert scene.sent == []
 
