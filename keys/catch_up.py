@@ -30,6 +30,8 @@ class Job(StrEnum):
     PAYMENTS = "payments"
     #: Join those of these payments that are versions of one payment.
     SPEED_UPS = "speed-ups"
+    #: Add the sealed identity key to the journal records of shares that lack it.
+    IDENTITY_KEYS = "identity-keys"
 
 
 # These jobs also complete the rows that a vertex rebuilds from its journal after a database restore.

@@ -153,7 +153,7 @@ def _database() -> Iterator[Fault]:
         )
     if queries.changes_are_unarchived():
         yield Fault(
-            "database changes are not archived, so a disk failure would lose shares",
+            "database changes are not archived, so a restore would lose recent events and rules",
             "start the `backup` service, or read its log: docs/run/recovery.md",
         )
 

@@ -18,7 +18,7 @@ from psycopg.errors import DeadlockDetected, LockNotAvailable, QueryCanceled
 
 from audit import services as audit
 from audit.services.decisions import expire as expire_decisions
-from keys import retention
+from keys import catch_up, retention
 from keys.audit_head import request_head
 from keys.calls import sealed_secrets, worker_calls
 from keys.notifications.webhooks import sending as webhooks
@@ -82,7 +82,8 @@ def _request_reconciliation() -> None:
 
 
 def _request_recovery() -> None:
-    if recover_shares.recoverable_shares().exists() or has_absent_shares():
+    is_caught_up = catch_up.is_finished(catch_up.Job.IDENTITY_KEYS)
+    if not is_caught_up or recover_shares.recoverable_shares().exists() or has_absent_shares():
         enqueue(recover_task)
 
 

@@ -51,7 +51,8 @@ STEPS = (
     Step(
         "backups",
         "Keep the database's backups on another host",
-        "They are on this host now, so one disk failure would lose your shares.",
+        "They are on this host now, so one disk failure would lose your policies and event log. They can't save your "
+        "shares if the keystore is on that disk too: only other holders, share backups or a recovery kit can.",
         "docs/run/recovery.md#back-up-the-database",
         lambda: not is_on_this_host(queries.report_of_copies()),
     ),

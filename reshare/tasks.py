@@ -6,6 +6,7 @@ from celery import shared_task
 
 from keys.sessions.turns import run_protocol
 from keys.shares.absences import destroy_returned_keys
+from keys.shares.lost_rows import add_identity_keys
 from reshare.engine.executor import advance
 from reshare.engine.missing_shares import check_share
 from reshare.ledger.decisions import declare_stated
@@ -52,10 +53,11 @@ def declare_task() -> None:
 def recover_task() -> None:
     """Bring back the missing shares that the keystore has again, unless they had to be erased.
 
-    `listen` queues this while there are any.
+    `listen` queues this while there are any, and until the journal has the identity key of every share.
     """
     destroy_returned_keys()
     recover_missing()
+    add_identity_keys()
 
 
 @shared_task(name="reshare.reconcile")

@@ -87,7 +87,9 @@ def _page(policies: ReadOnlyAdmin, request: HttpRequest, holder: _Holder) -> Htt
     context = {"holder": holder, "back": back, "waiting": waiting_url(*about), "two": settings.VERTEX_TWO_PERSON}
     page = partial(render, request, policies, "attach", title=holder.heading, **context)
     if "policy" not in request.GET:
-        others = Policy.objects.exclude(pk=holder.present.pk) if holder.present else Policy.objects.all()
+        others = Policy.objects.all()
+        if holder.present and not holder.has_received_rules:  # otherwise attaching it again lets the key sign
+            others = others.exclude(pk=holder.present.pk)
         return page(**search(request, policies, others))
     chosen = None if request.GET["policy"] == _NO_POLICY else row_or_404(Policy.objects.all(), request.GET["policy"])
     form = _WaiverForm(request.POST if request.method == "POST" else None, waiver_sentence(chosen, holder.keys))

@@ -234,6 +234,8 @@ def _suspended_shares(section: Section, may_propose: bool) -> Iterator[Item]:
     for share in section.first(dated.order_by("created_at"), "suspended share"):
         title = "Let this share act again?" if share.suspended else "Attach the old quorum's rules?"
         detail = "It was restored and can't sign yet" if share.suspended else "It can't sign without them"
+        if share.has_lost_policy and not share.suspended:
+            title, detail = "Attach a policy to this key", "Its rules were lost with the database, so it can't sign"
         if share.is_missing:
             title, detail = "Recover or replace this missing share", "The keystore no longer has it"
         url = reverse("admin:keys_keyshare_change", args=[share.pk])

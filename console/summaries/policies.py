@@ -12,6 +12,7 @@ from console.toolkit.wording.labels import Fact, Text, bold, counted, quoted, wh
 from console.toolkit.wording.policy_change import change_warnings, move_advice, policy_changes, unchecked_warnings
 from console.toolkit.wording.rules import how_often, is_ordinary
 from console.toolkit.wording.summaries import Case, Summary
+from keys.models import KeyShare
 from transactions.amounts import smallest_units
 from transactions.chains import chain_name
 
@@ -44,7 +45,10 @@ def _change_summary(case: Case, holder: Text, noun: str) -> Summary:
     if "waiver" in statement:
         text = f"With the new policy, {statement['waiver'].replace('to judge', 'to check')}."
         warnings.append(danger(text, "Reject unless you trust them with all funds."))
-    if statement.get(_RECEIVED):
+    if KeyShare.LOST_POLICY in statement.get(_RECEIVED, ()):
+        text = "The key's rules were lost when the database was restored, and it then signs again."
+        warnings.append(caution(text, "Check that the new policy has all its earlier rules."))
+    elif statement.get(_RECEIVED):
         text = "The key then signs without the old quorum's rules, unless the new policy has them too."
         warnings.append(caution(text, "Compare both below."))
     policies, of_key = (statement["policy_now"], statement["policy_then"]), "key_id" in statement
@@ -60,7 +64,10 @@ def _open_facts(then: Mapping[str, Any] | None, received: Sequence[Mapping[str, 
     if then is None or not is_ordinary(then):
         yield "whole policy afterwards", policies_text([then])
     if received:
-        yield "policies of the old quorum", policies_text(received)
+        yield (
+            "earlier policies" if KeyShare.LOST_POLICY in received else "policies of the old quorum",
+            policies_text(received),
+        )
 
 
 def remove_rule_summary(case: Case) -> Summary:

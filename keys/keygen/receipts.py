@@ -15,7 +15,13 @@ from keys.keygen.handler import journal_complete_name, keygen_advance
 from keys.models import KeyShare, ProtocolSession, Receipt
 from keys.receipts import receipts
 from keys.receipts.receipts import Bundle
-from keys.receipts.storage_proofs import is_keygen_receipt, issue_keygen_receipt, keygen_statement, own_keygen_receipt
+from keys.receipts.storage_proofs import (
+    has_issued_keygen_receipt,
+    is_keygen_receipt,
+    issue_keygen_receipt,
+    keygen_statement,
+    own_keygen_receipt,
+)
 from keys.sessions import services as sessions
 from keys.shares.read_back import read_back
 from keystore import keystore
@@ -131,7 +137,8 @@ def resume_restored_keygen(share: KeyShare, *, sid: bytes, digest: bytes, preima
     """
     if share.state != State.QUARANTINED:
         return
-    secrets = read_back(share.id)
+    # Once the party has signed `STORED`, the key may have been in use, and a ban may have destroyed a pair state.
+    secrets = read_back(share.id, with_pairs=not has_issued_keygen_receipt(bytes(share.identity.public), sid))
     stored = issue_keygen_receipt(identity=secrets.identity, share=secrets.share, sid=sid, digest=digest)
     with transaction.atomic():
         receipts.store_statement(subject=sid, digest=digest, preimage=preimage)

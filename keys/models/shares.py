@@ -65,6 +65,8 @@ class KeyShare(models.Model):
 
     RESTORED = "this share came from a backup, or peers hold receipts that this journal does not cover: it was restored"
     MISSING = "the keystore no longer has this share's data key"
+    # The entry of `received_policies` that stands for rules which a restored database may lack.
+    LOST_POLICY = {"name": "Earlier policy", "rules": [], "missing": "they were lost when the database was restored"}
 
     class State(models.TextChoices):
         CREATED = "created"
@@ -110,7 +112,8 @@ class KeyShare(models.Model):
     suspended = models.CharField(max_length=200, default="", blank=True)
     # The time of the backup from which this share was restored. The backup lacks later bans of other parties.
     backed_up_at = models.DateTimeField(null=True)
-    # Policies that the old quorum's parties sent when this party joined. Empty once an operator has attached a policy.
+    # Policies that the old quorum's parties sent when this party joined, and `LOST_POLICY`. The share can't sign until
+    # operators attach a policy, which empties this list.
     received_policies = models.JSONField(default=list, blank=True)
     erasure = models.JSONField(default=dict)  # results of the checks that the share is really erased
 
@@ -168,6 +171,11 @@ class KeyShare(models.Model):
     def is_missing(self) -> bool:
         """True if the keystore has lost this share although nobody decided to destroy it. It may be found again."""
         return self.suspended == self.MISSING and self.state in self.LIVING
+
+    @property
+    def has_lost_policy(self) -> bool:
+        """True if this share has returned after a database restore, and waits for operators to attach a policy."""
+        return self.LOST_POLICY in self.received_policies
 
     @property
     def can_deal(self) -> bool:

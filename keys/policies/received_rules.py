@@ -20,6 +20,7 @@ from keys.policies.builtin import KINDS
 from keys.policies.changes import lock_key, lock_keys, lock_rules
 from keys.policies.content import why_missing
 from keys.policies.editing import check_server, policy_store, rule_store
+from keys.shares.permissions import POLICY_LOST
 from keys.validation.name_forms import shortened
 from vertex.errors import ApiError
 
@@ -37,6 +38,8 @@ def received_rules_attach(*, key_id: UUID, actor: str) -> Policy:
     share = lock_key(key_id)
     if not share.received_policies:
         raise ApiError("policy_not_found", "this key has no received rules waiting to be attached")
+    if share.has_lost_policy:
+        raise ApiError("policy_not_found", f"{POLICY_LOST} with attach-policy-to-key")
     for passed in share.received_policies:
         if not passed["rules"]:  # without them, the new policy would allow what the old quorum refused
             text = f'the old quorum\'s policy "{passed["name"][:200]}" was not received: {why_missing(passed)}'

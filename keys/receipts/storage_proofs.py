@@ -45,12 +45,21 @@ def _verify_proof(scheme: str, public_share: bytes, party: bytes, digest: bytes,
     return verify_share(group, point, party, digest, proof)
 
 
+def _journal_name(party: bytes, sid: bytes) -> str:
+    return f"stored/{party.hex()}/{sid.hex()}"
+
+
+def has_issued_keygen_receipt(party: bytes, sid: bytes) -> bool:
+    """Return whether the keystore's journal has this party's `STORED` receipt for a key generation."""
+    return keystore().journal.read(_journal_name(party, sid)) is not None
+
+
 def issue_keygen_receipt(*, identity: Identity, share: Share, sid: bytes, digest: bytes) -> bytes:
     """Return this party's `STORED` receipt for a key generation, encoded.
 
     The receipt is signed once and kept in the keystore's journal, so that repeated calls return the same bytes.
     """
-    name = f"stored/{identity.public.hex()}/{sid.hex()}"
+    name = _journal_name(identity.public, sid)
     journal = keystore().journal
     known = journal.read(name)
     if known is None:

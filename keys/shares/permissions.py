@@ -17,6 +17,7 @@ VOTE = "vote"  # during a reshare, deleting the old share only confirms that the
 ALREADY_ERASED = "again"  # deleting an erased share returns the answer of the first deletion again
 ERASURE_PENDING = "going"  # deleting a share that is due for erasure fails with `share_superseded` until it is erased
 
+POLICY_LOST = "this key's rules were lost when the database was restored; operators must first attach a policy"
 _MESSAGES = {
     "already_performed_keygen": "this key has already been generated, or is being generated",
     "key_operation_before_keygen": "this key has not been generated yet, or not all parties have stored it",
@@ -74,7 +75,9 @@ def possible_errors(action: Action) -> tuple[str, ...]:
 
 
 def require_policies_attached(share: KeyShare) -> None:
-    """Raise ApiError while operators have not decided about the policies that came with a share."""
+    """Raise ApiError while operators have not decided about a share's received or lost policies."""
+    if share.has_lost_policy:
+        raise ApiError(_CONFLICT, POLICY_LOST)
     if share.received_policies:
         text = "this share came with policies from its old quorum; an operator must first attach them or another policy"
         raise ApiError(_CONFLICT, text)

@@ -24,6 +24,8 @@ from mpc.hashing import TH
 from mpc.shares import PairState, Share
 
 State = KeyShare.State
+SHARES = "share/"  # the journal entry of a share is `share/<identity>/<gid>`
+IDENTITY_KEY = "identity_key"  # the field of that entry with the party's sealed identity key
 
 
 class ShareUnusable(Exception):
@@ -42,7 +44,7 @@ def share_aad(*, key_id: uuid.UUID, gid: bytes, scheme: str) -> bytes:
 
 def journal_name(identity: bytes, gid: bytes) -> str:
     """Return the name of a share's entry in the keystore's journal."""
-    return f"share/{identity.hex()}/{gid.hex()}"
+    return f"{SHARES}{identity.hex()}/{gid.hex()}"
 
 
 def journal_entry(share: KeyShare) -> dict[str, Any] | None:
@@ -78,6 +80,19 @@ def pairs_seal(*, gid: bytes, pairs: Mapping[bytes, PairState]) -> list[dict[str
     return sealed
 
 
+def identity_field(identity: PartyIdentity) -> dict[str, Any]:
+    """Return the field of a share's record with its party's identity key, or no field if that key was destroyed."""
+    if identity.sealed_secret is None:
+        return {}
+    stored = {
+        "id": str(identity.id),
+        "data_key": identity.data_key,
+        "sealed": base64.b64encode(identity.sealed_secret).decode(),
+        "is_restored": identity.is_restored,
+    }
+    return {IDENTITY_KEY: stored}
+
+
 def share_store(
     *,
     share: KeyShare,
@@ -108,6 +123,8 @@ def share_store(
             "generation": share.generation,
             "scheme": opened.scheme,
             "identity": bytes(share.identity.public).hex(),
+            **identity_field(share.identity),
+            "name": share.predecessor.title if share.predecessor is not None else share.name,
             "gid": opened.gid.hex(),
             "threshold": opened.t,
             "parties": [party.hex() for party in opened.identities],
@@ -152,6 +169,7 @@ def share_row_from_journal(record: Mapping[str, Any]) -> tuple[KeyShare, bool]:
     """Create or complete a share's database row from its journal record. Return the row, and whether it changed.
 
     Raises PartyIdentity.DoesNotExist or IntegrityError if the database lacks the party's identity, user or policy.
+    `keys.shares.lost_rows` prevents that.
     """
     fields: dict[str, Any] = {
         "gid": bytes.fromhex(record["gid"]),
@@ -182,7 +200,7 @@ def share_row_from_journal(record: Mapping[str, Any]) -> tuple[KeyShare, bool]:
             user_id=record["user"],
             policy_id=_newest_policy(record, predecessor),
             predecessor=predecessor,
-            name=predecessor.title if predecessor is not None else "",
+            name=predecessor.title if predecessor is not None else record.get("name", ""),
             identity=identity,
             scheme=record["scheme"],
             **fields,

@@ -16,7 +16,7 @@ from audit.declarations import KEY_FOUND
 from keys.models import KeyShare
 from keys.shares.absences import record_finding
 from keys.shares.copies import list_absent
-from keys.shares.erasure import material_refs, share_key_exists
+from keys.shares.erasure import material_destroy, material_refs, share_key_exists
 from keys.shares.storage import journal_entry
 from keystore import keystore
 from reshare.evidence import acceptor_record
@@ -53,7 +53,9 @@ def record_erased(suspects: Iterable[KeyShare]) -> None:
     """
     for share in suspects:
         if is_given_up(share) and not share_key_exists(share):
-            _record_erased(share, is_absent=record_finding(share, share.data_key, material_refs(share)))
+            is_absent = record_finding(share, share.data_key, material_refs(share))
+            material_destroy(share)  # an interrupted erasure leaves the pairs' keys and the journal's record
+            _record_erased(share, is_absent=is_absent)
 
 
 def is_given_up(share: KeyShare) -> bool:

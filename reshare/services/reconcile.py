@@ -22,25 +22,27 @@ from keys.exports.whole_key import restore_export_marks
 from keys.keygen import receipts as keygen_receipts
 from keys.models import KeyShare, PairState, PartyIdentity
 from keys.receipts import audit_heads
+from keys.receipts.storage_proofs import has_issued_keygen_receipt
 from keys.safeguards import host_changes
 from keys.selectors import public_key_hex
 from keys.sessions.sweep import queue_woken_sessions
 from keys.shares.absences import destroy_returned_keys
 from keys.shares.bans import destroy_banned_pairs, record_missing_pairs
 from keys.shares.kits import reconcile_kits
+from keys.shares.lost_rows import recreate_lost_rows
 from keys.shares.session_keys import destroy_orphaned_keys
-from keys.shares.storage import ShareUnusable, share_row_from_journal
+from keys.shares.storage import SHARES, ShareUnusable, share_row_from_journal
 from keys.vertex_identity import ensure_node
 from keystore import keystore
 from reshare.engine.executor import advance
 from reshare.engine.lock import exclusively
-from reshare.engine.missing_shares import record_erased, record_missing
+from reshare.engine.missing_shares import is_given_up, record_erased, record_missing
 from reshare.evidence import acceptor_record, certificates, preimages
 from reshare.evidence.certificates import OutcomeCertificate
 from reshare.ledger import repair
 from reshare.models import Reshare
 from reshare.possession.expiry import end_waivers_and_overrides
-from reshare.rule.types import Acceptor
+from reshare.rule.types import Acceptor, Kind
 from reshare.services import queries
 from reshare.services.decommission import GONE, decommissioned
 from reshare.services.receive_receipts import ensure_row
@@ -52,7 +54,6 @@ from vertex.locks import try_database_lock
 log = structlog.get_logger()
 # PostgreSQL may lose data that it has acknowledged unless all these settings are on.
 DURABLE = ("fsync", "synchronous_commit", "full_page_writes")
-SHARES = "share/"  # the journal entry of a share is `share/<identity>/<gid>`
 _AT_ONCE = 100  # the number of parties that are compared between two questions for waiting signatures
 
 _HERE = Lock()
@@ -197,13 +198,13 @@ def _restore_rows() -> None:
     """Restore the rows of stored shares. Read no journal entry whose row is complete, because that takes minutes."""
     complete = _generations(KeyShare.objects.exclude(state__in=("created", "quarantined")))
     names = (name for name in keystore().journal.list(SHARES) if name.removeprefix(SHARES) not in complete)
-    stored = [(json.loads(entry), name, entry) for name in names if (entry := keystore().journal.read(name))]
+    stored = [(json.loads(entry), name) for name in names if (entry := keystore().journal.read(name))]
     # A share's row refers to that of its predecessor, which must therefore exist first.
-    for record, name, entry in sorted(stored, key=lambda each: each[0]["generation"]):
+    for record, name in sorted(stored, key=lambda each: each[0]["generation"]):
         # A worker that is storing this share holds the lock until it has inserted the row, or removed the entry again.
         with exclusively(bytes.fromhex(record["identity"]), _locked_generation(record)):
-            if keystore().journal.read(name) == entry:
-                _restore_row(record)
+            if entry := keystore().journal.read(name):
+                _restore_row(json.loads(entry))
 
 
 def _locked_generation(record: Mapping[str, Any]) -> bytes:
@@ -215,16 +216,27 @@ def _locked_generation(record: Mapping[str, Any]) -> bytes:
     return bytes.fromhex(record["gid"])
 
 
+def _has_signed_stored(record: Mapping[str, Any]) -> bool:
+    """Return whether this party has told the others that it has the share."""
+    party, extra = bytes.fromhex(record["identity"]), record.get("extra") or {}
+    if "sid" in extra:
+        return has_issued_keygen_receipt(party, bytes.fromhex(extra["sid"]))
+    acceptor = acceptor_record.read(party, _locked_generation(record))
+    return acceptor.has_issued(Kind.STORED, bytes.fromhex(extra.get("rid", "")))
+
+
 def _restore_row(record: dict[str, object]) -> None:
     """Create the database row of a stored share again if a restored database lacks it or has an older state of it."""
-    known = KeyShare.objects.filter(id=str(record["key_id"])).exclude(state="created").exists()
+    row = KeyShare.objects.filter(id=str(record["key_id"]))
+    # The key looked unused after the restore, and may have been discarded before this comparison.
+    if row.filter(state="discarded", gid=None).exists() and _has_signed_stored(record):
+        row.update(state="created", erased_at=None)
     try:
-        if not known:
-            with transaction.atomic():
+        if not row.exclude(state="created").exists():
+            with transaction.atomic(), audit.recorded_last():
                 _create_rows(record)
     except (PartyIdentity.DoesNotExist, IntegrityError):
-        # The share's identity key, user or policy was lost with the database. The share can't be used, and this is
-        # reported.
+        # Neither the database nor the keystore has the party's identity key, without which the share can't be used.
         log.exception("share_row_not_restored", key=str(record["key_id"]))
         with transaction.atomic():
             public_key = public_key_hex(str(record["scheme"]), bytes.fromhex(str(record["public_key"])))
@@ -236,7 +248,9 @@ def _restore_row(record: dict[str, object]) -> None:
 
 def _create_rows(record: dict[str, object]) -> None:
     """Create the row of a share from the journal, and the row of the reshare attempt that made the share."""
-    share, _ = share_row_from_journal(record)
+    share, _ = share_row_from_journal(recreate_lost_rows(record))
+    if is_given_up(share):  # its erasure was interrupted, and the commit rule completes it
+        KeyShare.objects.filter(id=share.id).update(state=KeyShare.State.SUPERSEDED)
     extra = record.get("extra")
     if isinstance(extra, dict) and "preimage" in extra and "sid" not in extra:
         try:

@@ -23,6 +23,7 @@ from keys.models import ApiUser, KeyShare, Operation, PartyIdentity, ShareExport
 from keys.sessions.worker import EXPECTED, api_error
 from keys.shares.copies import declare_copy
 from keys.shares.identities import identity_import
+from keys.shares.lost_rows import recreate_identity
 from keys.shares.storage import journal_name, share_row_from_journal, share_store
 from keystore import keystore
 from mpc.errors import Malformed
@@ -112,7 +113,8 @@ def restore(*, operation: Operation, content: Content, share: Share) -> KeyShare
     stored: dict[str, Any] | None = json.loads(entry) if entry is not None else None
     # An earlier run of this call has stored the share, and then its worker died.
     if stored is not None and stored["extra"].get(RESTORED_BY) == str(operation.id):
-        identity_import(identity)
+        if not recreate_identity(stored):
+            identity_import(identity)
         return _recorded(operation, content, share_row_from_journal(stored)[0])
     _check_may_return(identity.public, share, content.generation)
     record = acceptor_record.read(identity.public, share.gid)

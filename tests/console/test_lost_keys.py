@@ -6,6 +6,7 @@ import pytest
 
 from console.pages import overview
 from keys.models import KeyShare, PairState, PartyIdentity
+from keystore import keystore
 from reshare.services import reconcile
 from tests.audit.console import client_of
 from tests.life import Vertex
@@ -20,6 +21,7 @@ def test_overview_names_a_lost_key_unless_the_vertex_has_another_share_of_it(
     for name in "abc":
         assert overview.lost_keys() == []
         share = old_share(name)
+        keystore().keys.destroy(share.identity.data_key)
         PairState.objects.filter(share=share).delete()
         KeyShare.objects.filter(id=share.id).delete()
         PartyIdentity.objects.filter(id=share.identity_id).delete()

@@ -233,7 +233,7 @@ def test_remaining_key_of_a_banned_pair_is_destroyed(marks: list[bool]) -> None:
 
 
 @pytest.mark.parametrize("lost", ["identity", "user"])
-def test_share_whose_user_or_identity_was_lost_is_reported(marks: list[bool], lost: str) -> None:
+def test_share_whose_user_or_identity_was_lost_waits_for_a_policy(marks: list[bool], lost: str) -> None:
     share = old_share("b")
     PairState.objects.filter(share=share).delete()
     KeyShare.objects.filter(id=share.id).delete()
@@ -243,9 +243,7 @@ def test_share_whose_user_or_identity_was_lost_is_reported(marks: list[bool], lo
         ApiUser.objects.filter(name="b").delete()
     reconcile.reconcile()
     assert marks == [True]
-    event = Event.objects.get(action="share.not_restored")
-    assert event.subject == str(share.id)
-    assert KeyShare.objects.count() == 2
+    assert [lost.id for lost in KeyShare.objects.all() if lost.has_lost_policy] == [share.id]
 
 
 def test_share_is_restored_even_if_its_predecessor_is_lost(marks: list[bool]) -> None:

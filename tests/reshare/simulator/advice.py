@@ -4,8 +4,10 @@ They want each reshare to complete, unless its page advises a rejection. They ca
 record as lost those that are gone for good.
 """
 
+from audit import services as audit
 from audit.holdings import LONGEST_PAUSE
 from keys.models import KeyShare, PartyIdentity
+from keys.policies.attaching import key_policy_set
 from mpc.identity import decode_keygen_id
 from reshare.models import Reshare
 from reshare.status.observing import situation_of
@@ -52,12 +54,21 @@ def follow_pages(world, key):
 
 
 def _let_restored_shares_act(world, name, key):
-    """Agree on the key's page, which also shows a restored share whose vertex knows no reshare."""
+    """Agree on the key's page, which also shows a restored share whose vertex knows no reshare, and set its policy."""
     with world.process(name):
         suspended = KeyShare.objects.filter(public_key=world.truth.keys[key - 1], suspended=KeyShare.RESTORED)
         for share_id in suspended.order_by("created_at").values_list("id", flat=True):
             operators.approve_subject(world, "let_act", share_id)
+        for share in KeyShare.objects.filter(public_key=world.truth.keys[key - 1], state__in=KeyShare.SIGNING):
+            if share.has_lost_policy:
+                _approve_no_policy(share)
     world.settle()
+
+
+def _approve_no_policy(share):
+    proposal = key_policy_set(key_id=share.id, policy_id=None, actor=operators.ANN)
+    answer = audit.OperatorAnswer(operators.BOB, "checked", audit.statement_hash(proposal.statement), in_person=True)
+    audit.decide(kind=proposal.kind, subject=proposal.subject, answer=answer, arguments=proposal.arguments)
 
 
 def _situation(world, *, at, key, row):

@@ -7,7 +7,7 @@ If only rescue backups give the key, that needs an excuse.
 from collections import defaultdict
 from contextlib import suppress
 
-from keys.models import KeyShare, PartyIdentity, Receipt
+from keys.models import KeyShare, Receipt
 from keys.shares.identities import identity_open
 from keys.shares.storage import pairs_open, share_open
 from mpc.identity import encode_keygen_id
@@ -80,13 +80,10 @@ def _open_shares(world, public_key):
 
 
 def has_identity(world, share):
-    """Return whether no fault has taken the identity key of a share's holder. A restore can lose its row."""
+    """Return whether no fault has taken the identity key of a share's holder."""
     if share.identity_file in world.truth.destroyed_files:
         return True  # the product has no excuse for that
-    if world.truth.is_gone(share.party) or not (share.identity_file and share.identity_file.exists()):
-        return False
-    world.enter(share.vertex)
-    return PartyIdentity.objects.filter(public=share.party).exists()
+    return not world.truth.is_gone(share.party) and bool(share.identity_file and share.identity_file.exists())
 
 
 def is_usable(world, share):

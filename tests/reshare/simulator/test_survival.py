@@ -54,6 +54,15 @@ HISTORIES = {
         restore_database at=b
         wait seconds=70
     """,
+    "a_joiner_gets_its_share_back_after_a_restore": """
+        create_keys holders=ab
+        back_up_database at=d
+        reshare to=ad
+        approve at=a what=deletion
+        approve at=b what=deletion
+        expect old=- new=ad
+        restore_database at=d
+    """,
     "a_restored_database_learns_of_the_commit": """
         create_keys holders=abc
         lose_disk at=c

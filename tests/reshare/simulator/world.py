@@ -19,7 +19,6 @@ from django.conf import settings
 from django.db import connection, transaction
 
 from keys.accounts.operators import OperatorEntry, operator_ensure
-from keys.models import PartyIdentity
 from keys.sessions import relay_health
 from keys.shares.storage import ShareUnusable
 from keystore import KeystoreError, KeystoreUnavailable
@@ -290,13 +289,6 @@ class World:
         """Record an error of the product as a violation, unless a storage fault explains it."""
         if isinstance(error, ShareUnusable | KeystoreError) and settings.VERTEX_NAME in self.truth.damaged:
             return
-        is_restoring = any(frame.name == "_restore_row" for frame in traceback.extract_tb(error.__traceback__))
-        if (
-            isinstance(error, PartyIdentity.DoesNotExist)
-            and is_restoring
-            and settings.VERTEX_NAME in self.truth.restored
-        ):
-            return  # the backup is older than a joiner's identity key, which `share.not_restored` reports
         frames = [frame for frame in traceback.extract_tb(error.__traceback__) if "site-packages" not in frame.filename]
         place = f"{Path(frames[-1].filename).name}:{frames[-1].name}" if frames else "an unknown place"
         self.truth.violate(f"{type(error).__name__} in {place}", "".join(traceback.format_exception(error)))

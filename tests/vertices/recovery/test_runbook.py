@@ -36,14 +36,14 @@ def test_restored_database_ends_a_finished_move_and_gets_a_lost_share_back(reade
         cluster.restore_database("b", copy)
         wait_until(lambda: all(cluster.column("b", "SELECT ended_at FROM peers_plan")), "the end of the move")
         assert "reports it as done" in reader.run("b", f"vertex-client watch {operation}", fails=True)
-        reported = "SELECT DISTINCT data->>'public_key' FROM audit_event WHERE action = 'share.not_restored'"
-        assert cluster.column("b", reported) == [lost]
         cluster.people("b").call("POST /admin/start", {"reason": "nothing to repeat"})
         cluster.approve_all()
         reader.run("a", f"vertex-client sign {quorum['key_id']} --message hello --signer b")
-        assert "reshare without that vertex" in reader.run("a", "vertex-client refresh $KEY", fails=True)
-        reader.type(2)
+        reader.sign("a", "b", fails=True)
+        cluster.people("b").attach_policy(lost)
+        cluster.approve_all()
     assert_signed(reader, reader.sign("a", "b"))
+    reader.run("a", "vertex-client refresh $KEY")
 
 
 def test_holder_whose_share_is_missing_leaves_and_joins_again(reader: Reader) -> None:
@@ -53,8 +53,8 @@ def test_holder_whose_share_is_missing_leaves_and_joins_again(reader: Reader) ->
     reader.sign("a", "b", fails=True)
     wait_until(lambda: any(cluster.column("b", "SELECT suspended FROM keys_keyshare")), "the alarm")
     reader.run("a", "vertex-client reshare $KEY --to a b c -t 2", fails=True)
-    with reader.part("A lost database"):
-        reader.type(2)
+    reader.run("a", "vertex-client reshare $KEY --to a c -t 2 --absent b")
+    reader.run("a", "vertex-client reshare $KEY --to a b c -t 2")
     assert_signed(reader, reader.sign("a", "b"))
 
 
@@ -70,7 +70,7 @@ def test_vertex_without_its_keystore_or_database_is_replaced(reader: Reader, los
     else:
         cluster.databases.create("empty")
         cluster.restore_database("c", cluster.databases.copy("empty", "copy"))
-        assert "share.not_restored" in cluster.column("c", "SELECT action FROM audit_event")
+        assert "share.row_restored" in cluster.column("c", "SELECT action FROM audit_event")
     cluster.destroy_vertex("c")
     with reader.part("Record the loss"):
         reader.type()
