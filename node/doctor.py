@@ -200,7 +200,7 @@ def _processes() -> Iterator[Fault]:
         )
     if fault := liveness.keystore_fault("write-fault"):
         yield Fault(
-            f"a worker can't write to its keystore, so it can sign but can't create or erase shares: {fault}",
+            f"a worker can't write to its keystore, so it can't sign, or create or erase shares: {fault}",
             "free space on its disk or in Vault, or make it writable again",
         )
     if not liveness.reconciled():

@@ -314,7 +314,8 @@ def test_letters_of_a_suspended_peer_do_nothing(liar: TakenOver) -> None:
     with cluster.frozen(VICTIM, "worker"):
         liar.send(liar.invitation())
         until(liar.queued, 1)
-        cluster.admins[VICTIM].ok(f"POST /peers/{LIAR}/suspend", {})
+        # The suspension takes effect, but only a worker can have it acknowledged.
+        assert cluster.admins[VICTIM].refused(f"POST /peers/{LIAR}/suspend", {}) == "not_ready"
     try:
         until(lambda: liar.refused("suspended"), refused + 1)
         until(lambda: liar.post(liar.write(liar.invitation())), ["letterbox_not_found"])
