@@ -234,7 +234,8 @@ def test_copy_of_a_destroyed_key_is_destroyed_at_the_start_once_its_event_is_wri
     assert (file.path.exists(), Event.objects.filter(action="share.key_returned").count()) == (False, 1)
 
 
-def test_rotation_of_the_root_key_is_not_claimed_for_an_absent_share(sites, monkeypatch):
+def test_rotation_of_the_root_key_is_not_claimed_for_an_absent_share(sites, settings, monkeypatch):
+    settings.VERTEX_KEYSTORE_UNCOPIED = False
     monkeypatch.setattr(erasure, "has_snapshot_protection", lambda share, entry: True)
     reshare_without_key(sites)
     for name, state in (("a", "pending"), ("b", "not_covered")):
