@@ -119,13 +119,14 @@ def test_party_whose_driver_refuses_a_promise_deals_nothing(kind: type[Checkpoin
     assert network.last_round(A) == last_round
 
 
-def test_party_that_lost_its_share_gets_a_new_one() -> None:
+def test_party_that_lost_its_share_departs_while_a_new_one_joins() -> None:
     known = OLD[A].share.description()
-    parties = reshare_parties(OLD, "BC", "ABC", 2, special={n: {"size": 3} for n in "BC"})
-    config = reshare_config("ABC", 2, "existing", 3, deals=False, old_quorum=known)
+    parties = reshare_parties(OLD, "BCD", "BCD", 2, special={name: {"size": 4} for name in "BCD"})
+    config = reshare_config("BCD", 2, "departing", 4, deals=False, old_quorum=known)
     outcomes = Network().run({**parties, A: reshare(identity("A"), config, None, SystemRng())})
-    assert outcomes[A].share.public_key == PUBLIC_KEY
-    assert len(set(run_sign(outcomes, identities("ABC")[:2], request(2)).values())) == 1
+    assert outcomes.pop(A).share is None
+    assert {outcome.share.public_key for outcome in outcomes.values()} == {PUBLIC_KEY}
+    assert len(set(run_sign(outcomes, identities("BD"), request(2)).values())) == 1
 
 
 def test_departing_party_waits_for_all_proofs_of_the_last_round() -> None:
