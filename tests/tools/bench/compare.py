@@ -29,6 +29,13 @@ EACH = 20  # signatures in one turn
 BAR = 1.15
 
 
+class WithClient(Checkout):
+    """A checkout whose processes import its own `client/src`, which also has the server's readers of input."""
+
+    def command(self, *arguments: str) -> list[str | Path]:
+        return ["env", "-C", self.source, f"PYTHONPATH={self.source}/client/src", self.python, *arguments]
+
+
 def turn(sign: Callable[[], float], idle: float) -> dict[str, float]:
     """Return the milliseconds of one signature in a turn."""
     begun, before = time.monotonic(), sum(cpu_of_children().values())
@@ -63,9 +70,10 @@ def main() -> None:
         pool, signers = stack.enter_context(ThreadPoolExecutor(3)), []
         earlier = export(resolve(arguments.commit), folder / "source")
         for name, checkout in ("earlier", earlier), ("now", Checkout(CHECKOUT, Path(sys.executable))):
+            code = WithClient(checkout.source, checkout.python)
             say(f"starting three vertices: {name}")
             cluster = Installation(
-                release_of(arguments.commit), checkout, folder / name, settings={"VERTEX_RATE": UNLIMITED}
+                release_of(arguments.commit), code, folder / name, settings={"VERTEX_RATE": UNLIMITED}
             )
             bench = Bench([User.at(vertex) for vertex in stack.enter_context(cluster).vertices], pool)
             signers.append(partial(bench.sign, bench.keygen()[1][:2]))

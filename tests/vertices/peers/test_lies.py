@@ -315,7 +315,7 @@ def test_letters_of_a_suspended_peer_do_nothing(liar: TakenOver) -> None:
         liar.send(liar.invitation())
         until(liar.queued, 1)
         # The suspension takes effect, but only a worker can have it acknowledged.
-        assert cluster.admins[VICTIM].refused(f"POST /peers/{LIAR}/suspend", {}) == "not_ready"
+        assert cluster.admins[VICTIM].call(f"POST /peers/{LIAR}/suspend", {}).error == (503, "not_ready")
     try:
         until(lambda: liar.refused("suspended"), refused + 1)
         until(lambda: liar.post(liar.write(liar.invitation())), ["letterbox_not_found"])
