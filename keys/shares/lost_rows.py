@@ -38,6 +38,8 @@ def recreate_lost_rows(record: Mapping[str, Any]) -> dict[str, Any]:
     is_policy_lost = policy is not None and not Policy.objects.filter(id=policy).exists()
     if is_policy_lost:
         policy = others.order_by("-generation").values_list("policy", flat=True).first()
+    elif policy is not None:  # the key was still empty in the backup, and got its policy later
+        is_policy_lost = KeyShare.objects.filter(id=record["key_id"]).exclude(policy=policy).exists()
     is_key_waiting = others.filter(received_policies__contains=[KeyShare.LOST_POLICY]).exists()
     received = record.get("received_policies", [])
     if is_new_key or is_new_owner or is_policy_lost or is_key_waiting:

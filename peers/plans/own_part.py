@@ -18,8 +18,9 @@ from peers.kits.checks import check_keys, custodian_refusal
 from peers.kits.handler import MAX_RELEASES, releases_of
 from peers.letters.plan_kinds import PartyProof, Position, Stage
 from peers.models import Plan
+from peers.models.peers import PeerParty
 from peers.plans import attempts, facts, party_proofs, signatures
-from peers.plans.content import RESHARE_KINDS
+from peers.plans.content import RESHARE_KINDS, PlanContent
 from peers.plans.decisions import kind_of
 from peers.plans.members import STRANGER
 from peers.plans.standing import use_standing
@@ -128,13 +129,14 @@ def open_plan(state: PlanState) -> None:
     """Fix the facts on which operators decide, now that the old quorum has signed its party proofs and rules."""
     plan, old = state.content, [vertex for vertex in state.content.old if vertex in state.present]
     holders = holders_of({facts.keygen_id(party) for key in plan.keys for party in key.parties})
+    claimed = _former_holders(plan) | holders
     keeping, unverified, names = set(state.members.names(plan.new)), set[str](), set[str]()
     for key in state.in_stage("idle"):
         proofs = state.proofs[key.index]
         unproven = set(plan.keys[key.index].parties) - {proof.party for proof in proofs.values()}
         # A vertex of the new quorum must not pass for an absent one, whose share is never deleted.
         holding = {holders.get(facts.keygen_id(party)) or STRANGER for party in unproven}
-        if false_claim := _false_claim(state, proofs, holders):
+        if false_claim := _false_claim(state, proofs, claimed):
             state.leave_out(key, state.own_refusal("invalid", false_claim))
         elif holding & keeping or not all(vertex in proofs for vertex in old):
             state.leave_out(key, state.own_refusal("invalid"))
@@ -148,6 +150,13 @@ def open_plan(state: PlanState) -> None:
     state.plan.opened_at = state.now
     state.plan.save(update_fields=["opened_at", "unseated", *({"rules", "callers"} & vars(state).keys())])
     state.changed()
+
+
+def _former_holders(plan: PlanContent) -> dict[str, str]:
+    """Return the peer's name for each party of a plan that only that peer's new card may claim, by keygen id."""
+    parties = [bytes.fromhex(party) for key in plan.keys for party in key.parties]
+    rows = PeerParty.objects.filter(party__in=parties, former_peer__isnull=False)
+    return {facts.keygen_id(bytes(party).hex()): name for party, name in rows.values_list("party", "former_peer__name")}
 
 
 def _false_claim(state: PlanState, proofs: Mapping[str, PartyProof], holders: Mapping[str, str | None]) -> str:

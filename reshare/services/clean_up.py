@@ -19,7 +19,9 @@ from keys.models import KeyShare, PartyIdentity, ProtocolSession
 from keys.shares.session_keys import session_material_destroy
 from keystore import keystore
 from reshare.models import Reshare
+from reshare.services.reconcile import stored_among
 from vertex.celery import enqueue
+from vertex.liveness import set_reconciled
 
 BATCH = 200  # maximum number of rows of each kind that one call handles
 DISCARDED_FOR = timedelta(days=1)  # a discarded key is still shown for this time
@@ -46,7 +48,10 @@ def clean_up_task() -> None:
         with transaction.atomic():
             Reshare.objects.filter(session=session).delete()
             session.delete()
-    for share in _discarded().select_related("identity")[:BATCH]:
+    discarded = list(_discarded().select_related("identity")[:BATCH])
+    if stored := stored_among(discarded):  # they were discarded in a restored database, which must catch up
+        set_reconciled(False)
+    for share in (each for each in discarded if each not in stored):
         if share.identity.data_key is not None:
             keystore().keys.destroy(share.identity.data_key)
         with transaction.atomic():

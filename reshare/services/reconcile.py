@@ -5,7 +5,7 @@ Where they differ, the journal is right, and a restored database is brought up t
 
 import json
 from collections import defaultdict
-from collections.abc import Iterator, Mapping, Set
+from collections.abc import Collection, Iterator, Mapping, Set
 from contextlib import closing, contextmanager, suppress
 from itertools import islice
 from threading import Lock
@@ -223,6 +223,16 @@ def _has_signed_stored(record: Mapping[str, Any]) -> bool:
         return has_issued_keygen_receipt(party, bytes.fromhex(extra["sid"]))
     acceptor = acceptor_record.read(party, _locked_generation(record))
     return acceptor.has_issued(Kind.STORED, bytes.fromhex(extra.get("rid", "")))
+
+
+def stored_among(shares: Collection[KeyShare]) -> list[KeyShare]:
+    """Return those seemingly empty keys whose shares are in the journal, and on which the other holders count."""
+    journal = keystore().journal
+    parties = {bytes(share.identity.public).hex() for share in shares}
+    names = [name for name in journal.list(SHARES) if name.split("/")[1] in parties] if parties else []
+    records = [json.loads(entry) for name in names if (entry := journal.read(name))]
+    stored = {record["key_id"] for record in records if _has_signed_stored(record)}
+    return [share for share in shares if str(share.id) in stored]
 
 
 def _restore_row(record: dict[str, object]) -> None:

@@ -48,8 +48,11 @@ def test_party_of_a_removed_peer_can_be_restored_under_another_name(scene, was_r
     assert claim("e", party) == (True, "e")
 
 
-def test_move_in_which_a_peer_poses_as_another_holder_reaches_no_operator(scene):
+@pytest.mark.parametrize("was_replaced", [False, True])
+def test_move_in_which_a_peer_poses_as_another_holder_reaches_no_operator(scene, was_replaced):
     key = scene.key("abc")
+    if was_replaced:
+        peer_accept(name="c", card=new_keys().card("c"), replace=True, actor="admin")
     key.parties["d"] = key.parties.pop("c")
     state = scene.state(scene.asked(scene.content("move", "abd", "abe", [key])))
     assert "belongs to c" in state.keys[0].refusal.text

@@ -119,7 +119,7 @@ def test_comparisons_take_turns_while_workers_are_behind(sites, monkeypatch, is_
     sites.become("a")
     monkeypatch.setattr(ledger_pacing, "BEHIND", 1)
     monkeypatch.setattr(ledger_pacing, "REST_FACTOR", 1e9)
-    monkeypatch.setattr(ledger_pacing, "_resting", lambda name=uuid4().hex: name)
+    monkeypatch.setattr(ledger_pacing, "_resting", Mock(return_value=uuid4().hex))
     monkeypatch.setattr(ledger, "answer_question", Mock())
     monkeypatch.setattr(ledger, "send_if_possible", send := Mock())
     ProtocolSession.objects.filter(kind="reshare").update(woken=is_behind, poll_at=None)

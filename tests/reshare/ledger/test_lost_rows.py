@@ -1,6 +1,7 @@
 """Tests that a database from before a key gets back each share that the keystore still has, and no other."""
 
 import json
+from unittest.mock import patch
 from uuid import uuid4
 
 import pytest
@@ -132,6 +133,28 @@ def test_new_share_of_a_known_key_waits_if_its_policy_was_lost(sites):
     assert "attach a policy" in refusal(share)
 
 
+def empty_key_in_backup(sites):
+    """Generate a key with a policy at b. Return a copy of b's database in which the key is empty, and has none."""
+    copies, new_party = [], sites.new_party
+
+    def with_copy(name):
+        party = new_party(name)
+        if name == "b":
+            policy = Policy.objects.create(name="rules")
+            copies.append(sites.copy_database("b"))
+            KeyShare.objects.filter(id=party.key_id).update(policy=policy)
+        return party
+
+    with patch.object(sites, "new_party", with_copy):
+        sites.generate("ab")
+    return copies[0]
+
+
+def test_key_that_was_empty_waits_for_the_policy_that_it_got_later(sites):
+    sites.restore_database("b", empty_key_in_backup(sites))
+    assert "attach a policy" in refusal(sites.at("b").share)
+
+
 def test_console_asks_for_a_policy_and_offers_the_recorded_one(sites):
     sites.become("b")
     policy = Policy.objects.create(name="treasury rules")
@@ -171,8 +194,8 @@ def test_catch_up_adds_the_identity_key_to_a_record_without_one(sites, monkeypat
     def refuse(*arguments):
         raise KeystoreUnavailable("the disk is full")
 
-    with monkeypatch.context() as patch:
-        patch.setattr(keystore().journal, "swap", refuse)
+    with monkeypatch.context() as patched:
+        patched.setattr(keystore().journal, "swap", refuse)
         with pytest.raises(KeystoreUnavailable):
             run_recovery_job(sites)
     run_recovery_job(sites)

@@ -41,6 +41,18 @@ def exists(party: Party) -> bool:
     return KeyShare.objects.filter(id=party.key_id).exists()
 
 
+def test_discarded_key_whose_share_is_in_the_keystore_is_kept(vertex: Vertex, monkeypatch: Any) -> None:
+    party, _ = vertex.keygen("ab", 2, "ed25519")
+    ProtocolSession.objects.all().delete()
+    row = KeyShare.objects.filter(id=party.key_id)
+    row.update(state="discarded", gid=None, sealed_share=None, data_key=None)
+    age(row, "erased_at", 2)
+    monkeypatch.setattr(clean_up, "set_reconciled", set_reconciled := Mock())
+    clean_up_task()
+    assert keystore().keys.exists(row.get().identity.data_key)
+    set_reconciled.assert_called_once_with(False)
+
+
 def test_unused_key_is_discarded_and_a_day_later_deleted(vertex: Vertex) -> None:
     old, young = vertex.party("a"), vertex.party("b")
     ref = PartyIdentity.objects.get(public=old.identity).data_key
