@@ -57,6 +57,7 @@ VERTEX_CERTIFICATE: str = env("VERTEX_CERTIFICATE")
 
 # --- relay --------------------------------------------------------------------------------------------------------
 VERTEX_RELAY_URL: str = env("VERTEX_RELAY_URL")
+VERTEX_BUNDLED_RELAY: bool = env("VERTEX_BUNDLED_RELAY")
 VERTEX_RELAY_API_KEY: str = env("VERTEX_RELAY_API_KEY")
 # PEM file with certificate authorities that are trusted for relays, in addition to the usual ones.
 VERTEX_RELAY_CA: str = env("VERTEX_RELAY_CA")

@@ -133,6 +133,7 @@ class TimelineEntryAnswer(serializers.Serializer[Any]):
             lost="All remaining shares were recorded as lost.",
             memory_cleared="This vertex's old share is gone from its workers' memory.",
             snapshots_unreadable="It is unreadable in earlier disk snapshots.",
+            uncopied="Its operators have declared that no copy of the keystore contains it.",
         ),
     )
     keygen_id = KeygenId(

@@ -173,7 +173,7 @@ class Uncopied(OperatorDecision):
     @refuses("policy_validation_failed")
     @extend_schema(request=UncopiedSerializer, responses={200: DecisionDetailAnswer})
     def post(self, request: Request) -> Response:
-        """State that no copy of this vertex's keystore from before a time exists.
+        """State that no keystore copy from before a time exists.
 
         This covers the shares of all keys that were erased before that time. If two operators must decide, this call
         only proposes it.

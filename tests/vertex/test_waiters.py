@@ -150,6 +150,7 @@ def test_waiters_for_a_lock_leave_connections_free(process, scene, monkeypatch, 
 
 def test_releases_of_one_share_wait_for_its_lock_with_one_connection(process, alice, monkeypatch):
     monkeypatch.setattr(sign_handler, "releases_for_log", lambda *_: [])
+    monkeypatch.setattr(sign_handler.host_changes, "check_mark", lambda: fetch("SELECT"))  # there is no keystore
     monkeypatch.setattr(sign_handler, "require", Mock(side_effect=LookupError))  # the first step after the lock
     session = Mock(share_id=new_key(alice.user).id)
     with transaction.atomic():
