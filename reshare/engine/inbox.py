@@ -5,13 +5,14 @@ the parties outside. All these messages are signed, so the carrier needs no trus
 """
 
 from collections.abc import Iterable
+from typing import Any
 from uuid import UUID
 
 from django.db.models import F
 
 from reshare.engine.outside_room import outside_parties, tell_peers
 from reshare.models import ProofChallenge
-from reshare.possession import queries, reports
+from reshare.possession import reports
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.topics import Topic
 
@@ -35,13 +36,14 @@ def forget_challenges(key_id: UUID, gid: bytes) -> None:
 def _receive_challenge(topic: Topic, encoded: bytes, challenge: Challenge, *, by_letter: bool) -> bool:
     if challenge.party == topic.me or challenge.party not in topic.askers:
         return False
-    key_id, party = topic.identity.id, challenge.party
-    is_new = queries.replace_challenge(key_id, topic.subject, party, serial=challenge.serial, message=encoded)
+    ProofChallenge.objects.get_or_create(identity=topic.identity, subject=topic.subject, party=challenge.party)
+    known = topic.challenges().filter(party=challenge.party)
+    fields: dict[str, Any] = {"message": encoded, "answer": None, "other_answers": {}, "carried_answers": {}}
+    is_new = bool(known.filter(serial__lt=challenge.serial).update(serial=challenge.serial, **fields))
     if is_new and topic.has_room and _outsiders(topic) & topic.holders - {challenge.party}:
         _write_soon(topic)
     if not by_letter:
         return is_new and topic.me in topic.holders
-    known = ProofChallenge.objects.filter(identity=key_id, subject=topic.subject, party=party)
     # Another party may have posted it to the room first.
     first_by_letter = known if is_new else known.filter(letters=0, message=encoded)
     if is_first := bool(first_by_letter.update(letters=F("letters") + 1)):
@@ -67,16 +69,13 @@ def _pass_on(topic: Topic, encoded: bytes, report: Report, *, by_letter: bool) -
     if not report.challenge or report.party == topic.me or not topic.has_room:
         return False
     field, holder = "carried_answers" if by_letter else "other_answers", report.party.hex()
-    for party, asked in topic.challenges().items():
-        kept = getattr(asked, field)
-        if asked.message == report.challenge and party != topic.me and (by_letter or asked.letters):
-            if holder in kept:
-                return False
-            unchanged = ProofChallenge.objects.filter(id=asked.id, message=report.challenge)
-            unchanged.update(**{field: kept | {holder: encoded.hex()}})
-            if asked.letters:
-                _write_soon(topic)
-            return by_letter
+    asked = topic.challenges().filter(message=report.challenge).exclude(party=topic.me)
+    asked = asked if by_letter else asked.filter(letters__gt=0)
+    for kept, letters in asked.exclude(**{f"{field}__has_key": holder}).values_list(field, "letters"):
+        asked.update(**{field: kept | {holder: encoded.hex()}})
+        if letters:
+            _write_soon(topic)
+        return by_letter
     return False
 
 

@@ -11,7 +11,7 @@ from reshare.engine.answers import answer_challenges, due_among
 from reshare.engine.outside_room import outside_parties, tell_peers
 from reshare.engine.snapshot import Snapshot
 from reshare.models import ProofChallenge, Reshare, ShareReport
-from reshare.possession import queries, reports
+from reshare.possession import reports
 from reshare.possession.expiry import expire_hello, expire_override, expire_proofs, expire_waivers
 from reshare.possession.status import ShareCheck, records_of_new
 from reshare.possession.topics import Topic, new_topic, old_topic
@@ -43,7 +43,7 @@ def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
     reports.apply_withdrawals(topic.gid)
     expire_proofs(row, topic.gid)
     expire_waivers(row)
-    stored = topic.challenges()
+    stored = {bytes(challenge.party): challenge for challenge in topic.challenges()}
     own = stored.pop(topic.me, None)
     # The row's state lags behind the steps, which may just have discarded the share of an aborted attempt.
     facts = snapshot.view.facts
@@ -57,7 +57,7 @@ def _exchange_new(row: Reshare, snapshot: Snapshot) -> bool:
         own, has_news = asked, True
     if row.wants_proofs:
         Reshare.objects.filter(id=row.id).update(wants_proofs=False)
-    unasked = [queries.report_of(topic.gid, topic.me)]
+    unasked = ShareReport.objects.filter(gid=topic.gid, party=topic.me)
     _send(topic, snapshot, [*_signed(unasked), *_for_room(own, stored.values())], due, has_news=has_news)
     return bool(due) or row.wants_proofs
 
@@ -92,7 +92,7 @@ def _exchange_old(snapshot: Snapshot, *, is_asked: bool) -> None:
         return
     topic = old_topic(rows, share)
     reports.apply_withdrawals(topic.gid)
-    stored = topic.challenges()
+    stored = {bytes(challenge.party): challenge for challenge in topic.challenges()}
     own = stored.pop(topic.me, None)
     due = due_among(stored.values(), topic, snapshot.now)
     has_news = _vouch_for_old(topic, snapshot, due)
@@ -106,7 +106,7 @@ def _exchange_old(snapshot: Snapshot, *, is_asked: bool) -> None:
     elif (asked := challenges.ask_old_holders(topic, own, snapshot)) is not None:
         own, has_news = asked, True
     # The others' reports are passed on too, because a holder that has lost a share may not stay to repeat its own.
-    losses = _signed(queries.reports_about(topic.gid))
+    losses = _signed(ShareReport.objects.filter(gid=topic.gid))
     _send(topic, snapshot, [*losses, *_for_room(own, stored.values())], due, has_news=has_news)
 
 
@@ -114,7 +114,8 @@ def _vouch_for_old(topic: Topic, snapshot: Snapshot, due: list[ProofChallenge]) 
     """Record what has changed about this vertex's old shares, and answer these challenges. Return whether it signed."""
     if snapshot.old_share is None:
         due = []
-    reported = {bytes(report.party) for report in queries.reports_about(topic.gid) if report.is_missing}
+    missing = ShareReport.objects.filter(gid=topic.gid, state="missing")
+    reported = set(map(bytes, missing.values_list("party", flat=True)))
     own = snapshot.check_old_share() if due or topic.me in reported else None
     has_news = False
     for party, (share, status) in snapshot.checks.get(topic.gid, {}).items():

@@ -4,11 +4,9 @@ from collections.abc import Callable
 from datetime import datetime
 
 from django.db import transaction
-from django.db.models import QuerySet
 
 from keys import clock
 from reshare.models import Reshare, ShareReport
-from reshare.possession import queries
 from reshare.possession.old_quorum import OldQuorum
 from reshare.possession.status import has_fresh_proof, is_fresh, is_recent
 
@@ -22,17 +20,14 @@ def expire_hello(row: Reshare, now: datetime) -> None:
 
 def expire_proofs(row: Reshare, gid: bytes) -> None:
     """Record which proofs of an attempt's generation `gid` have expired. Restart timeouts that begin in the future."""
-    reports = queries.reports_about(gid)
+    reports = list(ShareReport.objects.filter(gid=gid))
     now = clock.now()  # later than all that was read, unless the clock was set back
     for report in reports:
+        unchanged = ShareReport.objects.filter(id=report.id, proved_at=report.proved_at, asked_since=report.asked_since)
         if not report.is_expired and not has_fresh_proof(row, report, now):
-            _unchanged(report).update(is_expired=True)
+            unchanged.update(is_expired=True)
         if report.asked_since is not None and report.asked_since > now:
-            _unchanged(report).update(asked_since=now)
-
-
-def _unchanged(report: ShareReport) -> QuerySet[ShareReport]:
-    return ShareReport.objects.filter(id=report.id, proved_at=report.proved_at, asked_since=report.asked_since)
+            unchanged.update(asked_since=now)
 
 
 def expire_waivers(row: Reshare) -> None:

@@ -3,13 +3,15 @@
 from collections.abc import Collection, Iterable
 from uuid import uuid5
 
+from django.db.models import F, Q
+
 from audit import services as audit
 from audit.models import Decision
+from keys.models import Receipt as StoredReceipt
 from keys.receipts.signed import PROMISED, STORED, Receipt, parse_unverified
 from keys.receipts.signers import signer_of
 from mpc.identity import encode_keygen_id
-from reshare.models import MovedKey, ResponseCount
-from reshare.possession import queries
+from reshare.models import MovedKey, Reshare, ResponseCount
 
 WAIVE = "waive"  # the kind of the decision
 
@@ -32,8 +34,9 @@ def outages_of(gid: bytes, party: bytes) -> dict[str, int]:
 
 def _vertices_of(gid: bytes, party: bytes) -> list[str]:
     """Return the vertices at which a party has stored or dealt its share of `gid`, or else another name for it."""
-    signed = queries.receipts_about_share(gid, party, (STORED, PROMISED))
-    vertices = {vertex_of(parse_unverified(encoded)) for encoded in signed}
+    about = Q(gid=gid) | Q(gid__in=Reshare.objects.filter(new_gid=gid).values("gid"))
+    signed = StoredReceipt.objects.filter(about, party=party, kind__in=(STORED, PROMISED))
+    vertices = {vertex_of(parse_unverified(bytes(encoded))) for encoded in signed.values_list("encoded", flat=True)}
     return sorted(vertices) or [_name_in_move(gid, party) or party.hex()]
 
 
@@ -48,7 +51,8 @@ def record_response(gid: bytes, party: bytes) -> None:
     """End the outage of the vertex that holds a party's share of `gid`. Call this in a transaction."""
     vertices = _vertices_of(gid, party)
     for vertex in vertices:
-        queries.count_response(vertex)
+        ResponseCount.objects.get_or_create(vertex=vertex)
+        ResponseCount.objects.filter(vertex=vertex).update(number=F("number") + 1)
     _withdraw_proposals(vertices)
 
 

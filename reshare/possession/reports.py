@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 import structlog
 from django.db import transaction
+from django.forms.models import model_to_dict
 
 from audit import services as audit
 from keys import clock
@@ -21,7 +22,7 @@ from mpc.reshare import verify_hellos
 from mpc.schemes import group_of
 from reshare.evidence import preimages
 from reshare.models import Reshare, ShareReport
-from reshare.possession import messages, queries
+from reshare.possession import messages
 from reshare.possession.messages import Challenge, Report, ShareState
 from reshare.possession.outages import record_response
 from reshare.possession.topics import Topic
@@ -48,8 +49,9 @@ def microseconds(time: datetime) -> int:
 def record_asked(gid: bytes, parties: Iterable[bytes], now: datetime) -> None:
     """Record that these holders were challenged, unless an earlier challenge is still unanswered."""
     for party in sorted(parties):
-        known = queries.lock_report(gid, party)
-        queries.update_report(known, {"asked_since": min(known.asked_since or now, now)})
+        known = _locked(gid, party)
+        known.asked_since = min(known.asked_since or now, now)
+        known.save(update_fields=["asked_since"])
 
 
 def forget_asked(gid: bytes) -> None:
@@ -67,13 +69,13 @@ def receive_answer(topic: Topic, report: Report, encoded: bytes) -> bool:
     if report.party not in topic.holders or (report.party == topic.me and not topic.is_old):
         return False
     challenge = messages.parse(report.challenge)
-    own = topic.challenges().get(topic.me) if report.party != topic.me else None
-    if not isinstance(challenge, Challenge) or own is None or own.message != report.challenge:
+    newest = topic.challenges().filter(party=topic.me, message=report.challenge).values_list("occasions", flat=True)
+    if not isinstance(challenge, Challenge) or report.party == topic.me or (occasions := newest.first()) is None:
         return store(report, encoded)
     has_no_share = report.state == ShareState.MISSING or (topic.is_old and report.state == ShareState.ERASED)
     if not (has_no_share or _has_valid_proof(report, topic)):
         return False
-    return store(report, encoded, asked=Asked(_EPOCH + challenge.asked_at * _MICROSECOND, own.occasions))
+    return store(report, encoded, asked=Asked(_EPOCH + challenge.asked_at * _MICROSECOND, occasions))
 
 
 def _has_valid_proof(report: Report, topic: Topic) -> bool:
@@ -101,8 +103,8 @@ def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, 
     The caller must have verified the signature, and that the party holds a share of the generation. `asked` is this
     vertex's challenge that the report answers. An answer that vouches for a share must have a verified proof.
     """
-    known, now = queries.lock_report(report.gid, report.party), clock.now()
-    before = vars(known).copy()
+    known, now = _locked(report.gid, report.party), clock.now()
+    before = model_to_dict(known)
     if asked is not None and not is_own and not _is_first_answer(known, asked):
         asked = None
     # An answer to a later challenge is newer whatever its serial, because the holder's clock may have been set back.
@@ -116,11 +118,11 @@ def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, 
             known.proved_at, known.is_expired = asked.at, False
             known.occasions = sorted({*known.occasions, *asked.occasions})
         known.asked_since = None
-    if changes := {name: value for name, value in vars(known).items() if value != before[name]}:
-        queries.update_report(known, changes)
+    if is_changed := model_to_dict(known) != before:
+        known.save()
     if not is_own and (known.serial != before["serial"] or asked is not None):
         record_response(report.gid, report.party)
-    return bool(changes)
+    return is_changed
 
 
 def _is_first_answer(known: ShareReport, asked: Asked) -> bool:
@@ -135,9 +137,9 @@ def _is_first_answer(known: ShareReport, asked: Asked) -> bool:
 
 def apply_withdrawals(gid: bytes) -> None:
     """Apply the withdrawals of losses that came too soon, if their time has come. A room doesn't repeat them."""
-    for party in [report.party for report in queries.reports_about(gid) if report.next_state]:
+    for party in ShareReport.objects.filter(gid=gid).exclude(next_state="").values_list("party", flat=True):
         with transaction.atomic(), audit.recorded_last():
-            known = queries.lock_report(gid, bytes(party))
+            known = _locked(gid, bytes(party))
             _take_next_state(known, clock.now(), may_wait=True)
             known.save()
 
@@ -171,6 +173,10 @@ def _record_change(known: ShareReport, now: datetime) -> None:
         audit.record(action="holder.share_found", actor="system", subject=subject, data=data)
 
 
+def _locked(gid: bytes, party: bytes) -> ShareReport:
+    return ShareReport.objects.select_for_update().get_or_create(gid=gid, party=party)[0]
+
+
 # This vertex's own shares. Only workers can call these functions.
 
 
@@ -196,7 +202,7 @@ def record_own(share: KeyShare, status: HolderStatus, occasions: Collection[str]
     if status == HolderStatus.SILENT:
         record_asked(gid, [me], now)
         return False
-    known = queries.report_of(gid, me)
+    known = ShareReport.objects.filter(gid=gid, party=me).first() or ShareReport()
     state = _state_of(share, status)
     report, encoded = Report(me, gid, max(microseconds(now), known.serial + 1), state), None
     if known.is_missing != (state == ShareState.MISSING):
@@ -211,7 +217,7 @@ def record_own(share: KeyShare, status: HolderStatus, occasions: Collection[str]
 
 def answer(share: KeyShare, topic: Topic, challenge: bytes) -> bytes | None:
     """Return the signed answer to a challenge, or None if this party can't give one now. Call `record_own` first."""
-    known = queries.report_of(topic.gid, topic.me)
+    known = ShareReport.objects.get(gid=topic.gid, party=topic.me)
     state = ShareState.UNPAIRED if known.is_unpaired else ShareState(known.state)
     about = topic.me, topic.gid, known.serial, state, challenge
     try:
@@ -226,7 +232,7 @@ def answer(share: KeyShare, topic: Topic, challenge: bytes) -> bytes | None:
 
 def answer_erased(topic: Topic, challenge: bytes) -> bytes | None:
     """Return the signed answer that this party has given its share up, or None if its identity key is gone too."""
-    known = queries.report_of(topic.gid, topic.me)
+    known = ShareReport.objects.filter(gid=topic.gid, party=topic.me).first() or ShareReport()
     serial = max(microseconds(clock.now()), known.serial + 1)
     with suppress(ShareUnusable, KeystoreUnavailable):
         report = Report(topic.me, topic.gid, serial, ShareState.ERASED, challenge)

@@ -3,9 +3,10 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
+from django.db.models import QuerySet
+
 from keys.models import KeyShare, PartyIdentity
 from reshare.models import ProofChallenge, Reshare
-from reshare.possession import queries
 
 
 class Topic(NamedTuple):
@@ -35,9 +36,9 @@ class Topic(NamedTuple):
     def has_room(self) -> bool:
         return any(row.session_id is not None for row in self.rows)
 
-    def challenges(self) -> dict[bytes, ProofChallenge]:
-        """Return the newest challenge of each party."""
-        return {bytes(each.party): each for each in queries.challenges_at(self.identity.id, self.subject)}
+    def challenges(self) -> QuerySet[ProofChallenge]:
+        """Return each party's newest challenge."""
+        return ProofChallenge.objects.filter(identity=self.identity, subject=self.subject)
 
 
 def new_topic(row: Reshare) -> Topic:
