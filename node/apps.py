@@ -116,7 +116,7 @@ def _bind_questions() -> None:
     from reshare.history.event_search import events_of_attempt
     from reshare.ledger.prospects import of_calls, of_deletions, of_moves, of_reshare_calls
     from reshare.ledger.selectors import names as holding_names
-    from reshare.selectors import names as reshare_names
+    from reshare.names import names as reshare_names
     from reshare.services import move_keys
     from wallets.ethereum.payments import approvals, states
     from wallets.history.notes import has_other_version

@@ -1,17 +1,15 @@
 """Queries about reshares and their progress, for the API and the console."""
 
-import re
 from collections import Counter
-from collections.abc import Collection, Mapping
+from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import asdict
 from datetime import datetime, timedelta
 from typing import Any
 from uuid import UUID
 
-from django.db.models import Count, Q, QuerySet
+from django.db.models import Q, QuerySet
 
-from audit.names import uuids_in
 from audit.peer_names import with_peers
 from keys import clock
 from keys.accounts.tokens import TokenPrincipal
@@ -27,7 +25,7 @@ from reshare.history.events import quorums_of
 from reshare.history.reasons import GivenWaiver, OwnDecision
 from reshare.history.selectors import Account, Participant, account_of
 from reshare.history.timeline import timeline_of
-from reshare.models import Move, Reshare
+from reshare.models import Reshare
 from reshare.orders import decisions
 from reshare.possession.old_quorum import loss_data
 from reshare.possession.selectors import held_step, holder_data, open_holders, open_old_quorum, vote_deadline
@@ -39,7 +37,6 @@ from reshare.status.situation import Situation
 from vertex.errors import ApiError
 
 State = Reshare.State
-_DIGEST = re.compile(r"[0-9a-f]{64}")
 
 
 def reshares_seen_by(principal: TokenPrincipal) -> QuerySet[Reshare]:
@@ -78,27 +75,6 @@ def reshare_of(rows: QuerySet[Reshare], name: str, *, decision: str | None = Non
     if decision is None or len(found) == 1:
         return found[0]
     return next((row for row in found if decisions.CHOICES[decision].refusal(row) is None), found[0])
-
-
-def names(ids: Collection[str]) -> dict[str, str]:
-    """Return names for the ids of reshares and moves, and for the `gid`s of the shares that reshares replace.
-
-    A reshare is named after its key, and its new threshold and size if these change. A `gid` is named after the key.
-    """
-    digests = [bytes.fromhex(text) for text in ids if _DIGEST.fullmatch(text)]
-    rows = Reshare.objects.filter(Q(id__in=uuids_in(ids)) | Q(rid__in=digests) | Q(gid__in=digests))
-    found: dict[str, str] = {}
-    for row in rows.select_related("old_share", "new_share"):
-        name = f"the reshare of {row.key_title}"
-        if (row.old_threshold, len(row.old_parties)) != (row.new_threshold, len(row.new_parties)):
-            name += f" to {row.new_threshold} of {len(row.new_parties)}"
-        if (row.old_parties, row.old_threshold) == (row.new_parties, row.new_threshold):
-            name = f"the refresh of {row.key_title}"
-        found |= {str(row.id): name, row.attempt: name, bytes(row.gid or b"").hex(): row.key_title}
-    moves = Move.objects.filter(id__in=uuids_in(ids)).annotate(number=Count("keys"))
-    return found | {
-        str(move.id): f"the reshare of {move.number} key{'' if move.number == 1 else 's'}" for move in moves
-    }
 
 
 def progress(account: Account) -> dict[str, Any]:

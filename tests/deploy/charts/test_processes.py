@@ -150,7 +150,7 @@ def test_migration_without_first_operators_only_migrates_and_tests_the_passwords
 def test_every_setting_has_its_place_in_a_chart():
     """If this fails, add the new setting to values.schema.json, and a secret also to files.yaml and values.yaml."""
     from_values = {"VERTEX_NAME", "VERTEX_PUBLIC_URL", "VERTEX_RELAY_URL", "VERTEX_KEYSTORE", "VERTEX_KEYSTORE_KIND"}
-    refused = {"VERTEX_DEBUG", "VERTEX_INSECURE_HTTP", "VERTEX_STATIC_ROOT"}
+    refused = {"VERTEX_DEBUG", "VERTEX_INSECURE_HTTP", "VERTEX_BUNDLED_RELAY", "VERTEX_STATIC_ROOT"}
     refused |= {"VERTEX_TPM", "VERTEX_TPM_UNCOPIED", "VERTEX_ROTATE_ROOT_KEY_EVERY"}  # a pod can move to another TPM
     for chart, settings in (("vertex", SETTINGS), ("relay", relay_settings.SETTINGS)):
         values = schema_of(chart)["properties"]

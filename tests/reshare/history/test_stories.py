@@ -70,7 +70,8 @@ def test_outvoted_holder_is_shown_as_rejected_and_erased(sites):
     page = sites.console("a").get(reshare_url(Reshare.objects.get()))
     story = timeline(page)
     assert element(page, 'id="objection"', "p") == "c rejected this reshare, but was outvoted."
-    assert (len(story), story[0]) == (9, "Started: c leaves and d joins")
+    assert (len(story), story[0]) == (10, "Started: c leaves and d joins")
+    assert "a declared that no copy of its keystore has its old share" in story[5:]
     assert sorted(story[2:5]) == [
         "a confirmed the deletion of its old share, decided by operator",
         "b confirmed the deletion of its old share, decided by one operator",

@@ -19,7 +19,8 @@ from cryptography.hazmat.primitives.asymmetric import ec, ed25519, utils
 from django.conf import settings
 
 from audit.models import Deletion
-from keys.models import KeyShare, PairState
+from keys.models import KeyShare, PairState, Policy
+from keys.policies.attaching import key_policy_set
 from keys.sessions.runner import Parked
 from keys.shares.identities import identity_open
 from keys.shares.permissions import require
@@ -106,8 +107,10 @@ def lost_disk(trial, share):
 
 
 def restored_database(trial, share):
-    """Go back to before the reshare. A joiner then has no identity key, but an old holder gets its new share back."""
+    """Go back to before the reshare. The holder gets its new share back, and a joiner's operators attach a policy."""
     trial.sites.restore_database(trial.case.holder, trial.backups[trial.case.holder])
+    for returned in KeyShare.objects.filter(received_policies__contains=[KeyShare.LOST_POLICY]):
+        key_policy_set(key_id=returned.id, policy_id=Policy.objects.create(name="restored").id, actor="admin")
 
 
 def cleared_tpm(trial, share):

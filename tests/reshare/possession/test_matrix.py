@@ -115,10 +115,8 @@ def must_complete(case):
     """Return whether the reshare must complete despite the loss, so that rejecting every reshare can't pass."""
     if case.step == "sealed":  # before STORED, any trouble may fail the attempt
         return False
-    if case.loss == "stale_vault_reads":
+    if case.loss in ("stale_vault_reads", "restored_database"):
         return True
-    if case.loss == "restored_database":
-        return case.holder in OLD
     has_spare, can_report = case.quorum == "2of3", case.loss not in ("lost_disk", "cleared_tpm")
     return has_spare and can_report
 
