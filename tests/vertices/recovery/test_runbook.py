@@ -43,7 +43,7 @@ def test_restored_database_ends_a_finished_move_and_gets_a_lost_share_back(reade
         cluster.people("b").attach_policy(lost)
         cluster.approve_all()
     assert_signed(reader, reader.sign("a", "b"))
-    reader.run("a", "vertex-client reshare $KEY --to a b c -t 2")
+    reader.run("a", "vertex-client reshare $KEY --to a b -t 2")
 
 
 def test_holder_whose_share_is_missing_leaves_and_joins_again(reader: Reader) -> None:
