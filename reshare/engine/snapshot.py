@@ -81,7 +81,7 @@ class Snapshot:
     def read_old_quorums(self) -> None:
         """Set `old_quorums` from the database and from `checks`."""
         gid = self.view.gid
-        records, checks = records_of_old([gid])[gid], self.checks.get(gid, {})
+        records, checks = records_of_old([gid], has_losses=self.has_losses)[gid], self.checks.get(gid, {})
         for rid in self.rows:
             self.old_quorums[rid] = old_quorum(self.quorum(rid, is_old=True), self.signed, records, self.now, checks)
 

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from datetime import datetime
 
 from django.db import transaction
+from django.db.models import QuerySet
 
 from keys import clock
 from reshare.models import Reshare, ShareReport
@@ -23,11 +24,14 @@ def expire_proofs(row: Reshare, gid: bytes) -> None:
     reports = list(ShareReport.objects.filter(gid=gid))
     now = clock.now()  # later than all that was read, unless the clock was set back
     for report in reports:
-        unchanged = ShareReport.objects.filter(id=report.id, proved_at=report.proved_at, asked_since=report.asked_since)
         if not report.is_expired and not has_fresh_proof(row, report, now):
-            unchanged.update(is_expired=True)
+            _unchanged(report).update(is_expired=True)
         if report.asked_since is not None and report.asked_since > now:
-            unchanged.update(asked_since=now)
+            _unchanged(report).update(asked_since=now)
+
+
+def _unchanged(report: ShareReport) -> QuerySet[ShareReport]:
+    return ShareReport.objects.filter(id=report.id, proved_at=report.proved_at, asked_since=report.asked_since)
 
 
 def expire_waivers(row: Reshare) -> None:

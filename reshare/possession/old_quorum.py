@@ -133,12 +133,12 @@ def old_quorum(
     return OldQuorum(quorum, holders_of(quorum, signed, records, now, checks), now)
 
 
-def records_of_old(gids: Collection[bytes]) -> dict[bytes, Records]:
-    """Return the records about these generations and their attempts, in two queries."""
+def records_of_old(gids: Collection[bytes], *, has_losses: bool = True) -> dict[bytes, Records]:
+    """Return the records about these generations and their attempts. Holdings only matter after a recorded loss."""
     reports, holdings = defaultdict(list), defaultdict(list)
     for report in ShareReport.objects.filter(gid__in=gids):
         reports[bytes(report.gid)].append(report)
-    for holding in standing().filter(origin__in=gids):
+    for holding in standing().filter(origin__in=gids) if has_losses else ():
         holdings[bytes(holding.origin)].append(holding)
     return {gid: Records(reports[gid], holdings[gid]) for gid in gids}
 

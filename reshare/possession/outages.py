@@ -51,8 +51,10 @@ def record_response(gid: bytes, party: bytes) -> None:
     """End the outage of the vertex that holds a party's share of `gid`. Call this in a transaction."""
     vertices = _vertices_of(gid, party)
     for vertex in vertices:
-        ResponseCount.objects.get_or_create(vertex=vertex)
-        ResponseCount.objects.filter(vertex=vertex).update(number=F("number") + 1)
+        count = ResponseCount.objects.filter(vertex=vertex)
+        if not count.update(number=F("number") + 1):
+            ResponseCount.objects.get_or_create(vertex=vertex)
+            count.update(number=F("number") + 1)
     _withdraw_proposals(vertices)
 
 

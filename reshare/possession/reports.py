@@ -7,7 +7,6 @@ from typing import NamedTuple
 
 import structlog
 from django.db import transaction
-from django.forms.models import model_to_dict
 
 from audit import services as audit
 from keys import clock
@@ -104,7 +103,7 @@ def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, 
     vertex's challenge that the report answers. An answer that vouches for a share must have a verified proof.
     """
     known, now = _locked(report.gid, report.party), clock.now()
-    before = model_to_dict(known)
+    before = vars(known).copy()
     if asked is not None and not is_own and not _is_first_answer(known, asked):
         asked = None
     # An answer to a later challenge is newer whatever its serial, because the holder's clock may have been set back.
@@ -118,11 +117,11 @@ def store(report: Report, encoded: bytes | None, *, asked: Asked | None = None, 
             known.proved_at, known.is_expired = asked.at, False
             known.occasions = sorted({*known.occasions, *asked.occasions})
         known.asked_since = None
-    if is_changed := model_to_dict(known) != before:
-        known.save()
+    if changed := [name for name, value in vars(known).items() if value != before[name]]:
+        known.save(update_fields=changed)
     if not is_own and (known.serial != before["serial"] or asked is not None):
         record_response(report.gid, report.party)
-    return is_changed
+    return bool(changed)
 
 
 def _is_first_answer(known: ShareReport, asked: Asked) -> bool:
