@@ -127,7 +127,8 @@ class KeyDetailAnswer(KeyAnswer):
     )
     received_policies = serializers.ListField(
         child=serializers.DictField(),
-        help_text="Policies of the old quorum. The share is suspended until a policy is attached.",
+        help_text="Policies of the old quorum, or a note that a database restore has lost the key's own. The share is "
+        "suspended until a policy is attached.",
     )
 
 

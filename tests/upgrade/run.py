@@ -10,8 +10,11 @@ import sys
 from concurrent.futures import ThreadPoolExecutor, wait
 from functools import partial
 
+import psycopg
+
 from cluster.process import base_env
 from tests.upgrade.checkout import CHECKOUT, Checkout
+from tests.upgrade.checks import until
 from tests.upgrade.companies import Companies
 from tests.upgrade.ledgers import Ledgers
 from tests.upgrade.mixed import Mixed
@@ -67,6 +70,7 @@ def upgrade_from(release, old, folder, check, *, one_by_one):
                 upgrade.upgrade_one_by_one()
                 upgrade.use()
                 upgrade.use_old_client()
+                upgrade.lose_database()
             else:
                 upgrade.upgrade_all()
                 upgrade.use()
@@ -160,6 +164,25 @@ class Upgrade:
         folder = self.folder.with_name("old-client")
         program = Program(self.installation, self.installation.old, self.release.dialect, folder)
         program.run("users.fill", "keys.fill", "approvals.fill", "reshares.fill")
+
+    def lose_database(self):
+        installation, databases = self.installation, self.installation.databases
+
+        def column(query):
+            with psycopg.connect(installation.owner_url("b")) as connection:
+                return {value for (value,) in connection.execute(query)}
+
+        with self.check("the keystore alone brings back the shares that the release has stored"):
+            until(lambda: "identity-keys" in column("SELECT job FROM keys_finishedcatchup"), True)
+            installation.stop("b")
+            active = "SELECT id FROM keys_keyshare WHERE state = 'active'"
+            shares = column(active)
+            assert column(f"{active} AND activated_at < (SELECT max(applied) FROM django_migrations)")
+            databases.create("empty")
+            databases.put_back("b", databases.copy("empty", "copy"))
+            installation.migrate("b")
+            installation.start_again("b")
+            until(lambda: shares - column(active), set())
 
 
 def _heading(text):

@@ -42,7 +42,9 @@ def report(caller, query=""):
     return answer.json()
 
 
-def test_leaver_that_rejected_signs_its_rejection_when_it_erases_later(vertex, old, admin, operators, settings):
+def test_leaver_that_rejected_signs_its_rejection_when_it_erases_later(
+    vertex, old, admin, operators, settings, monkeypatch
+):
     new = [*old[:2], vertex.party("d", "bip340")]
     at_a, at_b, at_d, at_c = (ask(party, wanted(party, old, new)) for party in (*new, old[2]))
     reject(at_c)
@@ -57,6 +59,7 @@ def test_leaver_that_rejected_signs_its_rejection_when_it_erases_later(vertex, o
     assert early["verdict"] == "1 of 1 keys are NOT settled"
     assert re.search("leaves, absent from the dealing +no outcome has arrived +MAY STILL EXIST", early["text"])
 
+    monkeypatch.setattr("reshare.tasks.compared", lambda party: True)  # no worker has reconciled this vertex
     receive(rid=rid, bundle=bundle_of(rid), actor="admin")
     vertex.run()
     for query in (f"move_id={at_a.id}", f"key_id={old[0].key_id}", ""):
