@@ -8,7 +8,7 @@ from audit.losses import SHARES
 from audit.models import Deletion
 from audit.services import OperatorAnswer
 from keys.exports.backup import parse_content
-from keys.models import KeyShare
+from keys.models import KeyShare, Receipt
 from keys.receipts import signed
 from keys.shares.storage import share_open
 from keystore import keystore
@@ -291,6 +291,7 @@ class History:
         if how == REJECTED:
             attempt.reasons[name] = f"{name} has no ticket for change {len(self.attempts)}"
             attempt_orders.abort(row=row, answer=OperatorAnswer("admin", attempt.reasons[name]))
+            self._bring_proofs(name, row)
         sites.run()
         self._carry(attempt)
         cast = list(attempt.votes.values())
@@ -316,6 +317,15 @@ class History:
             return REJECTED
         assert decide(Waive.name, row.id, "admin", acknowledged=True)
         return CONFIRMED
+
+    def _bring_proofs(self, name, row):
+        """Exchange letters while a rejection waits for the old holders' proofs, as it does without the room."""
+        for _ in range(5):
+            self.sites.run()
+            self.sites.become(name)
+            if Receipt.objects.filter(subject=row.rid, party=row.identity.public, kind=signed.ABORTED).exists():
+                return
+            self.sites.write_letters(1)
 
     def _carry(self, attempt):
         """Copy an attempt's receipts between its parties if one is not in its room, as `vertex-client carry` does."""

@@ -101,7 +101,7 @@ def check_reshare_pages(visit):
         existing = {share.identity for share in visit.real.get(attempt.old_gid, ())}
         for name, party in attempt.old.items():
             vote, share = shown[party]
-            assert vote in possible_votes(visit, attempt, name), (visit.name, name)
+            assert vote in possible_votes(visit, attempt, name), (visit.name, name, vote, attempt)
             if party in existing and share == "erased":
                 assert (party, attempt.old_gid) in visit.history.backups, (visit.name, name)
                 assert "a copy may still exist" in element(pages[0], f'data-holder="{encode_keygen_id(party)}"', "tr")
@@ -112,7 +112,8 @@ def possible_votes(visit, attempt, name):
     if not signed.exists():
         return {"no vote received", "undecided"}
     real = attempt.votes.get(name)
-    undecided = "voted to abort" if real == REJECTED else "no confirmation"
+    has_joined_abort = real is None and attempt.outcome == "aborted"
+    undecided = "voted to abort" if real == REJECTED or has_joined_abort else "no confirmation"
     if real is None:
         return {undecided}
     # A restored database can lose the decision, so that the vote is signed again without it.

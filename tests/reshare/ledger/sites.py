@@ -31,6 +31,7 @@ from peers.delivery import deliver
 from peers.letters.sending import channel_to
 from peers.models import Peer, PeerParty
 from peers.own_keys import own_keys
+from peers.parties.queries import store_party
 from reshare.models import Reshare
 from reshare.services.delete_share import delete_request
 from reshare.services.reconcile import reconcile
@@ -250,8 +251,9 @@ class Sites:
         """Name the parties of this vertex's own shares, as the letters about parties would."""
         peers = {peer.name: peer for peer in Peer.objects.all()}
         parties = {bytes.fromhex(x) for each in KeyShare.objects.values_list("parties", flat=True) for x in each}
-        rows = [PeerParty(party=x, peer=peers[self.owners[x]]) for x in parties if self.owners[x] in peers]
-        PeerParty.objects.bulk_create(rows, ignore_conflicts=True)
+        for party in parties:
+            if (peer := peers.get(self.owners[party])) is not None:
+                store_party(party, peer_id=peer.id, identity_key=peer.identity_key)
 
     def exposure(self, name):
         self.become(name)

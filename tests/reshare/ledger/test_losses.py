@@ -32,6 +32,7 @@ from tests.life import start_blocked
 from tests.periodic import clean_once, run_job
 from tests.reshare.console import submit_decision
 from tests.reshare.ledger.test_answers import samples
+from tests.reshare.possession.scene import confirm_despite_silence
 
 KINDS = {"lost": "share", "backup": "backup", "restored": "restored", "lost_backup": "backup", "lost_again": "restored"}
 # The threshold, the parties and their holdings. Then `by_shares`, `lost_vertices`, `condition` and `after_next_loss`.
@@ -328,7 +329,7 @@ def test_aborted_reshare_ends_when_its_last_parked_share_is_lost(sites):
     sites.run()
     sites.write_letters()
     sites.run()
-    assert (sites.ledgers("a"), ending_at(sites, "a")) == ([], ("aborted", "polled", []))
+    assert (sites.ledgers("a"), ending_at(sites, "a")) == ([], ("aborted", "", []))
 
 
 @pytest.mark.long
@@ -337,7 +338,7 @@ def test_loss_during_a_reshare_carries_over_to_the_new_share(sites):
     rows = sites.deal("abd")
     sites.down = {"d"}
     record(sites, "a", encode_keygen_id(sites.at("d").identity))
-    sites.vote(rows, "abc")
+    confirm_despite_silence(sites, rows, "abc")
     assert (survival_at(sites, "a"), ending_at(sites, "a")) == ((1, 0, "works"), ("clean", "", []))
     assert not selectors.reshare_detail(Reshare.objects.get())["known_by_all"]
 

@@ -22,6 +22,7 @@ from reshare.services.write_proof import proof_of, report_about
 from tests.console.pages import in_sight
 from tests.decided import abort, decide
 from tests.reshare.ledger.test_answers import samples
+from tests.reshare.possession.scene import confirm_despite_silence
 
 pytestmark = pytest.mark.long
 
@@ -118,7 +119,7 @@ def test_loss_of_a_waiting_share_outlasts_the_completion(sites):
     rows = sites.deal("abd")
     sites.down = {"d"}
     assert decide("vertex_lost", sites.holding("a", "d", "parked").id, "admin", acknowledged=True)
-    sites.vote(rows, "abc")
+    confirm_despite_silence(sites, rows, "abc")
     sites.become("a")
     survives = to_data(ledgers_of_keys([sites.key_ids["a"]])[0])["survives"]
     assert (survives["recorded_lost"], survives["by_shares"]) == (1, 0)

@@ -101,6 +101,7 @@ def test_upgrade_lists_an_original_again_with_its_loss(sites):
 def test_loss_of_an_original_is_final_and_spares_the_new_vertex(sites):
     sites.generate("abc")
     sites.restore_share("b", sites.back_up("b"))
+    sites.write_letters(1)  # in which b's new card claims its party
     sites.reshare("abc", confirming="abc")
     for name in "ab":
         assert report_at(sites, name).verdict == UNSETTLED
@@ -112,6 +113,7 @@ def test_only_the_vertex_of_a_party_can_state_the_destruction_of_its_original(si
     sites.generate("ab")
     reader = Reader(sites)
     sites.restore_share("a", sites.back_up("a"))
+    sites.write_letters(1)
     sites.reshare("ab", confirming="ab")
     for vertex in (new_keys(), sites.cards["b"]):
         about = {"party": reader.identity.public, "gid": reader.gid, "serial": int(time.time() * 1e3) - 1}

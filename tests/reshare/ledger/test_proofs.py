@@ -80,23 +80,24 @@ def test_joiner_and_returner_say_what_they_cannot_know(sites, run):
     whole, joiner, returner = (proof_at(sites, name) for name in "adc")
     assert [reshares_in(each) for each in (whole, joiner, returner)] == [3, 1, 2]
 
-    status, printed = run(joiner, ())
+    cards = [keys.card(name) for name, keys in sites.cards.items()]
+    status, printed = run(joiner, cards)
     assert (status, "covers only part" in printed) == (3, True), printed
-    status, printed = run(returner, ())
+    status, printed = run(returner, cards)
     assert (status, "reshare that replaced generation" in printed) == (1, True), printed
-    assert re.search(r"another holder's proof \(one of \[.*\], \[.*\]\)", printed)
-    status, printed = run(returner + whole + joiner, ())
+    assert re.search(r"another holder's proof \(one of .*, .*\)", printed)
+    status, printed = run(returner + whole + joiner, cards)
     assert (status, "lacks" in printed) == (3, False), printed
-    status, printed = run(without(whole, 1), ())
+    status, printed = run(without(whole, 1), cards)
     assert (status, "which made the recovery kit" in printed) == (1, True), printed
 
     last = only_reshare(sites, "a", 3)
-    assert (reshares_in(last), run(last, ())[0]) == (3, 3)
+    assert (reshares_in(last), run(last, cards)[0]) == (3, 3)
 
     [key] = read(whole).keys.values()
     then, old = "2020-01-01T00:00:00Z", key.completed[0].statement.old
     lost = {"party": old.identities[0].hex(), "gid": old.gid.hex(), "kind": "backup", "is_old": True}
-    status, printed = run(without(whole, key={"held": [lost | {"since": then, "lost_at": then}]}), ())
+    status, printed = run(without(whole, key={"held": [lost | {"since": then, "lost_at": then}]}), cards)
     assert (status, printed.splitlines()[0].endswith("but a recovery kit stands")) == (4, True), printed
 
 

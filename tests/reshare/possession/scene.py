@@ -14,6 +14,7 @@ from reshare.possession.status import holders_now
 from reshare.proofs.rendering import as_lines
 from reshare.services.proof_scopes import scope_of
 from reshare.services.write_proof import proof_of, report_about
+from tests.decided import decide
 from tests.reshare.ledger.sites import NAMES
 
 _TIMES = {
@@ -46,6 +47,16 @@ def pass_deadline(sites, rooms=1):
         sites.become(name)
         Reshare.objects.update(began_at=F("began_at") - timedelta(days=30))
     sites.run(rooms)
+
+
+def confirm_despite_silence(sites, rows, names):
+    """Let these holders confirm, and waive the new holders that don't respond."""
+    sites.vote(rows, names)
+    age(sites, timedelta(seconds=20))
+    sites.run()
+    for name in names:
+        assert decide("waive", row_at(sites, rows, name).id, "admin", acknowledged=True)
+    sites.run()
 
 
 def row_at(sites, rows, name):
