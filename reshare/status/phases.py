@@ -195,6 +195,7 @@ DELIVERIES = {
     "this key's file of receipts there, and add their answer here.",
 }
 KEEPS_PARKED = "This vertex keeps its new share until {awaited} has proved the old one. Call the operators there."
+RECORDED = "If {recorded} is not lost after all, choose “Record as found” on the Old shares page."
 UNTOLD = "Not told yet: {untold}."
 BY_LETTER = "A peer is told by itself once it is online."
 ABORTS_AT = "This vertex waits until {deadline}, and then votes to abort."

@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from typing import NamedTuple, TypeVar
 
 from reshare.models import Reshare
-from reshare.possession.status import ShareHolder, shares_left
+from reshare.possession.status import Loss, ShareHolder, shares_left
 from reshare.rule.types import HolderStatus
 from reshare.status.phases import (
     ABORTS_AT,
@@ -18,6 +18,7 @@ from reshare.status.phases import (
     EFFECTS,
     KEEPS_PARKED,
     PHASES,
+    RECORDED,
     UNTOLD,
     UNTOUCHED,
     Action,
@@ -140,6 +141,14 @@ class Situation:
         """Whether something other than the usual steps delays the reshare."""
         return self.observed.state in Reshare.OPEN and self.words.tone != "busy"
 
+    @property
+    def held_by_records(self) -> list[str]:
+        """The holders that hold the reshare up only because this vertex's operators have recorded them as lost."""
+        seen = self.observed
+        recorded = {*seen.recorded_lost, *(each.keygen_id for each in seen.holders if each.loss == Loss.RECORDED)}
+        blocking = seen.old if self.phase == Phase.REJECTION_HELD else self.waits_for
+        return sorted(recorded.intersection(blocking)) if self.is_held else []
+
     def sentences(self) -> list[str]:
         """Return the templates of the sentences about the phase, the headline first."""
         seen, sentences = self.observed, [self.words.headline]
@@ -147,6 +156,8 @@ class Situation:
             sentences.append(UNTOUCHED)
         if self.words.advice:
             sentences.append(self.words.advice)
+        if self.held_by_records:
+            sentences.append(RECORDED)
         if seen.awaited and self.phase == Phase.ABORTED:
             sentences.append(KEEPS_PARKED)
         if seen.untold:
@@ -186,6 +197,7 @@ class Situation:
         return {
             "who": some(self.needed, self.waits_for) if self.waits_for else "the other holders",
             "awaited": name([holder.keygen_id for holder in seen.awaited], "and"),
+            "recorded": name(self.held_by_records, "or"),
             "untold": name(seen.untold, "and"),
             "recipients": recipients(seen.delivery) if seen.delivery else "",
             "since": f" since {time_text(self.since, now)}" if self.since else "",

@@ -22,6 +22,7 @@ STATUSES = {
     "silent": {"status": HolderStatus.SILENT, "is_overdue": True, "asked_since": NOW - timedelta(minutes=6)},
     "waived": {"status": HolderStatus.SILENT, "is_overdue": True, "is_waived": True},
     "lost": {"status": HolderStatus.LOST, "loss": Loss.MISSING},
+    "recorded": {"status": HolderStatus.LOST, "loss": Loss.RECORDED},
     "unpaired": {"status": HolderStatus.UNPAIRED, "needs_repair": True},
 }
 
@@ -155,3 +156,18 @@ def test_only_a_holder_that_keeps_its_share_reads_that_nothing_is_erased():
 def test_waiver_is_not_offered_if_the_reshare_cannot_complete():
     assert Action.WAIVE in situation(seen(d="silent")).actions
     assert Action.WAIVE not in situation(seen(d="silent", against="a", recorded_lost="b")).actions
+
+
+@pytest.mark.parametrize(
+    ("observed", "named"),
+    [
+        (seen(against="a", recorded_lost="b"), "b"),
+        (seen(held="rejection", holds_abort=True, recorded_lost="b", required=1), "b"),
+        (seen("committed", b="lost", d="recorded", is_short=True), "d"),
+        (seen(d="lost"), None),
+        (seen(recorded_lost="c"), None),
+    ],
+)
+def test_page_says_how_to_take_back_a_recorded_loss_that_holds_the_reshare(observed, named):
+    words = situation(observed).plain(lambda parties, word: " ".join(NAMES[party] for party in parties), NOW)
+    assert re.findall(r"If (\w+) is not lost after all, choose “Record as found”", words.advice) == [*(named or "")]

@@ -1,7 +1,7 @@
 """What operators do once the faults have ended: only what their own vertex's pages say, and only if it is true.
 
 They want each reshare to complete, unless its page advises a rejection. They call the vertices that a page names, and
-record as lost those that are gone for good.
+record as lost those that are gone for good. If a page asks, they take that back for the others.
 """
 
 from audit import services as audit
@@ -19,6 +19,7 @@ MAX_ROUNDS = 12  # a file there and back, each waiver, a repair and its confirma
 _ADVISE_REJECTION = (Phase.OUTBID, Phase.TOO_FEW_NEW_SHARES)
 _DECISIONS = {Action.AGREE: "agree", Action.CONFIRM: "deletion", Action.WAIVE: "waive", Action.CARRY: "carry"}
 _OTHER_PAGES = ("start", "move", "lift_bans")  # those of the vertex, the key and the move
+_ON_ANY_PAGE = ("let_act", "vertex_found")
 
 
 def rounds(world):
@@ -34,7 +35,9 @@ def rounds(world):
 
 
 def _progress(world):
-    return world.transitions.total(), [world.reached[kind] for kind in (*_DECISIONS.values(), *_OTHER_PAGES, "let_act")]
+    return world.transitions.total(), [
+        world.reached[kind] for kind in (*_DECISIONS.values(), *_OTHER_PAGES, *_ON_ANY_PAGE)
+    ]
 
 
 def follow_pages(world, key):
@@ -88,6 +91,10 @@ def _follow_page(world, **where):
     for party in situation.waits_for:
         if truth.is_gone(decode_keygen_id(party)):
             operators.record(world, at=where["at"], holder=party, what="vertex_lost")
+    if found := [party for party in situation.held_by_records if not truth.is_gone(decode_keygen_id(party))]:
+        for party in found:
+            operators.record(world, at=where["at"], holder=party, what="vertex_found")
+        return
     if situation.phase in _ADVISE_REJECTION:
         if Action.REJECT in situation.actions and situation.observed.me not in situation.observed.against:
             operators.reject(world, **where)

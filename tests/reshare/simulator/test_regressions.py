@@ -15,6 +15,19 @@ HISTORIES = {
         lose at=a share=old
         wait seconds=691200
     """,
+    # Seed 659439147 on 0.8.0
+    "a_page_says_how_to_take_back_the_loss_of_a_holder_that_returns": """
+        create_keys holders=abc
+        lose_disk at=c
+        reshare to=bd
+        approve at=a what=deletion
+        go_offline at=a
+        approve at=b what=deletion
+        go_offline at=d
+        wait seconds=130
+        come_back at=a
+        record at=a holder=d what=vertex_lost
+    """,
     # Seed 3043 on 0.6.0
     "a_clock_set_back_revives_no_proof": """
         create_keys holders=abc
@@ -250,6 +263,7 @@ IN_CI = {
     "a_session_aborts_if_a_receipt_has_stored_its_attempt_first": Ending.NONE,
     "a_restored_holder_can_waive_its_own_lost_new_share": Ending.NONE,
     "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost": Ending.NONE,
+    "a_page_says_how_to_take_back_the_loss_of_a_holder_that_returns": Ending.SIGNATURE,
     "a_response_ends_the_waiver_for_all_keys": Ending.NONE,
     "a_stopped_vertex_casts_no_confirmation": Ending.SIGNATURE,
     "a_cancelled_move_casts_no_confirmation": Ending.SIGNATURE,
