@@ -88,6 +88,8 @@ def test_three_companies_go_from_nothing_to_a_verified_reshare(browser: Browser,
         until_holds(lambda company=company: company.run("api /reshares | jq -r '.results[-1].state'") == "voting")
         assert "voting" in company.run(GUIDE.find_reshare)
 
+    # Tokens and passkeys can be changed only shortly after a sign-in.
+    alpha.ann, alpha.ben = (_signed_in(browser, companies[0], person) for person in ("ann", "ben"))
     refused = alpha.run(GUIDE.propose_deletion, OPERATOR_TOKEN=companies[0].secret("admin_token"))
     assert "err_type" in json.loads(refused)
     assert json.loads(alpha.run(GUIDE.propose_deletion, OPERATOR_TOKEN=_new_token(alpha.ann)))["state"] == "voting"
