@@ -13,6 +13,7 @@ class ReshareParams(PermittedParams, total=False):
     deletions: int | None  # the number of old shares that must be erased, or None for the least safe one
     confirms: bool  # whether the policy, at the time of the request, let the old share be erased without an operator
     actor: str  # if it is not the key's user
+    approval: str  # the id of the decision that the dealing has used up
     refresh: bool
     only_votes: bool  # the old share was gone at the request, so nobody has approved that it deals
     old_threshold: int | None  # only a joining party has this and `expected_pubkey`

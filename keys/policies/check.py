@@ -268,14 +268,15 @@ def check_dealing(permit: Permit, session_id: UUID) -> None:
             counts.use_up(counted)
 
 
-def use_dealing_approval(permit: Permit) -> Permit:
+def use_dealing_approval(permit: Permit) -> tuple[Permit, UUID]:
     """Use up the operators' approval of a reshare that is about to deal. Raise Denied if it is gone.
 
-    Store the returned permit in the same transaction, so that a replay of the session needs no second approval.
+    Return the new permit and the approval's id. Store that permit in the same transaction, so that a replay of the
+    session needs no second approval.
     """
     with _operators_deny(permit.call, None):
-        approvals.use_approval(permit.call)
-    return replace(permit, decided=True)
+        decision = approvals.use_approval(permit.call)
+    return replace(permit, decided=True), decision.id
 
 
 def _counts_when_dealing(usage: Usage) -> bool:

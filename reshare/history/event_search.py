@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from django.db.models import F, Q
 
 from audit import declarations
-from audit.models import Deletion, Event, Holding
+from audit.models import Decision, Deletion, Event, Holding
 from keys.models import KeyShare
 from reshare.models import BulkDeletionItem, Reshare
 
@@ -16,7 +16,8 @@ _AFTER_ERASURE = ("erasure.memory_cleared", "erasure.root_key_rotated")  # each 
 def events_of_attempt(rid: bytes) -> list[int]:
     """Return the numbers of an attempt's events, from the request to the clearing of memory.
 
-    They include the events of its move, plan or bulk deletion. Each query can use an index, however long the log is.
+    They include the events of its approval, move, plan or bulk deletion. Each query can use an index, however long the
+    log is.
     """
     rows = Reshare.objects.filter(rid=rid)
     planned = rows.filter(session__share__planned__room=F("session__room"))
@@ -29,6 +30,8 @@ def events_of_attempt(rid: bytes) -> list[int]:
         *confirmed.filter(deletion__attempt=rid.hex()).values_list("bulk", flat=True),
     ]
     found = set(_numbers(Q(subject__in=[rid.hex(), *map(str, ids)])))
+    for decision in Decision.objects.filter(id__in=list(rows.values_list("session__params__approval", flat=True))):
+        found.update(_numbers(Q(subject=decision.subject, data__decision=str(decision.id))))
     for row in rows.select_related("new_share").defer("hellos", "new_share__sealed_share"):
         found.update(_of_session(row), _of_generations(row), _after_erasure(row))
     return sorted(found)

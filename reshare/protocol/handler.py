@@ -399,7 +399,8 @@ def _use_approval(session: ProtocolSession, lease: Lease) -> None:
     if stored is None or not (permit := Permit.from_data(session.share, stored)).operators or permit.decided:
         return
     with denials_recorded(), transaction.atomic(), audit.recorded_last():
-        params = session.params | {"permit": use_dealing_approval(permit).to_data()}
+        permit, approval = use_dealing_approval(permit)
+        params = session.params | {"permit": permit.to_data(), "approval": str(approval)}
         lease.update(params=params)
     session.params = params
 
