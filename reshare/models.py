@@ -324,7 +324,7 @@ class ShareReport(models.Model):
     is_unpaired = models.BooleanField(default=False, db_default=False)
     serial = models.BigIntegerField(default=-1)  # of the report that gave the state
     reported_at = models.DateTimeField(null=True)
-    message = models.BinaryField(null=True)  # the signed report that last called the share missing, or found
+    message = models.BinaryField(null=True)  # the signed report that last called the share missing, found or deleted
     missing_at = models.DateTimeField(null=True)  # when it was last reported as missing
     proved_at = models.DateTimeField(null=True)  # the time of the last challenge that it answered since then
     occasions = models.JSONField(default=list, db_default=[])  # that its proofs are newer than

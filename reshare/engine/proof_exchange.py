@@ -88,7 +88,9 @@ def _exchange_old(snapshot: Snapshot, *, is_asked: bool) -> None:
     """
     rows, share = list(snapshot.rows.values()), snapshot.old_share
     is_lost = is_asked and snapshot.check_old_share() == HolderStatus.LOST
-    if not (snapshot.old_quorums or is_lost or (share is not None and not rows)):
+    # Parked shares may now be the last quorum. Nobody asks unless a step waits, so their holders must be told.
+    is_deleted = snapshot.view.acceptor.deleted and any(row.ended_at is None for row in rows)
+    if not (snapshot.old_quorums or is_lost or is_deleted or (share is not None and not rows)):
         return
     topic = old_topic(rows, share)
     reports.apply_withdrawals(topic.gid)
@@ -96,6 +98,7 @@ def _exchange_old(snapshot: Snapshot, *, is_asked: bool) -> None:
     own = stored.pop(topic.me, None)
     due = due_among(stored.values(), topic, snapshot.now)
     has_news = _vouch_for_old(topic, snapshot, due)
+    has_news |= is_deleted and reports.record_deleted(topic)
     if rows:
         expire_proofs(rows[0], topic.gid)
         snapshot.read_old_quorums()
@@ -129,7 +132,7 @@ def _vouch_for_old(topic: Topic, snapshot: Snapshot, due: list[ProofChallenge]) 
 
 
 def _signed(known: Iterable[ShareReport]) -> Iterator[bytes]:
-    """Yield the reports that last called these shares missing, or found."""
+    """Yield the reports that last called these shares missing, found or deleted."""
     return (bytes(report.message) for report in known if report.message)
 
 

@@ -34,7 +34,7 @@ class FoundAttempt(NamedTuple):
     has_losses: bool  # whether operators have recorded a holding of its old or new generation as lost
     held: str | None  # `Deletion.held` of this party's row
     has_proofs: bool  # whether it has a challenge, or a report about a new share
-    has_old_proofs: bool  # whether the old holders are being challenged, or one has ever reported its share as missing
+    has_old_proofs: bool  # whether the old holders are being challenged, or one has reported that its share is gone
     is_waiting: bool | None  # `Deletion.is_waiting` of this party's row
     brake: str | None  # what suspends this party's confirmation
 
@@ -51,7 +51,7 @@ def attempts_of_each(shares: Sequence[tuple[bytes, bytes]]) -> list[list[FoundAt
                EXISTS (SELECT FROM reshare_proofchallenge WHERE subject = attempt.digest AND identity_id = identity.id)
                OR EXISTS (SELECT FROM reshare_sharereport AS report WHERE report.gid = attempt.new_gid),
                EXISTS (SELECT FROM reshare_sharereport AS report
-                        WHERE report.gid = attempt.gid AND missing_at IS NOT NULL)
+                        WHERE report.gid = attempt.gid AND (missing_at IS NOT NULL OR report.state = 'erased'))
                OR EXISTS (SELECT FROM reshare_proofchallenge WHERE subject = attempt.gid AND identity_id = identity.id
                              AND (message IS NOT NULL OR is_queued)),
                deletion.is_waiting, {BRAKE}

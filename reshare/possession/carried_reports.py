@@ -15,7 +15,7 @@ from vertex.errors import ApiError
 
 
 def signed_reports(row: Reshare) -> list[ShareReport]:
-    """Return the reports about an attempt's old and new shares that a holder has ever called missing."""
+    """Return the reports about an attempt's old and new shares that a holder has called missing or deleted."""
     return list(ShareReport.objects.filter(gid__in=[row.gid, row.new_gid]).exclude(message=None).order_by("id"))
 
 

@@ -33,7 +33,7 @@ class ShareState(StrEnum):
     RULES_NOT_ATTACHED = "rules_not_attached"
     UNPAIRED = "pair_state_missing"
     MISSING = "missing"
-    ERASED = "erased"  # only as an answer: it has accepted a ballot, or its user has deleted the share
+    ERASED = "erased"  # it has accepted a ballot, which it says only when asked, or its user has deleted the share
 
 
 class Challenge(msgspec.Struct, frozen=True, array_like=True, tag="challenge"):

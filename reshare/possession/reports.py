@@ -239,6 +239,18 @@ def answer_erased(topic: Topic, challenge: bytes) -> bytes | None:
     return None
 
 
+def record_deleted(topic: Topic) -> bool:
+    """Sign once that this party's user has deleted its old share. Return whether there is a new report."""
+    known = ShareReport.objects.filter(gid=topic.gid, party=topic.me).first() or ShareReport()
+    last = messages.parse(bytes(known.message or b""))
+    if isinstance(last, Report) and last.state in (ShareState.MISSING, ShareState.ERASED):
+        return False
+    if (encoded := answer_erased(topic, b"")) is not None:
+        fields = {"state": ShareState.ERASED, "message": encoded}
+        ShareReport.objects.update_or_create(gid=topic.gid, party=topic.me, defaults=fields)
+    return encoded is not None
+
+
 def _state_of(share: KeyShare, status: HolderStatus) -> ShareState:
     if status == HolderStatus.LOST:
         return ShareState.MISSING

@@ -28,6 +28,15 @@ HISTORIES = {
         come_back at=a
         record at=a holder=d what=vertex_lost
     """,
+    # Seed 7049136 on 0.8.0
+    "holders_of_parked_shares_learn_that_an_old_share_was_deleted": """
+        create_keys holders=abc
+        reshare to=abd
+        approve at=a what=deletion
+        wait seconds=691200
+        delete_share at=c
+        delete_share at=b
+    """,
     # Seed 3043 on 0.6.0
     "a_clock_set_back_revives_no_proof": """
         create_keys holders=abc
@@ -264,6 +273,7 @@ IN_CI = {
     "a_restored_holder_can_waive_its_own_lost_new_share": Ending.NONE,
     "a_deadline_keeps_the_new_shares_if_an_old_one_is_lost": Ending.NONE,
     "a_page_says_how_to_take_back_the_loss_of_a_holder_that_returns": Ending.SIGNATURE,
+    "holders_of_parked_shares_learn_that_an_old_share_was_deleted": Ending.SIGNATURE,
     "a_response_ends_the_waiver_for_all_keys": Ending.NONE,
     "a_stopped_vertex_casts_no_confirmation": Ending.SIGNATURE,
     "a_cancelled_move_casts_no_confirmation": Ending.SIGNATURE,
