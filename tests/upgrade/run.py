@@ -65,12 +65,13 @@ def upgrade_from(release, old, folder, check, *, one_by_one):
         settings = {"VERTEX_WEBHOOK_HOSTS": listener.host, "VERTEX_ETHEREUM_NODES": f"1={node.url}"}
         with Companies(release, old, folder, settings=settings) as installation:
             upgrade = Upgrade(installation, listener, node, check)
+            backup = upgrade.back_up_database() if one_by_one else None
             upgrade.fill()
             if one_by_one:
                 upgrade.upgrade_one_by_one()
                 upgrade.use()
                 upgrade.use_old_client()
-                upgrade.lose_database()
+                upgrade.restore_database(backup)
             else:
                 upgrade.upgrade_all()
                 upgrade.use()
@@ -87,6 +88,13 @@ class Upgrade:
         self.plans = Plans(installation, check)
         self.ledgers = Ledgers(installation, self.folder, check)
         self.open_reshares = OpenReshares(installation, check)
+
+    def back_up_database(self):
+        """Return the name of a copy of b's database from before its first user and key."""
+        self.installation.stop("b")
+        copy = self.installation.databases.copy("b", "first")
+        self.installation.start_again("b")
+        return copy
 
     def fill(self):
         _heading(f"three vertices and a relay of {self.release.commit} are filled")
@@ -165,21 +173,20 @@ class Upgrade:
         program = Program(self.installation, self.installation.old, self.release.dialect, folder)
         program.run("users.fill", "keys.fill", "approvals.fill", "reshares.fill")
 
-    def lose_database(self):
+    def restore_database(self, backup):
         installation, databases = self.installation, self.installation.databases
 
         def column(query):
             with psycopg.connect(installation.owner_url("b")) as connection:
                 return {value for (value,) in connection.execute(query)}
 
-        with self.check("the keystore alone brings back the shares that the release has stored"):
+        with self.check("after a restore from before the first key, the keystore brings back every share"):
             until(lambda: "identity-keys" in column("SELECT job FROM keys_finishedcatchup"), True)
             installation.stop("b")
             active = "SELECT id FROM keys_keyshare WHERE state = 'active'"
             shares = column(active)
             assert column(f"{active} AND activated_at < (SELECT max(applied) FROM django_migrations)")
-            databases.create("empty")
-            databases.put_back("b", databases.copy("empty", "copy"))
+            databases.put_back("b", backup)
             installation.migrate("b")
             installation.start_again("b")
             until(lambda: shares - column(active), set())
