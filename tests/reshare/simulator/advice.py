@@ -62,7 +62,7 @@ def _let_restored_shares_act(world, name, key):
         suspended = KeyShare.objects.filter(public_key=world.truth.keys[key - 1], suspended=KeyShare.RESTORED)
         for share_id in suspended.order_by("created_at").values_list("id", flat=True):
             operators.approve_subject(world, "let_act", share_id)
-        for share in KeyShare.objects.filter(public_key=world.truth.keys[key - 1], state__in=KeyShare.SIGNING):
+        for share in KeyShare.objects.filter(public_key=world.truth.keys[key - 1], state__in=KeyShare.LIVING):
             if share.has_lost_policy:
                 _approve_no_policy(share)
     world.settle()

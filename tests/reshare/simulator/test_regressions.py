@@ -37,6 +37,28 @@ HISTORIES = {
         delete_share at=c
         delete_share at=b
     """,
+    # Seed 462962006 on 0.8.0
+    "a_waiting_share_whose_policy_was_lost_can_be_rescued": """
+        create_keys holders=ab keys=2
+        reshare to=ad keys=12
+        look at=d
+        record at=d holder=a what=vertex_lost operators=1
+        restore_database at=d
+        approve what=deletion at=a operators=1
+        step_clock at=b seconds=130
+        step_clock at=d seconds=-20
+        wait seconds=20
+        supersede to=abd threshold=3
+        record at=a holder=b what=vertex_lost
+        approve at=a what=override key=2
+        record at=a holder=b what=vertex_found
+        lose_disk at=b
+        record at=a holder=b what=vertex_lost
+        reject at=a key=2
+        wait seconds=20
+        wait seconds=691200
+        wait seconds=20
+    """,
     # Seed 3043 on 0.6.0
     "a_clock_set_back_revives_no_proof": """
         create_keys holders=abc
