@@ -50,9 +50,8 @@ class Programs:
 
     def __init__(self, cluster, chain):
         self.account, self.named = Account.generate(cluster), HeldKey.generate(cluster, "ed25519")
-        self.account.set_rule(
-            assets=[ether(approve_above=APPROVE_ABOVE), {"chain": "bitcoin", "max_fee": "1000", "max_per_day": "1000"}]
-        )
+        bitcoin = {"chain": "bitcoin", "max_fee": "1000", "max_per_day": str(10**15)}
+        self.account.set_rule(assets=[ether(approve_above=APPROVE_ABOVE), bitcoin])
         for share in self.named.shares.values():
             allow(share, ["a"], {"message_prefix": {"prefixes": ["00"]}})
         self.named.ask(f"POST /keys/{self.named.shares['a'].key_id}/name", {"name": "payroll"})
@@ -198,6 +197,7 @@ def test_reshare_that_hangs_after_an_erasure_gives_not_ready_and_no_signature(cl
     user, waiting = outside.Caller(old.vertex.url, old.api_key), programs.request(1)
     with frozen(cluster, "bc"):
         a.ok(f"POST {at_a}/confirm-deletion", {})
+        until(lambda: a.call(f"POST {at_a}/waive", {"checked_with_holders": True}).status, 200, pause=1)
         until(lambda: account.ask(f"GET /keys/{old.key_id}")["state"], "erased")
         operation = user.call("POST /ecdsa/sign", waiting, prefer="respond-async").body["operation_id"]
         answer = user.call("POST /ecdsa/sign", programs.request(1), prefer="wait=1")

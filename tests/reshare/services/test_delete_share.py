@@ -146,9 +146,8 @@ def test_deletion_fails_if_a_reshare_has_begun_since_the_call(vertex: Vertex, mo
     assert old_states()[0] == "retiring"
 
 
-def test_party_without_its_old_share_can_take_part_in_a_superseding_attempt(vertex: Vertex) -> None:
-    # A has erased its share, but B never does, so the attempt hangs. B and C then start another one, in which they deal
-    # a new share to A.
+def test_party_without_its_old_share_cannot_stay_in_a_superseding_attempt(vertex: Vertex) -> None:
+    # A has erased its share, but B never does, so the attempt hangs. B and C then start another one, without A.
     parties = vertex.keygen("abc", 2)
     rows = reshare(vertex, parties, [], 2)
     for row in rows[1:]:
@@ -164,14 +163,16 @@ def test_party_without_its_old_share_can_take_part_in_a_superseding_attempt(vert
     record = acceptor_record.read(parties[0].identity, gid)
     acceptor_record.replace(parties[0].identity, gid, expected=record, record=record._replace(accepted=record.promised))
 
-    again = reshare(vertex, parties, [], 2)
-    new = new_parties(parties, again)
-    assert [party.state for party in new] == ["quarantined"] * 3
-    for row in again[1:]:
+    with pytest.raises(ApiError, match="Call departing-party instead"):
+        reshare(vertex, parties, [], 2)
+    again = reshare(vertex, parties[1:], [], 2)
+    new = new_parties(parties[1:], again)
+    assert [party.state for party in new] == ["quarantined"] * 2
+    for row in again:
         confirm(row)
     vertex.run()
-    assert [party.state for party in new] == ["active"] * 3
-    assert vertex.sign([new[0], new[2]])[0].state == "done"
+    assert [party.state for party in new] == ["active"] * 2
+    assert vertex.sign(new)[0].state == "done"
 
 
 @pytest.mark.usefixtures("old")
