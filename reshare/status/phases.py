@@ -61,7 +61,8 @@ PHASES = {
         "aborting",
         "warn",
         "The protocol has failed. Waiting for {who} to vote to abort.",
-        "A holder that timed out earlier may never vote. If this lasts, the old holders can let another reshare "
+        "A holder that timed out earlier or was restored may not know this reshare. Exchange receipts with it, using "
+        "GET and POST on /reshares/RID/receipts. If it still can't vote, the old holders can let another reshare "
         "supersede this one.",
         is_patient=False,
     ),

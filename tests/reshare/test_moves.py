@@ -138,7 +138,7 @@ def test_key_with_a_rule_added_after_the_approval_is_left_out(vertex: Vertex) ->
     old = vertex.keygen("ab", 2)
     move = approve(ask(old[0], wanted(old[0], old, old)))
     bind(old[0], "message_prefix", prefixes=["00"])
-    for reason in ("changed since", "waits for operators"):
+    for reason in ("changed since", "operators must first approve"):
         with pytest.raises(ApiError, match=reason):
             existing_request(**request_fields(vertex, old[0]), **new_quorum(old), approved=False)
     assert move_detail(move)["keys"][0]["reason"] == moves.CHANGED

@@ -88,6 +88,10 @@ def _follow_page(world, **where):
         for name in _vertices(truth, delivery.recipients):
             operators.carry_file(world, to=name, **where)
         situation = _situation(world, **where)
+    if situation.phase == Phase.ABORTING:
+        for name in _vertices(truth, situation.waits_for):
+            operators.exchange_receipts(world, to=name, **where)
+        situation = _situation(world, **where)
     for party in situation.waits_for:
         if truth.is_gone(decode_keygen_id(party)):
             operators.record(world, at=where["at"], holder=party, what="vertex_lost")

@@ -217,6 +217,18 @@ def pass_receipts(world, *, at, to, key=1, row=0):
         world.reached["pass_receipts"] += 1
 
 
+def exchange_receipts(world, *, at, to, key=1, row=0):
+    """Take a reshare's receipts to another vertex, and those that it then has back."""
+    rids = []
+    _with_row(world, at, key, row, lambda reshare: rids.append(reshare.rid))
+    pass_receipts(world, at=at, to=to, key=key, row=row)
+    world.settle()
+    if to in world.online:
+        world.enter(to)
+        for number in [number for number, each in enumerate(reshares_of(world, key)) if each.rid in rids]:
+            pass_receipts(world, at=to, to=at, key=key, row=number)
+
+
 @action
 def carry_file(world, *, at, to, key=1, row=0):
     """Carry a key's file of receipts to another vertex, and its answer back."""

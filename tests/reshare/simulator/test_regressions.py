@@ -59,6 +59,19 @@ HISTORIES = {
         wait seconds=691200
         wait seconds=20
     """,
+    # Seed 133905968 on 0.8.0
+    "a_restored_holder_is_told_of_a_failed_attempt_that_needs_its_vote": """
+        create_keys holders=abc threshold=3
+        crash at=c after=2
+        reshare to=bcd
+        crash at=b after=1
+        wait seconds=130
+        reject at=a
+        restore_database at=c
+        pass_receipts to=bcd at=a
+        restore_database at=c
+        come_back at=b
+    """,
     # Seed 3043 on 0.6.0
     "a_clock_set_back_revives_no_proof": """
         create_keys holders=abc
