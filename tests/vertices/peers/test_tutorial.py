@@ -73,6 +73,7 @@ def test_reshare_guide_reaches_the_timeline_with_five_blocks_and_two_confirmatio
     assert refusal["err_type"] == "reshare_not_complete"
     *timeline, first, second = finished.splitlines()
     steps = ["started", "pending", "confirmed a", "confirmed c", "erased a", "erased b", "erased c", "completed"]
+    steps.append("uncopied a")  # the demo declares that no keystore is copied
     assert sorted(" ".join(line.split()[1:]) for line in timeline) == sorted(steps)
     assert first == second
     assert PublicKey(bytes.fromhex(public_key)).verify(bytes.fromhex(json.loads(first)["der"]), b"hello")
