@@ -164,7 +164,8 @@ class Network(MemoryRelay):
 
     def _post(self, room, message):
         if room is None:
-            self.traffic.letters[self.traffic.letterboxes[message.letterbox]].append(message)
+            if receiver := self.traffic.letterboxes.get(message.letterbox):  # a delayed letter can outlive it
+                self.traffic.letters[receiver].append(message)
             return
         if room not in self.rooms:
             return
