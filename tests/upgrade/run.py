@@ -189,7 +189,9 @@ class Upgrade:
             databases.put_back("b", backup)
             installation.migrate("b")
             installation.start_again("b")
-            until(lambda: shares - column(active), set())
+            # A share is `retiring` if the receipts of an aborted attempt are lost, and it still signs.
+            until(lambda: shares - column("SELECT id FROM keys_keyshare WHERE state IN ('active', 'retiring')"), set())
+            print("b's shares:", column("SELECT state || ': ' || count(*) FROM keys_keyshare GROUP BY state"))
 
 
 def _heading(text):
