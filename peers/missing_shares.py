@@ -45,7 +45,9 @@ def missing_shares_task() -> None:
     due = list(_due_reports().order_by("due_at")[:MAX_LISTED])
     gids = {bytes(report.gid) for report in due}
     living = KeyShare.objects.filter(gid__in=gids, state__in=KeyShare.LIVING).values_list("gid", flat=True)
-    in_use, holders = {bytes(gid or b"") for gid in living}, erasures.holders_of(gids, with_adjacent=True)
+    parked = Reshare.objects.filter(gid__in=gids, state=Reshare.State.ABORTED, ended_at=None)
+    in_use = {bytes(gid or b"") for gid in (*living, *parked.values_list("gid", flat=True))}
+    holders = erasures.holders_of(gids, with_adjacent=True)
     by_peer = defaultdict[str | None, list[bytes]](list)
     for report in due:
         due_at = _next_time(report, now) if bytes(report.gid) in in_use else None
@@ -60,7 +62,7 @@ def missing_shares_task() -> None:
 def _next_time(report: ShareReport, now: datetime) -> datetime | None:
     if not report.is_missing and now > (report.reported_at or now) + FOUND_FOR:
         return None
-    return now + age_backoff((now - (report.missing_at or now)) / 4, FIRST_PAUSE, LAST_PAUSE)
+    return now + age_backoff((now - (report.missing_at or report.reported_at or now)) / 4, FIRST_PAUSE, LAST_PAUSE)
 
 
 def receive(letter: WhichParties) -> None:

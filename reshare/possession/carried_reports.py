@@ -10,13 +10,17 @@ from keys.models import PartyIdentity
 from mpc.statements import ReshareStatement
 from reshare.models import Reshare, ShareReport
 from reshare.possession import messages, reports
-from reshare.possession.messages import Report
+from reshare.possession.messages import Report, ShareState
 from vertex.errors import ApiError
 
 
 def signed_reports(row: Reshare) -> list[ShareReport]:
-    """Return the reports about an attempt's old and new shares that a holder has called missing or deleted."""
-    return list(ShareReport.objects.filter(gid__in=[row.gid, row.new_gid]).exclude(message=None).order_by("id"))
+    """Return the reports about an attempt's old and new shares that a holder has ever called missing.
+
+    Leave out deletions, because a holder that doesn't know that state would refuse the receipts too.
+    """
+    signed = ShareReport.objects.filter(gid__in=[row.gid, row.new_gid]).exclude(message=None)
+    return list(signed.exclude(state=ShareState.ERASED).order_by("id"))
 
 
 def split(items: Iterable[bytes]) -> tuple[list[bytes], list[bytes]]:

@@ -246,7 +246,8 @@ def record_deleted(topic: Topic) -> bool:
     if isinstance(last, Report) and last.state in (ShareState.MISSING, ShareState.ERASED):
         return False
     if (encoded := answer_erased(topic, b"")) is not None:
-        fields = {"state": ShareState.ERASED, "message": encoded}
+        now = clock.now()
+        fields = {"state": ShareState.ERASED, "message": encoded, "reported_at": now, "due_at": now}
         ShareReport.objects.update_or_create(gid=topic.gid, party=topic.me, defaults=fields)
     return encoded is not None
 

@@ -11,7 +11,7 @@ from typing import Any
 from celery import shared_task
 from django.conf import settings
 from django.db import transaction
-from django.db.models import QuerySet
+from django.db.models import Exists, OuterRef, QuerySet
 from django.db.models.functions import Now
 
 from audit import services as audit
@@ -80,7 +80,9 @@ def _unused() -> QuerySet[KeyShare]:
 
 
 def _discarded() -> QuerySet[KeyShare]:
-    return _without_share(state=State.DISCARDED, erased_at__lt=Now() - DISCARDED_FOR)
+    """Leave out the identities that have shares. After a restore, an empty row can precede a later generation."""
+    shares = KeyShare.objects.filter(identity=OuterRef("identity"), gid__isnull=False)
+    return _without_share(state=State.DISCARDED, erased_at__lt=Now() - DISCARDED_FOR).filter(~Exists(shares))
 
 
 @transaction.atomic

@@ -226,13 +226,13 @@ def _has_signed_stored(record: Mapping[str, Any]) -> bool:
 
 
 def stored_among(shares: Collection[KeyShare]) -> list[KeyShare]:
-    """Return those seemingly empty keys whose shares are in the journal, and on which the other holders count."""
+    """Return those seemingly empty keys whose parties have a share in the journal, on which the others count."""
     journal = keystore().journal
     parties = {bytes(share.identity.public).hex() for share in shares}
     names = [name for name in journal.list(SHARES) if name.split("/")[1] in parties] if parties else []
     records = [json.loads(entry) for name in names if (entry := journal.read(name))]
-    stored = {record["key_id"] for record in records if _has_signed_stored(record)}
-    return [share for share in shares if str(share.id) in stored]
+    stored = {record["identity"] for record in records if _has_signed_stored(record)}
+    return [share for share in shares if bytes(share.identity.public).hex() in stored]
 
 
 def _restore_row(record: dict[str, object]) -> None:

@@ -21,6 +21,7 @@ from mpc.importing import ImportedKey
 from mpc.secret import Secret
 from node import jobs
 from reshare.evidence import acceptor_record
+from reshare.services import clean_up
 from reshare.services.reconcile import reconcile
 from tests.backups import restore
 from tests.decided import decide
@@ -153,6 +154,16 @@ def empty_key_in_backup(sites):
 def test_key_that_was_empty_waits_for_the_policy_that_it_got_later(sites):
     sites.restore_database("b", empty_key_in_backup(sites))
     assert "attach a policy" in refusal(sites.at("b").share)
+
+
+def test_clean_up_of_an_empty_row_spares_the_identity_of_a_later_share(sites):
+    copy = empty_key_in_backup(sites)
+    sites.reshare("ab", confirming="ab")
+    sites.restore_database("b", copy)
+    long_ago = timezone.now() - 2 * clean_up.DISCARDED_FOR
+    assert KeyShare.objects.filter(gid=None).update(state="discarded", erased_at=long_ago) == 1
+    clean_up.clean_up_task()
+    assert keystore().keys.exists(sites.at("b").share.identity.data_key)
 
 
 def test_console_asks_for_a_policy_and_offers_the_recorded_one(sites):
