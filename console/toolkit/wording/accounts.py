@@ -55,7 +55,7 @@ OLD_SHARES = {
 }
 _WAITING = {Vote.CONFIRMED: "confirmation waits", Vote.REJECTED: "rejection waits"}
 _VOTE_NOTES = {
-    Vote.ABORTED: "no decision on record, for example after a timeout or a failure",
+    Vote.ABORTED: "no decision on record, for example after a timeout, a failure or the others' abort",
     Vote.FOLLOWED: "the others' confirmations sufficed",
     Vote.DISPUTED: "its receipts conflict or may be forged",
 }
