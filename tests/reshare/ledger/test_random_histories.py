@@ -106,7 +106,8 @@ def old_backups(history):
 
 def aborted(history):
     history.leave_open("abd", 2)
-    for name in "ab":
+    history.vote(CONFIRMED, "a")  # or else it would join the abort, which destroys the new shares
+    for name in "bc":
         history.vote(REJECTED, name)
 
 
