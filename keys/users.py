@@ -19,7 +19,8 @@ from audit.services import DecisionKind, OperatorAnswer, Question
 from keys import clock
 from keys.accounts.queries import lock_api_keys_of
 from keys.accounts.tokens import token_digest
-from keys.models import ApiKey, ApiUser, KeyShare, Operator
+from keys.models import ApiKey, ApiUser, KeyShare, Operator, WebhookEndpoint
+from keys.notifications.webhooks.endpoints import endpoints_disable
 from keys.policies.waiting import end_sessions_of_token
 from keys.validation.name_forms import insert_named
 from vertex.errors import ApiError, get_or_refuse
@@ -198,7 +199,8 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
     """Revoke a token and all tokens that were made with it. `api_key`: the token, or its public part (before the `_`).
 
     The token that makes this call (`caller`) stays valid even if it was made with the revoked one. So a user can
-    make a new token with the old one, then revoke the old one with the new one.
+    make a new token with the old one, then revoke the old one with the new one. Such a rotation
+    keeps the old token's webhooks, and any other revocation disables them.
     """
     public_id, _, secret = api_key.partition("_")
     keys = ApiKey.objects.filter(public_id=public_id, revoked_at=None)
@@ -219,6 +221,15 @@ def api_key_revoke(*, api_key: str, user_id: UUID | None = None, actor: str, cal
             if ApiKey.objects.filter(public_id=member_id, revoked_at=None).update(revoked_at=timezone.now()):
                 end_sessions_of_token(member_id)
                 audit.record(action="api_key.revoked", actor=actor, subject=member_id, data={})
+        _settle_webhooks(key, family, actor=actor, caller=caller)
+
+
+def _settle_webhooks(revoked: ApiKey, family: list[str], *, actor: str, caller: str) -> None:
+    """Disable the webhooks of revoked tokens, unless their user has replaced `revoked` with the newer `caller`."""
+    newer = ApiKey.objects.filter(public_id=caller, revoked_at=None, created_at__gt=revoked.created_at)
+    if newer.exists():
+        WebhookEndpoint.objects.filter(token=revoked.public_id).update(token=caller)
+    endpoints_disable(WebhookEndpoint.objects.filter(token__in=family), actor=actor)
 
 
 def lock_against_releases(condition: Q) -> None:

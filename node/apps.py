@@ -73,6 +73,7 @@ def _bind_signals() -> None:
 
     from audit.signals import decision_proposed, deletion_confirmed, deletion_rejected
     from keys.notifications.webhooks.events import announce_decision
+    from keys.safeguards import secret_changes
     from keys.signals import callers_changed, database_restored, generation_changed, restored_share_agreed
     from keys.signing.steps import step_taken
     from node import contact_checks
@@ -97,6 +98,7 @@ def _bind_signals() -> None:
     database_restored.connect(revived.on_database_restored)
     step_taken.connect(note_step)
     process_started.connect(contact_checks.watch_parts)
+    process_started.connect(secret_changes.on_process_started)
     worker_ready.connect(contact_checks.start_in_worker)
     peer_admitted.connect(admission.peer_admitted)
     peer_barred.connect(admission.peer_barred)

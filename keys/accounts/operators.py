@@ -18,9 +18,10 @@ from audit.models import Decision
 from audit.passkey_proofs import Proof
 from audit.services import DecisionKind, Question
 from audit.services.people import OPERATOR, PROPOSE, check_permission
-from keys.models import ApiKey, Operator, Passkey
+from keys.models import ApiKey, Operator, Passkey, WebhookEndpoint
 from keys.models.people import EMERGENCY
 from keys.notifications.messages.recipients import address_store, valid_address
+from keys.notifications.webhooks.endpoints import endpoints_disable
 from vertex.errors import ApiError
 
 _OVERVIEW = ("keys", "reshare", "peers")
@@ -256,7 +257,7 @@ def _passkey_record(
 
 @transaction.atomic
 def operator_disable(operator: Operator, *, actor: str) -> None:
-    """Disable an operator, which immediately ends the operator's sessions and tokens.
+    """Disable an operator, which immediately ends the operator's sessions, tokens and webhooks.
 
     Two operators can enable the operator again.
 
@@ -268,8 +269,10 @@ def operator_disable(operator: Operator, *, actor: str) -> None:
         raise ApiError("policy_validation_failed", "this is one of the last two approvers: enable another one first")
     if Operator.objects.filter(pk=operator.pk, is_active=True).update(is_active=False):
         operator.sessions.all().delete()  # otherwise they would work again if the operator were enabled
-        tokens_revoke(operator, actor=actor)
-        audit.record(action="operator.disabled", actor=actor, subject=f"operator:{operator.username}", data={})
+        with audit.recorded_last():
+            tokens_revoke(operator, actor=actor)
+            endpoints_disable(WebhookEndpoint.objects.filter(created_by=OPERATOR + operator.username), actor=actor)
+            audit.record(action="operator.disabled", actor=actor, subject=f"operator:{operator.username}", data={})
 
 
 def api_keys_seen_by(username: str) -> QuerySet[ApiKey]:

@@ -60,6 +60,18 @@ class Stop(models.Model):
         constraints = [models.CheckConstraint(name="one_stop", condition=Q(id=1))]
 
 
+class SecretDigest(models.Model):
+    """The digest by which a process notices that a secret setting has changed (`keys.safeguards.secret_changes`)."""
+
+    setting = models.CharField(primary_key=True, max_length=64)
+    salt = models.BinaryField(max_length=16)
+    digest = models.BinaryField(max_length=32)  # empty if the setting isn't set
+    changed_at = models.DateTimeField(null=True)
+
+    class Meta:
+        default_permissions = ()
+
+
 class LostPeriod(models.Model):
     """A period whose changes a restore of the database has lost.
 

@@ -18,8 +18,10 @@ class WebhookEndpoint(models.Model):
     # The key (32 bytes) that signs messages, sealed under a key derived from VERTEX_SECRET_KEY.
     sealed_secret = models.BinaryField()
     created_by = models.CharField(max_length=200)
+    # The public part of the token that registered it, or of that token's replacement. Empty if there is none.
+    token = models.CharField(max_length=16, default="", db_default="", blank=True)
     created_at = models.DateTimeField(auto_now_add=True)
-    disabled_at = models.DateTimeField(null=True)  # when the endpoint answered 410 (Gone); it gets no more messages
+    disabled_at = models.DateTimeField(null=True)  # since then it gets no messages
 
     class Meta:
         verbose_name = "webhook endpoint"

@@ -74,7 +74,7 @@ HARMLESS = _by_kind(
         "The key is destroyed, and the keystore's journal still names it.": "share.key_returned",
         "The share waits again, and doesn't sign before it has the other parties' receipts.": "share.active",
         "The vertex finds the cause again in its keystore, its settings or the time.": """
-            audit.cut database.restored key.expired settings.changed siem.removed share.key_missing
+            audit.cut database.restored key.expired secret.changed settings.changed siem.removed share.key_missing
             share.found share.not_restored share.row_restored share.suspended share.suspension_lifted""",
         "The holder is challenged again before a vote or an erasure.": "holder.share_missing holder.share_found",
         "The erasure is pending again, so the step is repeated.": "erasure.memory_cleared erasure.root_key_rotated",

@@ -42,7 +42,8 @@ class WebhookAnswer(serializers.Serializer[Any]):
     )
     created_at = serializers.DateTimeField(help_text="When the endpoint was registered.")
     disabled_at = serializers.DateTimeField(
-        allow_null=True, help_text="When the endpoint was disabled by responding with 410, if it has been."
+        allow_null=True,
+        help_text="When the endpoint was disabled by a 410 response or by a revocation, if it has been.",
     )
 
 

@@ -143,9 +143,10 @@ class RevokeApiKey(AdminView):
     @refuses("api_key_not_found")
     @extend_schema(parameters=[RevokeSerializer], request=RevokeSerializer, responses={200: Empty})
     def delete(self, request: Request) -> Response:
-        """Revoke an API key. Keys that were made with it are revoked too. Fields may be in the body or the query.
+        """Revoke an API key. Keys that were made with it are revoked too, and their webhooks are disabled.
 
-        Name the key by its public part, because a whole token in a query can reach logs.
+        Fields may be in the body or the query. Name the key by its public part, because a whole token in a
+        query can reach logs.
         """
         fields = valid(RevokeSerializer, body_or_query(request))
         users.api_key_revoke(

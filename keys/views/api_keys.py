@@ -45,7 +45,7 @@ class OwnApiKey(ApiView):
         """Revoke one of the caller's API keys. Name it by its public part.
 
         Keys that were made with it are revoked too, except the one that makes this call. Calls that were made with a
-        revoked key and still wait are ended.
+        revoked key and still wait are ended. Its webhooks are disabled, unless a newer key makes this call.
         """
         user, named = user_in(request), valid(RevokeSerializer, {"api_key": api_key})["api_key"]
         asks = principal_in(request).token_id or ""

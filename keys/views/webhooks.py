@@ -8,6 +8,7 @@ from rest_framework.generics import get_object_or_404
 from rest_framework.request import Request
 from rest_framework.response import Response
 
+from keys.calls.caller import guard_token_later
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.notifications.webhooks import endpoints
 from keys.selectors import READERS, fields_of
@@ -89,8 +90,14 @@ class Webhooks(WebhookView):
         principal = principal_in(request)
 
         def make() -> tuple[dict[str, Any], dict[str, Any]]:
+            token = principal.token_id or ""
+            guard_token_later(token)  # a concurrent revocation must find the endpoint
             endpoint, secret = endpoints.endpoint_create(
-                url=fields["url"], events=fields.get("events", []), user=principal.user, actor=principal.actor
+                url=fields["url"],
+                events=fields.get("events", []),
+                user=principal.user,
+                actor=principal.actor,
+                token=token,
             )
             return {**_shown(endpoint), "secret": secret}, _shown(endpoint)
 

@@ -16,6 +16,7 @@ from keys.erasures.selectors import claim_data, claims_about
 from keys.models import ApiUser, KeyShare, PartyIdentity
 from keys.names import names as party_names
 from keys.names import verified_names
+from keys.safeguards.secret_changes import without_current_backup
 from keys.selectors import fields_of, public_key_hex
 from keys.shares.generations import later_keys, present_share
 from keys.shares.kits import read_kits
@@ -45,6 +46,7 @@ class KeyLedger(NamedTuple):
     earlier_parties: set[bytes]  # those of this vertex from before it joined the key again
     reports: Sequence[ShareReport] = ()  # those that call a share of the generation of `share` missing
     keystore_copies: Sequence[Holding] = ()  # the erased shares with which copies of keystores could sign
+    backup_key_replaced: bool = False  # since this vertex's last backup of `share`
 
     @property
     def survival(self) -> Survival | None:
@@ -56,7 +58,7 @@ class KeyLedger(NamedTuple):
         by_kit = any(
             standing_kit.protects and standing_kit.kit.header.chain_code_hash == code for standing_kit in self.kits
         )
-        return survival_of(share, self.present, self.names, by_kit=by_kit, missing=self.missing)
+        return survival_of(share, self.protecting, self.names, by_kit=by_kit, missing=self.missing)
 
     @property
     def missing(self) -> set[bytes]:
@@ -73,6 +75,14 @@ class KeyLedger(NamedTuple):
     def present(self) -> list[Holding]:
         """The holdings of the generation of `share`."""
         return [holding for holding in self.exposure.holdings if bytes(holding.gid) == bytes(self.share.gid or b"")]
+
+    @property
+    def protecting(self) -> list[Holding]:
+        """`present`, without this vertex's backups under a replaced backup key, which may be exposed or destroyed."""
+        if not self.backup_key_replaced:
+            return self.present
+        own_backup = bytes(self.share.identity.public), Holding.Kind.BACKUP
+        return [holding for holding in self.present if (bytes(holding.party), holding.kind) != own_backup]
 
 
 def _keygen_ids(share: KeyShare) -> list[str]:
@@ -105,6 +115,7 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
     reports = defaultdict(list)
     for report in ShareReport.objects.filter(state=ShareState.MISSING, gid__in=[share.gid for share in shares]):
         reports[bytes(report.gid)].append(report)
+    under_former_key = without_current_backup([share.id for share in shares])
     return [
         KeyLedger(
             share=share,
@@ -116,6 +127,7 @@ def ledgers_of(shares: Sequence[KeyShare], user: ApiUser | None = None) -> list[
             earlier_parties=own[share.identity_id],
             reports=reports[bytes(share.gid or b"")],
             keystore_copies=copies[share.identity_id],
+            backup_key_replaced=share.id in under_former_key,
         )
         for share in shares
     ]

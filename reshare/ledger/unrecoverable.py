@@ -17,6 +17,6 @@ def unrecoverable_shares() -> Iterator[KeyShare]:
             share, survival = ledger.share, ledger.survival
             if survival is not None and (survival.by_kit or survival.backups >= (share.threshold or 1)):
                 continue
-            own = [holding for holding in ledger.present if bytes(holding.party) == bytes(share.identity.public)]
+            own = [holding for holding in ledger.protecting if bytes(holding.party) == bytes(share.identity.public)]
             if not survival_of(share, own, {}, by_kit=False).backups:
                 yield share

@@ -24,6 +24,7 @@ from keys.models import KeyShare, PairState, PartyIdentity
 from keys.receipts import audit_heads
 from keys.receipts.storage_proofs import has_issued_keygen_receipt
 from keys.safeguards import host_changes
+from keys.safeguards.secret_changes import check_worker_secrets
 from keys.selectors import public_key_hex
 from keys.sessions.sweep import queue_woken_sessions
 from keys.shares.absences import destroy_returned_keys
@@ -92,6 +93,7 @@ def reconcile() -> None:
     audit_heads.check_own_log()
     host_changes.check_rules()
     host_changes.check_settings()
+    check_worker_secrets()
     end_waivers_and_overrides()
     destroy_orphaned_keys()
     _restore_rows()

@@ -17,7 +17,7 @@ ORDER = """
     peers_custodian peers_removedcustodian peers_custodianchallenge peers_kitfile
     wallets_account keys_partyname keys_keyaddress keys_webhookdelivery keys_webhookendpoint
     wallets_paymentcursor wallets_paymentrecord wallets_paymentterm wallets_paymentnote keys_recipient keys_message
-    keys_erasure keys_erasureclaim
+    keys_erasure keys_erasureclaim keys_secretdigest
     auth_group keys_consolesession audit_siemcursor audit_refusal audit_event audit_audithead event_log
 """.split()  # noqa: SIM905
 # These rows change under the lock of a parent, so that a transaction with that lock doesn't wait for them.

@@ -41,12 +41,13 @@ from keys.models import (
     Operation,
     PairState,
     ProtocolSession,
+    SecretDigest,
     Statement,
 )
 from keys.names import party_name
 from keys.receipts import audit_heads, receipts
 from keys.receipts.storage_proofs import prove_possession
-from keys.safeguards import host_changes, stopping
+from keys.safeguards import host_changes, secret_changes, stopping
 from keys.sessions import services as sessions
 from keys.sessions import start
 from keys.sessions.attendance import missing_parties_error
@@ -497,6 +498,12 @@ def deletion_withdrawn() -> Act:
     return transaction.atomic(lambda: audit.deletion_withdraw(deletion=Deletion.objects.get(), actor="admin"))
 
 
+def secret_changed() -> Act:
+    secret_changes.check_secrets_of("web")
+    SecretDigest.objects.update(digest=b"another")
+    return lambda: secret_changes.check_secrets_of("web")
+
+
 def move_paused() -> Act:
     move = Move.objects.create(user=new_user(), state=Move.State.APPROVED)
     return lambda: moves.pause(move, actor="admin")
@@ -546,6 +553,7 @@ CALLS: dict[str, Callable[[], Act]] = {
     "vertex.stopped": vertex_stopped,
     "vertex.started": vertex_started,
     "settings.changed": lambda: host_changes.check_settings,
+    "secret.changed": secret_changed,
     "siem.removed": siem_removed,
     "decision.password_refused": password_refused,
     "decision.passkey_refused": passkey_refused,

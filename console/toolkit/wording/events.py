@@ -139,6 +139,7 @@ SENTENCES: dict[str, str] = {
     "receipts.refused": "{actor} submitted invalid receipts for {subject}: {error}",
     "rule.added": "{actor} created the rule {subject}",
     "rule.deleted": "{actor} deleted the rule “{name}”",
+    "secret.changed": "The secret {setting} was {change} on the host",
     "settings.changed": "The host's settings for this vertex have changed",
     "share.active": "{subject} was generated and can sign",
     "share.deletion_asked": "{actor} asked to delete the share of {subject}",
@@ -166,7 +167,7 @@ SENTENCES: dict[str, str] = {
     "vertex.stopped": "{actor} stopped this vertex",
     "webhook.created": "{actor} created a webhook to {url}",
     "webhook.deleted": "{actor} deleted the webhook to {url}",
-    "webhook.disabled": "The webhook to {url} was disabled at its server's request",
+    "webhook.disabled": "The webhook to {url} was disabled, because it returned HTTP 410 or its creator lost access",
     "webhook.retried": "{actor} retried a webhook message",
 }
 _DENIED_BY_NO_RULE = "This vertex refused a call ({action}) by {actor} with {subject}: {reason}"

@@ -3,6 +3,7 @@
 from uuid import UUID
 
 from django.db import transaction
+from django.db.models import QuerySet
 from django.db.models.functions import Now
 
 from audit import services as audit
@@ -16,8 +17,12 @@ MAX_ENDPOINTS = 20  # maximum number of endpoints of one user, or of all admins 
 
 
 @transaction.atomic
-def endpoint_create(*, url: str, events: list[str], user: ApiUser | None, actor: str) -> tuple[WebhookEndpoint, str]:
+def endpoint_create(
+    *, url: str, events: list[str], user: ApiUser | None, actor: str, token: str = ""
+) -> tuple[WebhookEndpoint, str]:
     """Create a webhook endpoint. Return it with its secret, which can't be read again later.
+
+    `token` is the public part of the caller's token, whose revocation disables the endpoint.
 
     Raise ApiError `bad_request_params` if the URL is not allowed or there are too many endpoints.
     """
@@ -26,7 +31,7 @@ def endpoint_create(*, url: str, events: list[str], user: ApiUser | None, actor:
     if WebhookEndpoint.objects.filter(user=user).count() >= MAX_ENDPOINTS:
         raise ApiError("bad_request_params", f"there are already {MAX_ENDPOINTS} endpoints: delete one first")
     secret = signing.new_secret()
-    endpoint = WebhookEndpoint(url=url, events=sorted(set(events)), user=user, created_by=actor)
+    endpoint = WebhookEndpoint(url=url, events=sorted(set(events)), user=user, created_by=actor, token=token)
     endpoint.sealed_secret = signing.seal(secret, endpoint=endpoint.id)
     endpoint.save(force_insert=True)
     data = {"url": url, "events": endpoint.events, "user": str(user.id) if user else None}
@@ -40,6 +45,13 @@ def endpoint_delete(*, endpoint: WebhookEndpoint, actor: str) -> None:
     endpoint_id, url = endpoint.id, endpoint.url
     endpoint.delete()
     audit.record(action="webhook.deleted", actor=actor, subject=str(endpoint_id), data={"url": url})
+
+
+def endpoints_disable(endpoints: QuerySet[WebhookEndpoint], *, actor: str) -> None:
+    """Stop all messages to these endpoints, in the caller's transaction. Senders fail those that are still pending."""
+    for endpoint in list(endpoints.filter(disabled_at=None).order_by("id")):
+        if WebhookEndpoint.objects.filter(id=endpoint.id, disabled_at=None).update(disabled_at=Now()):
+            audit.record(action="webhook.disabled", actor=actor, subject=str(endpoint.id), data={"url": endpoint.url})
 
 
 @transaction.atomic

@@ -18,12 +18,12 @@ import structlog
 from django.db import connection, transaction
 from django.db.models import F
 from django.db.models.functions import Now
-from django.utils import timezone
 
 from audit import services as audit
 from keys import clock
 from keys.models import WebhookDelivery, WebhookEndpoint
 from keys.notifications.webhooks import queries, signing
+from keys.notifications.webhooks.endpoints import endpoints_disable
 from keys.notifications.webhooks.events import request_sending
 from vertex import certificate_faults, outbound, shutdown
 from vertex.scheduling import exponential_backoff
@@ -35,7 +35,7 @@ SENDERS = 4  # maximum number of a worker's threads that send messages; the othe
 TIMEOUT = 20.0  # seconds for one attempt to send a message; less than `LEASE`, and than a worker gets to stop
 LEASE = timedelta(seconds=60)
 GONE = 410
-DISABLED = "the endpoint is disabled because it returned HTTP 410"
+DISABLED = "the endpoint is disabled, because it returned HTTP 410 or its creator lost access"
 # Seconds before the next attempt: 5, 20, 80, … up to a day. The last attempt comes after some three days.
 FIRST, FACTOR, LONGEST = 5, 4, 86_400
 MAX_ATTEMPTS = 11
@@ -196,7 +196,6 @@ def _requested_pause(answer: DeliveryResult) -> timedelta:
 
 def _disable(endpoint: WebhookEndpoint) -> None:
     """Disable an endpoint that answered 410, and mark its pending deliveries as failed."""
-    if not WebhookEndpoint.objects.filter(id=endpoint.id, disabled_at=None).update(disabled_at=timezone.now()):
-        return
-    endpoint.deliveries.filter(state=State.PENDING).update(state=State.FAILED, finished_at=Now(), error=DISABLED)
-    audit.record(action="webhook.disabled", actor="system", subject=str(endpoint.id), data={"url": endpoint.url})
+    with audit.recorded_last():
+        endpoints_disable(WebhookEndpoint.objects.filter(id=endpoint.id), actor="system")
+        endpoint.deliveries.filter(state=State.PENDING).update(state=State.FAILED, finished_at=Now(), error=DISABLED)

@@ -16,6 +16,7 @@ from keys.calls.sealed_secrets import AnswerKey, ensure_box, renewal_due
 from keys.exports import reactivation
 from keys.exports.backup import Container, backup_export, backup_request, parse_content
 from keys.models import KeyShare, Operation, PairState, ProtocolSession, ShareExport
+from keys.safeguards.secret_changes import check_worker_secrets
 from keys.shares import bans
 from keys.shares.permissions import require
 from keys.shares.storage import journal_name, pairs_open, share_open
@@ -24,6 +25,8 @@ from mpc.errors import Malformed
 from mpc.identity import encode_keygen_id
 from mpc.wire import encode
 from reshare.evidence import acceptor_record
+from reshare.ledger.selectors import ledgers_of
+from reshare.ledger.unrecoverable import unrecoverable_shares
 from reshare.protocol.handler import ReshareHandler
 from reshare.rule.types import Ballot
 from reshare.services.reconcile import reconcile
@@ -54,6 +57,25 @@ def permission_of(key: KeyShare, action: Any) -> str:
         return require(key, action)
     except ApiError as error:
         return error.err_type
+
+
+def test_backup_under_a_replaced_backup_key_is_no_protection(
+    vertex: Vertex, backups: Path, settings: Any, tmp_path: Path
+) -> None:
+    party = vertex.keygen("ab", 2, "ed25519")[0]
+
+    def counted() -> tuple[int, bool]:
+        check_worker_secrets()
+        [ledger] = ledgers_of([party.share])
+        assert ledger.survival is not None
+        return ledger.survival.backups, party.share in list(unrecoverable_shares())
+
+    export(vertex, party)
+    assert counted() == (1, False)
+    settings.VERTEX_BACKUP_PUBLIC_KEY = new_backup_key(tmp_path / "new.key")
+    assert counted() == (0, True)
+    export(vertex, party)
+    assert counted() == (1, False)
 
 
 def test_an_encrypted_backup_is_recorded_and_opens_with_its_key_only(
